@@ -11,6 +11,9 @@ export interface SqlErrorFields {
   readonly hint?: string | undefined;
   /** The position in the statement, in characters from 1. */
   readonly position?: number | undefined;
+  /** The SQL in a routine that has failed, and the position in it. */
+  readonly internalQuery?: string | undefined;
+  readonly internalPosition?: number | undefined;
   /** The functions and commands that were running, innermost first. */
   readonly where?: string | undefined;
   readonly schema?: string | undefined;

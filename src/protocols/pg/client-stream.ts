@@ -265,9 +265,13 @@ export class ClientStream {
 
   async #untilDrained(): Promise<void> {
     await new Promise<void>((resolve) => {
-      this.#drained = resolve;
+      const earlier = this.#drained; // a function may send notices while rows wait
+      this.#drained = () => {
+        this.#drained = undefined;
+        earlier?.();
+        resolve();
+      };
     });
-    this.#drained = undefined;
   }
 
   /**

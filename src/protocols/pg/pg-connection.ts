@@ -203,6 +203,7 @@ export class PgConnection {
       connection: connectionOf(this.#socket),
       listener: {
         notice: (notice) => this.#stream.writer.notice(notice),
+        flush: () => this.#stream.flush(),
         notification: (notification) => this.#notified(notification),
         setting: (name, value) => this.#stream.writer.parameterStatus(name, value),
         terminated: (error) => void this.shutDown(error),

@@ -269,8 +269,8 @@ export class MessageWriter {
     this.#report("E", severity, error.sqlState, error.message, error.fields);
   }
 
-  notice({ severity, sqlState, message, detail, hint }: SqlNotice): void {
-    this.#report("N", severity, sqlState, message, { detail, hint });
+  notice({ severity, sqlState, message, detail, hint, where }: SqlNotice): void {
+    this.#report("N", severity, sqlState, message, { detail, hint, where });
   }
 
   #report(typeCode: "E" | "N", severity: string, sqlState: string, message: string, fields: SqlError["fields"]): void {
@@ -286,6 +286,8 @@ export class MessageWriter {
     field("D", fields.detail);
     field("H", fields.hint);
     field("P", fields.position);
+    field("p", fields.internalPosition);
+    field("q", fields.internalQuery);
     field("W", fields.where);
     field("s", fields.schema);
     field("t", fields.table);

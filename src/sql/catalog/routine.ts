@@ -3,6 +3,7 @@
  * Source  PostgreSQL 15, sections 53.39 (pg_proc) and 53.2 (pg_aggregate) of its documentation.
  */
 import type { Volatility } from "../functions/resolved-call.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 
 export interface Routine {
   readonly oid: number;
@@ -69,3 +70,10 @@ export const isOutput = ({ mode }: RoutineParameter): boolean => mode !== "in" &
 /** The types that identify a routine among those with the same schema and name. */
 export const inputTypesOf = ({ parameters }: Pick<Routine, "parameters">): readonly number[] =>
   parameters.filter(isInput).map(({ type }) => type);
+
+export const unknownLanguage = (name: string): SqlError =>
+  /^(c|internal|plperlu?|plpython3?u|pltclu?|plv8)$/.test(name)
+    ? notSupported(`language "${name}"`)
+    : new SqlError("42704", `language "${name}" does not exist`, {
+        hint: "Althing has the languages sql and plpgsql.",
+      });

@@ -63,6 +63,8 @@ export interface SqlPermissions {
 /** Receives the messages that a session sends to its client in addition to results. */
 export interface SqlListener {
   notice(notice: SqlNotice): void;
+  /** Sends the notices so far. Returns a promise if the client has to read them first. */
+  flush?(): Promise<void> | undefined;
   /** A NOTIFY message. Delivered only between transactions. */
   notification(notification: SqlNotification): void;
   /** A reported setting has changed: `TimeZone`, `client_encoding`, … Also called for each of them at session start. */

@@ -65,6 +65,12 @@ export interface RowChecks {
   readonly usesOneSnapshot?: boolean;
 }
 
+/** The settings of the session. `set` returns a copy, so DDL uses it only to check a value. */
+export interface DdlSettings {
+  get(name: string): string;
+  set(name: string, value: string, isLocal: boolean): unknown;
+}
+
 export interface DdlOptions {
   readonly change: CatalogChange;
   /** For type names and expressions. */
@@ -73,6 +79,7 @@ export interface DdlOptions {
   readonly text: string;
   readonly user: string;
   readonly authority: Authority;
+  readonly settings: DdlSettings;
   readonly rows: RowChanges;
   /** For evaluating defaults. */
   readonly execution: Execution;
@@ -89,10 +96,12 @@ export class DdlContext {
   readonly execution: Execution;
   /** Called with the tables of TRUNCATE. False: the statement does nothing yet, because triggers have to fire first. */
   mayTruncate: ((tables: readonly Table[]) => boolean) | undefined;
+  readonly settings: DdlSettings;
   readonly #plan: PlanContext;
   #notice: DdlOptions["notice"];
 
-  constructor({ change, plan, text, user, authority, rows, execution, notice }: DdlOptions) {
+  constructor({ change, plan, text, user, authority, rows, execution, notice, settings }: DdlOptions) {
+    this.settings = settings;
     this.change = change;
     this.#plan = plan;
     this.text = text;

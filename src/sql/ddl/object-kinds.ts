@@ -16,6 +16,7 @@ import {
   typeKind,
   viewKind,
 } from "./relation-kinds.ts";
+import { routineKind } from "./routines/routine-kind.ts";
 import { triggerKind } from "./trigger-kind.ts";
 
 /** For dependencies, DROP … CASCADE and pg_depend. */
@@ -32,6 +33,7 @@ export const objectKinds: readonly ObjectKind[] = [
   indexKind,
   constraintKind,
   triggerKind,
+  routineKind,
   // one kind per line
   extensionKind,
   ...extensionMemberKinds,
@@ -42,6 +44,10 @@ export const namedKinds: Readonly<Partial<Record<ObjectType, NamedKind>>> = {
   OBJECT_TRIGGER: triggerKind,
   OBJECT_DOMAIN: domainKind,
   OBJECT_DOMCONSTRAINT: domainCheckKind,
+  OBJECT_FUNCTION: routineKind,
+  OBJECT_PROCEDURE: routineKind,
+  OBJECT_ROUTINE: routineKind,
+  OBJECT_AGGREGATE: routineKind,
   // one object type per line
   OBJECT_EXTENSION: extensionKind,
 };

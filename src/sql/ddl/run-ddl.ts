@@ -14,6 +14,7 @@ import { createIndex } from "./indexes.ts";
 import { keywordsOf } from "./object-kind.ts";
 import { createRange } from "./range-types.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
+import { alterRoutine, createRoutine } from "./routines/create-routine.ts";
 import { alterSequence, createSequence } from "./sequences.ts";
 import { freezeTimeLiterals } from "./stored-literals.ts";
 import { qualifyShadowed } from "./stored-names.ts";
@@ -31,6 +32,7 @@ const statements: DdlStatements = {
   AlterDomainStmt: ["ALTER DOMAIN", alterDomain],
   AlterEnumStmt: ["ALTER TYPE", alterEnum],
   AlterExtensionStmt: ["ALTER EXTENSION", updateExtension],
+  AlterFunctionStmt: ["ALTER %", alterRoutine],
   AlterObjectSchemaStmt: ["ALTER %", setSchema],
   AlterOwnerStmt: ["ALTER %", changeOwner],
   AlterSeqStmt: ["ALTER SEQUENCE", alterSequence],
@@ -41,6 +43,7 @@ const statements: DdlStatements = {
   CreateEnumStmt: ["CREATE TYPE", createEnum],
   CreateExtensionStmt: ["CREATE EXTENSION", createExtension],
   CreateRangeStmt: ["CREATE TYPE", createRange],
+  CreateFunctionStmt: ["CREATE FUNCTION", createRoutine],
   CreateSchemaStmt: ["CREATE SCHEMA", createSchema],
   CreateSeqStmt: ["CREATE SEQUENCE", createSequence],
   CreateStmt: ["CREATE TABLE", createTable],

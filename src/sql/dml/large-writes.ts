@@ -25,6 +25,9 @@ export function flushWrites(execution: ChangeExecution): Promise<void> | undefin
   return hasManyChecks(execution) ? bound(execution, undefined) : undefined;
 }
 
+/** Sends the writes so far, for a nested statement. Fails with 23505. */
+export const sendWrites = (execution: ChangeExecution): Promise<void> => bound(execution, "flush");
+
 const hasManyChecks = ({ work, session }: ChangeExecution): boolean => work.newChecks >= session.batchSizes.checks;
 
 async function bound(execution: ChangeExecution, method: "spill" | "flush" | undefined): Promise<void> {

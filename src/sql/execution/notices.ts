@@ -15,10 +15,13 @@ export function warn(
   sendNotice(session, { severity, sqlState, message });
 }
 
+const levels = ["debug", "log", "notice", "warning", "error", "info"];
+
 /** Sends a notice unless `client_min_messages` suppresses it. */
 export function sendNotice({ listener, settings }: SessionContext, notice: SqlNotice): void {
   const minLevel = settings.get("client_min_messages");
-  if (minLevel !== "error" && (minLevel !== "warning" || notice.severity === "WARNING")) listener.notice(notice);
+  const rankOf = (level: string): number => levels.findIndex((it) => level.toLowerCase().startsWith(it));
+  if (rankOf(notice.severity) >= rankOf(minLevel)) listener.notice(notice);
 }
 
 /** Logs a bug. The statement's writes have not left its session, so it fails alone and the node keeps running. */

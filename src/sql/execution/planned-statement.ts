@@ -43,12 +43,12 @@ export function planStatement(
   given: PlanContext,
   cache: Plans,
 ): PlannedStatement {
-  const { node, text } = statement;
+  const { node, text, variables } = statement;
   if (!isPlannable(node)) return { type: "other" };
   const { catalog, searchPath, parameterTypes, user = "", database = "", databaseOid = 0 } = given;
   const build = (): { readonly plan: PlannedStatement; readonly isReusable: boolean } => {
-    const reuse = { isPossible: true };
-    const context: PlanContext = { ...given, reuse };
+    const { reuse = { isPossible: true } } = given;
+    const context: PlanContext = { ...given, reuse, variables };
     if ("SelectStmt" in node) {
       const plan = planQuery(node.SelectStmt, text, { ...context, changes: changesInWith(text) });
       return { plan: { type: "query", plan }, isReusable: plan.isReusable && reuse.isPossible };
@@ -57,7 +57,7 @@ export function planStatement(
     return { plan: { type: "change", plan }, isReusable: reuse.isPossible };
   };
   // Negative versions denote one transaction's uncommitted changes, and are not unique across transactions.
-  if (catalog.version < 0 || !cache.mayCache(text)) return build().plan;
+  if (catalog.version < 0 || variables !== undefined || !cache.mayCache(text)) return build().plan;
   const where = [
     catalog.version,
     catalog.overlay,

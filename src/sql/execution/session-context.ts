@@ -14,9 +14,10 @@ import type { DdlContext } from "../ddl/ddl-context.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import type { LogLanes } from "../dml/change-log.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
-import type { MaybePromise } from "../maybe-promise.ts";
+import type { Coroutine, MaybePromise } from "../maybe-promise.ts";
 import type { Binding } from "../query/bind/binding.ts";
 import type { PlanContext, QueryPlan, QueryRows } from "../query/query-plan.ts";
+import type { RoutineCalls } from "../query/routine-call.ts";
 import type { TemporaryFiles } from "../query/run/temporary-files.ts";
 import type { AdvisoryLocks } from "../services/advisory-locks.ts";
 import type { Notifications } from "../services/notifications.ts";
@@ -27,6 +28,7 @@ import type { Portal, Prepared, StatementRun } from "../state/portal.ts";
 import type { SessionSettings } from "../state/settings.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import type { Analyzer } from "../statistics/analyzer.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -34,6 +36,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { PlanCache } from "./plan-cache.ts";
+import type { PlannedStatement } from "./planned-statement.ts";
 import type { RowNumbers } from "./row-numbers.ts";
 import type { NodeActivity, SessionActivity } from "./session-activity.ts";
 import type { SessionRoles } from "./session-roles.ts";
@@ -154,8 +157,28 @@ export interface RunOptions {
 /** The parameters that a statement passes to its nested query. */
 export type BoundParameters = Pick<RunOptions, "parameters" | "parameterTypes">;
 
+/** `routines/routine-runner.ts` */
+export interface SessionRoutines extends RoutineCalls<SessionExecution> {
+  readonly isRunning: boolean;
+  /** The `statement_timestamp()` of the statement whose routines are running. */
+  readonly startedAt: bigint | undefined;
+  readonly triggerDepth: number;
+  /** DO and CALL. */
+  run(statement: ParsedStatement, options: RunOptions): Promise<StatementRun>;
+  describe(statement: ParsedStatement, parameterTypes: readonly number[]): Promise<StatementDescription>;
+}
+
 /** Statement execution, for statements that contain other statements. */
 export interface StatementServices {
+  readonly routines: SessionRoutines;
+  /** Runs a planned statement of a routine once. If it fails and may be retried, it has left nothing but locks. */
+  runPlanned(
+    planned: PlannedStatement,
+    statement: ParsedStatement,
+    execution: SessionExecution,
+  ): Coroutine<StatementRun>;
+  /** Large texts are parsed off the main thread. */
+  parse(text: string): Promise<readonly ParsedStatement[]>;
   run(statement: ParsedStatement, options: RunOptions): MaybePromise<StatementRun>;
   describe(
     statement: ParsedStatement,
@@ -191,7 +214,12 @@ export interface StatementServices {
     withCurrent<T>(block: TransactionBlock, work: (catalog: CatalogVersion) => Promise<T>): Promise<T>;
     /** Resolves a name on the search path. */
     relation(catalog: Catalog, range: RangeVar | undefined): ReturnType<Catalog["relation"]>;
-    execution(block: TransactionBlock, catalog: CatalogVersion, parameters: readonly SqlValue[]): SessionExecution;
+    execution(
+      block: TransactionBlock,
+      catalog: CatalogVersion,
+      parameters: readonly SqlValue[],
+      snapshotOf?: SqlStatement,
+    ): SessionExecution;
     /** Returns the context for planning with this catalog. */
     context(block: TransactionBlock, catalog: CatalogVersion, parameterTypes: readonly number[]): PlanContext;
     /** Starts a transaction separate from the session's, with the session's timeouts. */
@@ -216,4 +244,6 @@ export interface SessionExecution extends ChangeExecution {
   readonly catalog: Catalog;
   /** Defaults to the node's sequences. */
   readonly sequences?: Sequences;
+  /** It only evaluates expressions of a routine, so it has no writes and is not retried. */
+  readonly isExpression?: boolean;
 }

@@ -179,6 +179,7 @@ const all: readonly SessionFunction[] = [
     setting(execution, name, isOptional === true),
   ),
   define("set_config(text,text,bool)", "text", setSetting, false),
+  define("pg_trigger_depth()", "int4", ({ owner }) => owner.runner.routines.triggerDepth),
   define("pg_backend_pid()", "int4", ({ owner }) => owner.processId),
   define("version()", "text", () => `PostgreSQL ${serverVersion} (Althing)`),
   define("session_user()", "name", ({ owner }) => owner.roles.sessionUser),

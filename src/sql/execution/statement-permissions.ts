@@ -22,6 +22,7 @@ const classes: Readonly<Record<Exclude<SqlAction, "ddl">, readonly string[]>> = 
   read: [
     ...["SelectStmt", "PrepareStmt", "ExecuteStmt", "DeclareCursorStmt", "FetchStmt", "CopyStmt", "ExplainStmt"],
     "ListenStmt",
+    ...["DoStmt", "CallStmt"], // each of their statements is checked
   ],
   write: ["InsertStmt", "UpdateStmt", "DeleteStmt", "MergeStmt", "NotifyStmt", "VacuumStmt"],
 };

@@ -28,7 +28,7 @@ import { CatalogHeaderRow } from "./catalog-header.ts";
 import { SessionNames } from "./catalog-names.ts";
 import { CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
 import { referencesTo } from "./child-references.ts";
-import type { SessionContext, SessionExecution } from "./session-context.ts";
+import type { SessionContext, SessionExecution, StatementServices } from "./session-context.ts";
 import { type InnerStatements, StatementChanges } from "./statement-changes.ts";
 import { wallMicros } from "./wall-micros.ts";
 
@@ -61,13 +61,13 @@ export class Attempts {
 
 export class StatementSetup {
   readonly #session: SessionContext;
-  readonly #inner: InnerStatements;
+  readonly #inner: InnerStatements & Pick<StatementServices, "routines">;
   readonly header: CatalogHeaderRow;
   readonly temporary: TemporarySchema;
   #fixed: FixedEnvironment | undefined;
   readonly #pause = (): Promise<void> | undefined => this.#session.budget.pause();
 
-  constructor(session: SessionContext, inner: InnerStatements) {
+  constructor(session: SessionContext, inner: InnerStatements & Pick<StatementServices, "routines">) {
     this.#session = session;
     this.#inner = inner;
     this.header = new CatalogHeaderRow(session.database.oid, session.services.leases);
@@ -137,7 +137,7 @@ export class StatementSetup {
     }
     const { clock, types, names } = this.#fixed;
     const { timeZones, random, kernels } = services;
-    const statementTimestamp = this.now();
+    const statementTimestamp = this.#inner.routines.startedAt ?? this.now();
     const transactionTimestamp = block?.startedAt ?? statementTimestamp;
     const { values } = settings;
     return {
@@ -246,6 +246,7 @@ export class StatementSetup {
       parameters,
       reads: checked,
       writes: checked,
+      routines: this.#inner.routines,
       memoryBytesMax: settings.number("work_mem") * PLANNED_ROWS_BYTES,
       batchSizes: services.batchSizes,
       loops: loopOptionsOf(settings.get("althing.generated_loops")),

@@ -67,7 +67,9 @@ export function resetSetting(session: SessionContext, name: string, isLocal: boo
 }
 
 /** 25001 for a statement that a rollback cannot undo, unless it is the first of its transaction. */
-export function checkOutsideBlock({ isInBlock, block }: SessionContext, what: string): void {
+export function checkOutsideBlock({ isInBlock, block, runner }: SessionContext, what: string): void {
+  if (runner.routines.isRunning && block?.isExplicit !== true)
+    throw new SqlError("25001", `${what} cannot be executed from a function`);
   if (isInBlock) throw new SqlError("25001", `${what} cannot run inside a transaction block`);
   if (block?.isUntouched === false) throw new SqlError("25001", `${what} cannot be executed within a pipeline`);
 }

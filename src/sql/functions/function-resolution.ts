@@ -117,7 +117,7 @@ export function resolveFunction(
 const hasNames = ({ argumentNames = [] }: CallForm): boolean => argumentNames.some((name) => name !== undefined);
 
 /** Returns no candidate if the definition does not accept this number of arguments, or these names. */
-function candidateOf(
+export function candidateOf(
   definition: FunctionDefinition,
   count: number,
   { argumentNames, isVariadic = false }: CallForm,

@@ -47,6 +47,7 @@ function planBound(binding: Binding, { node, columns }: BoundQuery): OperatorPla
     reads: [...binding.reads],
     isWriting: binding.isWriting,
     usesSession: binding.usesSession,
+    callsVolatile: binding.callsVolatile,
     resolvesNames: binding.resolvesNames,
     isReusable: binding.isReusable,
     isDirect: operator.isDirect === true && !binding.isWriting,

@@ -10,6 +10,7 @@ import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { Authority } from "../catalog/authority.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { DatabaseStatistics, Oid, Table } from "../catalog/relation.ts";
+import type { Volatility } from "../functions/resolved-call.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { LockWait, StatementReads, StatementWrites, StoredRow } from "../storage/statement-reads.ts";
@@ -42,6 +43,8 @@ export interface PlanContext {
   readonly parameterTypes: readonly Oid[];
   /** A simple query has no parameters, so $1 is an error in it. Default: it may have some. */
   readonly hasParameters?: boolean;
+  /** The `RoutineVariables` of `bind/binding.ts`, for a statement of a routine. */
+  readonly variables?: object | undefined;
   /** Functions that need the session, such as nextval and set_config. */
   readonly sessionFunctions?: ReadonlyMap<string, readonly SessionFunction[]>;
   /** Finds a table or view of `pg_catalog` or `information_schema`. `schemas` are searched in order. */
@@ -82,6 +85,8 @@ export interface SessionFunction {
   readonly argumentTypes: readonly SqlType[];
   readonly resultType: SqlType;
   readonly isStrict: boolean;
+  /** Set for a user-defined function. */
+  readonly routine?: { readonly oid: Oid; readonly volatility: Volatility };
   /** Users can observe how often it is called, as with `nextval` and advisory locks. */
   readonly hasSideEffects?: boolean;
   readonly evaluate: (execution: Execution, ...args: readonly SqlValue[]) => SqlValue | Promise<SqlValue>;
@@ -157,6 +162,8 @@ export interface QueryPlan {
   readonly isWriting: boolean;
   /** It calls a `SessionFunction` or reads a `VirtualTable`. */
   readonly usesSession: boolean;
+  /** It calls a volatile routine, which may write. */
+  readonly callsVolatile: boolean;
   /** It looks up names at run time, as `to_regclass` does, so its catalog must be current even if it reads no row. */
   readonly resolvesNames: boolean;
   /** False if a constant depends on the time or on settings ('now'::timestamptz): the plan may run only once. */

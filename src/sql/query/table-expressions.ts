@@ -52,7 +52,8 @@ function mayVary(e: Expression): boolean {
   const varies = (cast: ResolvedCast | undefined): boolean =>
     cast === undefined || (cast.volatility !== "immutable" && !isFloatText(cast.from, cast.to));
   if (e.type === "cast") return varies(e.cast);
-  if (e.type !== "call" || e.call.volatility === "immutable") return e.type === "session-call";
+  if (e.type === "session-call") return e.call.routine?.volatility !== "immutable";
+  if (e.type !== "call" || e.call.volatility === "immutable") return false;
   return e.call.name !== "||" || e.args.some(({ dataType }) => varies(findCast(dataType, e.dataType, "explicit")));
 }
 

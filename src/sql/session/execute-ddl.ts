@@ -145,6 +145,7 @@ async function attemptDdl<T>(
     text: statement.text,
     user,
     authority: session.roles.authority,
+    settings: session.settings,
     rows,
     execution,
     notice,

@@ -171,7 +171,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   get isInBlock(): boolean {
-    return this.#queries.isInScript || this.#block?.isExplicit === true;
+    return this.#queries.isInScript || this.#block?.isExplicit === true || this.runner.routines.isRunning;
   }
 
   report(): void {

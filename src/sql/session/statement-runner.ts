@@ -24,6 +24,7 @@ import type { StatementChange } from "../dml/plan-change.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { ConstraintChecks } from "../execution/constraint-checks.ts";
+import { undoNestedEffects } from "../execution/nested-effects.ts";
 import { DescribedPlan, PlanCache } from "../execution/plan-cache.ts";
 import {
   hasSameColumns,
@@ -42,6 +43,7 @@ import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } fro
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { type PlanContext, RowChanged } from "../query/query-plan.ts";
+import { RoutineRunner } from "../routines/routine-runner.ts";
 import { addsOnlyChecks, alterTableOnline, type Definition } from "../schema-change/alter-table-online.ts";
 import { createIndexOnline } from "../schema-change/create-index-online.ts";
 import { changeOnline } from "../schema-change/online-change.ts";
@@ -57,11 +59,14 @@ import { alteredRelation, executeDdl } from "./execute-ddl.ts";
 import { executeTruncate } from "./execute-truncate.ts";
 import { runFrom, withFirst } from "./first-rows.ts";
 import { FollowerReads } from "./follower-reads.ts";
+import { parseText } from "./parse-text.ts";
 import { TemplatePlans } from "./template-plans.ts";
 import { discardTemporary, runCommitActions } from "./temporary-tables.ts";
 
 /** A simple query has no description. */
 export type DirectStatement = Pick<Prepared, "statement" | "parameterTypes"> & Partial<Prepared>;
+
+const NESTED: RunOptions = { index: 0, parameters: [], parameterTypes: [], mayCommit: false };
 
 interface ChangeResult {
   readonly rows: BufferedRows;
@@ -72,6 +77,7 @@ export class StatementRunner implements StatementServices {
   readonly setup: StatementSetup;
   readonly constraints: ConstraintChecks;
   readonly session: SessionContext;
+  readonly routines: RoutineRunner;
   readonly #plans: StatementPlans;
   readonly #templates: TemplatePlans;
   readonly #direct: DirectReads;
@@ -80,6 +86,7 @@ export class StatementRunner implements StatementServices {
 
   constructor(session: SessionContext) {
     this.session = session;
+    this.routines = new RoutineRunner(session);
     this.setup = new StatementSetup(session, this);
     this.#plans = new StatementPlans(session);
     this.constraints = new ConstraintChecks(this.setup);
@@ -268,7 +275,20 @@ export class StatementRunner implements StatementServices {
     const isPlainQuery = planned.type === "query" && !planned.plan.isWriting && block.level === "read-committed";
     const mayBeStale = isPlainQuery && (isSingleStatement || block.isReadOnly) && !block.transaction.hasWritten;
     const staleAt = this.#followerReads.snapshot(this.session.settings, mayBeStale);
-    if (staleAt !== undefined) execution.statement.readAt(staleAt);
+    if (staleAt !== undefined && planned.type === "query" && !planned.plan.callsVolatile)
+      execution.statement.readAt(staleAt);
+    return yield* this.runPlanned(planned, statement, execution, isSingleStatement, options);
+  }
+
+  *runPlanned(
+    planned: PlannedStatement,
+    statement: ParsedStatement,
+    execution: SessionExecution,
+    isSingleStatement = false,
+    options: RunOptions = NESTED,
+  ): Coroutine<StatementRun> {
+    assert(planned.type !== "other", "only queries and changes come here");
+    const { block, catalog } = execution;
     if (planned.type === "query")
       return yield* this.#query(planned.plan, statement, execution, isSingleStatement, options);
     if (block.isReadOnly && !changesOnlyTemporary(planned.plan, catalog))
@@ -348,7 +368,8 @@ export class StatementRunner implements StatementServices {
     // As for changes, the statement must remain retryable (sql-session/safe-retry).
     if (plan.locksByKey && (isSingleStatement || execution.block.isExplicit)) execution.checked.mayLockByKey();
     const rows = this.session.services.threads?.run(plan, statement, execution, options) ?? plan.run(execution);
-    if (!plan.isWriting) {
+    // A function may write, so its transaction commits before the client sees a row.
+    if (!plan.isWriting && !(plan.callsVolatile && rowsRequested === Number.POSITIVE_INFINITY)) {
       const next = rowsRequested === 0 ? [] : rows.next(rowsRequested);
       const first = next instanceof Promise ? yield* awaited(next) : next;
       if (first !== undefined) {
@@ -365,10 +386,11 @@ export class StatementRunner implements StatementServices {
         yield* awaited(execution.checked.check());
         return { type: "rows", columns, rows: withFirst([first, second], rows), tag: "SELECT" };
       }
-      if (isSingleStatement && !execution.block.hasChanged) this.session.rollBack(); // it has only read
+      const { hasChanged, transaction } = execution.block;
+      if (isSingleStatement && !hasChanged && !transaction.hasWritten) this.session.rollBack(); // it has only read
       return runOfRows(columns, [], "SELECT", false);
     }
-    checkWritable(this.session, execution.block, "SELECT FOR UPDATE");
+    if (plan.isWriting) checkWritable(this.session, execution.block, "SELECT FOR UPDATE");
     const all = new BufferedRows(execution, columns);
     try {
       yield* all.collect(rows);
@@ -448,6 +470,11 @@ export class StatementRunner implements StatementServices {
     return await executeDdl(this, statement, block, work, false);
   }
 
+  async parse(text: string): Promise<readonly ParsedStatement[]> {
+    const parsed = await parseText(this.session, text, false);
+    return Array.from({ length: parsed.count }, (_, i) => parsed.at(i));
+  }
+
   discardTemporary(): Promise<void> {
     return discardTemporary(this);
   }
@@ -497,7 +524,7 @@ export class StatementRunner implements StatementServices {
 }
 
 /** A read-only transaction may change temporary tables. */
-function changesOnlyTemporary({ table, written }: StatementChange, catalog: CatalogVersion): boolean {
+function changesOnlyTemporary({ table, written }: StatementChange, catalog: SessionExecution["catalog"]): boolean {
   return isTemporary(table) && written.every((oid) => isTemporary(catalog.objectOf(oid) ?? { oid }));
 }
 
@@ -507,19 +534,23 @@ function descriptionOf(planned: PlannedStatement, usesCachedCatalog: boolean): S
 }
 
 /** Frees what a failed statement holds. If it may be retried, also undoes its writes (sql-session/safe-retry). */
-function* discard({ statement }: SessionExecution, rows: BufferedRows, error: unknown): Coroutine<void> {
+function* discard(execution: SessionExecution, rows: BufferedRows, error: unknown): Coroutine<void> {
+  const { statement } = execution;
   yield* awaited(rows.close());
   statement.writes.close();
   if (error instanceof RowChanged || error instanceof CatalogOutdated) yield* awaited(statement.writes.undo());
+  if (error instanceof RowChanged || error instanceof CatalogOutdated) undoNestedEffects(execution);
   if (error instanceof RowChanged) statement.abandon();
 }
 
 /** Fails with CatalogOutdated, after which the statement may be retried. */
-function* recheckCatalog({ checked, statement }: SessionExecution): Coroutine<void> {
+function* recheckCatalog(execution: SessionExecution): Coroutine<void> {
+  const { checked, statement } = execution;
   try {
     yield* awaited(checked.check());
   } catch (error) {
     if (error instanceof CatalogOutdated) yield* awaited(statement.writes.undo());
+    if (error instanceof CatalogOutdated) undoNestedEffects(execution);
     throw error;
   }
 }

@@ -89,6 +89,7 @@ const definitions: readonly Definition[] = [
   define("application_name", text, "", "The application name that the client reports.", reported),
   define("bytea_output", choice("hex", "escape"), "hex", "How bytea is written."),
   define("check_function_bodies", boolean, "on"),
+  define("plpgsql.check_asserts", boolean, "on", "Whether ASSERT checks its condition."),
   define("client_encoding", text, "UTF8", "UTF8, or SQL_ASCII for no conversion.", reported),
   define("client_min_messages", choice(...messages), "notice", "Which messages the client gets."),
   define("DateStyle", { type: "date-style" }, "ISO, MDY", "How dates are written and read.", reported),
@@ -387,6 +388,17 @@ export class SessionSettings {
   /** Drops the SET LOCAL values at the end of a transaction. */
   withoutLocal(): SessionSettings {
     return this.#state.local.size === 0 ? this : new SessionSettings({ ...this.#state, local: empty });
+  }
+
+  /** Restores the SET LOCAL values of `before` for these names, at the end of a routine with SET clauses. */
+  withLocalsOf(before: SessionSettings, names: readonly string[]): SessionSettings {
+    const local = new Map(this.#state.local);
+    for (const key of names.map(keyOf)) {
+      const value = before.#state.local.get(key);
+      if (value === undefined) local.delete(key);
+      else if (local.has(key)) local.set(key, value); // otherwise a plain SET has replaced it
+    }
+    return new SessionSettings({ ...this.#state, local });
   }
 
   #with(key: string, value: string, isLocal: boolean): SessionSettings {

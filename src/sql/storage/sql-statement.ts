@@ -224,6 +224,12 @@ export class SqlStatement implements StatementWrites {
     );
   }
 
+  /** Takes the snapshot before a nested statement writes, so that a retry undoes those writes too. */
+  markStart(): MaybePromise<void> {
+    const known = andThen(this.timestamp(), () => this.#snapshot);
+    return andThen(known, (snapshot) => this.writes.startsAt(snapshot?.written ?? 0));
+  }
+
   /** True if the transaction still relies on a lease of an older catalog version. */
   hasLeaseBefore(version: number): boolean {
     return this.#context.leases.hasLeaseBefore(version);

@@ -89,6 +89,16 @@ export class WriteSet {
     return this.#changes.size >= largeKeys || this.#bytes >= segmentBytes;
   }
 
+  /** True if there are writes that `flush` can send while the statement continues. */
+  get hasBuffered(): boolean {
+    return this.#changes.size > 0;
+  }
+
+  /** Makes `undo` also undo what other statements write from this position on. */
+  startsAt(written: number): void {
+    this.#start = written;
+  }
+
   /** Returns true if the write has gone to the stream. */
   #streamed(kind: WriteKind, key: Uint8Array, value: Uint8Array): boolean {
     if (this.#stream === undefined) this.#bytes += key.length + value.length;

@@ -22,11 +22,13 @@ export interface ParsedStatement {
   readonly more?: MoreRows;
   /** For a nested statement: an id that is unique within the text. */
   readonly inner?: string;
+  /** For a statement of a routine: `PlanContext.variables`. Its plan is not cached by its text. */
+  readonly variables?: object | undefined;
 }
 
 /** A nested statement, such as a cursor's query. It runs as parsed, so error positions refer to the user's text. */
-export function innerStatement(node: Node, { text }: ParsedStatement): ParsedStatement {
-  return { node, text, inner: `${tagOf(node)} ${startOfNode(node) ?? JSON.stringify(node)}` };
+export function innerStatement(node: Node, { text, variables }: ParsedStatement): ParsedStatement {
+  return { node, text, variables, inner: `${tagOf(node)} ${startOfNode(node) ?? JSON.stringify(node)}` };
 }
 
 /** Further lists of `VALUES`. */

@@ -41,6 +41,8 @@ export async function describe(
 ): Promise<StatementDescription> {
   if (statement !== undefined && isPlannable(statement.node))
     return await session.runner.describe(statement, bound, usesCachedCatalog);
+  if (statement !== undefined && "CallStmt" in statement.node)
+    return await session.runner.routines.describe(statement, bound);
   const columns = statement && resultColumnsOf(session, statement.node);
   const query = statement?.text.includes("$") === true ? queryIn(statement.node) : undefined;
   if (statement === undefined || query === undefined) {
@@ -73,6 +75,7 @@ export function runUtility(
 ): MaybePromise<StatementRun> {
   const { node } = statement;
   if ("TransactionStmt" in node) return runCoroutine(controlTransaction(session, node.TransactionStmt));
+  if ("DoStmt" in node || "CallStmt" in node) return session.runner.routines.run(statement, options);
   return runOther(session, statement, options);
 }
 

@@ -25,6 +25,8 @@ export interface SqlNotice {
   readonly severity: "DEBUG" | "LOG" | "INFO" | "NOTICE" | "WARNING";
   readonly sqlState: string;
   readonly message: string;
-  readonly detail?: string;
-  readonly hint?: string;
+  readonly detail?: string | undefined;
+  readonly hint?: string | undefined;
+  /** The routines that were running. */
+  readonly where?: string;
 }

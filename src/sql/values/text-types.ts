@@ -198,6 +198,16 @@ export const unknownType: SqlType = defineType({
   length: -2,
 });
 
+/** The name of a cursor. */
+export const refcursorType: SqlType = defineType({
+  ...textual,
+  oid: 1790,
+  name: "refcursor",
+  category: "U",
+  arrayOid: 2201,
+  isComparable: false,
+});
+
 export const cstringType: SqlType = defineType({
   ...textual,
   oid: 2275,

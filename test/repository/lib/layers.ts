@@ -52,6 +52,7 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["schema-change"],
     ["system"],
     ["utility"],
+    ["routines"],
     ["session"],
   ],
   protocols: [["."], ["http2", "aws"], ["http"], ["grpc"], ["etcd", "pg", "s3"], ["api"], ["console"]],

@@ -42,6 +42,18 @@ export interface Binders {
   query(binding: Binding, scope: NameScope, statement: SelectStmt, options?: SelectOptions): BoundQuery;
 }
 
+/** The parameters and variables of the routine whose SQL is bound. */
+export interface RoutineVariables {
+  /** They are visible only in this text, and not in the views and stored expressions that it uses. */
+  readonly text: string;
+  /** What a name means that is both a column and a variable. */
+  readonly conflicts: "error" | "use_variable" | "use_column";
+  /** `$1` is a name too. `isOptional`: a missing field is no error, because there is a column of this name. */
+  find(binding: Binding, names: readonly string[], isOptional: boolean): Expression | undefined;
+  /** A transition table, as an array of rows. */
+  relation?(binding: Binding, name: string): Expression | undefined;
+}
+
 export interface BoundQuery {
   readonly node: QueryNode;
   /** The result columns. Rows of `node` may have more variables. */
@@ -69,6 +81,11 @@ export class Binding {
   /** False if a constant depends on settings or the current time, so the plan is valid for one execution only. */
   isReusable = true;
   trace: BindTrace | undefined;
+  /** It calls a volatile routine, which may write. */
+  callsVolatile = false;
+  /** The SQL functions that are being inlined, and the parameters of the innermost one. */
+  inlining: readonly Oid[] = [];
+  inlinedVariables: RoutineVariables | undefined;
   readonly #types = new Map<string, SqlType>();
   #variables = 0;
   #depth = 0;
@@ -87,6 +104,11 @@ export class Binding {
       if (type === undefined) throw new SqlError("42704", `type with OID ${oid} does not exist`);
       return type.name === "unknown" ? undefined : type;
     });
+  }
+
+  get variables(): RoutineVariables | undefined {
+    const variables = this.inlinedVariables ?? (this.context.variables as RoutineVariables | undefined); // by contract
+    return variables?.text === this.text ? variables : undefined;
   }
 
   /** Marks the plan as not reusable. Also informs the planner of a DML statement, which has several bindings. */
@@ -135,7 +157,8 @@ export class Binding {
   }
 
   checkParameter(number: number, location: number | undefined): void {
-    if (number >= 1 && number <= parametersMax && this.context.hasParameters !== false) return;
+    if (number >= 1 && number <= parametersMax && this.context.hasParameters !== false && this.variables === undefined)
+      return;
     throw this.error("42P02", `there is no parameter $${number}`, location);
   }
 

@@ -2,7 +2,9 @@
  * Binds function calls: scalar, set-returning, aggregate and window functions.
  * Source  PostgreSQL 15, src/backend/parser/parse_func.c and parse_agg.c.
  */
+
 import type { FuncCall, GroupingFunc, Node } from "@pgsql/types";
+import type { CallForm } from "../../functions/function-resolution.ts";
 import type { ResolvedAggregate } from "../../functions/resolved-call.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as, namesOf } from "../../syntax/node-tag.ts";
@@ -13,9 +15,12 @@ import type { Binding } from "./binding.ts";
 import { bindCondition, coerce, recordOf, resolveUnknown } from "./coercion.ts";
 import { callOf, convertArguments } from "./operations.ts";
 import { type FoundRoutine, findFunction } from "./resolution.ts";
+import { routineExpression, routineSet } from "./routine-calls.ts";
+import { type ResolvedRoutine, resolveRoutine } from "./routine-resolution.ts";
 import type { Clause, NameScope } from "./scope.ts";
 import { checkSortable, keyOfSort, sortKey } from "./sort-keys.ts";
 import { findType } from "./type-names.ts";
+import { aggregateOf } from "./user-aggregates.ts";
 import { windowOf } from "./windows.ts";
 
 export function bindCall(binding: Binding, scope: NameScope, node: FuncCall): Expression {
@@ -28,7 +33,10 @@ export function bindCall(binding: Binding, scope: NameScope, node: FuncCall): Ex
     binding.binders.expression(binding, scope, as(arg, "NamedArgExpr")?.arg ?? arg),
   );
   const sorted = node.agg_within_group === true ? orderOf(binding, scope, node.agg_order) : [];
-  const routine = findRoutine(binding, names, [...args, ...sorted.map(({ expression }) => expression)], node);
+  const all = [...args, ...sorted.map(({ expression }) => expression)];
+  const user = binding.at(location, () => resolveRoutine(binding, names, all, formOf(node)));
+  if (user?.call.routine.routineKind === "aggregate") return bindUserAggregate(binding, scope, node, user);
+  const routine = user === undefined ? findRoutine(binding, names, all, node) : ({ type: "user", user } as const);
   if (routine.type === "aggregate") checkAggregateForm(binding, node, routine.call);
   if (routine.type === "aggregate" && node.over === undefined) {
     return bindAggregate(binding, scope, node, routine.call, args, sorted);
@@ -59,6 +67,10 @@ export function bindCall(binding: Binding, scope: NameScope, node: FuncCall): Ex
       const converted = convertArguments(binding, call, args, location);
       return { type: "session-call", call, args: converted, dataType: call.resultType, typmod: -1, location };
     }
+    case "user":
+      return routine.user.call.routine.returnsSet
+        ? bindSet(binding, scope, routineSet(binding, routine.user, location), location)
+        : routineExpression(binding, routine.user, location);
     case "cast":
       return routine.expression;
     case "set":
@@ -66,6 +78,18 @@ export function bindCall(binding: Binding, scope: NameScope, node: FuncCall): Ex
     case "aggregate":
       throw new TypeError("unreachable: aggregates were bound above");
   }
+}
+
+export const formOf = (node: FuncCall): CallForm => ({
+  isVariadic: node.func_variadic === true,
+  argumentNames: (node.args ?? []).map((arg) => as(arg, "NamedArgExpr")?.name),
+});
+
+function bindUserAggregate(binding: Binding, scope: NameScope, node: FuncCall, user: ResolvedRoutine): Expression {
+  const { collect, finish } = aggregateOf(binding, user);
+  checkAggregateForm(binding, node, collect);
+  if (node.over === undefined) return finish(bindAggregate(binding, scope, node, collect, user.args, []));
+  return finish(bindWindowCall(binding, scope, node, { type: "aggregate", call: collect }, user.args));
 }
 
 function aggregateSyntaxOf(node: FuncCall): string | undefined {
@@ -130,10 +154,7 @@ function findRoutine(
   const [first] = args;
   const name = names.at(-1) ?? "";
   return binding.at(node.location, () => {
-    const found = findFunction(binding, names, args, {
-      isVariadic: node.func_variadic === true,
-      argumentNames: (node.args ?? []).map((arg) => as(arg, "NamedArgExpr")?.name),
-    });
+    const found = findFunction(binding, names, args, formOf(node));
     if (found.type !== "missing") return found;
     const type = args.length === 1 ? findType(binding, names.length > 1 ? names.at(-2) : undefined, name) : undefined;
     const expression = type && first && coerce(binding, first, type, { context: "explicit" });
@@ -333,8 +354,8 @@ function bindSet(binding: Binding, scope: NameScope, set: SetFunction, location:
     throw binding.error("0A000", `set-returning functions are not allowed in ${scope.clause}`, location);
   }
   // Identical calls return identical rows in lockstep. Merging them also lets GROUP BY match them.
-  const keyOfSet = ({ call, args }: SetFunction): string => `${call.name}(${args.map(keyOf).join()})`;
-  const key = set.args.some(isVolatile) ? undefined : keyOfSet(set);
+  const keyOfSet = ({ call, args }: SetFunction): string => `${call.oid}${call.name}(${args.map(keyOf).join()})`;
+  const key = set.args.some(isVolatile) || set.call.volatility === "volatile" ? undefined : keyOfSet(set);
   const existing = scope.sets.find((other) => keyOfSet(other) === key);
   if (existing === undefined) scope.sets.push(set);
   return variableOf((existing ?? set).variables[0] as SetFunction["variables"][number], location);

@@ -15,7 +15,7 @@ import { folded } from "../../values/folding.ts";
 import { type CompositeField, type CompositeType, isComposite } from "../../values/record-type.ts";
 import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { startOf } from "../bound/expression.ts";
+import { startOf, variableOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { withDomainChecks, withPartChecks } from "./domain-checks.ts";
@@ -58,6 +58,9 @@ function convert(
   if (e.dataType.oid === to.oid) return applyTypmod(e, typmod, isExplicit);
   if (to.name === "any" || to.name === "unknown") return e;
   if (e.type === "row" && e.dataType.name === "record" && isComposite(to)) return asComposite(binding, e, to, context);
+  const fields =
+    e.dataType.name === "record" && isComposite(to) ? (e.dataType as Partial<CompositeType>).fields : undefined;
+  if (fields !== undefined && isComposite(to)) return recordAsComposite(binding, e, fields, to, context);
   const cast = findCast(e.dataType, to, context);
   if (cast === undefined) return undefined;
   if (cast.isRelabel) {
@@ -71,6 +74,23 @@ function convert(
 export function recordOf(binding: Binding, fields: readonly CompositeField[]): SqlType {
   const type: CompositeType = { ...binding.type("record"), fields };
   return type;
+}
+
+/** A record whose fields are known, such as a variable of a routine. */
+function recordAsComposite(
+  binding: Binding,
+  value: Expression,
+  fields: readonly CompositeField[],
+  to: CompositeType,
+  context: CastContext,
+): Expression {
+  const variable = binding.variable("record", value.dataType);
+  const argument = variableOf(variable);
+  const args = fields.map(
+    ({ type, typmod }, index): Expression => ({ type: "field", argument, index, dataType: type, typmod }),
+  );
+  const body = asComposite(binding, { type: "row", args, dataType: value.dataType, typmod: -1 }, to, context);
+  return { type: "let", variable, value, body, dataType: to, typmod: -1, location: value.location };
 }
 
 /** `ROW(1, 'a')::pair`, field by field. */

@@ -26,8 +26,9 @@ import { coerce, coerceTo, commonTypmod, recordOf, resolveUnknown, toBoolean, un
 import { checkedInput, isPopulating } from "./domain-checks.ts";
 import { findColumn, findQualified, findTable, missingColumn, missingTable } from "./names.ts";
 import { bindOperation, compareRows, operation } from "./operations.ts";
+import { columnOrVariable, fieldsOfType } from "./routine-variables.ts";
 import type { NameScope, ScopeTable } from "./scope.ts";
-import { bindSubscripts } from "./subscripts.ts";
+import { bindSubscripts, fieldsOf } from "./subscripts.ts";
 import { typeOf } from "./type-names.ts";
 
 export function bindExpression(binding: Binding, scope: NameScope, node: Node): Expression {
@@ -39,13 +40,15 @@ export function bindExpression(binding: Binding, scope: NameScope, node: Node): 
 function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
   const bind = (child: Node): Expression => bindExpression(binding, scope, child);
   const bool = binding.type("bool");
-  if ("ColumnRef" in node) return bindColumn(binding, scope, node.ColumnRef);
+  if ("ColumnRef" in node) return bindName(binding, scope, node.ColumnRef);
   if ("A_Const" in node) return bindConstant(binding, node.A_Const);
   if ("A_Expr" in node) return bindOperation(binding, scope, node.A_Expr);
   if ("FuncCall" in node) return checkedResult(binding, node.FuncCall, bindCall(binding, scope, node.FuncCall));
   if ("TypeCast" in node) return bindCast(binding, scope, node.TypeCast);
   if ("ParamRef" in node) {
     const { number = 0, location } = node.ParamRef;
+    const variable = binding.variables?.find(binding, [`$${number}`], false);
+    if (variable !== undefined) return { ...variable, location };
     binding.checkParameter(number, location);
     while (binding.parameters.length < number) binding.parameters.push(undefined);
     const dataType = binding.parameters[number - 1] ?? binding.type("unknown");
@@ -142,6 +145,13 @@ function conditional<T>(scope: NameScope, work: () => T): T {
   }
 }
 
+function bindName(binding: Binding, scope: NameScope, reference: ColumnRef): Expression {
+  const { variables } = binding;
+  if (variables === undefined) return bindColumn(binding, scope, reference);
+  const name = { names: namesOf(reference.fields?.filter((field) => "String" in field)), location: reference.location };
+  return columnOrVariable(binding, variables, name, () => bindColumn(binding, scope, reference));
+}
+
 function bindColumn(binding: Binding, scope: NameScope, { fields = [], location }: ColumnRef): Expression {
   if (fields.some((field) => "A_Star" in field)) {
     // Outside a column list, `t.*` is a whole-row reference.
@@ -174,6 +184,7 @@ function bindColumn(binding: Binding, scope: NameScope, { fields = [], location 
 /** A whole-row reference: `SELECT t FROM t`. */
 export function wholeRow(binding: Binding, table: ScopeTable): Expression {
   const [only] = table.columns;
+  if (table.value !== undefined) return table.value;
   if (table.isScalar === true && only !== undefined) return only.expression;
   // a table has its own row type, with named fields
   const { relation } = table;
@@ -228,8 +239,12 @@ function tablesOfStar(binding: Binding, scope: NameScope, { fields = [], locatio
     return tables;
   }
   const table = findTable(binding, scope, names.at(-2), name, location);
-  if (table === undefined) throw missingTable(binding, scope, name, location);
-  return [table];
+  if (table !== undefined) return [table];
+  const record = binding.variables?.find(binding, names, false);
+  if (record === undefined) throw missingTable(binding, scope, name, location);
+  if (record.dataType.name === "record" && fieldsOfType(record.dataType) === undefined)
+    throw binding.error("55000", `record "${name}" is not assigned yet`);
+  return [{ name, columns: fieldsOf(binding, record), hasPlainColumns: true, value: record }];
 }
 
 function bindConstant(binding: Binding, constant: A_Const): Expression {

@@ -2,6 +2,7 @@
  * Binds FROM: tables, views, CTEs, subqueries, functions and joins.
  * Source  PostgreSQL 15, src/backend/parser/parse_clause.c and parse_relation.c.
  */
+
 import type { Alias, JoinExpr, Node, RangeFunction, RangeSubselect, RangeVar } from "@pgsql/types";
 import type { Relation, Table, View } from "../../catalog/relation.ts";
 import { withSystemSchema } from "../../catalog/system-relations.ts";
@@ -13,12 +14,13 @@ import { constantOf, locationOfVariable, passThrough, readsAny, variableOf } fro
 import { idsOf, someExpression, variablesOf, visitExpressions } from "../bound/query-node.ts";
 import type { VirtualTable } from "../query-plan.ts";
 import type { Binding } from "./binding.ts";
-import { setFunction } from "./calls.ts";
+import { formOf, setFunction } from "./calls.ts";
 import { resolveUnknown, toBoolean, unify } from "./coercion.ts";
 import { columnName } from "./column-names.ts";
 import { operation } from "./operations.ts";
-import { bindRecords, withFields } from "./record-functions.ts";
+import { bindRecords, routineInFrom, transitionRows, withFields } from "./record-functions.ts";
 import { findFunction } from "./resolution.ts";
+import { resolveRoutine } from "./routine-resolution.ts";
 import { type Clause, NameScope, type ScopeColumn, type ScopeTable } from "./scope.ts";
 
 export interface FromItem {
@@ -109,6 +111,11 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar): 
     }));
     const node: QueryNode = { type: "cte-scan", cte: entry.cte, variables, isWorkTable: entry.isWorkTable };
     return withPresence(binding, node, [tableOf(binding, alias, relname, variables)]);
+  }
+  const transition = schemaname === undefined ? binding.variables?.relation?.(binding, relname) : undefined;
+  if (transition !== undefined) {
+    const rows = transitionRows(binding, relname, transition);
+    return withPresence(binding, rows, [tableOf(binding, alias, relname, variablesOf(rows))]);
   }
   const virtual = findVirtual(binding, schemaname, relname);
   if (virtual !== undefined) return bindVirtual(binding, virtual, alias);
@@ -283,6 +290,9 @@ function bindFunctions(
       throw binding.error("42601", "WITH ORDINALITY cannot be used with a column definition list");
     if (functions.length > 1)
       throw binding.error("42601", "ROWS FROM() with multiple functions cannot have a column definition list");
+  }
+  const userSets = functions.map((item) => userFunction(binding, innerScope, item, coldeflist));
+  if (coldeflist !== undefined && userSets[0] === undefined) {
     const node = as(as(functions[0], "List")?.items?.[0], "FuncCall");
     const name = namesOf(node?.funcname).at(-1) ?? "";
     const args = (node?.args ?? []).map((arg) => binding.binders.expression(binding, innerScope, arg));
@@ -292,7 +302,13 @@ function bindFunctions(
   const sets: SetFunction[] = [];
   const scalars: Computed[] = [];
   let scalarName: string | undefined;
-  for (const item of functions) {
+  for (const [i, item] of functions.entries()) {
+    const user = userSets[i];
+    if (user !== undefined) {
+      sets.push(user);
+      if (user.columns[0]?.name === user.call.name) scalarName = user.call.name;
+      continue;
+    }
     const [call, definitions] = as(item, "List")?.items ?? [item];
     if (definitions !== undefined && Object.keys(definitions).length > 0)
       throw notSupported("a column definition list");
@@ -344,6 +360,24 @@ function bindFunctions(
   const ownName = isScalar && scalarName !== undefined && alias?.colnames === undefined ? alias?.aliasname : undefined;
   const columns = table.columns.map((column, i) => (i === 0 ? { ...column, name: ownName ?? column.name } : column));
   return { node, tables: [{ ...table, columns, isScalar: isScalar && count === undefined }] };
+}
+
+/** undefined: it is not a call of a user-defined function. */
+function userFunction(
+  binding: Binding,
+  scope: NameScope,
+  item: Node,
+  outer: readonly Node[] | undefined,
+): SetFunction | undefined {
+  const [call, definitions] = as(item, "List")?.items ?? [item];
+  const node = as(call, "FuncCall");
+  const names = namesOf(node?.funcname);
+  if (node === undefined || binding.catalog.routines(names.at(-1) ?? "").length === 0) return undefined;
+  const args = (node.args ?? []).map((arg) =>
+    binding.binders.expression(binding, scope, as(arg, "NamedArgExpr")?.arg ?? arg),
+  );
+  const resolved = binding.at(node.location, () => resolveRoutine(binding, names, args, formOf(node)));
+  return resolved && routineInFrom(binding, resolved, outer ?? as(definitions, "List")?.items, node.location);
 }
 
 // Joins

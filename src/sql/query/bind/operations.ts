@@ -144,7 +144,12 @@ export function convertArguments(
   location: number | undefined,
 ): readonly Expression[] {
   return args.map((arg, i) => {
-    if (arg.type === "parameter" && call.takesAny?.[i] === true && binding.parameters[arg.index] === undefined) {
+    if (
+      arg.type === "parameter" &&
+      isUnknown(arg) &&
+      call.takesAny?.[i] === true &&
+      binding.parameters[arg.index] === undefined
+    ) {
       const name = `$${arg.index + 1}`;
       throw binding.error("42P18", `could not determine data type of parameter ${name}`, arg.location, {
         hint: `Add a cast, for example ${name}::text.`,

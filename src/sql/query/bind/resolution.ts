@@ -7,6 +7,7 @@ import type { FunctionDefinition } from "../../functions/define-function.ts";
 import { functionsNamed, operatorsNamed } from "../../functions/function-catalog.ts";
 import {
   type CallForm,
+  candidateOf,
   kindOfFunction,
   type ResolvedFunction,
   resolveFunction,
@@ -17,6 +18,7 @@ import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { namesOf } from "../../syntax/node-tag.ts";
 import { isRangeType } from "../../values/range-types.ts";
+import { signatureNameOf } from "../../values/type-registry.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { SessionFunction } from "../query-plan.ts";
@@ -50,6 +52,23 @@ function withConstructors(
   const found = catalog.userType(name, schema === undefined ? searchPath : [schema]);
   const type = found && catalog.types.byOid(found.oid);
   return type !== undefined && isRangeType(type) ? [...others, ...constructorsOf(type)] : others;
+}
+
+/** The signatures with which user-defined functions of this name compete. */
+export function builtinCandidates(
+  binding: Binding,
+  names: readonly string[],
+  count: number,
+  form: CallForm,
+): readonly { readonly arguments: readonly string[] }[] {
+  const [name = "", schema] = names.toReversed();
+  const session = isUserSchema(binding, schema) ? [] : (binding.context.sessionFunctions?.get(name) ?? []);
+  return [
+    ...session
+      .filter(({ argumentTypes, extension }) => argumentTypes.length === count && extension === undefined)
+      .map(({ argumentTypes }) => ({ arguments: argumentTypes.map(({ oid }) => signatureNameOf(oid)) })),
+    ...visibleDefinitions(binding, schema, name, functionsNamed(name)).flatMap((it) => candidateOf(it, count, form)),
+  ];
 }
 
 const isUserSchema = ({ catalog }: Binding, schema: string | undefined): boolean =>

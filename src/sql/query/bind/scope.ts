@@ -44,6 +44,8 @@ export interface ScopeTable {
   readonly isNullable?: boolean;
   /** A whole-row reference yields the only column. Set for functions that return a scalar. */
   readonly isScalar?: boolean;
+  /** The whole row, if it is a value: the result of a function, or a variable of a routine. */
+  readonly value?: Expression | undefined;
 }
 
 /** The clause being bound, for errors such as "aggregate functions are not allowed in WHERE". */
@@ -68,6 +70,7 @@ export type Clause =
   | "window RANGE"
   | "window GROUPS"
   | "EXECUTE parameters"
+  | "CALL arguments"
   | "check constraints"
   | "DEFAULT expressions"
   | "column generation expressions"

@@ -22,9 +22,10 @@ import type {
   ResolvedCast,
   ResolvedSetCall,
 } from "../../functions/resolved-call.ts";
+import type { MaybePromise } from "../../maybe-promise.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
-import type { ChangePlan, SessionFunction, VirtualTable } from "../query-plan.ts";
+import type { ChangePlan, Execution, SessionFunction, VirtualTable } from "../query-plan.ts";
 
 export interface Variable {
   readonly id: number;
@@ -188,6 +189,8 @@ export interface WindowFrame {
 
 export interface SetFunction {
   readonly call: ResolvedSetCall;
+  /** Replaces `call.rows` for a user-defined function. */
+  readonly sessionRows?: (execution: Execution, args: readonly SqlValue[]) => MaybePromise<readonly SqlValue[]>;
   readonly args: readonly Expression[];
   readonly variables: readonly Variable[];
   readonly columns: readonly OutputColumn[];

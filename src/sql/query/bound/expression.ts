@@ -283,7 +283,7 @@ function textOfKey(e: Expression): string {
     case "call":
       return `${e.call.name}/${e.call.argumentTypes.map(({ oid }) => oid).join("/")}(${children()})`;
     case "session-call":
-      return `${e.call.name}(${children()})`;
+      return `${e.call.routine?.oid ?? e.call.name}(${children()})`;
     case "cast":
     case "apply-typmod":
     case "relabel":

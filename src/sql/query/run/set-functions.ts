@@ -28,9 +28,10 @@ async function start(
   const values: SqlValue[] = [];
   for (const arg of args) values.push(await arg(row, runtime));
   if (set.call.isStrict && values.includes(null)) return [][Symbol.iterator]();
+  const rows = set.sessionRows && (await set.sessionRows(runtime.execution, values));
   const isSpread = set.variables.length > 1;
   return (function* () {
-    for (const value of set.call.rows(runtime.environment, ...values)) {
+    for (const value of rows ?? set.call.rows(runtime.environment, ...values)) {
       if (!isSpread) yield [value];
       else yield value === null ? set.variables.map(() => null) : (value as SqlRecord).fields;
     }

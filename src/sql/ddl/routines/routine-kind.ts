@@ -1,0 +1,176 @@
+/** Functions, procedures and aggregates as a kind of object (`../object-kind.ts`). */
+import type { Node, ObjectWithArgs, TypeName } from "@pgsql/types";
+import { inputTypesOf, type Routine } from "../../catalog/routine.ts";
+import { signatureOf } from "../../definitions/routine-definitions.ts";
+import { kindOfFunction } from "../../functions/function-resolution.ts";
+import { signatureType } from "../../query/bind/declared-types.ts";
+import { visibleRoutines } from "../../query/bind/routine-resolution.ts";
+import { statementsOf } from "../../query/bind/routine-variables.ts";
+import type { PlanContext } from "../../query/query-plan.ts";
+import { hasState, SqlError } from "../../sql-error.ts";
+import { as, namesOf, nodesOf } from "../../syntax/node-tag.ts";
+import type { SqlType } from "../../values/sql-type.ts";
+import { type DdlContext, isSystemSchema } from "../ddl-context.ts";
+import { expressionDependencies } from "../expression-dependencies.ts";
+import { type Dependency, dependsOn, keywordsOf, type NamedKind, type ObjectKind } from "../object-kind.ts";
+import { planBodyStatement } from "./validation.ts";
+
+export const routineKind: ObjectKind<Routine> & NamedKind<Routine> = {
+  catalog: "pg_proc",
+  within: (holder) => (holder.kind === "routine" ? [holder] : []),
+  describe: (routine, context) => `function ${signatureOf(context, routine)}`,
+  dependencies: (routine, context) => [
+    ...dependsOn(routine.schema, routine.resultType, ...routine.parameters.map(({ type }) => type)),
+    ...routine.parameters.flatMap((it) =>
+      it.default === undefined ? [] : expressionDependencies(context, it.default),
+    ),
+    ...dependsOn(
+      ...[routine.aggregate?.transition.oid, routine.aggregate?.final?.oid].filter((oid) => oid !== undefined),
+    ),
+    ...bodyDependencies(routine, context),
+  ],
+  find(ddl, name, { objectType, command, isOptional }) {
+    const found = findRoutine(ddl, as(name, "ObjectWithArgs") ?? {}, objectType, isOptional);
+    if (
+      found instanceof SqlError ||
+      found.routineKind !== "aggregate" ||
+      objectType !== "OBJECT_FUNCTION" ||
+      command !== "drop"
+    )
+      return found;
+    throw new SqlError("42809", `"${found.name}" is an aggregate function`, {
+      hint: "Use DROP AGGREGATE to drop aggregate functions.",
+    });
+  },
+  put: (ddl, routine) => ddl.change.put(routine),
+  rename: (ddl, routine, name) => move(ddl, { ...routine, name }),
+  setSchema: (ddl, routine, schema) => (schema === routine.schema ? undefined : move(ddl, { ...routine, schema })),
+};
+
+/** As in PostgreSQL, only a body in the standard's syntax depends on what it uses. */
+function bodyDependencies(routine: Routine, context: PlanContext): readonly Dependency[] {
+  if (routine.standardBody === undefined) return [];
+  const found: Dependency[] = [];
+  const add = (oid: number, column?: number): void => {
+    if (oid !== 0 && oid !== routine.oid) found.push({ oid, column });
+  };
+  const tracking: PlanContext = {
+    ...context,
+    onRelation: (_, oid) => add(oid),
+    onColumn: ({ tableOid, columnNumber }) => add(tableOid, columnNumber > 0 ? columnNumber : undefined),
+    onObject: (oid) => add(oid),
+  };
+  try {
+    for (const statement of statementsOf(routine)) planBodyStatement(tracking, routine, statement);
+  } catch (error) {
+    if (!(error instanceof SqlError) || error.sqlState.startsWith("57")) throw error;
+  }
+  return found;
+}
+
+/** The routine with the same schema, name and input types. */
+export function routineIn(ddl: DdlContext, like: Routine): Routine | undefined {
+  const key = inputTypesOf(like).join();
+  return ddl.change.catalog
+    .routines(like.name)
+    .find((it) => it.schema === like.schema && inputTypesOf(it).join() === key);
+}
+
+function move(ddl: DdlContext, routine: Routine): void {
+  if (routineIn(ddl, routine) !== undefined) {
+    const types = inputTypesOf(routine).map((oid) => ddl.change.catalog.types.byOid(oid)?.sqlName);
+    const message = `function ${routine.name}(${types.join(", ")}) already exists in schema "${ddl.schemaName(routine.schema)}"`;
+    throw new SqlError("42723", message);
+  }
+  ddl.change.put(routine);
+}
+
+const writtenType = ({ names, arrayBounds }: TypeName): string =>
+  namesOf(names).join(".") + (arrayBounds === undefined ? "" : "[]");
+
+/** Returns the error for a missing routine. `isOptional`: for IF EXISTS, whose notice has the types as written. */
+export function findRoutine(
+  ddl: DdlContext,
+  object: ObjectWithArgs,
+  objectType: string,
+  isOptional: boolean,
+): Routine | SqlError {
+  const names = namesOf(object.objname);
+  const [written, schema, noun] = [names.join("."), names.at(-2), keywordsOf(objectType).toLowerCase()];
+  const { catalog } = ddl.change;
+  if (schema !== undefined && catalog.schema(schema) === undefined && !isSystemSchema(schema))
+    return new SqlError("3F000", `schema "${schema}" does not exist`);
+  const visible = visibleRoutines({ catalog, searchPath: ddl.path }, names);
+  const given = nodesOf(object.objargs, "TypeName");
+  const missing = (list: string): SqlError =>
+    new SqlError(
+      "42883",
+      `${noun === "routine" && !isOptional ? "function" : noun} ${written}(${list}) does not exist`,
+    );
+  if (object.args_unspecified === true)
+    return (
+      onlyRoutine(visible, written, noun) ??
+      (isOptional
+        ? missing("")
+        : new SqlError(
+            "42883",
+            `could not find ${noun === "aggregate" ? "an" : "a"} ${noun === "routine" ? "function" : noun} named "${written}"`,
+          ))
+    );
+  const types = typesOf(ddl, given);
+  if (types instanceof SqlError) return types;
+  const list =
+    noun === "aggregate" && types.length === 0 && !isOptional ? "*" : types.map(({ sqlName }) => sqlName).join(", ");
+  const found = withTypes(visible, types, noun !== "function" && hasNoModes(object.objfuncargs));
+  if (
+    found === undefined &&
+    visible.length === 0 &&
+    !isOptional &&
+    (schema ?? "pg_catalog") === "pg_catalog" &&
+    kindOfFunction(names.at(-1) ?? "") !== undefined
+  )
+    throw new SqlError("0A000", `cannot change the built-in function ${written}`);
+  if (found === undefined) return missing(isOptional ? given.map(writtenType).join(",") : list);
+  if (isOfKind(found, noun)) return found;
+  throw new SqlError(
+    "42809",
+    noun === "aggregate" ? `function ${written}(${list}) is not an aggregate` : `${written}(${list}) is not a ${noun}`,
+  );
+}
+
+const isOfKind = ({ routineKind: kind }: Routine, noun: string): boolean =>
+  noun === "routine" || noun === kind || (noun === "function" && kind === "aggregate");
+
+const hasNoModes = (parameters: readonly Node[] | undefined): boolean =>
+  nodesOf(parameters, "FunctionParameter").every(({ mode }) => mode === "FUNC_PARAM_DEFAULT");
+
+/** `mayListOutputs`: the standard's way to name a procedure lists all its parameters. */
+function withTypes(
+  routines: readonly Routine[],
+  types: readonly SqlType[],
+  mayListOutputs: boolean,
+): Routine | undefined {
+  const key = types.map(({ oid }) => oid).join();
+  const listsAll = (it: Routine): boolean =>
+    it.routineKind === "procedure" && it.parameters.map(({ type }) => type).join() === key;
+  return (
+    routines.find((it) => inputTypesOf(it).join() === key) ?? (mayListOutputs ? routines.find(listsAll) : undefined)
+  );
+}
+
+function typesOf(ddl: DdlContext, names: readonly TypeName[]): readonly SqlType[] | SqlError {
+  try {
+    return names.map((name) => signatureType(ddl.binding(), name));
+  } catch (error) {
+    if (!hasState(error, "42704", "3F000")) throw error;
+    return new SqlError(error.sqlState, error.message);
+  }
+}
+
+function onlyRoutine(visible: readonly Routine[], name: string, noun: string): Routine | undefined {
+  const candidates = visible.filter((it) => isOfKind(it, noun));
+  if (new Set(candidates.map((it) => inputTypesOf(it).join())).size <= 1) return candidates[0];
+  throw new SqlError("42725", `${noun} name "${name}" is not unique`, {
+    hint: `Specify the argument list to select the ${noun} unambiguously.`,
+  });
+}

@@ -1,0 +1,116 @@
+/**
+ * Checks the body of a new routine, unless `check_function_bodies` is off. As in PostgreSQL, the SQL in a PL/pgSQL body
+ * is only parsed, and the statements of an SQL body are also bound.
+ */
+import { isInput, isOutput, RECORD_TYPE, type Routine, TRIGGER_TYPE, VOID_TYPE } from "../../catalog/routine.ts";
+import { changesInWith, isChange, planChange } from "../../dml/plan-change.ts";
+import { isPolymorphic } from "../../functions/common-type.ts";
+import { bodyOf, variableTypes } from "../../query/bind/declared-types.ts";
+import { withOutputs } from "../../query/bind/routine-resolution.ts";
+import { slotOf, sqlVariables, statementsOf } from "../../query/bind/routine-variables.ts";
+import { planQuery } from "../../query/plan-query.ts";
+import type { PlanContext } from "../../query/query-plan.ts";
+import { resultFormOf } from "../../query/routine-results.ts";
+import { SqlError } from "../../sql-error.ts";
+import type { ParsedStatement } from "../../syntax/parse-statement.ts";
+import { checkSql, inStatement } from "../../syntax/plpgsql/sql-text.ts";
+import type { ResultColumn } from "../../values/sql-row.ts";
+import { requireType, type SqlType } from "../../values/sql-type.ts";
+import type { DdlContext } from "../ddl-context.ts";
+import { invalidDefinition } from "./parameters.ts";
+
+/** The parsing of one character. */
+const CHARACTER_WORK = 1_000;
+
+export async function validateRoutine(ddl: DdlContext, routine: Routine): Promise<void> {
+  checkPseudoTypes(ddl, routine);
+  if (routine.standardBody === undefined && ddl.settings.get("check_function_bodies") !== "on") return;
+  try {
+    await (routine.language === "sql" ? validateSql : validatePlpgsql)(ddl, routine);
+  } catch (error) {
+    if (routine.language !== "sql" || !(error instanceof SqlError) || error.position !== undefined)
+      throw inStatement(error, routine.source, ddl.text);
+    throw error.with({ where: `SQL function "${routine.name}"` });
+  }
+}
+
+function checkPseudoTypes(ddl: DdlContext, { language, parameters, resultType }: Routine): void {
+  const isSql = language === "sql";
+  const isOther = (type: SqlType): boolean => type.kind === "pseudo" && !isPolymorphic(type.name);
+  const result = requireType(ddl.change.catalog.types, resultType);
+  if (isOther(result) && ![RECORD_TYPE, VOID_TYPE, isSql ? 0 : TRIGGER_TYPE].includes(resultType))
+    throw new SqlError(
+      isSql ? "42P13" : "0A000",
+      `${isSql ? "SQL" : "PL/pgSQL"} functions cannot return type ${result.sqlName}`,
+    );
+  for (const parameter of parameters) {
+    const type = requireType(ddl.change.catalog.types, parameter.type);
+    if (!isOther(type) || (type.oid === RECORD_TYPE && (!isSql || !isInput(parameter)))) continue;
+    if (isSql) throw invalidDefinition(`SQL functions cannot have arguments of type ${type.sqlName}`);
+    throw new SqlError("0A000", `PL/pgSQL functions cannot accept type ${type.sqlName}`);
+  }
+}
+
+async function pace({ execution }: DdlContext, length: number): Promise<void> {
+  const { budget } = execution.environment;
+  budget.spend(CHARACTER_WORK * (20 + length));
+  if (!budget.isDue) return;
+  execution.check?.();
+  await execution.pause?.();
+}
+
+async function validatePlpgsql(ddl: DdlContext, routine: Routine): Promise<void> {
+  const { name, source, parameters } = routine;
+  if (routine.resultType === TRIGGER_TYPE && parameters.length > 0) {
+    throw invalidDefinition("trigger functions cannot have declared arguments", {
+      hint: "The arguments of the trigger can be accessed through TG_NARGS and TG_ARGV instead.",
+      where: `compilation of PL/pgSQL function "${name}" near line 1`,
+    });
+  }
+  const names = parameters.map((parameter) => parameter.name);
+  const twice = names.find((each, i) => each !== "" && names.indexOf(each) < i);
+  if (twice !== undefined) throw invalidDefinition(`parameter name "${twice}" used more than once`);
+  const body = bodyOf(routine);
+  const { types } = ddl.change.catalog;
+  const parameterTypes = parameters.map(({ type }) => requireType(types, type));
+  variableTypes(ddl.binding(), body, {
+    name,
+    source,
+    parameterTypes,
+    resultType: requireType(types, routine.resultType),
+  });
+  for (const sql of body.texts) {
+    checkSql(source, sql);
+    await pace(ddl, sql.text.length);
+  }
+}
+
+async function validateSql(ddl: DdlContext, routine: Routine): Promise<void> {
+  const statements = statementsOf(routine);
+  const { types } = ddl.change.catalog;
+  const parameterTypes = routine.parameters.map(({ type }) => requireType(types, type));
+  if (parameterTypes.some(({ name }) => isPolymorphic(name))) return;
+  let columns: readonly ResultColumn[] | undefined;
+  for (const statement of statements) {
+    if ("CallStmt" in statement.node && statement === statements.at(-1) && !routine.parameters.some(isOutput)) return;
+    columns = planBodyStatement(ddl.plan, routine, statement);
+    await pace(ddl, 1_000);
+  }
+  const call = { routine, parameterTypes, resultType: requireType(types, routine.resultType) };
+  resultFormOf(withOutputs(ddl.binding(), call), columns);
+}
+
+/** Returns the statement's columns. A utility statement is not analyzed. */
+export function planBodyStatement(
+  given: PlanContext,
+  routine: Routine,
+  statement: ParsedStatement,
+): readonly ResultColumn[] | undefined {
+  const { node, text } = statement;
+  const inputs = routine.parameters.filter(isInput).map(({ type }) => requireType(given.catalog.types, type));
+  const variables = sqlVariables(routine, text, (binding, i) => slotOf(binding, i, inputs[i] as SqlType)); // one for each
+  const context = { ...given, variables, searchPath: routine.standardBody?.searchPath ?? given.searchPath };
+  if (isChange(node)) return planChange(statement, context).columns;
+  if (!("SelectStmt" in node) || node.SelectStmt.intoClause !== undefined) return undefined;
+  return planQuery(node.SelectStmt, text, { ...context, changes: changesInWith(text) }).columns;
+}

@@ -1,0 +1,111 @@
+/** Resolves the declared types of PL/pgSQL variables and of parameters, including %TYPE and %ROWTYPE. */
+import type { TypeName } from "@pgsql/types";
+import { isOutput, RECORD_TYPE, type Routine, TRIGGER_TYPE, VOID_TYPE } from "../../catalog/routine.ts";
+import { SqlError } from "../../sql-error.ts";
+import { namesOf } from "../../syntax/node-tag.ts";
+import { compilationContext, parseBody } from "../../syntax/plpgsql/parse-body.ts";
+import { parseTypeName, shifted, TYPE_PREFIX } from "../../syntax/plpgsql/sql-text.ts";
+import { positionAt } from "../../syntax/plpgsql/tokens.ts";
+import { type Body, findVariable, type Variable } from "../../syntax/plpgsql/tree.ts";
+import type { CompositeField } from "../../values/record-type.ts";
+import { requireType, type SqlType } from "../../values/sql-type.ts";
+import type { RoutineCall } from "../routine-call.ts";
+import type { Binding } from "./binding.ts";
+import { recordOf } from "./coercion.ts";
+import { fieldsOfType } from "./routine-variables.ts";
+import { findType, typeOf } from "./type-names.ts";
+
+export interface ValueType {
+  readonly type: SqlType;
+  readonly typmod: number;
+}
+
+/** The type of the rows of a table, view or composite type. */
+export function rowTypeOf(binding: Binding, names: readonly string[]): SqlType {
+  const [name = "", schema] = names.toReversed();
+  const type = findType(binding, schema, name);
+  if (type?.kind === "composite") return type;
+  const relation = binding.catalog.relation(name, schema === undefined ? binding.searchPath : [schema]);
+  if (relation?.kind !== "view") throw new SqlError("42P01", `relation "${names.join(".")}" does not exist`);
+  const { types } = binding.catalog;
+  return recordOf(
+    binding,
+    relation.columns.map((column) => ({ ...column, type: requireType(types, column.type) })),
+  );
+}
+
+function columnType(binding: Binding, names: readonly string[]): CompositeField {
+  const field = fieldsOfType(rowTypeOf(binding, names.slice(0, -1)))?.find(({ name }) => name === names.at(-1));
+  if (field !== undefined) return field;
+  throw new SqlError("42703", `column "${names.at(-1)}" of relation "${names.at(-2)}" does not exist`);
+}
+
+/** The type of a parameter or result. It has no typmod. */
+export function signatureType(binding: Binding, name: TypeName | undefined): SqlType {
+  if (name?.pct_type === true) return columnType(binding, namesOf(name.names)).type;
+  return typeOf(binding, { ...name, setof: false }).type;
+}
+
+/** The types of all variables, by slot. Errors have positions in the body. */
+export function variableTypes(
+  binding: Binding,
+  { variables }: Body,
+  call: Pick<RoutineCall, "parameterTypes" | "resultType"> & { readonly name: string; readonly source: string },
+): readonly ValueType[] {
+  const types: ValueType[] = [];
+  const resolve = ({ type: declared }: Variable): ValueType => {
+    if (declared.type === "builtin") return { type: binding.type(declared.name), typmod: -1 };
+    if (declared.type === "parameter")
+      return { type: call.parameterTypes[declared.index] ?? call.resultType, typmod: -1 };
+    if (declared.type === "name") {
+      try {
+        return binding.within(TYPE_PREFIX + declared.text, binding.searchPath, () => namedType(binding, declared.text));
+      } catch (error) {
+        throw shifted(error, positionAt(call.source, declared.offset) - 1 - TYPE_PREFIX.length);
+      }
+    }
+    if (declared.type === "%rowtype") return { type: rowTypeOf(binding, declared.names), typmod: -1 };
+    const found = findVariable(declared.scope, declared.names, () => false);
+    if (found !== undefined) return types[found.variable.slot] as ValueType; // declared earlier
+    if (declared.names.length > 1) return columnType(binding, declared.names);
+    throw new SqlError("42601", `invalid type name "${declared.names.join(".")}%TYPE"`);
+  };
+  for (const variable of variables) {
+    try {
+      const resolved = resolve(variable);
+      const { kind, oid, sqlName } = resolved.type;
+      if (variable.type.type === "name" && kind === "pseudo" && oid !== RECORD_TYPE)
+        throw new SqlError("0A000", `variable "${variable.name}" has pseudo-type ${sqlName}`);
+      types.push(resolved);
+    } catch (error) {
+      if (!(error instanceof SqlError) || error.position !== undefined) throw error;
+      throw error.with({ where: compilationContext(call.name, variable.line) });
+    }
+  }
+  return types;
+}
+
+/** A view has no type in the catalog, but a variable can have its rows. */
+function namedType(binding: Binding, text: string): ValueType {
+  const name = parseTypeName(text);
+  const names = namesOf(name.names);
+  const [last = "", schema] = names.toReversed();
+  const relation = binding.catalog.relation(last, schema === undefined ? binding.searchPath : [schema]);
+  const isView =
+    relation?.kind === "view" && name.arrayBounds === undefined && findType(binding, schema, last) === undefined;
+  return isView ? { type: rowTypeOf(binding, names), typmod: -1 } : typeOf(binding, name);
+}
+
+const bodies = new WeakMap<Routine, Body>();
+
+/** The parsed body of a PL/pgSQL routine. */
+export function bodyOf(routine: Routine): Body {
+  let body = bodies.get(routine);
+  if (body !== undefined) return body;
+  const { name, source, parameters, resultType, returnsSet, routineKind } = routine;
+  const plain = resultType === VOID_TYPE ? "void" : resultType === TRIGGER_TYPE ? "trigger" : "value";
+  const result = routineKind === "procedure" ? "procedure" : parameters.some(isOutput) ? "outputs" : plain;
+  body = parseBody(source, { name, parameters: parameters.map((parameter) => parameter.name), result, returnsSet });
+  bodies.set(routine, body);
+  return body;
+}

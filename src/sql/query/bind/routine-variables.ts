@@ -1,0 +1,89 @@
+/**
+ * The parameters and variables of a routine, as the SQL in its body sees them.
+ * Source  PostgreSQL 15, sections 38.5.1 and 43.11.1 of its documentation.
+ */
+import type { Routine } from "../../catalog/routine.ts";
+import { hasState } from "../../sql-error.ts";
+import { type ParsedStatement, parseStatements } from "../../syntax/parse-statement.ts";
+import type { CompositeField, CompositeType } from "../../values/record-type.ts";
+import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
+import type { Expression } from "../bound/bound-tree.ts";
+import type { Binding, RoutineVariables } from "./binding.ts";
+
+/** The fields of a composite type, or of a `record` whose fields are known. */
+export const fieldsOfType = (type: SqlType): readonly CompositeField[] | undefined =>
+  (baseTypeOf(type) as Partial<CompositeType>).fields;
+
+/** Resolves a name that may be a column or a variable. `bindColumn` fails if it is no column. */
+export function columnOrVariable(
+  binding: Binding,
+  variables: RoutineVariables,
+  { names, location }: { readonly names: readonly string[]; readonly location: number | undefined },
+  bindColumn: () => Expression,
+): Expression {
+  const find = (isOptional: boolean): Expression | undefined => {
+    const found = binding.at(location, () => variables.find(binding, names, isOptional));
+    return found && { ...found, location };
+  };
+  if (variables.conflicts === "use_variable") return find(false) ?? bindColumn();
+  let column: Expression;
+  try {
+    column = bindColumn();
+  } catch (error) {
+    const variable = hasState(error, "42703", "42P01") ? find(false) : undefined;
+    if (variable === undefined) throw error;
+    return variable;
+  }
+  if (variables.conflicts === "use_column" || find(true) === undefined) return column;
+  throw binding.error("42702", `column reference "${names.join(".")}" is ambiguous`, location, {
+    detail: "It could refer to either a PL/pgSQL variable or a table column.",
+  });
+}
+
+export function fieldNamed(argument: Expression, name: string): Expression | undefined {
+  const fields = fieldsOfType(argument.dataType) ?? [];
+  const index = fields.findIndex((field) => field.name === name);
+  const field = fields[index];
+  return field && { type: "field", argument, index, dataType: field.type, typmod: field.typmod };
+}
+
+/** The variables of an SQL routine. `argument` returns the value of an input parameter. */
+export function sqlVariables(
+  { name: routineName, parameters }: Pick<Routine, "name" | "parameters">,
+  text: string,
+  argument: (binding: Binding, index: number) => Expression,
+): RoutineVariables {
+  const inputs = parameters.filter(({ mode }) => mode !== "out" && mode !== "table").map(({ name }) => name);
+  const find = (binding: Binding, [name = "", field, more]: readonly string[]): Expression | undefined => {
+    const index = /^\$\d+$/.test(name) ? Number(name.slice(1)) - 1 : inputs.indexOf(name);
+    if (index < 0 || index >= inputs.length || more !== undefined) return undefined;
+    return field === undefined ? argument(binding, index) : fieldNamed(argument(binding, index), field);
+  };
+  return {
+    text,
+    conflicts: "use_column",
+    find: (binding, names) =>
+      (names[0] === routineName && names.length > 1 ? find(binding, names.slice(1)) : undefined) ??
+      find(binding, names),
+  };
+}
+
+/** The variable in a slot, which the statement receives as a parameter. */
+export function slotOf(binding: Binding, index: number, type: SqlType, typmod = -1): Expression {
+  binding.usesSession = true;
+  // DDL in a running routine replaces the catalog, and with it the objects of its types.
+  const dataType = type.kind === "pseudo" ? type : (binding.catalog.types.byOid(type.oid) ?? type);
+  return { type: "parameter", index, dataType, typmod };
+}
+
+const bodies = new WeakMap<object, readonly ParsedStatement[]>();
+
+/** The statements of an SQL routine. */
+export function statementsOf(routine: Pick<Routine, "source" | "standardBody">): readonly ParsedStatement[] {
+  let statements = bodies.get(routine);
+  if (statements === undefined) {
+    statements = parseStatements((routine.standardBody?.form === "return" ? "SELECT " : "") + routine.source);
+    bodies.set(routine, statements);
+  }
+  return statements;
+}

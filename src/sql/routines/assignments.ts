@@ -1,0 +1,176 @@
+/** Assigns values and rows to the variables of a PL/pgSQL routine, or to their parts. */
+import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { withPart } from "../query/bind/assignments.ts";
+import { binders } from "../query/bind/binders.ts";
+import { Binding } from "../query/bind/binding.ts";
+import type { ValueType } from "../query/bind/declared-types.ts";
+import { fieldsOfType, slotOf } from "../query/bind/routine-variables.ts";
+import { NameScope } from "../query/bind/scope.ts";
+import { bindSubscripts } from "../query/bind/subscripts.ts";
+import { withinSteps } from "../query/bound/planning-steps.ts";
+import { mapInOrder } from "../query/run/operator.ts";
+import { SqlError } from "../sql-error.ts";
+import { PATH_PREFIX, parsePath } from "../syntax/plpgsql/sql-text.ts";
+import type { SqlText, Target, Variable } from "../syntax/plpgsql/tree.ts";
+import type { CompositeField } from "../values/record-type.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
+import { textType } from "../values/text-types.ts";
+import { convert, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
+import { type Evaluate, ExpressionSite, overSlots } from "./expressions.ts";
+import type { Frame, PlanScope } from "./frame.ts";
+import { type Guard, inSource } from "./nested-statements.ts";
+import {
+  boundVariable,
+  fieldsOfRecord,
+  isDynamicRecord,
+  noField,
+  notAssigned,
+  type TypedBody,
+  typeOfVariable,
+  variablesAt,
+} from "./variables.ts";
+
+/** Converts a value and assigns it. */
+export type Store = (frame: Frame, value: SqlValue, from: SqlType) => MaybePromise<undefined>;
+
+/** Assigns a value that has the target's type. */
+type Put = (frame: Frame, value: SqlValue) => undefined;
+
+function putVariable({ slot, name, isNotNull }: Variable): Put {
+  return (frame, value) => {
+    if (value === null && isNotNull === true)
+      throw new SqlError("22004", `null value cannot be assigned to variable "${name}" declared NOT NULL`);
+    frame.slots[slot] = value;
+  };
+}
+
+function putField({ slot }: Variable, fields: readonly CompositeField[], index: number): Put {
+  return ({ slots }, value) => {
+    const before = slots[slot];
+    const values = before instanceof SqlRecord ? before.fields.slice() : fields.map((): SqlValue => null);
+    values[index] = value;
+    slots[slot] =
+      before instanceof SqlRecord ? new SqlRecord(values, before.typeOids, before.names) : recordWith(fields, values);
+  };
+}
+
+/** The type and the assignment of a target, if they do not depend on the values of variables. */
+function staticTarget(
+  typed: TypedBody,
+  { variable, field, path }: Target,
+): { readonly to: ValueType; readonly put: Put } | undefined {
+  const whole = typeOfVariable(typed, variable);
+  if (path !== undefined) return undefined;
+  if (field === undefined) return { to: whole, put: putVariable(variable) };
+  const fields = fieldsOfType(whole.type) ?? [];
+  const index = fields.findIndex(({ name }) => name === field);
+  const to = fields[index];
+  return to && { to, put: putField(variable, fields, index) };
+}
+
+export function compileStore(typed: TypedBody, target: Target): Store {
+  const { variable, field = "", path } = target;
+  if (path !== undefined) return partStore(typed, variable, path);
+  const known = staticTarget(typed, target);
+  if (known !== undefined) {
+    const { to, put } = known;
+    return (frame, value, from) => {
+      const result = convert(frame.execution, value, from, to);
+      return result instanceof Promise ? result.then((it) => put(frame, it)) : put(frame, result);
+    };
+  }
+  const isDynamic = isDynamicRecord(typeOfVariable(typed, variable).type);
+  return (frame, value, from) => {
+    const record = frame.slots[variable.slot];
+    if (!(record instanceof SqlRecord)) throw isDynamic ? notAssigned(variable) : noField(variable, field);
+    const fields = fieldsOfRecord(frame.scope.catalog.types, record);
+    const index = fields.findIndex(({ name }) => name === field);
+    const to = fields[index];
+    if (to === undefined) throw noField(variable, field);
+    return andThen(convert(frame.execution, value, from, to), (it) => putField(variable, fields, index)(frame, it));
+  };
+}
+
+export function compileAssignment(
+  typed: TypedBody,
+  target: Target,
+  value: SqlText,
+): (frame: Frame) => MaybePromise<undefined> {
+  const known = staticTarget(typed, target);
+  const site = new ExpressionSite(typed, value, known?.to);
+  if (known === undefined) {
+    const store = compileStore(typed, target);
+    return (frame) => andThen(site.typed(frame), (it) => store(frame, it.value, it.type));
+  }
+  const { put } = known;
+  return (frame) => {
+    const result = site.value(frame);
+    return result instanceof Promise ? result.then((it) => put(frame, it)) : put(frame, result);
+  };
+}
+
+interface PartPlan {
+  readonly scope: PlanScope;
+  readonly guards: readonly Guard[];
+  readonly to: ValueType;
+  readonly whole: Evaluate;
+}
+
+/** `a[i] := …`, `r.a.b := …`. The new part is passed in the slot after all others. */
+function partStore(typed: TypedBody, variable: Variable, path: SqlText): Store {
+  const slot = typed.types.length + typed.transitionTables.length;
+  const text = PATH_PREFIX + path.text;
+  const put = putVariable(variable);
+  const prepare = (frame: Frame): PartPlan => {
+    const guards: Guard[] = [];
+    const binding = new Binding(
+      { ...frame.context, variables: variablesAt(typed, path, text, frame, guards) },
+      text,
+      binders,
+    );
+    const [scope, steps] = [new NameScope(undefined), parsePath(path.text)];
+    const old = boundVariable(binding, typed, variable, frame, guards);
+    if (isDynamicRecord(old.dataType)) throw notAssigned(variable);
+    const { dataType: type, typmod } = bindSubscripts(binding, scope, old, steps);
+    const whole = overSlots(binding, withPart(binding, scope, old, steps, slotOf(binding, slot, type, typmod)));
+    return { scope: frame.scope, guards, to: { type, typmod }, whole };
+  };
+  let known: PartPlan | undefined;
+  return (frame, value, from) => {
+    try {
+      if (known?.scope !== frame.scope || !known.guards.every((holds) => holds(frame)))
+        known = withinSteps(() => prepare(frame));
+    } catch (error) {
+      const shift = [...variable.name].length - PATH_PREFIX.length;
+      throw inSource(error, { shown: variable.name + path.text, shift, context: undefined });
+    }
+    const { to, whole } = known;
+    return andThen(convert(frame.execution, value, from, to), (part) => {
+      frame.slots[slot] = part;
+      return andThen(whole(frame), (it) => put(frame, it));
+    });
+  };
+}
+
+type Columns = readonly Pick<CompositeField, "name" | "type">[];
+
+/** Assigns a row to one record or to several scalars. Without a row, it assigns nulls. */
+export type RowStore = (frame: Frame, columns: Columns, row: SqlRow | undefined) => MaybePromise<unknown>;
+
+export function compileRowStore(typed: TypedBody, targets: readonly Target[]): RowStore {
+  const [first] = targets;
+  const whole = first?.field === undefined && first?.path === undefined ? first?.variable : undefined;
+  const type = whole && typeOfVariable(typed, whole).type;
+  if (whole !== undefined && type !== undefined && isRow(type) && targets.length === 1) {
+    const [put, fields] = [putVariable(whole), fieldsOfType(type)];
+    if (fields === undefined)
+      return (frame, columns, row) => put(frame, recordWith(columns, row ?? columns.map(() => null)));
+    return (frame, columns, row) =>
+      andThen(recordFrom(frame.execution, row ?? [], shapeOf(columns).oids, fields), (it) => put(frame, it));
+  }
+  const stores = targets.map((target, at) => ({ store: compileStore(typed, target), at }));
+  return (frame, columns, row) =>
+    mapInOrder(stores, ({ store, at }) => store(frame, row?.[at] ?? null, columns[at]?.type ?? textType));
+}

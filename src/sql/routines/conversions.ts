@@ -1,0 +1,167 @@
+/**
+ * Converts values for assignments in routines: with an assignment cast if there is one, and otherwise through text.
+ * Source  PostgreSQL 15, section 43.5.1 of its documentation.
+ */
+import { RECORD_TYPE } from "../catalog/routine.ts";
+import type { SessionExecution } from "../execution/session-context.ts";
+import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { binders } from "../query/bind/binders.ts";
+import { Binding } from "../query/bind/binding.ts";
+import { coerce } from "../query/bind/coercion.ts";
+import type { ValueType } from "../query/bind/declared-types.ts";
+import { fieldsOfType } from "../query/bind/routine-variables.ts";
+import type { Expression } from "../query/bound/bound-tree.ts";
+import { variableOf } from "../query/bound/expression.ts";
+import { expressionPlanner } from "../query/plan-query.ts";
+import { compileAsync } from "../query/run/compile-expression.ts";
+import type { AsyncCompute } from "../query/run/compute.ts";
+import { mapInOrder } from "../query/run/operator.ts";
+import { Runtime } from "../query/run/runtime.ts";
+import { SqlError } from "../sql-error.ts";
+import type { CompositeField } from "../values/record-type.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import { requireType, type SqlType } from "../values/sql-type.ts";
+import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
+
+export const isRow = (type: SqlType): boolean => type.representation === "record" && type.kind !== "domain";
+
+/** The conversion as part of an expression. undefined: it needs the value, because it is that of a row. */
+export function converted(binding: Binding, e: Expression, { type, typmod }: ValueType): Expression | undefined {
+  if (isRow(type)) return e.dataType.oid === type.oid && type.oid !== RECORD_TYPE ? e : undefined;
+  const text = binding.type("text");
+  const isUntyped = e.dataType.name === "unknown" && e.type !== "constant";
+  const source: Expression = isUntyped ? { type: "relabel", argument: e, dataType: text, typmod: -1 } : e;
+  return (
+    coerce(binding, source, type, { typmod, context: "assignment" }) ?? throughText(binding, source, { type, typmod })
+  );
+}
+
+function throughText(binding: Binding, e: Expression, { type, typmod }: ValueType): Expression {
+  const [from, text] = [e.dataType, binding.type("text")];
+  const printed: Expression = {
+    type: "call",
+    call: {
+      name: "text",
+      casts: [undefined],
+      argumentTypes: [from],
+      resultType: text,
+      isStrict: true,
+      volatility: "stable",
+      evaluate: (environment, value: SqlValue) => from.textOf(value, environment),
+    },
+    args: [e],
+    dataType: text,
+    typmod: -1,
+  };
+  const parsed = coerce(binding, printed, type, { context: "explicit" });
+  const result = parsed && coerce(binding, parsed, type, { typmod, context: "assignment" });
+  if (result === undefined) throw new SqlError("42846", `cannot cast type ${from.sqlName} to ${type.sqlName}`);
+  return result;
+}
+
+/** By catalog version, and by the two types and the typmod. */
+const conversions = new WeakMap<object, Map<string, AsyncCompute>>();
+
+export function convert(
+  execution: SessionExecution,
+  value: SqlValue,
+  from: SqlType,
+  to: ValueType,
+): MaybePromise<SqlValue> {
+  const { type, typmod } = to;
+  if (isRow(type)) return value === null ? null : convertToRow(execution, value, from, type);
+  if (from.oid === type.oid && typmod < 0) return value;
+  const { catalog, owner, block } = execution;
+  const known = conversions.get(catalog) ?? new Map<string, AsyncCompute>();
+  const key = `${from.oid} ${type.oid} ${typmod}`;
+  let compute = known.get(key);
+  if (compute === undefined) {
+    // The session creates every execution with a version.
+    const context = owner.runner.setup.context(block, catalog as Parameters<typeof owner.runner.setup.context>[1], []);
+    const binding = new Binding({ ...context, authority: undefined }, "", binders);
+    const variable = binding.variable("value", from);
+    const { layout, prepare } = expressionPlanner(binding, [variable]);
+    compute = compileAsync(prepare(converted(binding, variableOf(variable), to) as Expression), layout); // it is no row
+    conversions.set(catalog, known.set(key, compute));
+  }
+  return compute([value], new Runtime(execution));
+}
+
+function convertToRow(
+  execution: SessionExecution,
+  value: SqlValue,
+  from: SqlType,
+  to: SqlType,
+): MaybePromise<SqlValue> {
+  const fields = fieldsOfType(to);
+  if (value instanceof SqlRecord) {
+    if (fields === undefined || (from.oid === to.oid && to.oid !== RECORD_TYPE)) return value;
+    return recordFrom(execution, value.fields, value.typeOids, fields);
+  }
+  if (fields === undefined) throw new SqlError("42804", "cannot assign non-composite value to a record variable");
+  const { environment } = execution;
+  return to.parse(from.textOf(value, environment), -1, environment);
+}
+
+interface Shape {
+  readonly oids: readonly number[];
+  readonly names: readonly string[];
+}
+
+const shapes = new WeakMap<object, Shape>();
+
+/** Records with the same columns share these arrays, so that shapes compare quickly. */
+export function shapeOf(fields: readonly Pick<CompositeField, "name" | "type">[]): Shape {
+  let shape = shapes.get(fields);
+  if (shape === undefined) {
+    shape = { oids: fields.map(({ type }) => type.oid), names: fields.map(({ name }) => name) };
+    shapes.set(fields, shape);
+  }
+  return shape;
+}
+
+export function recordWith(fields: readonly Pick<CompositeField, "name" | "type">[], values: SqlRow): SqlRecord {
+  const { oids, names } = shapeOf(fields);
+  return new SqlRecord(values, oids, names);
+}
+
+/** Assigns values to fields by position. Missing ones are null, and further ones are ignored. */
+export function recordFrom(
+  execution: SessionExecution,
+  values: SqlRow,
+  oids: readonly number[],
+  fields: readonly CompositeField[],
+): MaybePromise<SqlRecord> {
+  const { types } = execution.catalog;
+  let at = 0;
+  const next = (field: CompositeField): MaybePromise<SqlValue> => {
+    const oid = oids[at] ?? field.type.oid;
+    return convert(
+      execution,
+      values[at++] ?? null,
+      oid === field.type.oid ? field.type : requireType(types, oid),
+      field,
+    );
+  };
+  return andThen(mapInOrder(fields, next), (row) => recordWith(fields, row));
+}
+
+const UNKNOWN_TYPE = 705;
+
+/** Results are not converted: their columns must have the expected types. Fails with 42804. */
+export function checkRowType(
+  { catalog }: SessionExecution,
+  oids: readonly number[],
+  fields: readonly CompositeField[],
+  message: string,
+): void {
+  for (const [i, { type }] of fields.entries()) {
+    const oid = oids[i] ?? type.oid;
+    if (oid === type.oid || oid === UNKNOWN_TYPE) continue;
+    const detail = `Returned type ${requireType(catalog.types, oid).sqlName} does not match expected type ${type.sqlName} in column ${i + 1}.`;
+    throw new SqlError("42804", message, { detail });
+  }
+  if (oids.length === fields.length) return;
+  const detail = `Number of returned columns (${oids.length}) does not match expected column count (${fields.length}).`;
+  throw new SqlError("42804", message, { detail });
+}

@@ -1,0 +1,111 @@
+/**
+ * The cursors of PL/pgSQL. They are those of the session, so a caller can fetch from one by its name.
+ * Source  PostgreSQL 15, section 43.7 of its documentation.
+ */
+import { awaited, type Coroutine } from "../maybe-promise.ts";
+import { SqlError } from "../sql-error.ts";
+import { Cursor } from "../state/cursor.ts";
+import { PORTAL_BYTES, Portal } from "../state/portal.ts";
+import type { Statement, Variable } from "../syntax/plpgsql/tree.ts";
+import { int4Type } from "../values/number-types.ts";
+import { compileAssignment, compileRowStore } from "./assignments.ts";
+import { ExpressionSite } from "./expressions.ts";
+import type { Frame } from "./frame.ts";
+import { compileCommand, openQuery } from "./queries.ts";
+import { type TypedBody, typeOfVariable } from "./variables.ts";
+
+type Open = Pick<Extract<Statement, { readonly type: "open" }>, "cursor" | "query" | "args" | "scroll">;
+
+function checkCursor(typed: TypedBody, variable: Variable): void {
+  if (typeOfVariable(typed, variable).type.name === "refcursor") return;
+  throw new SqlError("42804", `variable "${variable.name}" must be of type cursor or refcursor`);
+}
+
+/** Assigns the arguments of a bound cursor to its parameters. */
+export function compileArguments(
+  typed: TypedBody,
+  cursor: Variable,
+  args: Open["args"],
+): (frame: Frame) => Coroutine<void> {
+  const steps = args.map((arg, i) =>
+    compileAssignment(typed, { variable: cursor.cursor?.parameters[i] as Variable }, arg),
+  );
+  return function* (frame) {
+    const name = frame.slots[cursor.slot];
+    if (typeof name === "string" && frame.stack.session.portals.has(name))
+      throw new SqlError("42P03", `cursor "${name}" already in use`);
+    for (const step of steps) yield* awaited(step(frame));
+  };
+}
+
+export function compileOpen(
+  typed: TypedBody,
+  { cursor: variable, query, args, scroll }: Open,
+): (frame: Frame) => Coroutine<void> {
+  checkCursor(typed, variable);
+  const [assignArguments, commandOf] = [compileArguments(typed, variable, args), compileCommand(typed, query)];
+  return function* (frame) {
+    const { stack, slots } = frame;
+    const { session } = stack;
+    yield* assignArguments(frame);
+    if (slots[variable.slot] === null && variable.isConstant === true)
+      throw new SqlError("22005", `variable "${variable.name}" is declared CONSTANT`);
+    const { columns, rows, site } = yield* openQuery(frame, commandOf);
+    let name = slots[variable.slot];
+    while (typeof name !== "string" || session.portals.has(name)) name = `<unnamed portal ${++stack.unnamedCursors}>`;
+    const portal = new Portal(name, { type: "rows", columns, rows, tag: "SELECT" }, { isHeld: false });
+    portal.declared = {
+      text: site.source.shown,
+      atMs: session.services.clock.wallMs(),
+      isScrollable: scroll !== "no-scroll",
+    };
+    const options = { isForwardOnly: scroll === "no-scroll", keepsAll: scroll === "scroll", budget: session.budget };
+    const cursor = new Cursor(portal, columns, options);
+    session.cursors.set(name, cursor);
+    session.portals.set(name, portal);
+    cursor.hold(10 * PORTAL_BYTES);
+    slots[variable.slot] = name;
+  };
+}
+
+function cursorIn({ slots, stack }: Frame, variable: Variable): Cursor {
+  const name = slots[variable.slot];
+  if (typeof name !== "string") throw new SqlError("22004", `cursor variable "${variable.name}" is null`);
+  const cursor = stack.session.cursors.get(name);
+  if (cursor === undefined) throw new SqlError("34000", `cursor "${name}" does not exist`);
+  // A function of the cursor's own query would wait for itself.
+  if (fetching.has(cursor)) throw new SqlError("55000", `portal "${name}" cannot be run`);
+  return cursor;
+}
+
+const fetching = new WeakSet<Cursor>();
+
+export function compileFetch(
+  typed: TypedBody,
+  { cursor: variable, targets, direction, count }: Extract<Statement, { readonly type: "fetch" }>,
+): (frame: Frame) => Coroutine<void> {
+  checkCursor(typed, variable);
+  const store = targets.length === 0 ? undefined : compileRowStore(typed, targets);
+  const site = typeof count === "number" ? undefined : new ExpressionSite(typed, count, { type: int4Type, typmod: -1 });
+  return function* (frame) {
+    const cursor = cursorIn(frame, variable);
+    const distance = site === undefined ? count : yield* awaited(site.value(frame));
+    if (typeof distance !== "number") throw new SqlError("22004", "relative or absolute cursor position is null");
+    fetching.add(cursor);
+    const rows = yield* awaited(cursor.fetch(direction, distance).finally(() => fetching.delete(cursor)));
+    frame.refresh();
+    yield* awaited(store?.(frame, cursor.columns, rows[0]));
+    frame.rowCount = rows.length;
+    frame.slots[typed.found] = rows.length > 0;
+  };
+}
+
+export function compileClose(typed: TypedBody, variable: Variable): (frame: Frame) => Coroutine<void> {
+  checkCursor(typed, variable);
+  return function* (frame) {
+    const { portal } = cursorIn(frame, variable);
+    frame.stack.session.cursors.delete(portal.name);
+    frame.stack.session.portals.delete(portal.name);
+    yield* awaited(portal.close());
+  };
+}

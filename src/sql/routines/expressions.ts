@@ -1,0 +1,202 @@
+/**
+ * The expressions and queries of a PL/pgSQL body.
+ *
+ * An expression without subqueries becomes a closure whose row is the frame's slots. It runs without a statement and,
+ * unless a function that it calls has to wait, without a promise. Any other expression runs as a query.
+ */
+import type { Node } from "@pgsql/types";
+import { CatalogOutdated } from "../execution/checked-statement.ts";
+import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
+import { binders } from "../query/bind/binders.ts";
+import { Binding } from "../query/bind/binding.ts";
+import { resolveUnknown } from "../query/bind/coercion.ts";
+import type { ValueType } from "../query/bind/declared-types.ts";
+import { onlyExpression } from "../query/bind/routine-calls.ts";
+import { NameScope } from "../query/bind/scope.ts";
+import type { Expression, Variable } from "../query/bound/bound-tree.ts";
+import { mapChildren, some, variableOf } from "../query/bound/expression.ts";
+import { withinSteps } from "../query/bound/planning-steps.ts";
+import { expressionPlanner } from "../query/plan-query.ts";
+import { compileAsync, isAsync } from "../query/run/compile-expression.ts";
+import type { AsyncCompute } from "../query/run/compute.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { parseSql, shiftOf } from "../syntax/plpgsql/sql-text.ts";
+import type { SqlText } from "../syntax/plpgsql/tree.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import { convert, converted } from "./conversions.ts";
+import type { Frame, PlanScope } from "./frame.ts";
+import { type Guard, inSource, StatementSite, type StatementSource, whileUnchanged } from "./nested-statements.ts";
+import { type TypedBody, variablesAt } from "./variables.ts";
+
+export type Evaluate = (frame: Frame) => MaybePromise<SqlValue>;
+
+export interface TypedValue {
+  readonly value: SqlValue;
+  readonly type: SqlType;
+}
+
+export function sourceOf(typed: TypedBody, sql: SqlText): StatementSource {
+  const { lead, text, form } = sql;
+  const shown = (lead ?? "") + text;
+  const what = lead === undefined ? `SQL ${form}` : "PL/pgSQL assignment";
+  const shift = shiftOf(sql) + [...(lead ?? "")].length;
+  const source = { shown, shift, context: `${what} "${shown}"` };
+  try {
+    const statement = parseSql(sql);
+    return {
+      ...source,
+      statement,
+      variables: (frame, guards) => variablesAt(typed, sql, statement.text, frame, guards),
+    };
+  } catch (error) {
+    throw inSource(error, source);
+  }
+}
+
+/** Compiles a bound expression whose parameters are the frame's slots. */
+export function overSlots(binding: Binding, bound: Expression): Evaluate {
+  const variables: Variable[] = [];
+  const unused = binding.variable("", binding.type("bool"));
+  const replace = (e: Expression): Expression => {
+    if (e.type === "subquery") throw notSupported("a subquery in this part of a PL/pgSQL statement");
+    if (e.type !== "parameter") return mapChildren(e, replace);
+    while (variables.length <= e.index) variables.push(unused);
+    if (variables[e.index] === unused) variables[e.index] = binding.variable("", e.dataType, e.typmod);
+    return variableOf(variables[e.index] as Variable); // just set
+  };
+  const e = replace(bound);
+  const compute = compileAsync(e, expressionPlanner(binding, variables).layout);
+  if (!isAsync(e)) return (frame) => compute(frame.slots, frame.runtime);
+  return (frame) => calling(frame, compute);
+}
+
+/** A function may change the settings or the catalog. */
+function calling(frame: Frame, compute: AsyncCompute): MaybePromise<SqlValue> {
+  const value = compute(frame.slots, frame.callingRuntime());
+  if (value instanceof Promise) return value.finally(() => frame.refresh());
+  frame.refresh();
+  return value;
+}
+
+interface Prepared {
+  readonly scope: PlanScope;
+  readonly guards: readonly Guard[];
+  /** Both are undefined if the expression runs as a query. */
+  readonly evaluate: Evaluate | undefined;
+  readonly type: SqlType | undefined;
+}
+
+export class ExpressionSite {
+  readonly #typed: TypedBody;
+  readonly #sql: SqlText;
+  readonly #to: ValueType | undefined;
+  #prepared: Prepared | undefined;
+  #query: StatementSite | undefined;
+
+  /** `to`: the type to which `value` converts. */
+  constructor(typed: TypedBody, sql: SqlText, to?: ValueType) {
+    this.#typed = typed;
+    this.#sql = sql;
+    this.#to = to;
+  }
+
+  value(frame: Frame): MaybePromise<SqlValue> {
+    const { evaluate } = this.#current(frame);
+    if (evaluate === undefined) return andThen(runCoroutine(this.#asQuery(frame)), valueOf);
+    const value = evaluate(frame);
+    return value instanceof Promise
+      ? value.catch((error: unknown) => this.#retry(frame, error, () => this.value(frame)))
+      : value;
+  }
+
+  typed(frame: Frame): MaybePromise<TypedValue> {
+    const { evaluate, type } = this.#current(frame);
+    if (evaluate === undefined || type === undefined) return runCoroutine(this.#asQuery(frame));
+    const value = evaluate(frame);
+    if (!(value instanceof Promise)) return { value, type };
+    return value.then(
+      (known) => ({ value: known, type }),
+      (error: unknown) => this.#retry(frame, error, () => this.typed(frame)),
+    );
+  }
+
+  /** The text form, as RAISE prints it. */
+  text(frame: Frame): MaybePromise<string | null> {
+    return andThen(this.typed(frame), ({ value, type }) =>
+      value === null ? null : type.textOf(value, frame.execution.environment),
+    );
+  }
+
+  /** `nextval` or a stable function has found that the catalog has changed. A stable routine leaves that to its caller. */
+  async #retry<T>(frame: Frame, error: unknown, again: () => MaybePromise<T>): Promise<T> {
+    if (!(error instanceof CatalogOutdated) || frame.options.isReadOnly) throw error;
+    const { session } = frame.stack;
+    await session.runner.setup.current(frame.block);
+    session.check();
+    frame.refresh();
+    return await again();
+  }
+
+  #current(frame: Frame): Prepared {
+    const known = this.#prepared;
+    if (known?.scope === frame.scope && (known.guards.length === 0 || known.guards.every((holds) => holds(frame))))
+      return known;
+    const { source } = this.#site();
+    try {
+      return (this.#prepared = withinSteps(() => this.#prepare(frame, source)));
+    } catch (error) {
+      throw inSource(error, source);
+    }
+  }
+
+  #site(): StatementSite {
+    return (this.#query ??= new StatementSite(sourceOf(this.#typed, this.#sql)));
+  }
+
+  #prepare(frame: Frame, source: StatementSource): Prepared {
+    const { scope } = frame;
+    const asQuery = { scope, guards: [], evaluate: undefined, type: undefined };
+    const node = onlyExpression(source.statement.node);
+    if (node === undefined || hasSubquery(node)) return asQuery;
+    frame.stack.session.budget.spend(BINDING_WORK);
+    const guards: Guard[] = [];
+    const binding = new Binding(
+      { ...frame.context, variables: source.variables(frame, guards) },
+      source.statement.text,
+      binders,
+    );
+    const names = new NameScope(undefined);
+    const e = binders.expression(binding, names, node);
+    if (names.aggregates.length + names.windows.length + names.sets.length > 0) return asQuery;
+    if (some(e, ({ type }) => type === "subquery")) return asQuery;
+    const [to, from] = [this.#to, e.dataType];
+    // As in PostgreSQL, a literal that is not valid for the target has no position.
+    const whole = to && converted(binding, from.name === "unknown" ? resolveUnknown(binding, e) : e, to);
+    const evaluate = overSlots(binding, whole ?? e);
+    if (!binding.isReusable) guards.push(whileUnchanged(frame));
+    if (to === undefined || whole !== undefined) return { scope, guards, evaluate, type: (whole ?? e).dataType };
+    const asRow: Evaluate = (at) => andThen(evaluate(at), (value) => convert(at.execution, value, from, to));
+    return { scope, guards, evaluate: asRow, type: to.type };
+  }
+
+  *#asQuery(frame: Frame): Coroutine<TypedValue> {
+    const { columns = [], rows } = yield* this.#site().run(frame, frame.slots, 2, true);
+    const [column] = columns;
+    const where = `query: ${this.#site().source.shown}`;
+    if (column === undefined || columns.length > 1) {
+      const what = this.#sql.lead === undefined ? "query" : "assignment source";
+      throw new SqlError("42601", `${what} returned ${columns.length} columns`, { where });
+    }
+    if (rows.length > 1) throw new SqlError("21000", "query returned more than one row", { where });
+    const [value, to] = [rows[0]?.[0] ?? null, this.#to];
+    if (to === undefined) return { value, type: column.type };
+    return { value: yield* awaited(convert(frame.execution, value, column.type, to)), type: to.type };
+  }
+}
+
+const BINDING_WORK = 100_000;
+
+const valueOf = ({ value }: TypedValue): SqlValue => value;
+
+const hasSubquery = (node: Node): boolean => JSON.stringify(node).includes('"SubLink":');

@@ -1,0 +1,125 @@
+/** The types of the variables of a PL/pgSQL routine, and how the binder sees the variables. */
+import { RECORD_TYPE } from "../catalog/routine.ts";
+import type { Binding, RoutineVariables } from "../query/bind/binding.ts";
+import { recordOf } from "../query/bind/coercion.ts";
+import type { ValueType } from "../query/bind/declared-types.ts";
+import { fieldNamed, fieldsOfType, slotOf } from "../query/bind/routine-variables.ts";
+import type { Expression } from "../query/bound/bound-tree.ts";
+import { SqlError } from "../sql-error.ts";
+import { type Body, findVariable, type Variable, type Visible } from "../syntax/plpgsql/tree.ts";
+import type { CompositeField } from "../values/record-type.ts";
+import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
+import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
+import type { Frame } from "./frame.ts";
+import type { Guard } from "./nested-statements.ts";
+
+/** A body with the types of one call. */
+export interface TypedBody {
+  readonly body: Body;
+  /** By slot. */
+  readonly types: readonly ValueType[];
+  readonly resultType: SqlType;
+  readonly returnsSet: boolean;
+  /** The slots of the output parameters, and that of FOUND. */
+  readonly outputs: readonly number[];
+  readonly found: number;
+  /** The transition tables are arrays of rows, in the slots after those of the variables. */
+  readonly transitionTables: readonly string[];
+}
+
+export const typeOfVariable = ({ types }: TypedBody, { slot }: Variable): ValueType => types[slot] as ValueType;
+
+/** A variable of type `record`, whose fields are those of its current value. */
+export const isDynamicRecord = (type: SqlType): boolean => type.oid === RECORD_TYPE && fieldsOfType(type) === undefined;
+
+export function fieldsOfRecord(types: SqlTypes, { typeOids, names }: SqlRecord): readonly CompositeField[] {
+  return typeOids.map((oid, i) => {
+    const type = requireType(types, oid);
+    return {
+      name: names?.[i] ?? `f${i + 1}`,
+      type: (type.name === "unknown" && types.byName("text")) || type,
+      typmod: -1,
+    };
+  });
+}
+
+export const notAssigned = ({ name }: Variable): SqlError =>
+  new SqlError("55000", `record "${name}" is not assigned yet`, {
+    detail: "The tuple structure of a not-yet-assigned record is indeterminate.",
+  });
+
+export const noField = ({ name }: Variable, field: string): SqlError =>
+  new SqlError("42703", `record "${name}" has no field "${field}"`);
+
+const isSameList = <T>(a: readonly T[] | undefined, b: readonly T[] | undefined): boolean =>
+  a === b || (a?.length === b?.length && a?.every((item, i) => item === b?.[i]) === true);
+
+function sameShape(slot: number, value: SqlValue | undefined): Guard {
+  if (!(value instanceof SqlRecord)) return ({ slots }) => slots[slot] === null;
+  const { typeOids, names } = value;
+  return ({ slots }) => {
+    const now = slots[slot];
+    return now instanceof SqlRecord && isSameList(now.typeOids, typeOids) && isSameList(now.names, names);
+  };
+}
+
+export function boundVariable(
+  binding: Binding,
+  typed: TypedBody,
+  variable: Variable,
+  frame: Pick<Frame, "slots">,
+  guards: Guard[],
+): Expression {
+  const { type, typmod } = typeOfVariable(typed, variable);
+  if (!isDynamicRecord(type)) return slotOf(binding, variable.slot, type, typmod);
+  const value = frame.slots[variable.slot];
+  guards.push(sameShape(variable.slot, value));
+  const known = value instanceof SqlRecord ? recordOf(binding, fieldsOfRecord(binding.catalog.types, value)) : type;
+  return slotOf(binding, variable.slot, known);
+}
+
+/** `text`: the SQL that is bound. */
+export function variablesAt(
+  typed: TypedBody,
+  visible: Visible,
+  text: string,
+  frame: Frame,
+  guards: Guard[],
+): RoutineVariables {
+  const hasFields = (variable: Variable): boolean => typeOfVariable(typed, variable).type.representation === "record";
+  // A plan may keep this object to bind the statement again, so it keeps the values of now, and not the frame.
+  const snapshot = { slots: frame.slots.map((value) => (value instanceof SqlRecord ? withoutValues(value) : null)) };
+  return {
+    text,
+    conflicts: typed.body.conflicts,
+    find(binding, names, isOptional) {
+      const found = findVariable(visible, names, hasFields);
+      if (found === undefined || found.rest.length > 1) return undefined;
+      const {
+        variable,
+        rest: [field],
+      } = found;
+      const e = boundVariable(binding, typed, variable, snapshot, guards);
+      if (field === undefined) return e;
+      const part = fieldNamed(e, field);
+      if (part !== undefined || isOptional) return part;
+      throw isDynamicRecord(e.dataType) ? notAssigned(variable) : noField(variable, field);
+    },
+    relation: (binding, name) => transitionTable(binding, typed, name, typed.types.length),
+  };
+}
+
+const withoutValues = ({ typeOids, names }: SqlRecord): SqlRecord => new SqlRecord([], typeOids, names);
+
+/** `first`: the slot of the first transition table. */
+export function transitionTable(
+  binding: Binding,
+  typed: TypedBody,
+  name: string,
+  first: number,
+): Expression | undefined {
+  const index = typed.transitionTables.indexOf(name);
+  return index < 0
+    ? undefined
+    : slotOf(binding, first + index, requireType(binding.catalog.types, typed.resultType.arrayOid));
+}
