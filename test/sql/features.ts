@@ -61,7 +61,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       sql: `select * from jsonb_populate_recordset(null::people, '[{"id":4}]'), json_to_record('{"a":[1]}') as x (a int[])`,
     },
     { name: "whole rows as values", sql: "select to_json(p.*), p::text from people p" },
-    { name: "jsonpath", sql: "select jsonb_path_query('[1]', '$[0]')", ...later },
+    { name: "jsonpath", sql: "select jsonb_path_query('[1]', '$[0]')" },
     { name: "bit strings", sql: "select b'101'::bit(3)", cockroachdb: yes },
     { name: "network addresses", sql: "select '10.0.0.1'::inet", cockroachdb: yes },
     { name: "ranges", sql: "select '[1,5)'::int4range", cockroachdb: no },

@@ -1,4 +1,5 @@
 /** All functions and operators by name. */
+
 import { aggregates } from "./aggregates.ts";
 import { arrayFunctions } from "./array-functions.ts";
 import { bitFunctions } from "./bit-functions.ts";
@@ -11,6 +12,7 @@ import { formatFunctions } from "./format-functions.ts";
 import { integerFunctions } from "./integer-functions.ts";
 import { jsonFunctions } from "./json-functions.ts";
 import { jsonRecordFunctions } from "./json-records.ts";
+import { jsonpathFunctions } from "./jsonpath-functions.ts";
 import { networkFunctions } from "./network-functions.ts";
 import { numberFunctions } from "./number-functions.ts";
 import { patternFunctions } from "./pattern-functions.ts";
@@ -47,6 +49,7 @@ const families: readonly (() => readonly FunctionDefinition[])[] = [
   networkFunctions,
   bitFunctions,
   rangeFunctions,
+  jsonpathFunctions,
   // One family per line.
   systemFunctions,
 ];

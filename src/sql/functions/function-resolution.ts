@@ -218,7 +218,11 @@ function finish(
         },
       };
     case "set": {
-      const rows = meteredRows(info, definition.specialize(call));
+      const own = definition.specialize(call);
+      const rows = meteredRows(
+        info,
+        order === undefined ? own : (environment, ...args) => own(environment, ...reordered(args, order)),
+      );
       const columns: readonly OutputColumn[] =
         definition.columns.length === 0
           ? [{ name, type: resultType }]
@@ -249,9 +253,11 @@ function withArgumentOrder(
     };
   }
   if (order === undefined) return evaluate;
-  return (environment, ...args) => {
-    const sorted: SqlValue[] = [];
-    for (const [i, position] of order.entries()) sorted[position] = args[i] as SqlValue; // one for each
-    return evaluate(environment, ...sorted);
-  };
+  return (environment, ...args) => evaluate(environment, ...reordered(args, order));
+}
+
+function reordered(args: readonly SqlValue[], order: readonly number[]): readonly SqlValue[] {
+  const sorted: SqlValue[] = [];
+  for (const [i, position] of order.entries()) sorted[position] = args[i] as SqlValue; // one for each
+  return sorted;
 }

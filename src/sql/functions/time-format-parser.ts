@@ -68,9 +68,11 @@ const integer = /[ \t-\r]*[+-]?\d+/y;
 const invalid = (value: string, field: string, detail: string): SqlError =>
   new SqlError("22007", `invalid value "${value}" for "${field}"`, { detail });
 
-export function parseFormattedTime(text: string, pattern: string): FormattedTime {
+/** In the `standard` mode of jsonpath, the text must match the whole pattern character by character. */
+export function parseFormattedTime(text: string, pattern: string, mode?: "standard"): FormattedTime {
   const reader = new FormatReader(text);
-  reader.read(formatTokens(pattern));
+  if (mode === "standard") reader.readExactly(formatTokens(pattern));
+  else reader.read(formatTokens(pattern));
   const { values, zoneSign, precision } = reader;
   const outOfRange = (): SqlError => timeError("overflow", text, "timestamp");
   const micros = microsOf(reader);
@@ -114,6 +116,22 @@ class FormatReader {
       this.#skipped = 0;
       this.#skipSpaces();
     }
+  }
+
+  readExactly(tokens: readonly FormatToken[]): void {
+    this.#isFixed = true;
+    for (const [i, token] of tokens.entries()) {
+      if (this.#at >= this.#text.length) throw new SqlError("22007", "input string is too short for datetime format");
+      if (token.type === "field") this.#readField(token, tokens[i + 1]);
+      else if (this.#text.startsWith(token.text, this.#at)) this.#at += token.text.length;
+      else
+        throw new SqlError(
+          "22007",
+          `unmatched format ${token.type === "text" ? "character" : "separator"} "${token.text}"`,
+        );
+    }
+    if (skipSpaces(this.#text, this.#at) < this.#text.length)
+      throw new SqlError("22007", "trailing characters remain in input string after datetime format");
   }
 
   #skipSpaces(): void {

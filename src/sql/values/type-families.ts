@@ -2,7 +2,9 @@
  * Families of built-in types that most statements do not use. They are built when a lookup first misses the common
  * types. Their functions are registered in `functions/function-catalog.ts`.
  */
+
 import { bitTypes } from "./bit-types.ts";
+import { jsonpathTypes } from "./jsonpath-type.ts";
 import { macTypes } from "./mac-types.ts";
 import { networkTypes } from "./network-types.ts";
 import { rangeTypes } from "./range-types.ts";
@@ -15,6 +17,7 @@ export const typeFamilies: readonly (() => readonly SqlType[])[] = [
   macTypes,
   bitTypes,
   rangeTypes,
+  jsonpathTypes,
   // One family per line.
   systemTypes,
 ];

@@ -49,6 +49,8 @@ const bits = { small: () => "1", ones: () => repeated("1", HUGE), "near miss": (
 const addresses = { small: () => new Inet(32, 0n, 8), widest: () => new Inet(128, 2n ** 128n - 1n, 128) };
 const unbounded = { small: () => rangeOf(null, null), unbounded: () => rangeOf(null, null) };
 
+const pathOf = (text: string): SqlValue => builtinTypes.byName("jsonpath")?.parse(text, -1, testEnvironment()) ?? null;
+
 type Kinds = Readonly<Record<string, () => SqlValue>>;
 
 /** By type. `small` is for the other arguments of a call. */
@@ -94,6 +96,11 @@ const kindsByType: Readonly<Record<string, Kinds>> = {
     small: () => new Multirange([]),
     many: () =>
       new Multirange(filled(MANY / 10, (i) => rangeOf(new Numeric(BigInt(i), 0), new Numeric(BigInt(10 * i + 5), 1)))),
+  },
+  jsonpath: {
+    small: () => pathOf("$[*]"),
+    descendants: () => pathOf("$.**.**.**.**"),
+    many: () => pathOf('$[*] ? ($[*] > $[*] || @ like_regex "(a|aa){200}[bc]")'),
   },
   int4: { small: () => 1, largest: () => 2_147_483_647, smallest: () => -2_147_483_648, millions: () => HUGE },
   int8: { small: () => 1n, largest: () => 2n ** 63n - 1n, thousands: () => 32_000n },

@@ -74,6 +74,7 @@ const roles: readonly (readonly [RegExp, ...(Draw | undefined)[]])[] = [
   [/^\S+\(jsonb?, text/, _, jsonKey, jsonKey, jsonKey],
   [/^(?!any)\w+range\(\w+, \w+, text/, _, _, listed("[]|[)|(]|()|[")],
   [/^(get|set)_bit\(bit/, _, position, option],
+  [/^jsonb_path/, _, _, listed('{"a": 1}|{"a": "string"}|{}')],
   // These numbers decide the size of the result.
   [/^(repeat|[lr]pad)\(/, _, smallInteger],
   [/^factorial/, smallInteger],
@@ -82,7 +83,7 @@ const roles: readonly (readonly [RegExp, ...(Draw | undefined)[]])[] = [
 
 const scalarTypes = [...valueTexts.keys()];
 /** Arrays of json have no equality, and xid has no order. */
-const elementTypes = scalarTypes.filter((type) => type !== "json" && type !== "xid");
+const elementTypes = scalarTypes.filter((type) => type !== "json" && type !== "jsonpath" && type !== "xid");
 
 function drawOf(type: string): Draw {
   const draw = type.endsWith("[]") ? arrayOf(drawOf(type.slice(0, -2))) : valueTexts.get(type);

@@ -219,6 +219,18 @@ export function arrayOf(item: Draw): Draw {
   return oneOf(list(0, 4), list(1, 2), list(1, 4), others);
 }
 
+const pathStep = oneOf(
+  listed(".a|.b|.*|[*]|[*]|[0]|[last]|[0 to 1, 5]|.**|.**{1}|.size()|.type()|.abs()|.double()|.keyvalue().key"),
+  joined(
+    " ? (",
+    listed("@|@.a|@[*]|$.b"),
+    listed(' > 0| == "a"| != null| starts with "a"| like_regex "^A" flag "i"'),
+    ")",
+  ),
+  listed(" ? (exists(@.a))| ? ((@ < 1) is unknown)| ? (!(@ == true) && @.type() != $a)"),
+);
+const jsonpath = joined(listed("$|$|strict $|-$"), several(pathStep, 0, 2), listed("|||| + 1| / 0| >= 1| == $[0]"));
+
 const octet = oneOf(between(0, 255), listed("0|0|1|10|128|224|255"));
 const ipv6 = oneOf(
   several(oneOf(hex(4), "0", "0"), 8, 8, ":"),
@@ -264,7 +276,7 @@ export const valueTexts: ReadonlyMap<string, Draw> = new Map(
   Object.entries({
     ...{ int2, int4, int8, numeric, float4, float8, interval, timestamp, bytea, json, jsonb: json, time: clock },
     ...{ text: anyText, varchar: anyText, bpchar: anyText, name: anyText, char: oneOf(anyText, listed("\\377|\\000")) },
-    ...{ inet, cidr, macaddr, macaddr8: oneOf(macaddr, several(hex(2), 8, 8, "-")), bit: bits, varbit: bits },
+    ...{ jsonpath, inet, cidr, macaddr, macaddr8: oneOf(macaddr, several(hex(2), 8, 8, "-")), bit: bits, varbit: bits },
     ...Object.fromEntries(ranges),
     bool: listed("true|false|t|NO|on|0"),
     oid: oneOf(int4, "4294967295"),
