@@ -136,7 +136,11 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       sql: "with recursive n (i) as (select 1 union all select i from n) cycle i set again using path select i from n",
       ...later,
     },
-    { name: "system columns", sql: "select ctid, xmin from people", ...later },
+    {
+      name: "ctid and tableoid",
+      sql: "delete from orders where ctid in (select ctid from orders limit 1) returning tableoid",
+    },
+    { name: "xmin and the other system columns", sql: "select xmin from people", ...later },
     { name: "TABLESAMPLE", sql: "select * from people tablesample bernoulli (50)", ...later },
   ],
   "Data modification": [
@@ -245,8 +249,15 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       ...later,
     },
     { name: "temporary tables, views and sequences", sql: "create temporary table x (id serial) on commit drop" },
-    { name: "materialized views", sql: "create materialized view m as select 1", cockroachdb: yes, ...later },
-    { name: "partitions", sql: "create table parts (id int) partition by range (id)", ...later },
+    {
+      name: "materialized views",
+      sql: "create materialized view m as select 1; refresh materialized view m",
+      cockroachdb: yes,
+    },
+    {
+      name: "range, list and hash partitioning",
+      sql: "create table parts (id int) partition by range (id); create table low partition of parts for values from (0) to (9)",
+    },
   ],
   Transactions: [
     {

@@ -144,6 +144,16 @@ export interface Materialized extends Pick<View, "query" | "reads"> {
   readonly isPopulated: boolean;
 }
 
+/** The query of a view or of a materialized view. */
+export const definitionOf = (object: CatalogObject): Pick<View, "query" | "reads"> | undefined =>
+  object.kind === "view" ? object : object.kind === "table" ? object.materialized : undefined;
+
+export function withQuery(object: CatalogObject, query: StoredExpression): CatalogObject {
+  if (object.kind === "view") return { ...object, query };
+  const isMaterialized = object.kind === "table" && object.materialized !== undefined;
+  return isMaterialized ? { ...object, materialized: { ...object.materialized, query } } : object;
+}
+
 export interface Partitioning {
   readonly strategy: "range" | "list" | "hash";
   readonly key: readonly Pick<IndexPart, "column" | "expression" | "type" | "collation" | "operatorClass">[];

@@ -1,12 +1,13 @@
 /** ALTER VIEW, ALTER INDEX, and ALTER TABLE on a relation that is not a table. */
 
 import type { AlterTableCmd, AlterTableStmt } from "@pgsql/types";
-import { accessMethodOf, type Sequence, type View } from "../catalog/relation.ts";
+import { accessMethodOf, type Sequence, type Table, type View } from "../catalog/relation.ts";
 import { viewAsTable } from "../query/view-targets.ts";
-import { notSupported } from "../sql-error.ts";
-import { nodesOf } from "../syntax/node-tag.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { as, nodesOf } from "../syntax/node-tag.ts";
 import { checkDefault } from "./column-definitions.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { attachIndex } from "./partitions/inherited-parts.ts";
 import { alterParameters, checkTablespace } from "./storage-options.ts";
 import { checkCheckOption } from "./views.ts";
 
@@ -42,10 +43,30 @@ export function alterIndex(ddl: DdlContext, statement: AlterTableStmt): boolean 
   if (found === undefined) return false;
   let { index } = found;
   for (const command of nodesOf(statement.cmds, "AlterTableCmd")) {
+    if (command.subtype === "AT_AttachPartition") {
+      attachIndex(ddl, found, as(command.def, "PartitionCmd")?.name);
+      return true;
+    }
     if (isOfParameters(command)) index = alterParameters(accessMethodOf(index), index, command);
     else if (command.subtype === "AT_SetTableSpace") checkTablespace(command.name);
     else throw notSupported(`ALTER INDEX (${(command.subtype ?? "").replace(/^AT_/, "")})`);
   }
   ddl.change.put({ ...found.table, indexes: found.table.indexes.map((it) => (it.oid === index.oid ? index : it)) });
   return true;
+}
+
+/** The commands that leave the columns and constraints as they are. */
+const forMaterialized =
+  /^AT_(ChangeOwner|(Set|Reset)(Rel)?Options|Set(Statistics|Storage|TableSpace|AccessMethod|Compression)|ClusterOn|DropCluster)$/;
+
+export function checkForMaterialized({ name }: Table, command: AlterTableCmd): void {
+  const subtype: string = command.subtype ?? "";
+  if (forMaterialized.test(subtype)) return;
+  const action = subtype
+    .replace(/^AT_/, "")
+    .replace(/\B[A-Z]/g, " $&")
+    .toUpperCase();
+  throw new SqlError("42809", `ALTER action ${action} cannot be performed on relation "${name}"`, {
+    detail: "This operation is not supported for materialized views.",
+  });
 }

@@ -8,6 +8,7 @@ import type { AlterTableCmd, AlterTableStmt, ColumnDef, Constraint as Constraint
 import { announcedTables } from "../catalog/announced-checks.ts";
 import { defaultOf, domainChain } from "../catalog/domains.ts";
 import type { Column, Constraint, Index, IndexPart, Oid, StoredExpression, Table } from "../catalog/relation.ts";
+import { definitionOf } from "../catalog/relation.ts";
 import { quotedName } from "../functions/quote.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { notSupported, type SqlError } from "../sql-error.ts";
@@ -15,13 +16,15 @@ import { textOfNode } from "../syntax/deparse.ts";
 import { as, nodesOf, optionNamed } from "../syntax/node-tag.ts";
 import { encodeConstant } from "../values/row-codec.ts";
 import { alterComposite } from "./alter-composite.ts";
-import { alterIndex, alterRelation } from "./alter-others.ts";
+import { alterIndex, alterRelation, checkForMaterialized } from "./alter-others.ts";
 import { checkDefault, checkGenerated, defineColumn, withOldDefault } from "./column-definitions.ts";
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
 import { dropPart } from "./drop-objects.ts";
 import { checkRetyped } from "./index-methods.ts";
 import { uniqueName } from "./object-names.ts";
+import { alterPartitioned, checkInherited } from "./partitions/alter-partitions.ts";
+import { attachOrDetach } from "./partitions/attach.ts";
 import { alterTag } from "./rename.ts";
 import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
@@ -60,17 +63,21 @@ export async function alterTable(
     alterRelation(ddl, found, statement);
     return { tag };
   }
+  if (found.materialized !== undefined) for (const command of commands) checkForMaterialized(found, command);
+  if (await attachOrDetach(ddl, found, commands[0])) return { tag };
+  for (const command of commands) checkInherited(ddl, found, command);
+  if (found.partitioning !== undefined) {
+    const apply = applyCommands.bind(undefined, ddl);
+    await alterPartitioned({ ddl, commands, apply }, found, statement.relation?.inh !== true);
+    return { tag };
+  }
   // Writers already enforce a NOT VALID constraint, so they may continue while it is validated.
   const onlyValidates = commands.every(({ subtype }) => subtype === "AT_ValidateConstraint");
   const locksLater = !onlyValidates && startOnline !== undefined && found.changeLog !== undefined; // in `changeRows`
   if (onlyValidates || locksLater) ddl.change.checkNoPendingChecks(found.rows);
   else await ddl.change.lockTable(found.rows);
   const work = noWork();
-  let table = found;
-  for (const command of commands.toSorted((a, b) => passOf(a) - passOf(b))) {
-    table = await alter(ddl, table, command, work);
-  }
-  if (work.newTypes.size > 0) table = withNewTypes(ddl, table, work);
+  const table = await applyCommands(ddl, found, commands, work);
   const hasChecks = work.newConstraints.length + work.newNotNull.length > 0;
   if (online === undefined || !hasChecks || !(await ddl.rows.hasMoreRows(found, online.smallTableRows))) {
     await changeRows(ddl, found, table, work, onlyValidates ? undefined : startOnline);
@@ -80,6 +87,19 @@ export async function alterTable(
   const announced = { id: ddl.change.newOid(), constraints, notNull: work.newNotNull };
   ddl.change.put({ ...withValidated(table, constraints, false), columns: found.columns, announced });
   return { tag, announced: announced.id };
+}
+
+async function applyCommands(
+  ddl: DdlContext,
+  before: Table,
+  commands: readonly AlterTableCmd[],
+  work: TableWork,
+): Promise<Table> {
+  let table = before;
+  for (const command of commands.toSorted((a, b) => passOf(a) - passOf(b))) {
+    table = await alter(ddl, table, command, work);
+  }
+  return work.newTypes.size > 0 ? withNewTypes(ddl, table, work) : table;
 }
 
 /** Validates the rows against the announced checks, without the table lock. False: the checks were withdrawn. */
@@ -302,8 +322,8 @@ function changeType(
   if (table.columns.some(({ generated }) => generated !== undefined && usesIt(generated))) {
     throw ddl.error("0A000", "cannot alter type of a column used by a generated column");
   }
-  for (const view of ddl.change.catalog.objects()) {
-    if (view.kind === "view" && needsColumn(ddl, view, table, column.number)) {
+  for (const view of Array.from(ddl.change.catalog.objects(), definitionOf)) {
+    if (view !== undefined && needsColumn(ddl, view, table, column.number)) {
       throw ddl.error("0A000", "cannot alter type of a column used by a view or rule");
     }
   }
@@ -432,7 +452,7 @@ async function dropConstraint(ddl: DdlContext, table: Table, command: AlterTable
     return table;
   }
   const constraints = table.constraints.filter(({ oid }) => oid !== constraint.oid);
-  if (!("index" in constraint)) return { ...table, constraints };
+  if (!("index" in constraint) && table.partitioning === undefined) return { ...table, constraints };
   return await dropPart(ddl, table, constraint, { isCascade: behavior === "DROP_CASCADE" });
 }
 

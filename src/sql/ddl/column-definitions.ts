@@ -109,7 +109,7 @@ function nextValueOf(ddl: DdlContext, sequence: Sequence): StoredExpression {
   return { sql: `nextval('${text.replaceAll("'", "''")}'::regclass)`, searchPath: ddl.path };
 }
 
-function readConstraints(ddl: DdlContext, table: string, name: string, nodes: readonly Node[]): Draft {
+export function readConstraints(ddl: DdlContext, table: string, name: string, nodes: readonly Node[]): Draft {
   const draft: Draft = { isNotNull: false, hasNull: false, identityOptions: [], forTable: [] };
   for (const node of nodes) {
     const constraint = as(node, "Constraint");

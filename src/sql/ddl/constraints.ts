@@ -3,7 +3,9 @@
  * Source  PostgreSQL 15, transformIndexConstraint(), ATAddForeignKeyConstraint() and ChooseConstraintName(), for rules,
  *         names and messages.
  */
+
 import type { Constraint as ConstraintNode } from "@pgsql/types";
+import { descendantsOf } from "../catalog/partitions.ts";
 import {
   type Column,
   type Constraint,
@@ -214,6 +216,8 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
     parentName?.relname === table.name &&
     (parentName.schemaname ?? ddl.schemaName(table.schema)) === ddl.schemaName(table.schema);
   const parent = isOwn ? table : ddl.table(parentName === undefined ? undefined : { ...parentName, location: -1 });
+  if (parent.materialized !== undefined)
+    throw ddl.error("42809", `referenced relation "${parent.name}" is not a table`);
   checkPersistence(ddl, table, parent);
   const names = namesOf(node.fk_attrs);
   const columnsIn = (of: Table, list: readonly string[]): readonly Column[] =>
@@ -236,8 +240,9 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
   }
   const referenced = parentColumns.map(({ number }) => number);
   const matching = parent.indexes.filter(
-    ({ state, where, key }) =>
+    ({ state, where, key, isIncomplete }) =>
       state === "public" &&
+      isIncomplete !== true &&
       where === undefined &&
       key.length === referenced.length &&
       key.every((part) => referenced.includes(part.column ?? -1)),
@@ -267,7 +272,8 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
   };
   if (columns.some(({ generated }) => generated !== undefined)) checkWritesNothing(ddl, reference);
   // Transactions that delete parents without knowing this foreign key must end before the children are validated.
-  if (!isOwn) await ddl.change.lockTable(parent.rows);
+  if (!isOwn)
+    for (const { rows } of [parent, ...descendantsOf(ddl.change.catalog, parent)]) await ddl.change.lockTable(rows);
   const constraint: Constraint = { oid: ddl.change.newOid(), name, ...common(node), ...reference };
   return { table: { ...table, constraints: [...table.constraints, constraint] }, constraint, index: undefined };
 }

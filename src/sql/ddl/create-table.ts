@@ -1,12 +1,22 @@
 /** CREATE TABLE. A table's rows are the entries of its primary key, or else are keyed by a hidden row number. */
+
 import type { Constraint as ConstraintNode, CreateStmt, Node } from "@pgsql/types";
 import { type Index, isTemporary, type Sequence, type Table } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
-import { tagOf } from "../syntax/node-tag.ts";
-import { type ColumnResult, checkGenerated, defineColumn } from "./column-definitions.ts";
+import { as, nodesOf, tagOf } from "../syntax/node-tag.ts";
+import {
+  type ColumnResult,
+  checkDefault,
+  checkGenerated,
+  defineColumn,
+  readConstraints,
+} from "./column-definitions.ts";
 import { addConstraint, isNameTaken } from "./constraints.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { LikeTable } from "./like-table.ts";
+import { inheritedColumn, inheritParts } from "./partitions/inherited-parts.ts";
+import { asPartition, checkDefaultPartition } from "./partitions/partition-bound.ts";
+import { checkPartitioned, partitioningOf } from "./partitions/partition-key.ts";
 import { checkAccessMethod, checkTablespace, withParameters } from "./storage-options.ts";
 
 /** As in PostgreSQL. */
@@ -25,8 +35,8 @@ const commitActions: Readonly<Record<string, Pick<Table, "onCommit">>> = {
 /** Returns undefined if IF NOT EXISTS finds the name in use. */
 export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promise<Table | undefined> {
   const { relation: name, tableElts: elements = [] } = statement;
-  if (statement.inhRelations !== undefined && statement.inhRelations.length > 0) throw notSupported("INHERITS");
-  if (statement.partspec !== undefined || statement.partbound !== undefined) throw notSupported("PARTITION");
+  const { inhRelations: [parentName] = [], partspec, partbound: spec } = statement;
+  if (parentName !== undefined && spec === undefined) throw notSupported("INHERITS");
   if (statement.ofTypename !== undefined) throw notSupported("CREATE TABLE … OF");
   const schema = ddl.schemaOfRelation(name);
   if ((statement.oncommit ?? "ONCOMMIT_NOOP") !== "ONCOMMIT_NOOP" && !isTemporary(schema))
@@ -45,8 +55,13 @@ export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promi
     ...commitActions[statement.oncommit ?? ""],
     ...(name?.relpersistence === "u" ? { isUnlogged: true } : {}),
   };
-  const { constraints, sequences, models, ...created } = await readElements(ddl, empty, elements);
+  const parent = parentName && ddl.table({ ...as(parentName, "RangeVar"), location: -1 });
+  const { constraints, sequences, models, ...created } =
+    parent === undefined ? await readElements(ddl, empty, elements) : inheritElements(ddl, empty, elements, parent);
   let { table } = created;
+  if (partspec !== undefined) table = { ...table, partitioning: partitioningOf(ddl, table, partspec) };
+  if (parent !== undefined && spec !== undefined)
+    table = await asPartition(ddl, parent, table, { spec, verb: "create" });
   for (const column of table.columns) checkGenerated(ddl, table, column);
   // Keys first: a self-referencing foreign key needs them. An empty table satisfies even a NOT VALID constraint.
   for (const node of distinctKeys(constraints)) ({ table } = await addConstraint(ddl, table, node));
@@ -54,8 +69,11 @@ export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promi
   for (const node of constraints.filter((constraint) => !isKey(constraint))) {
     ({ table } = await addConstraint(ddl, table, { ...node, skip_validation: false }));
   }
+  if (parent !== undefined) ({ table } = await inheritParts(ddl, parent, table));
+  checkPartitioned(table);
   table = withRows(table);
   ddl.change.put(...sequences, table);
+  await checkDefaultPartition(ddl, table);
   return table;
 }
 
@@ -96,6 +114,31 @@ async function readElements(ddl: DdlContext, empty: Table, elements: readonly No
     } else throw notSupported(`${tagOf(element)} in CREATE TABLE`);
   }
   return { table, constraints, sequences, models };
+}
+
+/** A partition has the columns of its parent. Its own list only adds constraints and replaces defaults. */
+function inheritElements(ddl: DdlContext, empty: Table, elements: readonly Node[], parent: Table): Elements {
+  ddl.authority.requireOwner(parent);
+  const columns = parent.columns.map((column, i) => inheritedColumn(parent, column, i + 1));
+  const constraints = [...nodesOf(elements, "Constraint")];
+  const seen = new Set<string>();
+  for (const { colname = "", constraints: options = [] } of nodesOf(elements, "ColumnDef")) {
+    const column = columns.find(({ name }) => name === colname);
+    if (seen.has(colname)) throw ddl.error("42701", `column "${colname}" specified more than once`);
+    if (column === undefined) throw ddl.error("42703", `column "${colname}" does not exist`);
+    seen.add(colname);
+    const own = readConstraints(ddl, empty.name, colname, options);
+    if ((own.identity ?? own.generated) !== undefined)
+      throw ddl.error(
+        "0A000",
+        `${own.identity === undefined ? "generated" : "identity"} columns are not supported on partitions`,
+      );
+    if (own.default !== undefined) checkDefault(ddl, empty, own.default, column);
+    const value = own.default === undefined ? {} : { default: ddl.stored(own.default) };
+    columns[column.number - 1] = { ...column, ...value, isNotNull: column.isNotNull || own.isNotNull };
+    constraints.push(...own.forTable);
+  }
+  return { table: { ...empty, columns, columnNumberNext: columns.length + 1 }, constraints, sequences: [], models: [] };
 }
 
 const isKey = ({ contype }: ConstraintNode): boolean => contype === "CONSTR_PRIMARY" || contype === "CONSTR_UNIQUE";

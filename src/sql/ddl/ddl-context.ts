@@ -63,6 +63,8 @@ export interface RowChecks {
   readonly constraints: readonly Constraint[];
   /** Read parents at the children's snapshot, without locks. Later writers of either side enforce the foreign keys. */
   readonly usesOneSnapshot?: boolean;
+  /** If set, the error for a row that does not belong in this partition. */
+  readonly outOfBounds?: SqlError;
 }
 
 /** The settings of the session. `set` returns a copy, so DDL uses it only to check a value. */
@@ -236,8 +238,14 @@ export class DdlContext {
   }
 
   /** Fails with 42809 unless the relation is of the kind that the statement names. */
-  checkKind({ kind, name }: Table | View | Sequence, objectType: string | undefined): void {
-    const noun = (objectType ?? "").replace("OBJECT_", "").toLowerCase().replace("_", " ");
+  checkKind(relation: Table | View | Sequence, objectType: string | undefined): void {
+    const { name } = relation;
+    const kind = "materialized" in relation ? "materialized view" : relation.kind;
+    const noun = (objectType ?? "")
+      .replace("OBJECT_", "")
+      .replace("MAT", "materialized_")
+      .toLowerCase()
+      .replace("_", " ");
     if (noun !== kind) throw this.error("42809", `"${name}" is not ${noun === "index" ? "an" : "a"} ${noun}`);
   }
 

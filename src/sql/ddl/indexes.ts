@@ -2,11 +2,11 @@
  * CREATE INDEX.
  * Source  PostgreSQL 15, DefineIndex() and ComputeIndexAttrs() in src/backend/commands/indexcmds.c.
  */
+
 import type { IndexElem, IndexStmt } from "@pgsql/types";
 import { withoutLog } from "../catalog/announced-checks.ts";
 import type { TableIndex } from "../catalog/catalog.ts";
 import type { AccessMethod, Index, IndexPart, Oid, Table } from "../catalog/relation.ts";
-import { columnName } from "../query/bind/column-names.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { notSupported } from "../sql-error.ts";
 import { nodesOf } from "../syntax/node-tag.ts";
@@ -14,7 +14,8 @@ import { requireType } from "../values/sql-type.ts";
 import { columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
 import { checkFeatures, classOfElement, methodOf, noticeIfUnused } from "./index-methods.ts";
-import { columnNames, uniqueName } from "./object-names.ts";
+import { columnNameOf, columnNames, distinctNames, uniqueName } from "./object-names.ts";
+import { indexPartitions } from "./partitions/inherited-parts.ts";
 import { checkTablespace, collationOf, withParameters } from "./storage-options.ts";
 import { conditionExpression } from "./stored-expression.ts";
 
@@ -30,6 +31,7 @@ export async function createIndex(ddl: DdlContext, statement: IndexStmt, startOn
     await ddl.change.lockTable(table.rows);
   }
   ddl.change.put({ ...withoutLog(ddl.change, table), indexes: [...table.indexes, index] });
+  if (table.partitioning !== undefined) await indexPartitions(ddl, table, statement.relation?.inh !== true);
   return "CREATE INDEX";
 }
 
@@ -65,6 +67,8 @@ export interface AnnouncedIndex {
 
 async function newIndex(ddl: DdlContext, statement: IndexStmt, state: Index["state"]): Promise<TableIndex | undefined> {
   const table = ddl.table(statement.relation);
+  if (table.partitioning !== undefined && statement.concurrent === true)
+    throw ddl.error("0A000", `cannot create index on partitioned table "${table.name}" concurrently`);
   const named = statement.idxname;
   if (named !== undefined && isNameTaken(ddl, table, named))
     return ddl.skip(statement.if_not_exists, ddl.error("42P07", `relation "${named}" already exists`));
@@ -131,21 +135,4 @@ function whereOf(ddl: DdlContext, table: Table, { whereClause }: IndexStmt): Pic
   const bound = conditionExpression(ddl.plan, table, where, "index predicates");
   if (!bound.isImmutable) throw ddl.error("42P17", "functions in index predicate must be marked IMMUTABLE");
   return { where };
-}
-
-/** The name that the expression would have in a select list, or `expr`. */
-export function columnNameOf(node: IndexElem["expr"]): string {
-  const name = node === undefined ? "?column?" : columnName(node);
-  return name === "?column?" ? "expr" : name;
-}
-
-/** `a, a` becomes `a, a1`. */
-export function distinctNames(names: readonly string[]): readonly string[] {
-  const seen = new Set<string>();
-  return names.map((name) => {
-    let unique = name;
-    for (let i = 1; seen.has(unique); i++) unique = `${name}${i}`;
-    seen.add(unique);
-    return unique;
-  });
 }

@@ -11,8 +11,7 @@ import { as, firstTarget } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
 import { isNameTaken } from "./constraints.ts";
 import { type DdlContext, nameOfRange } from "./ddl-context.ts";
-import { columnNameOf, distinctNames } from "./indexes.ts";
-import { columnNames, uniqueName } from "./object-names.ts";
+import { columnNameOf, columnNames, distinctNames, uniqueName } from "./object-names.ts";
 import { rewritten } from "./stored-names.ts";
 
 /** Bits of TableLikeOption in parsenodes.h. Althing has no column compression or extended statistics to copy. */
@@ -100,38 +99,53 @@ export class LikeTable {
   }
 
   async #withIndex(table: Table, old: Index): Promise<Table> {
-    const { change } = this.#ddl;
-    if (old.isPrimary && table.indexes.some(({ isPrimary }) => isPrimary))
-      throw new SqlError("42P16", `multiple primary keys for table "${table.name}" are not allowed`);
-    const nameOf = (number: number | undefined): string => this.columns.find((it) => it.number === number)?.name ?? "";
-    const numberOf = (number: number | undefined): number =>
-      table.columns.find(({ name }) => name === nameOf(number))?.number ?? 0;
-    const key = this.#source.constraints.filter((it) => "index" in it).find((it) => it.index === old.oid);
-    const parts = old.key.map(({ column, expression }) =>
-      expression === undefined ? nameOf(column) : titleOf(expression),
-    );
-    const middle = old.isPrimary ? "" : columnNames(distinctNames([...parts, ...old.included.map(nameOf)]));
-    const label = old.isPrimary ? "pkey" : key === undefined ? "idx" : "key";
-    const index: Index = {
-      ...this.#withComment(old),
-      oid: change.newOid(),
-      name: uniqueName(table.name, middle, label, (name) => isNameTaken(this.#ddl, table, name)),
-      storage: await change.newStorage(),
-      key: old.key.map((part) =>
-        part.expression === undefined
-          ? { ...part, column: numberOf(part.column) }
-          : { ...part, expression: withoutTable(this.columns, part.expression) },
-      ),
-      ...(old.where === undefined ? {} : { where: withoutTable(this.columns, old.where) }),
-      included: old.included.map(numberOf),
-    };
-    const keys =
-      key === undefined
-        ? []
-        : [{ ...this.#withComment(key), oid: change.newOid(), name: index.name, index: index.oid }];
-    return { ...table, indexes: [...table.indexes, index], constraints: [...table.constraints, ...keys] };
+    const { index, key } = await copyIndex(this.#ddl, this.#source, old, table);
+    const keys = key === undefined ? [] : [this.#includes("comments") ? key : withoutComment(key)];
+    const indexes = [...table.indexes, this.#withComment(index)];
+    return { ...table, indexes, constraints: [...table.constraints, ...keys] };
   }
 }
+
+/** A new index of `table` like one of `source`, with its constraint. Columns correspond by name. */
+export async function copyIndex(
+  ddl: DdlContext,
+  source: Pick<Table, "columns" | "constraints">,
+  { inheritedFrom: _, isIncomplete: __, ...old }: Index,
+  table: Table,
+): Promise<{ readonly index: Index; readonly key: Constraint | undefined }> {
+  const { change } = ddl;
+  const { columns } = source;
+  if (old.isPrimary && table.indexes.some(({ isPrimary }) => isPrimary))
+    throw new SqlError("42P16", `multiple primary keys for table "${table.name}" are not allowed`);
+  const nameOf = (number: number | undefined): string => columns.find((it) => it.number === number)?.name ?? "";
+  const numberOf = (number: number | undefined): number =>
+    table.columns.find(({ name }) => name === nameOf(number))?.number ?? 0;
+  const key = source.constraints.filter((it) => "index" in it).find((it) => it.index === old.oid);
+  const parts = old.key.map(({ column, expression }) =>
+    expression === undefined ? nameOf(column) : titleOf(expression),
+  );
+  const middle = old.isPrimary ? "" : columnNames(distinctNames([...parts, ...old.included.map(nameOf)]));
+  const label = old.isPrimary ? "pkey" : key === undefined ? "idx" : key.type === "exclusion" ? "excl" : "key";
+  const index: Index = {
+    ...old,
+    oid: change.newOid(),
+    name: uniqueName(table.name, middle, label, (name) => isNameTaken(ddl, table, name)),
+    storage: await change.newStorage(),
+    key: old.key.map((part) =>
+      part.expression === undefined
+        ? { ...part, column: numberOf(part.column) }
+        : { ...part, expression: withoutTable(columns, part.expression) },
+    ),
+    ...(old.where === undefined ? {} : { where: withoutTable(columns, old.where) }),
+    included: old.included.map(numberOf),
+  };
+  return { index, key: key && standalone({ ...key, oid: change.newOid(), name: index.name, index: index.oid }) };
+}
+
+// Both return the same kind of object without an optional field.
+export const withoutComment = <T extends { readonly comment?: string }>({ comment: _, ...rest }: T): T => rest as T;
+export const standalone = <T extends { readonly inheritedFrom?: number }>({ inheritedFrom: _, ...rest }: T): T =>
+  rest as T;
 
 function sourceOf(
   ddl: DdlContext,
@@ -152,7 +166,7 @@ function sourceOf(
 }
 
 /** `CHECK (t.a > 0)` becomes `CHECK (a > 0)`. A whole-row reference would change its type, and fails with 0A000. */
-const withoutTable = (columns: readonly Column[], expression: StoredExpression): StoredExpression =>
+export const withoutTable = (columns: readonly Column[], expression: StoredExpression): StoredExpression =>
   rewritten(expression, "expression", (node) => {
     const reference = as(node, "ColumnRef");
     if (reference?.fields === undefined) return false;

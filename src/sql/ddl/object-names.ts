@@ -2,7 +2,9 @@
  * PostgreSQL's default names for constraints, indexes and sequences: `users_email_key`.
  * Source  PostgreSQL 15, makeObjectName() and ChooseRelationName() in src/backend/commands/indexcmds.c.
  */
+import type { Node } from "@pgsql/types";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { columnName } from "../query/bind/column-names.ts";
 
 /** Longer names are truncated, with a notice. */
 const NAME_BYTES_MAX = 63;
@@ -41,4 +43,21 @@ function truncate(bytes: Uint8Array, length: number): string {
   let end = Math.min(length, bytes.length);
   while (end > 0 && end < bytes.length && ((bytes[end] as number) & 0xc0) === 0x80) end--;
   return fromUtf8(bytes.subarray(0, end));
+}
+
+/** The name that the expression would have in a select list, or `expr`. */
+export function columnNameOf(node: Node | undefined): string {
+  const name = node === undefined ? "?column?" : columnName(node);
+  return name === "?column?" ? "expr" : name;
+}
+
+/** `a, a` becomes `a, a1`. */
+export function distinctNames(names: readonly string[]): readonly string[] {
+  const seen = new Set<string>();
+  return names.map((name) => {
+    let unique = name;
+    for (let i = 1; seen.has(unique); i++) unique = `${name}${i}`;
+    seen.add(unique);
+    return unique;
+  });
 }

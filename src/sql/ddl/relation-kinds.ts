@@ -1,6 +1,7 @@
 /** The kinds of objects (`object-kind.ts`) for schemas, types, relations and the parts of tables. */
 
 import { storageIdsOf } from "../catalog/catalog-store.ts";
+import { descendantsOf } from "../catalog/partitions.ts";
 import type {
   CatalogObject,
   Column,
@@ -205,7 +206,14 @@ function constraintDependencies(table: Table, constraint: Constraint, context: P
   if (constraint.type === "check") return ofPart(table, expressionDependencies(context, constraint.expression, table));
   if (constraint.type === "foreign-key") {
     const { columns, parent, parentColumns, parentIndex } = constraint;
-    return [...ofPart(table, ofColumns(table.oid, columns)), ...ofColumns(parent, parentColumns), { oid: parentIndex }];
+    const referenced = context.catalog.tableOf(parent);
+    const partitions = referenced === undefined ? [] : descendantsOf(context.catalog, referenced);
+    const own = ofPart(table, ofColumns(table.oid, columns));
+    return [
+      ...own,
+      ...ofColumns(parent, parentColumns),
+      ...dependsOn(parentIndex, ...partitions.map(({ oid }) => oid)),
+    ];
   }
   const index = table.indexes.find(({ oid }) => oid === constraint.index);
   return index === undefined ? [] : indexDependencies(table, index, context);

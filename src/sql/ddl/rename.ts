@@ -6,7 +6,8 @@
  */
 
 import type { AlterObjectSchemaStmt, AlterOwnerStmt, CommentStmt, Node, RenameStmt } from "@pgsql/types";
-import type { Schema, StoredExpression, Table, UserType, View } from "../catalog/relation.ts";
+import { descendantsOf } from "../catalog/partitions.ts";
+import type { Constraint, Schema, StoredExpression, Table, UserType, View } from "../catalog/relation.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
@@ -47,6 +48,7 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
   switch (renameType) {
     case "OBJECT_TABLE":
     case "OBJECT_VIEW":
+    case "OBJECT_MATVIEW":
     case "OBJECT_SEQUENCE": {
       const found = ddl.find(range);
       if (found === undefined) return renameType === "OBJECT_TABLE" && renameIndex(ddl, range, name) ? tag : skip();
@@ -64,8 +66,14 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       const table = ddl.find(range);
       if (table === undefined) return skip();
       if (table.kind === "sequence") throw ddl.error("42809", `cannot rename columns of relation "${table.name}"`);
-      if (table.kind === "table") await change.lockTable(table.rows);
-      putWithViews(ddl, renameColumn(ddl, table, subname, name));
+      const below = table.kind === "table" ? descendantsOf(before, table) : [];
+      if ("partitionOf" in table) throw ddl.error("42P16", `cannot rename inherited column "${subname}"`);
+      if (below.length > 0 && range?.inh !== true)
+        throw ddl.error("42P16", `inherited column "${subname}" must be renamed in child tables too`);
+      for (const each of [table, ...below]) {
+        if (each.kind === "table") await change.lockTable(each.rows);
+        putWithViews(ddl, renameColumn(ddl, each, subname, name));
+      }
       return alterTag(statement.relationType);
     }
     case "OBJECT_TABCONSTRAINT": {
@@ -75,6 +83,7 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       if (constraint === undefined) {
         throw ddl.error("42704", `constraint "${subname}" for table "${table.name}" does not exist`);
       }
+      if (constraint.type === "check") renameInheritedCheck(ddl, table, constraint, name);
       const index = "index" in constraint ? constraint.index : 0;
       if (index !== 0) checkFree(ddl, table.schema, name);
       if (table.constraints.some((other) => other.name === name))
@@ -107,6 +116,19 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
     }
     default:
       throw notSupported(`renaming ${(renameType ?? "").replace("OBJECT_", "").toLowerCase()}`);
+  }
+}
+
+/** A check has the same name in all partitions. */
+function renameInheritedCheck(ddl: DdlContext, table: Table, check: Constraint, name: string): void {
+  if (check.inheritedFrom !== undefined) throw ddl.error("42P16", `cannot rename inherited constraint "${check.name}"`);
+  for (const child of descendantsOf(ddl.change.catalog, table)) {
+    if (child.constraints.some((it) => it.name === name))
+      throw ddl.error("42710", `constraint "${name}" for relation "${child.name}" already exists`);
+    ddl.change.put({
+      ...child,
+      constraints: child.constraints.map((it) => (it.name === check.name ? { ...it, name } : it)),
+    });
   }
 }
 
@@ -222,6 +244,7 @@ export function comment(ddl: DdlContext, statement: CommentStmt): string {
   switch (objtype) {
     case "OBJECT_TABLE":
     case "OBJECT_VIEW":
+    case "OBJECT_MATVIEW":
     case "OBJECT_SEQUENCE": {
       const found = ddl.find(rangeOf(object));
       if (found === undefined) throw ddl.missing(rangeOf(object));

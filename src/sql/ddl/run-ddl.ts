@@ -12,6 +12,7 @@ import { drop } from "./drop.ts";
 import { createExtension, updateExtension } from "./extensions.ts";
 import { createIndex } from "./indexes.ts";
 import { keywordsOf } from "./object-kind.ts";
+import { inheritTriggers } from "./partitions/inherited-triggers.ts";
 import { createRange } from "./range-types.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
 import { alterRoutine, createRoutine } from "./routines/create-routine.ts";
@@ -77,6 +78,7 @@ export function nameOfDdl(node: Node): string {
 export async function preservingReferences<T>(ddl: DdlContext, work: (ddl: DdlContext) => Promise<T>): Promise<T> {
   const before = ddl.change.catalog;
   const result = await work(ddl);
+  await inheritTriggers(ddl, before);
   freezeTimeLiterals(ddl, before);
   qualifyShadowed(ddl, before);
   return result;

@@ -4,6 +4,7 @@ import type { Node, RangeVar } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import { isDomain, mapDomainExpressions } from "../catalog/domains.ts";
 import type { CatalogObject, Column, Oid, StoredExpression, Table } from "../catalog/relation.ts";
+import { type IndexPart } from "../catalog/relation.ts";
 import { quotedName } from "../functions/quote.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { PlanContext } from "../query/query-plan.ts";
@@ -21,6 +22,9 @@ type MapExpression = (expression: StoredExpression, column?: Column) => StoredEx
 
 /** Maps all expressions of a table: defaults, generated columns, checks, index expressions and index predicates. */
 export function mapExpressions(table: Table, map: MapExpression): Table {
+  const { partitioning } = table;
+  const mapPart = <T extends Pick<IndexPart, "expression">>(part: T): T =>
+    part.expression === undefined ? part : { ...part, expression: map(part.expression) };
   return {
     ...table,
     columns: table.columns.map((column) => ({
@@ -32,11 +36,10 @@ export function mapExpressions(table: Table, map: MapExpression): Table {
       triggers: table.triggers.map((it) => ({ ...it, condition: it.condition && map(it.condition) })),
     }),
     constraints: table.constraints.map((it) => (it.type === "check" ? { ...it, expression: map(it.expression) } : it)),
+    ...(partitioning === undefined ? {} : { partitioning: { ...partitioning, key: partitioning.key.map(mapPart) } }),
     indexes: table.indexes.map((index) => ({
       ...index,
-      key: index.key.map((part) =>
-        part.expression === undefined ? part : { ...part, expression: map(part.expression) },
-      ),
+      key: index.key.map(mapPart),
       ...(index.where === undefined ? {} : { where: map(index.where) }),
     })),
   };
@@ -286,13 +289,19 @@ export function putChanged(
       if (query !== object.query || columns.some((it, i) => it !== object.columns[i]))
         ddl.change.put({ ...object, query, columns });
     } else if (object.kind === "table") {
+      const old = object.materialized;
+      const query = old && mapQuery(old.query);
+      const holder =
+        old === undefined || query === undefined || query === old.query
+          ? object
+          : { ...object, materialized: { ...old, query } };
       const changed: StoredExpression[] = [];
-      const table = mapExpressions(object, (expression, column) => {
+      const table = mapExpressions(holder, (expression, column) => {
         const now = map(expression, object, column);
         if (now !== expression) changed.push(now);
         return now;
       });
-      if (changed.length > 0) ddl.change.put(table);
+      if (changed.length > 0 || holder !== object) ddl.change.put(table);
     } else if (isDomain(object)) {
       const domain = mapDomainExpressions(object, map);
       if (domain !== object) ddl.change.put(domain);

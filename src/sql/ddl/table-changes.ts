@@ -1,5 +1,7 @@
 /** Updates a table's rows for a changed descriptor. Used by ALTER TABLE and DROP … CASCADE. */
+
 import { withoutLog } from "../catalog/announced-checks.ts";
+import { ancestorsOf } from "../catalog/partitions.ts";
 import type { Constraint, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { referencesOf } from "../dml/change-work.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
@@ -100,8 +102,12 @@ export async function changeRows(
  * After a rewrite the parent row has another key, which that lock would not protect. So these writers have to end first
  * (foreign-key/parent-exists).
  */
-const childrenOf = (ddl: DdlContext, { oid }: Table): readonly Table[] =>
-  ddl.change.catalog.tables().filter((it) => it.oid !== oid && referencesOf(it).some(({ parent }) => parent === oid));
+function childrenOf({ change: { catalog } }: DdlContext, table: Table): readonly Table[] {
+  const oids = [table, ...ancestorsOf(catalog, table)].map(({ oid }) => oid);
+  return catalog
+    .tables()
+    .filter((it) => it.oid !== table.oid && referencesOf(it).some(({ parent }) => oids.includes(parent)));
+}
 
 async function checkReferences(ddl: DdlContext, table: Table, work: TableWork): Promise<void> {
   const references = work.newConstraints.filter(({ type }) => type === "foreign-key");

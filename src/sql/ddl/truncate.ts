@@ -2,7 +2,9 @@
  * TRUNCATE: the table gets a new storage, so it costs one write. The old rows are removed in the background.
  * Source  PostgreSQL 15, ExecuteTruncate() and heap_truncate_check_FKs(), for the messages.
  */
+
 import type { TruncateStmt } from "@pgsql/types";
+import { ancestorsOf, descendantsOf } from "../catalog/partitions.ts";
 import type { Table } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
@@ -13,13 +15,20 @@ export async function truncate(ddl: DdlContext, statement: TruncateStmt): Promis
   const tables = new Map<number, Table>();
   for (const node of statement.relations ?? []) {
     const table = ddl.table(as(node, "RangeVar"));
-    tables.set(table.oid, table);
+    ddl.checkKind(table, "OBJECT_TABLE");
+    if (table.partitioning !== undefined && as(node, "RangeVar")?.inh !== true) {
+      throw new SqlError("42809", "cannot truncate only a partitioned table", {
+        hint: "Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions directly.",
+      });
+    }
+    for (const each of [table, ...descendantsOf(ddl.change.catalog, table)]) tables.set(each.oid, each);
   }
   const isCascade = statement.behavior === "DROP_CASCADE";
   for (const table of tables.values()) {
+    const referenced = [table, ...ancestorsOf(ddl.change.catalog, table)].map(({ oid }) => oid);
     for (const child of ddl.change.catalog.tables()) {
       if (tables.has(child.oid)) continue;
-      if (!child.constraints.some((it) => it.type === "foreign-key" && it.parent === table.oid)) continue;
+      if (!child.constraints.some((it) => it.type === "foreign-key" && referenced.includes(it.parent))) continue;
       if (!isCascade) {
         throw new SqlError("0A000", "cannot truncate a table referenced in a foreign key constraint", {
           detail: `Table "${child.name}" references "${table.name}".`,

@@ -6,7 +6,7 @@
  *         such lists.
  */
 import type { Node, RangeVar } from "@pgsql/types";
-import type { Column, Table, View } from "../catalog/relation.ts";
+import { type Column, definitionOf, type Table, type View, withQuery } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf, visit } from "../syntax/node-tag.ts";
@@ -16,7 +16,12 @@ import { readView } from "./stored-names.ts";
 type Columns = readonly Pick<Column, "number" | "name">[];
 
 /** A view that cannot be bound may need any column of its tables. */
-export function needsColumn(ddl: DdlContext, view: View, { oid }: Table, number: number): boolean {
+export function needsColumn(
+  ddl: DdlContext,
+  view: Pick<View, "query" | "reads">,
+  { oid }: Table,
+  number: number,
+): boolean {
   if (!view.reads.includes(oid)) return false;
   const text = readView(ddl.plan, view.query);
   return text?.columns.some(({ tableOid, columnNumber }) => tableOid === oid && columnNumber === number) ?? true;
@@ -31,17 +36,18 @@ export function putWithViews(ddl: DdlContext, relation: Table | View): void {
   if (old === undefined || old.kind === "sequence") return;
   const shapeOf = (columns: Columns): string => JSON.stringify(columns.map(({ number, name }) => [number, name]));
   if (shapeOf(old.columns) === shapeOf(relation.columns)) return;
-  const readers: View[] = [];
-  for (const view of catalog.objects()) {
-    if (view.kind !== "view" || !view.reads.includes(relation.oid)) continue;
+  const readers: Pick<View, "name" | "query">[] = [];
+  for (const object of catalog.objects()) {
+    const view = definitionOf(object);
+    if (view === undefined || !view.reads.includes(relation.oid)) continue;
     const text = readView({ ...ddl.plan, catalog }, view.query);
     if (text === undefined) continue;
     const changed = text.ranges.filter(
       ([range, oid]) => oid === relation.oid && keepNames(text.node, range, old.columns, relation.columns),
     );
-    const now = changed.length === 0 ? view : { ...view, query: { ...view.query, sql: textOfNode(text.node) } };
-    if (now !== view) change.put(now);
-    readers.push(now);
+    const query = changed.length === 0 ? view.query : { ...view.query, sql: textOfNode(text.node) };
+    if (query !== view.query) change.put(withQuery(object, query));
+    readers.push({ name: object.name, query });
   }
   // `(t).b` names a field of the row type, which an alias list cannot rename.
   const broken = readers.find(({ query }) => readView(ddl.plan, query) === undefined);

@@ -86,7 +86,7 @@ export function checkCheckOption(ddl: DdlContext, view: View): void {
 const commented = (comment: string | undefined): Pick<View, "comment"> => (comment === undefined ? {} : { comment });
 
 /** Expands `*`, so that columns added to a table later do not become columns of the view. */
-function withoutStars<T>(node: T, stars: ReadonlyMap<object, readonly StarColumn[]>): T {
+export function withoutStars<T>(node: T, stars: ReadonlyMap<object, readonly StarColumn[]>): T {
   if (Array.isArray(node)) {
     return node.flatMap((item: unknown) => {
       const star = as(as(item as Node, "ResTarget")?.val, "ColumnRef");

@@ -32,7 +32,7 @@ export function indexText(options: DefinitionOptions, table: Table, index: Index
   const on = (options.isPretty ? relationName : fullName)(options.plan, table);
   const start = `CREATE ${index.isUnique || index.isDeferrable ? "UNIQUE " : ""}INDEX ${quoteIdentifier(index.name)}`;
   const where = index.where === undefined ? "" : ` WHERE ${predicateText(options, table, index)}`;
-  return `${start} ON ${on} ${indexBody(options, table, index, [])}${where}`;
+  return `${start} ON ${table.partitioning === undefined ? "" : "ONLY "}${on} ${indexBody(options, table, index, [])}${where}`;
 }
 
 const predicateText = (options: DefinitionOptions, table: Table, { where }: Index): string =>

@@ -62,6 +62,8 @@ export class ChangeWork {
   triggers: TriggerEvents | undefined;
   /** The statement is a referential action, so its checks and AFTER triggers join those of its cause. */
   isAction = false;
+  /** The key of the row that was inserted or updated last, for the system columns of RETURNING. */
+  lastKey: Uint8Array | null = null;
   /** Set by ON CONFLICT DO UPDATE. */
   affected: AffectedRows | undefined;
   /** Set if the statement updates or deletes in a table twice. */
@@ -159,10 +161,13 @@ export class ChangeWork {
     return this.#referencesTo(table).length > 0;
   }
 
-  recordDelete(table: Table, values: SqlRow): void {
+  /** `movedTo`: the row continues in another partition. For foreign keys to the partitioned table, that is an update. */
+  recordDelete(table: Table, values: SqlRow, movedTo?: SqlRow): void {
     for (const { child, reference } of this.#referencesTo(table)) {
       const from = columnValues(table, reference.parentColumns, values);
-      if (!from.includes(null)) this.#checks.push({ type: "parent", table, child, reference, from, to: undefined });
+      const to =
+        reference.parent === table.oid ? undefined : movedTo && columnValues(table, reference.parentColumns, movedTo);
+      if (!from.includes(null)) this.#checks.push({ type: "parent", table, child, reference, from, to });
     }
   }
 

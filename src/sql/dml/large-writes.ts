@@ -11,7 +11,7 @@ import type { TableWriter } from "./table-writer.ts";
 
 /** Call after each row of `writer`. The caller must await the promise, if one is returned. Fails with 23505. */
 export function spillWrites(writer: TableWriter, execution: ChangeExecution): Promise<void> | undefined {
-  if (writer.triggers?.mayRunSql === true) return flushWrites(execution);
+  if (writer.mayRunSql) return flushWrites(execution);
   const { work, statement } = execution;
   const { isDue, stream } = statement.writes;
   if ((isDue || stream !== undefined) && work.describers?.has(writer) !== true) addDescriber(writer, execution);
@@ -78,6 +78,8 @@ async function uniqueEntry(
   writer: TableWriter,
   execution: ChangeExecution,
 ): Promise<UniqueEntry | undefined> {
+  const leaf = writer.partitions?.writerOfStorage(storageOfKey(key));
+  if (leaf !== undefined) return await uniqueEntry(key, leaf, execution);
   const [{ table }, { statement }] = [writer, execution];
   const index = table.indexes.find(({ storage, isUnique }) => isUnique && storage === storageOfKey(key));
   if (index === undefined) return undefined;

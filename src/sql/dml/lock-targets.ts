@@ -91,7 +91,7 @@ function* changeRows(
 
 /** A stream writes a row before it checks it, which trigger/row-unchanged forbids. */
 const runsSql = ({ writer }: TargetChange, { session }: ChangeExecution): boolean =>
-  writer.triggers?.mayRunSql === true || session.hasNestedChanges;
+  writer.mayRunSql || session.hasNestedChanges;
 
 /** Splits the row keys, in order, into runs with the same lock strength. */
 function runsOf(

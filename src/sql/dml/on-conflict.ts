@@ -9,8 +9,10 @@
 import type { InferClause, OnConflictClause, RangeVar } from "@pgsql/types";
 import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import { inheritedIndex } from "../catalog/partitions.ts";
 import type { Index, Table } from "../catalog/relation.ts";
 import { rowOfEntry } from "../catalog/table-entries.ts";
+import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
@@ -24,7 +26,7 @@ import { checkNotNested } from "./nested-changes.ts";
 import { assignedKeys, assignments } from "./plan-update.ts";
 import { isKey, type TableEntry, type TableWriter } from "./table-writer.ts";
 
-/** Writes the rows, and returns those that were inserted or updated. An updated row has its `xmax` appended. */
+/** Writes the rows, and returns those that were inserted or updated. Each has its `xmax` and its key appended. */
 export type ConflictRun = (rows: readonly SqlRow[], execution: ChangeExecution) => Promise<readonly SqlRow[]>;
 
 export function planConflict(
@@ -36,15 +38,17 @@ export function planConflict(
 ): ConflictRun {
   const { table } = writer;
   const arbiters = arbitersOf(clause, table, (infer, indexes) => change.inferred(infer, relation, table, indexes));
+  const siteOf = conflictSites(writer, clause.infer === undefined ? undefined : arbiters, context);
   if (clause.action !== "ONCONFLICT_UPDATE") {
     return async (rows, execution) => {
       const written: SqlRow[] = [];
       for (const row of rows) {
         await flushWrites(execution);
-        const entries = await arbiterEntries(row, arbiters, writer, execution);
-        if (entries === "own" || (await findConflict(entries, table, execution)) !== undefined) continue;
-        await writer.insert(row, execution);
-        written.push(row);
+        const found = siteOf(row, execution);
+        const site = found instanceof Promise ? await found : found;
+        const entries = await arbiterEntries(row, site, execution);
+        if (entries === "own" || (await findConflict(entries, site.writer.table, execution)) !== undefined) continue;
+        written.push([...row, 0, await writer.insert(row, execution)]);
       }
       return written;
     };
@@ -52,33 +56,72 @@ export function planConflict(
   const update = change.conflict(clause, relation, table);
   const assign = assignments(writer, update.assigned, context);
   const strength = assignedKeys(writer, update.assigned).length > 0 ? "update" : "no-key-update";
-  const target: ConflictTarget = { writer, loader: writer.loader("all"), strength };
   return async (rows, execution) => {
     const written: SqlRow[] = [];
     const affected = (execution.work.affected ??= new AffectedRows());
     for (const row of rows) {
       await flushWrites(execution);
-      const found = await lockExisting(await arbiterEntries(row, arbiters, writer, execution), target, execution);
+      const routed = siteOf(row, execution);
+      const site = routed instanceof Promise ? await routed : routed;
+      const found = await lockExisting(await arbiterEntries(row, site, execution), site, strength, execution);
       if (found === undefined) {
-        affected.written(await writer.insert(row, execution));
-        written.push(row);
+        const key = await writer.insert(row, execution);
+        affected.written(key);
+        written.push([...row, 0, key]);
         continue;
       }
-      const { key, stored, before } = found;
+      const { key, stored } = found;
+      const before = site.fromLeaf(found.before);
       affected.found(key);
       if ((await execution.work.changedRows?.has(key)) === true) throw affectedTwice();
       const values = await update.evaluate([...before, ...row], execution);
       if (values === undefined) continue; // rejected by WHERE
       const after = await assign(before, values, execution);
       if (after === undefined) continue;
-      if (writer.triggers !== undefined) await checkNotNested(key, stored, "updated", execution);
+      if (site.writer !== writer && (await siteOf(after, execution)) !== site) throw movedByConflict();
+      if (site.writer.triggers !== undefined) await checkNotNested(key, stored, "updated", execution);
       await writer.update(key, stored, before, after, execution);
-      affected.written(table.rows.key.length === 0 ? key : writer.keyOf(after, execution));
-      written.push([...after, transactionId(execution)]);
+      affected.written(execution.work.lastKey ?? key);
+      written.push([...after, transactionId(execution), execution.work.lastKey]);
     }
     return written;
   };
 }
+
+/** The table in which a row may conflict: the target of the statement, or one of its partitions. */
+interface ConflictSite extends Readonly<Record<"toLeaf" | "fromLeaf", (row: SqlRow) => SqlRow>> {
+  readonly writer: TableWriter;
+  readonly arbiters: readonly Index[];
+  loader?: RowLoader;
+}
+
+/** `arbiters`: undefined for all keys, including those that only a partition has. */
+function conflictSites(
+  root: TableWriter,
+  arbiters: readonly Index[] | undefined,
+  { catalog }: PlanContext,
+): (row: SqlRow, execution: ChangeExecution) => MaybePromise<ConflictSite> {
+  const arbitersIn = (table: Table): readonly Index[] =>
+    arbiters?.flatMap(({ oid }) => inheritedIndex(catalog, table, oid) ?? []) ?? arbitersOf({}, table, () => []);
+  const { partitions } = root;
+  if (partitions === undefined) {
+    const same = (row: SqlRow): SqlRow => row;
+    const site = { writer: root, arbiters: arbitersIn(root.table), toLeaf: same, fromLeaf: same };
+    return () => site;
+  }
+  const sites = new Map<TableWriter, ConflictSite>();
+  return (row, execution) =>
+    andThen(partitions.leafOf(row, execution), (leaf) => {
+      let site = sites.get(leaf.writer);
+      if (site === undefined) sites.set(leaf.writer, (site = { ...leaf, arbiters: arbitersIn(leaf.writer.table) }));
+      return site;
+    });
+}
+
+const movedByConflict = (): SqlError =>
+  new SqlError("0A000", "invalid ON UPDATE specification", {
+    detail: "The result tuple would appear in a different partition than the original tuple.",
+  });
 
 /** The low 31 bits of `txid_current()`, because applications write `xmax::text::int > 0`. Never 0. */
 const transactionId = ({ environment }: ChangeExecution): number =>
@@ -87,8 +130,7 @@ const transactionId = ({ environment }: ChangeExecution): number =>
 /** The entries that the row would have in the arbiter indexes. `own`: this statement has just inserted one of them. */
 async function arbiterEntries(
   row: SqlRow,
-  arbiters: readonly Index[],
-  writer: TableWriter,
+  { arbiters, writer, toLeaf }: ConflictSite,
   execution: ChangeExecution,
 ): Promise<readonly TableEntry[] | "own"> {
   const deferrable = arbiters.find(({ isDeferrable }) => isDeferrable === true);
@@ -99,7 +141,7 @@ async function arbiterEntries(
       constraint: deferrable.name,
     });
   }
-  const entries = await writer.allEntries(row, execution, EMPTY_BYTES); // only their keys are used
+  const entries = await writer.allEntries(toLeaf(row), execution, EMPTY_BYTES); // only their keys are used
   const matching = entries.filter(({ index, isUnique }) => isUnique && arbiters.some(({ oid }) => oid === index.oid));
   return matching.some(({ key }) => execution.work.hasInserted(key)) ? "own" : matching;
 }
@@ -119,19 +161,16 @@ async function findConflict(
   return undefined;
 }
 
-interface ConflictTarget {
-  readonly writer: TableWriter;
-  readonly loader: RowLoader;
-  readonly strength: LockStrength;
-}
-
 /** Locks the row that has one of the entries. undefined: there is none, and the entries are locked instead. */
 async function lockExisting(
   entries: readonly TableEntry[] | "own",
-  { writer, loader, strength }: ConflictTarget,
+  site: ConflictSite,
+  strength: LockStrength,
   execution: ChangeExecution,
 ): Promise<{ readonly key: Uint8Array; readonly stored: Uint8Array; readonly before: SqlRow } | undefined> {
   if (entries === "own") throw affectedTwice();
+  const { writer } = site;
+  const loader = (site.loader ??= writer.loader("all"));
   const { table } = writer;
   const { writes, statement, environment, pause } = execution;
   const [first] = entries;
@@ -180,7 +219,7 @@ function arbitersOf(
   }
   const found = inferred(
     infer,
-    unique.filter(({ state }) => state === "public"),
+    unique.filter(({ state, isIncomplete }) => state === "public" && isIncomplete !== true),
   );
   if (found.length > 0) return found;
   throw new SqlError("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification");

@@ -77,7 +77,7 @@ function* insertRows(
   const input = source?.run(execution);
   const { budget } = execution.environment;
   // A trigger sees the rows that the statement has written before it.
-  const isRowByRow = writer.triggers !== undefined && (writer.triggers.mayRunSql || conflict !== undefined);
+  const isRowByRow = writer.mayRunSql || (writer.triggers !== undefined && conflict !== undefined);
   let count = 0;
   /** The row of DEFAULT VALUES, or rows postponed because the defaults and generated columns are large. */
   let rest: readonly SqlRow[] | undefined = input === undefined ? [allDefaults] : undefined;
@@ -102,18 +102,19 @@ function* insertRows(
       }
       rest = taken < batch.length ? batch.slice(taken) : undefined;
       const written = conflict === undefined ? rows : yield* awaited(conflict(rows, execution));
+      const keys: SqlValue[] = [];
       for (const row of conflict === undefined ? rows : []) {
         const inserted = writer.insert(row, execution);
         if (inserted instanceof Promise) yield* awaited(inserted);
+        if (returning !== undefined) keys.push(execution.work.lastKey);
         const spilled = spillWrites(writer, execution);
         if (spilled !== undefined) yield* awaited(spilled);
       }
       count += written.length;
       if (returning !== undefined && written.length > 0) {
         const results: SqlRow[] = [];
-        for (const row of written) {
-          const withXmax = row.length > table.columns.length ? row : [...row, 0];
-          const result = returning.evaluate(withXmax, execution);
+        for (const [i, row] of written.entries()) {
+          const result = returning.evaluate(conflict === undefined ? [...row, 0, keys[i] ?? null] : row, execution);
           results.push(result instanceof Promise ? yield* awaited(result) : result);
           if (budget.createdBytes < fullAt) continue;
           yield* awaited(emit(results.splice(0)));

@@ -2,11 +2,13 @@
  * Enforces foreign keys after a statement, or at commit for deferred ones (foreign-key/parent-exists).
  * As in PostgreSQL, referential actions are separate statements: they lock, check and cascade like any other.
  */
+
 import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import { keyName } from "../../txn/key-name.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import { namesOfColumns, type Table } from "../catalog/relation.ts";
+import { inheritedIndex, mapColumns, partitionMapOf } from "../catalog/partitions.ts";
+import { type Index, namesOfColumns, type Table } from "../catalog/relation.ts";
 import { indexEntry, rowKey, rowOfEntry } from "../catalog/table-entries.ts";
 import { findCast } from "../functions/casts.ts";
 import { quotedName } from "../functions/quote.ts";
@@ -114,7 +116,8 @@ function swappedKeys({ table, reference }: ParentCheck, { catalog }: ReferenceCo
 
 /** Resolves the tables and the foreign key again: names or storages may have changed. undefined: dropped. */
 function resolveCheck(check: ReferenceCheck, catalog: Catalog): ReferenceCheck | undefined {
-  const table = catalog.tableOf(check.table.oid);
+  // A partition records its changes for the partitioned table that the foreign key names.
+  const table = catalog.tableOf(check.type === "parent" ? check.reference.parent : check.table.oid);
   const child = check.type === "parent" ? catalog.tableOf(check.child.oid) : table;
   if (table === undefined || child === undefined) return undefined;
   const reference = referencesOf(child).find(({ oid }) => oid === check.reference.oid);
@@ -147,9 +150,9 @@ export async function checkChildren(
   const pending = checks.flatMap((check) => {
     const parent = context.catalog.relationOf(check.reference.parent);
     if (parent?.kind !== "table") return [];
-    const key = check.values.includes(null) ? undefined : parentKey(check, parent, context);
-    const name = key === undefined ? "" : keyName(key);
-    return known.has(name) ? [] : { check, parent, key, name };
+    const entry = check.values.includes(null) ? undefined : parentEntry(check, parent, context);
+    const name = entry === undefined ? "" : keyName(entry.key);
+    return known.has(name) ? [] : { check, parent, rows: (entry ?? parent).rows, key: entry?.key, name };
   });
   const lookups = [...new Map(pending.map((one) => [one.name, one])).values()].filter(({ key }) => key !== undefined);
   const keys = lookups.flatMap(({ key }) => key ?? []);
@@ -172,10 +175,10 @@ export async function checkChildren(
 
 /** Reads the keys under `key-share` locks. Like UPDATE and DELETE, locks a row before its index entry. */
 async function lockParents(
-  lookups: readonly { readonly parent: Table; readonly key: Uint8Array | undefined }[],
+  lookups: readonly { readonly rows: Table["rows"]; readonly key: Uint8Array | undefined }[],
   writes: StatementWrites,
 ): Promise<StoredValues> {
-  const parents = lookups.flatMap(({ parent: { rows }, key }) => (key === undefined ? [] : { rows, key }));
+  const parents = lookups.flatMap(({ rows, key }) => (key === undefined ? [] : { rows, key }));
   const keys = parents.map(({ key }) => key);
   const entries = parents.filter(
     ({ rows, key }) => !equalBytes(key.subarray(0, PREFIX_BYTES), storagePrefix(rows.storage)),
@@ -192,11 +195,11 @@ async function lockParents(
 }
 
 /** The key of the parent row, or of its entry in the referenced index. undefined: no parent can have this value. */
-function parentKey(
+function parentEntry(
   { reference, values, table }: ChildCheck,
   parent: Table,
   context: ReferenceContext,
-): Uint8Array | undefined {
+): { readonly rows: Table["rows"]; readonly key: Uint8Array } | undefined {
   const { types } = context.catalog;
   const index = parent.indexes.find(({ oid }) => oid === reference.parentIndex);
   if (index === undefined)
@@ -220,8 +223,32 @@ function parentKey(
       }
     }
   }
-  if (index.storage === parent.rows.storage) return rowKey(parent.rows, ordered, types);
-  return indexEntry(index, ordered, rowKey(parent.rows, [], types), types).key;
+  const leaf = partitionOfKey(parent, index, ordered, context);
+  const own = leaf && inheritedIndex(context.catalog, leaf, index.oid);
+  if (leaf === undefined || own === undefined) return undefined;
+  const { rows } = leaf;
+  if (own.storage === rows.storage) return { rows, key: rowKey(rows, ordered, types) };
+  return { rows, key: indexEntry(own, ordered, rowKey(rows, [], types), types).key };
+}
+
+/** The table that would store a key of a unique index, which includes the partition keys of all levels. */
+function partitionOfKey(
+  root: Table,
+  { key }: Index,
+  values: readonly SqlValue[],
+  context: ReferenceContext,
+): Table | undefined {
+  let table: Table | undefined = root;
+  while (table?.partitioning !== undefined) {
+    const columns = mapColumns(
+      table,
+      root,
+      table.partitioning.key.map(({ column = 0 }) => column),
+    );
+    const own = columns.map((number) => values[key.findIndex(({ column }) => column === number)] ?? null);
+    table = partitionMapOf(context.catalog, table)?.find(own, context.environment);
+  }
+  return table;
 }
 
 export function qualifiedName(table: Table, catalog: Catalog): string {

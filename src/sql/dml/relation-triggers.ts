@@ -218,6 +218,15 @@ export class RelationTriggers {
       : { relation: list.relation, operation: list.operation, triggers };
   }
 
+  /** Adds a written row to the transition tables. */
+  capture(operation: RowOperation, old: SqlRow | undefined, row: SqlRow | undefined, { work }: ChangeExecution): void {
+    for (const { relation, positions } of this.#capturers) {
+      const tables = work.triggers?.statement({ relation, operation });
+      work.triggers?.capture(tables?.oldRows, reordered(old, positions));
+      work.triggers?.capture(tables?.newRows, reordered(row, positions));
+    }
+  }
+
   /** Queues the AFTER ROW triggers for a written row, and adds it to the transition tables. */
   afterRow(
     operation: RowOperation,
@@ -227,11 +236,7 @@ export class RelationTriggers {
   ): MaybePromise<void> {
     if (!this.watches(operation)) return;
     const events = (execution.work.triggers ??= new TriggerEvents(execution.environment));
-    for (const { relation, positions } of this.#capturers) {
-      const tables = events.statement({ relation, operation });
-      events.capture(tables?.oldRows, reordered(old, positions));
-      events.capture(tables?.newRows, reordered(row, positions));
-    }
+    this.capture(operation, old, row, execution);
     return andThen(runCoroutine(this.#firing(this.#afterRow[operation], old, row, execution)), (firing) => {
       if (firing.triggers.length === 0) return undefined;
       const { large } = execution.statement;

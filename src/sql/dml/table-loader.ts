@@ -14,6 +14,7 @@ import type { ChangeExecution } from "./change-execution.ts";
 import { referencesOf } from "./change-work.ts";
 import { spillWrites } from "./large-writes.ts";
 import { isPackable, PackedRows } from "./packed-rows.ts";
+import { planPartitionCheck } from "./partition-keys.ts";
 import { type RowCompletion, rowCompletion } from "./plan-insert.ts";
 import { planChecks, TableWriter } from "./table-writer.ts";
 
@@ -52,7 +53,7 @@ export class TableLoader {
   readonly #complete: RowCompletion;
   readonly #execution: ChangeExecution;
   readonly #end: () => Promise<void>;
-  readonly #checks: readonly TableExpression[];
+  readonly #checks: readonly Pick<TableExpression, "evaluate" | "isVolatile">[];
   readonly #reader: RowReader;
   readonly #hasParents: boolean;
   #packed: PackedRows | undefined;
@@ -70,10 +71,12 @@ export class TableLoader {
     this.#execution = execution;
     this.#end = finish;
     this.#checks = planChecks(context, table, table.constraints).map(({ expression }) => expression);
+    const isInBounds = planPartitionCheck(context, table);
+    if (isInBounds !== undefined) this.#checks = [...this.#checks, { evaluate: isInBounds, isVolatile: false }];
     this.#reader = this.#writer.reader();
     this.#hasParents = referencesOf(table).length > 0;
     this.acceptsStoredRows =
-      (table.changeLog ?? table.announced ?? this.#writer.triggers) === undefined &&
+      (table.changeLog ?? table.announced ?? table.partitioning ?? this.#writer.triggers) === undefined &&
       table.columns.every(
         (it) => this.columns.includes(it) || (it.default ?? it.generated ?? it.identity) === undefined,
       ) &&

@@ -33,6 +33,8 @@ import { sizeOf } from "../values/value-size.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { referencesOf, tableFields } from "./change-work.ts";
 import { NOT_LOADED, RowEncoder, removeChunks } from "./large-rows.ts";
+import { planPartitionCheck } from "./partition-keys.ts";
+import { PartitionRouter } from "./partition-router.ts";
 import { RelationTriggers } from "./relation-triggers.ts";
 import { areIdentical, isSame } from "./same-value.ts";
 
@@ -69,6 +71,11 @@ export class TableWriter {
   readonly referablePositions: readonly number[];
   readonly encoder: RowEncoder;
   readonly triggers: RelationTriggers | undefined;
+  /** Set for a partitioned table. The methods that take or write a row then delegate to it. */
+  readonly partitions: PartitionRouter<TableWriter> | undefined;
+  /** A BEFORE ROW trigger may read the table, or one of its partitions. */
+  readonly mayRunSql: boolean;
+  readonly #isInBounds: ReturnType<typeof planPartitionCheck>;
   readonly #types: SqlTypes;
   readonly #keyPositions: readonly number[];
   readonly #primary: Index;
@@ -85,6 +92,11 @@ export class TableWriter {
   constructor(context: PlanContext, table: Table, assigned?: readonly string[]) {
     this.table = table;
     this.triggers = RelationTriggers.of(context, table, assigned);
+    this.partitions =
+      table.partitioning &&
+      new PartitionRouter<TableWriter>(context, this, (inner, leaf) => new TableWriter(inner, leaf, assigned));
+    this.mayRunSql = this.triggers?.mayRunSql === true || this.partitions?.mayRunSql === true;
+    this.#isInBounds = planPartitionCheck(context, table);
     this.#types = context.catalog.types;
     this.columnTypes = table.columns.map((column) => requireType(this.#types, column.type));
     this.storedColumns = table.columns.map((column, i) => {
@@ -160,24 +172,28 @@ export class TableWriter {
     execution: ChangeExecution,
     isUpdate: boolean,
   ): Promise<void> {
-    const isEvaluated = this.triggers !== undefined || (isUpdate && this.#checks.length + this.#generated.length > 0);
+    if (this.partitions !== undefined) return; // the scans of its partitions load all values
+    const isEvaluated = this.triggers !== undefined || (isUpdate && this.#hasRowExpressions);
     await this.loader(isEvaluated ? "all" : "entries").load(stored, values, execution);
     for (const { position } of this.loader("all").missing(stored)) values[position] ??= NOT_LOADED;
   }
 
   /** Fires the BEFORE ROW triggers, and then completes the row. undefined: a trigger has skipped it. */
   beforeInsert(values: SqlValue[], execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
+    if (this.partitions !== undefined) return this.partitions.beforeInsert(values, execution);
     if (this.triggers === undefined) return this.complete(values, execution);
     return this.#completed(this.triggers.beforeRow("INSERT", undefined, values, execution), execution);
   }
 
   beforeUpdate(before: SqlRow, after: SqlValue[], execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
+    if (this.partitions !== undefined) return this.partitions.beforeUpdate(before, after, execution);
     if (this.triggers === undefined) return this.complete(after, execution);
     return this.#completed(this.triggers.beforeRow("UPDATE", before, after, execution), execution);
   }
 
   /** Returns the row. undefined: a trigger has skipped it. */
   beforeDelete(values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
+    if (this.partitions !== undefined) return this.partitions.beforeDelete(values, execution);
     return this.triggers === undefined ? values : this.triggers.beforeRow("DELETE", values, undefined, execution);
   }
 
@@ -185,9 +201,13 @@ export class TableWriter {
     return andThen(result, (row) => row && this.complete([...row], execution));
   }
 
+  get #hasRowExpressions(): boolean {
+    return this.#generated.length + this.#checks.length > 0 || this.#isInBounds !== undefined;
+  }
+
   /** Computes generated columns in place, and checks the row. Fails with 23502 or 23514. Usually synchronous. */
   complete(values: SqlValue[], execution: ChangeExecution): MaybePromise<SqlRow> {
-    if (this.#generated.length + this.#checks.length > 0) return runCoroutine(this.#evaluate(values, execution));
+    if (this.#hasRowExpressions) return runCoroutine(this.#evaluate(values, execution));
     this.#checkNulls(values, execution);
     return values;
   }
@@ -208,7 +228,11 @@ export class TableWriter {
         });
       }
     }
-    return values;
+    if ((yield* awaited(this.#isInBounds?.(values, execution))) !== false) return values;
+    throw new SqlError("23514", `new row for relation "${this.table.name}" violates partition constraint`, {
+      detail: `Failing row contains ${this.#textOf(values, execution)}.`,
+      ...this.#names,
+    });
   }
 
   #checkNulls(values: SqlRow, execution: ChangeExecution): void {
@@ -258,7 +282,8 @@ export class TableWriter {
 
   /** The row must be complete. Returns its key. A promise only for a large row, or for an expression of an index. */
   insert(values: SqlRow, execution: ChangeExecution): MaybePromise<Uint8Array> {
-    const { triggers } = this;
+    const { triggers, partitions } = this;
+    if (partitions !== undefined) return partitions.insert(values, execution);
     const written = this.#insertRow(values, execution);
     if (triggers === undefined) return written;
     return andThen(written, (key) => andThen(triggers.afterRow("INSERT", undefined, values, execution), () => key));
@@ -273,6 +298,7 @@ export class TableWriter {
   #insert(values: SqlRow, bytes: Uint8Array, execution: ChangeExecution): MaybePromise<Uint8Array> {
     const { writes, work } = execution;
     const key = this.keyOf(values, execution);
+    work.lastKey = key;
     if (this.table.rows.key.length === 0) writes.add(key, bytes);
     else {
       this.#recordUnique(key, this.#primary, values, execution);
@@ -319,7 +345,8 @@ export class TableWriter {
     after: SqlRow,
     execution: ChangeExecution,
   ): MaybePromise<void> {
-    const { triggers } = this;
+    const { triggers, partitions } = this;
+    if (partitions !== undefined) return partitions.update(key, stored, before, after, execution);
     const written = this.#updateRow(key, stored, before, after, execution);
     if (triggers === undefined) return written;
     return andThen(written, () => triggers.afterRow("UPDATE", before, after, execution));
@@ -351,6 +378,7 @@ export class TableWriter {
     const isWritten = bytes === undefined;
     const newKey = this.#newKey(key, before, after);
     const isMoved = newKey !== key;
+    work.lastKey = newKey;
     work.changedRows?.add(key);
     if (isMoved) {
       this.#recordUnique(newKey, this.#primary, after, execution);
@@ -421,25 +449,27 @@ export class TableWriter {
     );
   }
 
-  /** Without `stored`, the row itself has been deleted, and was not large. */
+  /** Without `stored`, the row itself has been deleted, and was not large. `movedTo`: see `recordDelete`. */
   remove(
     key: Uint8Array,
     stored: Uint8Array | undefined,
     values: SqlRow,
     execution: ChangeExecution,
+    movedTo?: SqlRow,
   ): MaybePromise<void> {
+    if (this.partitions !== undefined) return this.partitions.remove(key, stored, values, execution);
     if (stored !== undefined) execution.writes.remove(key);
     if (stored !== undefined && isLargeRow(stored)) removeChunks(stored, execution);
     execution.work.changedRows?.add(key);
     this.#log(key, execution);
     if (this.#indexes.length === 0 && this.triggers === undefined)
-      return execution.work.recordDelete(this.table, values);
-    return runCoroutine(this.#remove(key, values, execution));
+      return execution.work.recordDelete(this.table, values, movedTo);
+    return runCoroutine(this.#remove(key, values, execution, movedTo));
   }
 
-  *#remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution): Coroutine<void> {
+  *#remove(key: Uint8Array, values: SqlRow, execution: ChangeExecution, movedTo: SqlRow | undefined): Coroutine<void> {
     yield* this.#removeEntries(yield* awaited(this.entriesOf(values, key, execution)), execution);
-    execution.work.recordDelete(this.table, values);
+    execution.work.recordDelete(this.table, values, movedTo);
     if (this.triggers !== undefined) yield* awaited(this.triggers.afterRow("DELETE", values, undefined, execution));
   }
 

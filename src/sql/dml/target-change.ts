@@ -68,6 +68,7 @@ export function applyChange(
       ? writer.remove(key, stored, before, execution)
       : writer.update(key, stored, before, after, execution);
   if (returning === undefined) return written instanceof Promise ? written.then(() => undefined) : undefined;
-  const input = after === undefined ? row : [key, row[1] ?? null, ...after, ...row.slice(2 + before.length)];
-  return andThen(written, () => returning.evaluate(input, execution));
+  const input = (): SqlRow =>
+    after === undefined ? row : [execution.work.lastKey, row[1] ?? null, ...after, ...row.slice(2 + before.length)];
+  return andThen(written, () => returning.evaluate(input(), execution));
 }

@@ -2,10 +2,12 @@
  * Object identifier types: `'users'::regclass`, `'lower(text)'::regprocedure`, and their text output.
  * Source  regclassin(), regclassout() and related functions in src/backend/utils/adt/regproc.c of PostgreSQL 15.
  */
+
 import { type Builtin, type BuiltinKind, builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { FIRST_OID } from "../catalog/catalog-store.ts";
 import { builtinOfMember, extensionOfMember, extensionViews, visibleExtensions } from "../catalog/extensions.ts";
+import { partitionTreeOf } from "../catalog/partitions.ts";
 import type { CatalogObject } from "../catalog/relation.ts";
 import { oidOfRole } from "../catalog/roles.ts";
 import { findSystemRelation, systemRelationOf, withSystemSchema } from "../catalog/system-relations.ts";
@@ -14,7 +16,7 @@ import { SqlError } from "../sql-error.ts";
 import { schemasOf } from "../state/settings.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
-import type { CatalogNames, NamedKind } from "../values/value-environment.ts";
+import type { CatalogNames, NamedKind, PartitionMember } from "../values/value-environment.ts";
 
 const listOf: Readonly<Record<Exclude<NamedKind, "regrole">, BuiltinKind>> = {
   regclass: "relations",
@@ -88,6 +90,10 @@ export class SessionNames implements CatalogNames {
     return visibleExtensions(catalog, this.#path, schema).flatMap(({ contents }) =>
       contents.named(name).map((definition) => builtinOfMember(catalog, definition)),
     );
+  }
+
+  partitionTree(oid: number): readonly PartitionMember[] {
+    return this.#catalog === undefined ? [] : partitionTreeOf(this.#catalog, oid);
   }
 
   oidOf(kind: NamedKind, text: string): number | undefined {

@@ -1,5 +1,7 @@
 /** Finds the foreign keys that reference a table. */
+
 import type { Catalog } from "../catalog/catalog.ts";
+import { ancestorsOf, inheritedIndex, mapColumns } from "../catalog/partitions.ts";
 import type { Table } from "../catalog/relation.ts";
 import { referencesOf } from "../dml/change-work.ts";
 import type { Reference } from "../dml/constraint-check.ts";
@@ -24,5 +26,19 @@ function findReferencesTo(catalog: Catalog, table: Table): readonly ChildReferen
   const references = catalog
     .tables()
     .flatMap((child) => referencesOf(child).map((reference) => ({ child, reference })));
-  return references.filter(({ reference }) => reference.parent === table.oid);
+  // The action of a partitioned child covers its partitions.
+  const own = references.filter(({ reference }) => reference.inheritedFrom === undefined);
+  return [table, ...ancestorsOf(catalog, table)].flatMap((parent) =>
+    own
+      .filter(({ reference }) => reference.parent === parent.oid)
+      .map((found) =>
+        parent === table ? found : { ...found, reference: forPartition(catalog, found.reference, parent, table) },
+      ),
+  );
+}
+
+/** A foreign key to a partitioned table, in terms of one of its partitions. */
+function forPartition(catalog: Catalog, reference: Reference, parent: Table, table: Table): Reference {
+  const parentIndex = inheritedIndex(catalog, table, reference.parentIndex)?.oid ?? 0;
+  return { ...reference, parentColumns: mapColumns(parent, table, reference.parentColumns), parentIndex };
 }

@@ -1,13 +1,17 @@
 /** The session services for changing rows. Even a read-only statement has an instance, so construction is cheap. */
+
 import { assert } from "../../base/assert.ts";
 import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import { partitionOfStorage } from "../catalog/partitions.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { ChangeSession } from "../dml/change-execution.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { mapInOrder } from "../query/run/operator.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { type BatchSizes, defaultBatchSizes } from "../storage/batch-sizes.ts";
+import { storageOfKey } from "../storage/row-keys.ts";
 import type { LockWait } from "../storage/statement-reads.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -90,10 +94,21 @@ export class StatementChanges implements ChangeSession {
     });
   }
 
-  lockForWrites(table: Table): MaybePromise<void> {
+  lockForWrites(table: Table, keys?: readonly Uint8Array[]): MaybePromise<void> {
+    if (keys !== undefined && table.partitioning !== undefined) return this.#lockPartitions(table, keys);
     const { checked } = this.#scope;
     if (this.#needsLock(table)) return andThen(checked.lockForWrites(table), () => this.#locked(table));
     return andThen(checked.guard(table), () => undefined); // avoids taking a snapshot for the catalog check
+  }
+
+  /** DDL on a partition does not lock its parent, so writers lock the partitions of their rows too. */
+  #lockPartitions(table: Table, keys: readonly Uint8Array[]): MaybePromise<void> {
+    const storages = [...new Set(keys.map(storageOfKey))];
+    const tables = [table, ...storages.flatMap((storage) => partitionOfStorage(this.#scope.catalog, storage) ?? [])];
+    return andThen(
+      mapInOrder(tables, (each) => this.lockForWrites(each)),
+      () => undefined,
+    );
   }
 
   /** Counts work per transaction, because many small statements may run back to back without ever waiting. */
@@ -112,6 +127,8 @@ export class StatementChanges implements ChangeSession {
   lockRows(table: Table, keys: readonly Uint8Array[], strength: LockStrength): MaybePromise<readonly RowLockState[]> {
     if (keys.length === 0) return [];
     const { checked } = this.#scope;
+    if (table.partitioning !== undefined)
+      return andThen(this.#lockPartitions(table, keys), () => checked.lock(keys, strength, "wait"));
     if (!this.#needsLock(table)) return checked.lock(keys, strength, "wait");
     return andThen(checked.lockFirstRows(table, keys, strength), (states) => {
       this.#locked(table);

@@ -1,11 +1,10 @@
 /** All functions and operators by name. */
-
-import { aggregates } from "./aggregates.ts";
+import { aggregates, extremesOf } from "./aggregates.ts";
 import { arrayFunctions } from "./array-functions.ts";
 import { bitFunctions } from "./bit-functions.ts";
 import { byteaFunctions } from "./bytea-functions.ts";
 import { collectingAggregates } from "./collecting-aggregates.ts";
-import { comparisonOperators } from "./comparison-operators.ts";
+import { comparisonOperators, comparisonsOf } from "./comparison-operators.ts";
 import { dateFunctions } from "./date-functions.ts";
 import type { FunctionDefinition } from "./define-function.ts";
 import { formatFunctions } from "./format-functions.ts";
@@ -52,6 +51,7 @@ const families: readonly (() => readonly FunctionDefinition[])[] = [
   jsonpathFunctions,
   // One family per line.
   systemFunctions,
+  () => [...comparisonsOf("tid"), ...extremesOf("tid")],
 ];
 
 interface Index {

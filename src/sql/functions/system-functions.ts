@@ -1,8 +1,8 @@
-/** Set-returning functions that queries on the system catalog use, and that need no catalog themselves. */
+/** Set-returning functions that queries on the system catalog use. */
 import { type SqlArray, SqlRecord } from "../values/sql-value.ts";
 import { type FunctionDefinition, setOf, stable } from "./define-function.ts";
 
-const [INT4, TEXT] = [23, 25];
+const [BOOL, INT4, TEXT, REGCLASS] = [16, 23, 25, 2205];
 
 export const systemFunctions = (): readonly FunctionDefinition[] => [
   setOf(
@@ -26,5 +26,28 @@ export const systemFunctions = (): readonly FunctionDefinition[] => [
       },
     stable,
   ),
-  setOf("pg_partition_ancestors(partitionid regclass) relid regclass", () => () => [], { volatility: "volatile" }),
+  setOf(
+    "pg_partition_ancestors(partitionid regclass) relid regclass",
+    () =>
+      function* ({ names }, oid: number) {
+        const members = new Map(names?.partitionTree?.(oid).map((member) => [member.oid, member]));
+        for (let at = members.get(oid); at !== undefined; at = members.get(at.parent ?? 0)) yield at.oid;
+      },
+    stable,
+  ),
+  setOf(
+    "pg_partition_tree(rootrelid regclass) relid regclass, parentrelid regclass, isleaf bool, level int4",
+    () =>
+      function* ({ names }, root: number) {
+        const levels = new Map<number | undefined, number>();
+        for (const { oid, parent, isLeaf } of names?.partitionTree?.(root) ?? []) {
+          const above = oid === root ? -1 : levels.get(parent);
+          if (above === undefined) continue;
+          levels.set(oid, above + 1);
+          const fields = [oid, parent ?? null, isLeaf, above + 1];
+          yield new SqlRecord(fields, [REGCLASS, REGCLASS, BOOL, INT4], ["relid", "parentrelid", "isleaf", "level"]);
+        }
+      },
+    stable,
+  ),
 ];

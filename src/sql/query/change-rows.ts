@@ -22,7 +22,7 @@ import { binders } from "./bind/binders.ts";
 import { Binding } from "./bind/binding.ts";
 import { bindCondition, coerce, resolveUnknown, toBoolean } from "./bind/coercion.ts";
 import { expandRow } from "./bind/expressions.ts";
-import { bindFrom, findRelation, join } from "./bind/from.ts";
+import { bindFrom, findRelation, join, REFRESHED } from "./bind/from.ts";
 import { NameScope, type ScopeTable } from "./bind/scope.ts";
 import { bindQuery } from "./bind/select.ts";
 import { bindStored } from "./bind/stored-expressions.ts";
@@ -110,8 +110,10 @@ export class ChangeBinding {
 
   /** Resolves the target table, through views (`view-targets.ts`). Fails with 42809 for a sequence. */
   table(range: RangeVar): Table {
-    const { schemaname, relname = "", location } = range;
+    const { schemaname, relname = "", location, relpersistence } = range;
     const relation = findRelation(this.binding, schemaname, relname, location);
+    if ("materialized" in relation && relpersistence !== REFRESHED)
+      throw this.binding.error("42809", `cannot change materialized view "${relname}"`);
     if (relation.kind === "table") return relation as Table;
     if (relation.kind === "view") {
       this.#view = bindTarget(this.binding, range, this.#operation);
@@ -217,7 +219,7 @@ export class ChangeBinding {
       assigned: assignments.map(({ assigned }) => assigned),
       returning: returned,
       isByKey: operator.isByKey === true,
-      mayStream: !binding.locksRows && operator.isByKey !== true,
+      mayStream: !binding.locksRows && operator.isByKey !== true && table.partitioning === undefined,
       types: variables.map(({ type }) => type),
       planRecheck: this.#planRecheck,
       operator,
@@ -426,7 +428,7 @@ export class ChangeBinding {
 
   /**
    * RETURNING of INSERT. The row has the table's columns and then `xmax`, which applications compare with 0 to
-   * distinguish inserted rows from rows that ON CONFLICT updated.
+   * distinguish inserted rows from rows that ON CONFLICT updated. Its key comes last.
    */
   returning(list: readonly Node[] | undefined, relation: RangeVar): ReturningRows | undefined {
     const { binding } = this;
@@ -435,12 +437,8 @@ export class ChangeBinding {
     const xmax = binding.variable("xmax", binding.type("xid"));
     const expression = variableOf(xmax);
     scope.tables = scope.tables.map((table) => ({ ...table, systemColumns: [{ name: "xmax", expression }] }));
-    return withCheckOptions(
-      binding,
-      target,
-      [...row, xmax],
-      list && returningRows(binding, scope, list, [...row, xmax]),
-    );
+    const all = [...row, xmax, scope.tables[0]?.presence ?? binding.variable("key", binding.type("bytea"))];
+    return withCheckOptions(binding, target, all, list && returningRows(binding, scope, list, all));
   }
 
   #rowScope(

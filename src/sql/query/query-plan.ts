@@ -140,7 +140,7 @@ export interface Execution {
 
 export interface TableLocks {
   /** Called before the first write to a table. */
-  lockForWrites(table: Table): MaybePromise<void>;
+  lockForWrites(table: Table, keys?: readonly Uint8Array[]): MaybePromise<void>;
   /** Announces that the next `get` reads rows by key, and that up to `keysMax` of them are locked. */
   willLockByKey?(table: Table, strength: RowLockStrength, wait: LockWait, keysMax: number): void;
   /** Locks rows that the statement has read. Locks the table together with the first of them. */

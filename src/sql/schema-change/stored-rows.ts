@@ -7,6 +7,7 @@ import type { ChangeExecution } from "../dml/change-execution.ts";
 import { columnValues, couldNotCreate, isReferring, tableFields } from "../dml/change-work.ts";
 import type { Reference } from "../dml/constraint-check.ts";
 import { isPackable } from "../dml/packed-rows.ts";
+import { planPartitionCheck } from "../dml/partition-keys.ts";
 import { checkChildren } from "../dml/references.ts";
 import { planChecks, type TableEntry, TableWriter } from "../dml/table-writer.ts";
 import { PACKING_PROGRAM, unpackedRows } from "../query/programs/packing-program.ts";
@@ -156,7 +157,7 @@ export class StoredRows implements RowChanges {
     const joins =
       parents !== undefined && references.length > 0 && (await this.hasMoreRows(table, this.#sizes.largeKeys));
     const constraints = joins ? checks.constraints.filter((it) => !isReference(it)) : checks.constraints;
-    if (constraints.length + checks.notNull.length > 0)
+    if (constraints.length + checks.notNull.length > 0 || checks.outOfBounds !== undefined)
       await this.#checkEachRow(table, { ...checks, constraints }, reads, parents);
     for (const reference of joins ? references : []) await this.#checkByJoin(table, reference, reads);
   }
@@ -200,7 +201,7 @@ export class StoredRows implements RowChanges {
   /** Returns a validator that throws 23502, 23514 or 23503 for the first violating row. */
   #checksOf(
     table: Table,
-    { notNull, constraints }: RowChecks,
+    { notNull, constraints, outOfBounds }: RowChecks,
     parents?: StatementReads,
   ): (rows: readonly SqlRow[]) => Promise<void> {
     const { execution } = this.#options;
@@ -208,8 +209,10 @@ export class StoredRows implements RowChanges {
     const positions = notNull.map((number) => table.columns.findIndex((column) => column.number === number));
     const expressions = planChecks(context, table, constraints);
     const references = constraints.filter(isReference);
+    const isInBounds = outOfBounds && planPartitionCheck(context, table);
     return async (rows) => {
       for (const row of rows) {
+        if (outOfBounds !== undefined && (await isInBounds?.(row, execution)) === false) throw outOfBounds;
         for (const position of positions) {
           if ((row[position] ?? null) !== null) continue;
           const column = table.columns[position]?.name ?? "";

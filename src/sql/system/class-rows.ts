@@ -1,6 +1,8 @@
 /** `pg_class`, `pg_attribute`, `pg_attrdef`, `pg_sequence` and `pg_rewrite`. */
+
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import { partitionsOf } from "../catalog/partitions.ts";
 import {
   accessMethodOf,
   type Column,
@@ -13,6 +15,7 @@ import {
 } from "../catalog/relation.ts";
 import { oidOfRole } from "../catalog/roles.ts";
 import { columnsOf, INFORMATION_SCHEMA, PG_CATALOG, systemRelations } from "../catalog/system-relations.ts";
+import { partitionBoundText } from "../definitions/partition-definitions.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { accessMethodOid, HEAP } from "./access-method-rows.ts";
 import { nodeTree } from "./node-tree.ts";
@@ -70,6 +73,8 @@ function tableRow(table: Table, referenced: ReadonlySet<Oid>): SystemRow {
     relispopulated: materialized?.isPopulated ?? true,
     relreplident: "d",
     relispartition: table.partitionOf !== undefined,
+    relpartbound: table.partitionOf && ((execution) => nodeTree({ text: partitionBoundText(execution, table) })),
+    relhassubclass: kind === "p" && (({ catalog }) => partitionsOf(catalog, table).length > 0),
   });
 }
 
@@ -80,6 +85,8 @@ function indexRow(table: Table, index: Index): SystemRow {
     relfilenode: index.storage,
     relpages: 1,
     reltuples: tuplesOf(table, 0),
+    relispartition: index.inheritedFrom !== undefined,
+    relhassubclass: table.partitioning !== undefined && (({ catalog }) => partitionsOf(catalog, table).length > 0),
     relpersistence: persistenceOf(table),
   });
 }

@@ -42,7 +42,7 @@ function indexRow(catalog: Catalog, table: Table, index: Index): SystemRow {
     indisprimary: index.isPrimary || constraint?.type === "primary-key",
     indisexclusion: constraint?.type === "exclusion",
     indimmediate: constraint?.isDeferrable !== true,
-    indisvalid: index.state === "public",
+    indisvalid: index.state === "public" && index.isIncomplete !== true,
     indisready: index.state !== "delete-only",
     indislive: true,
     indkey: [...key.map(({ column }) => column ?? 0), ...included],

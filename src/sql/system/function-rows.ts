@@ -291,6 +291,6 @@ export const functionPart = (sessionFunctions: () => Iterable<SessionFunction>):
       return parameter && defaultText(call, row, parameter);
     }),
     // psql and pg_dump call these whether or not there is such an object.
-    ...["partkeydef(oid)", "function_sqlbody(oid)"].map((name) => systemFunction(`pg_get_${name} text`, () => null)),
+    systemFunction("pg_get_function_sqlbody(oid) text", () => null),
   ],
 });

@@ -10,6 +10,7 @@ import { dependencyPart } from "./dependency-rows.ts";
 import { descriptionPart } from "./description-rows.ts";
 import { domainPart } from "./domain-rows.ts";
 import { extensionPart } from "./extension-rows.ts";
+import { partitionPart } from "./partition-rows.ts";
 import { rolePart } from "./role-rows.ts";
 import { settingPart } from "./setting-rows.ts";
 import { sizePart } from "./size-functions.ts";
@@ -35,6 +36,7 @@ export const parts: readonly SystemPart[] = [
   descriptionPart,
   domainPart,
   extensionPart,
+  partitionPart,
   rolePart,
   statementPart,
   settingPart,

@@ -9,9 +9,11 @@
  * query-thread/unobserved-restart. A query is abandoned only if it has no side effects and has returned no row. So rows
  *     are held back until the query has ended, or is known to stay on the main thread.
  */
+
 import { assert } from "../../base/assert.ts";
 import { ByteWriter } from "../../base/bytes.ts";
 import { ThreadPool } from "../../ports/thread-pool.ts";
+import { leavesOf } from "../catalog/partitions.ts";
 import type { DatabaseStatistics } from "../catalog/relation.ts";
 import type { QueryThreadOptions } from "../contract/query-threads.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
@@ -274,10 +276,11 @@ class MovableQuery implements QueryRows {
   #statistics(): DatabaseStatistics {
     const { owner, catalog } = this.#execution;
     const { version, tables } = owner.services.analyzer.statistics(owner.database.oid);
-    const own = this.#plan.reads.flatMap((oid) => {
-      const storage = catalog.tableOf(oid)?.rows.storage;
-      const statistics = storage === undefined ? undefined : tables.get(storage);
-      return storage === undefined || statistics === undefined ? [] : [[storage, statistics] as const];
+    const read = this.#plan.reads.flatMap((oid) => catalog.tableOf(oid) ?? []);
+    const leaves = read.flatMap((table) => leavesOf(catalog, table));
+    const own = leaves.flatMap(({ rows: { storage } }) => {
+      const statistics = tables.get(storage);
+      return statistics === undefined ? [] : [[storage, statistics] as const];
     });
     return { version, tables: new Map(own) };
   }

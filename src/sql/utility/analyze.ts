@@ -2,7 +2,9 @@
  * ANALYZE: collects table statistics for the planner (`statistics/`). VACUUM has nothing else to do here, because old
  * versions are garbage-collected continuously.
  */
+
 import type { RangeVar, VacuumStmt } from "@pgsql/types";
+import { leavesOf } from "../catalog/partitions.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { missingRelation } from "../execution/statement-setup.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
@@ -50,11 +52,13 @@ async function updateStatistics(session: SessionContext, ranges: readonly (Range
   const { setup } = session.runner;
   const block = session.begin();
   await setup.withCurrent(block, async (catalog) => {
-    const requested = ranges.map((range) => {
-      const relation = setup.relation(catalog, range);
-      if (relation === undefined) throw missingRelation(range);
-      return relation;
-    });
+    const requested = ranges
+      .map((range) => {
+        const relation = setup.relation(catalog, range);
+        if (relation === undefined) throw missingRelation(range);
+        return relation;
+      })
+      .flatMap((it) => (it.kind === "table" ? leavesOf(catalog, it) : []));
     for (const table of ranges.length === 0 ? [...catalog.objects()] : requested) {
       if (table.kind !== "table") continue;
       const { reads, check, pause } = setup.execution(block, catalog, []);

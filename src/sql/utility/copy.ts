@@ -240,6 +240,12 @@ async function selectText(session: SessionContext, range: RangeVar, names: reado
   const table = session.runner.setup.relation(catalog, range);
   if (table === undefined) throw missingRelation(range);
   if (table.kind !== "table") throw new SqlError("42809", `cannot copy from ${table.kind} "${table.name}"`);
+  if ((table.materialized ?? table.partitioning) !== undefined) {
+    const noun = table.materialized === undefined ? "partitioned table" : "materialized view";
+    throw new SqlError("42809", `cannot copy from ${noun} "${table.name}"`, {
+      hint: "Try the COPY (SELECT ...) TO variant.",
+    });
+  }
   const columns = copiedColumns(table, names).map(({ name }) => quotedName(name));
   const from = [range.schemaname, range.relname].filter((part) => part !== undefined).map(quotedName);
   return `SELECT ${columns.join(", ")} FROM ${from.join(".")}`;
@@ -349,6 +355,8 @@ async function openLoader(
     if (table === undefined || !isTemporary(table)) checkWritable(session, block, "COPY FROM");
     if (table === undefined) throw missingRelation(range);
     if (table.kind !== "table") throw new SqlError("42809", `cannot copy to ${table.kind} "${table.name}"`);
+    if (table.materialized !== undefined)
+      throw new SqlError("42809", `cannot copy to materialized view "${table.name}"`);
     const execution = setup.execution(block, catalog, []);
     await execution.session.lockForWrites(table);
     return await new TableLoader({

@@ -4,6 +4,7 @@ import type { CreateStmt, CreateTableAsStmt, Node, RangeVar, SelectStmt, TypeNam
 import type { Relation } from "../catalog/relation.ts";
 import { defineTable } from "../ddl/create-table.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
+import { defineMaterializedView } from "../ddl/materialized-views.ts";
 import { changesInWith } from "../dml/plan-change.ts";
 import { intoOf } from "../execution/planned-statement.ts";
 import type { BoundParameters, SessionContext } from "../execution/session-context.ts";
@@ -13,6 +14,7 @@ import { as, firstTarget, namesOf } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { ResultColumn } from "../values/sql-row.ts";
 import { innerQuery } from "./prepared-statements.ts";
+import { fillView, refreshedView } from "./refresh.ts";
 
 /** SELECT … INTO t is CREATE TABLE t AS SELECT … */
 export function tableAsOf(node: Node): CreateTableAsStmt | undefined {
@@ -30,6 +32,7 @@ export async function createTableAs(
   enclosing: ParsedStatement,
   outer: BoundParameters,
 ): Promise<string> {
+  if (node.objtype === "OBJECT_MATVIEW") return await createMaterializedView(session, node, enclosing, outer);
   const insert = await createTargetTable(session, node, enclosing, outer);
   const isExecuted = node.into?.skipData === true && as(node.query, "ExecuteStmt") !== undefined;
   if (insert === undefined) return isExecuted ? "SELECT 0" : "CREATE TABLE AS";
@@ -37,15 +40,31 @@ export async function createTableAs(
   return `SELECT ${result.type === "done" ? (result.tag.split(" ").at(-1) ?? "0") : "0"}`;
 }
 
-/** Creates the table and returns the INSERT that fills it, or undefined if no rows are to be inserted. */
-export async function createTargetTable(
+async function createMaterializedView(
   session: SessionContext,
   node: CreateTableAsStmt,
   enclosing: ParsedStatement,
   outer: BoundParameters,
-): Promise<Awaited<ReturnType<typeof innerQuery>> | undefined> {
-  const { into, query, objtype, if_not_exists: isOptional } = node;
-  if (objtype === "OBJECT_MATVIEW") throw notSupported("a materialized view");
+): Promise<string> {
+  const { table, source } = await targetOf(session, node, enclosing, outer);
+  const isPopulated = node.into?.skipData !== true;
+  const created = await session.runner.define(innerStatement({ CreateStmt: table }, enclosing), async (ddl) => {
+    const view = await defineMaterializedView(ddl, table, source, isPopulated);
+    return view && refreshedView(view, ddl.change.catalog);
+  });
+  if (created === undefined || !isPopulated) return "CREATE MATERIALIZED VIEW";
+  return (await fillView(session, created, enclosing)).replace("INSERT 0", "SELECT");
+}
+
+type InnerQuery = Awaited<ReturnType<typeof innerQuery>>;
+
+/** The query, and the definition of a table with its columns. */
+async function targetOf(
+  session: SessionContext,
+  { into, query, if_not_exists: isOptional }: CreateTableAsStmt,
+  enclosing: ParsedStatement,
+  outer: BoundParameters,
+): Promise<InnerQuery & { readonly table: CreateStmt; readonly source: SelectStmt }> {
   const { rel } = into ?? {};
   if (rel === undefined || query === undefined) throw notSupported("CREATE TABLE AS without a query");
   const { statement: select, given } = await innerQuery(session, query, enclosing, outer);
@@ -64,9 +83,22 @@ export async function createTargetTable(
     accessMethod: into?.accessMethod ?? "heap",
     ...(isOptional === true ? { if_not_exists: true } : {}),
   };
-  let source = select.node.SelectStmt;
+  return { statement: select, given, table, source: select.node.SelectStmt };
+}
+
+/** Creates the table and returns the INSERT that fills it, or undefined if no rows are to be inserted. */
+export async function createTargetTable(
+  session: SessionContext,
+  node: CreateTableAsStmt,
+  enclosing: ParsedStatement,
+  outer: BoundParameters,
+): Promise<InnerQuery | undefined> {
+  const { into, objtype } = node;
+  if (objtype === "OBJECT_MATVIEW") throw notSupported("EXPLAIN ANALYZE of CREATE MATERIALIZED VIEW");
+  const { statement: select, given, table, ...target } = await targetOf(session, node, enclosing, outer);
+  let { source } = target;
   const relation = await session.runner.define(innerStatement({ CreateStmt: table }, enclosing), async (ddl) => {
-    const hidden = ddl.find({ relname: rel.relname ?? "" });
+    const hidden = ddl.find({ relname: into?.rel?.relname ?? "" });
     if (hidden !== undefined) source = withSchemaOf(ddl, select, hidden, given.parameterTypes);
     const created = await defineTable(ddl, table);
     if (created === undefined) return undefined;

@@ -4,10 +4,12 @@ import type { Node, RangeVar } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import { strengthsConflict } from "../../txn/lock-strength.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import { descendantsOf } from "../catalog/partitions.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { missingRelation } from "../execution/statement-setup.ts";
+import { REFRESHED } from "../query/bind/from.ts";
 import { hasState, notSupported, SqlError } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { storagePrefix } from "../storage/row-keys.ts";
@@ -40,7 +42,7 @@ export async function lockTables(
 }
 
 /** `mode` is the number in the parse tree. */
-async function lockTable(
+export async function lockTable(
   { runner: { setup }, services, database }: SessionContext,
   block: TransactionBlock,
   range: RangeVar | undefined,
@@ -53,15 +55,21 @@ async function lockTable(
     const table = setup.relation(catalog, range);
     if (table === undefined) throw missingRelation(range);
     if (table.kind !== "table") throw notSupported(`LOCK TABLE of a ${table.kind}`);
+    if (table.materialized !== undefined && range?.relpersistence !== REFRESHED)
+      throw new SqlError("42809", `cannot lock relation "${table.name}"`, {
+        detail: "This operation is not supported for materialized views.",
+      });
     if (isTemporary(table)) return; // no other session can use it
-    const key = storagePrefix(table.rows.storage);
+    const tables = range?.inh === true ? [table, ...descendantsOf(catalog, table)] : [table];
+    const keys = tables.map(({ rows }) => storagePrefix(rows.storage));
     const statement = block.transaction.statement();
-    await statement.get([key]);
+    await statement.get(keys);
     // catalog-lease/gate. NOWAIT waits here too: a lease does not mean that a transaction uses the table.
     if (strengthsConflict(strength, "key-share")) await services.leases.revoke(database.oid, statement);
     try {
-      const [state] = await statement.lock([key], strength, isNoWait ? "nowait" : "wait");
-      if (state === "changed") throw new CatalogOutdated("the table has been changed, and may have another storage");
+      const states = await statement.lock(keys, strength, isNoWait ? "nowait" : "wait");
+      if (states.includes("changed"))
+        throw new CatalogOutdated("the table has been changed, and may have another storage");
       const others =
         block.state.explicitLocks?.filter((it) => it.table !== table.oid || it.strength !== strength) ?? [];
       block.state = { ...block.state, explicitLocks: [...others, { table: table.oid, strength }] };

@@ -3,6 +3,7 @@
  * administrative commands.
  * Source  standard_ProcessUtility() in src/backend/tcop/utility.c of PostgreSQL 15, for tags and messages.
  */
+
 import type { Node, ReindexStmt, TransactionStmt, VariableSetStmt } from "@pgsql/types";
 import type { StatementDescription } from "../contract/sql-session.ts";
 import { queueNotification, textColumn, warn } from "../execution/notices.ts";
@@ -29,6 +30,7 @@ import { createDatabase, dropDatabase } from "./databases.ts";
 import { explainStatement } from "./explain-utility.ts";
 import { lockTables } from "./lock-table.ts";
 import { deallocate, execute, prepare } from "./prepared-statements.ts";
+import { refreshMaterializedView } from "./refresh.ts";
 
 const done = (tag: string): StatementRun => ({ type: "done", tag });
 
@@ -104,6 +106,8 @@ async function runOther(
   if ("VacuumStmt" in node) return done(await analyzeTables(session, node.VacuumStmt, statement.text));
   const tableAs = tableAsOf(node);
   if (tableAs !== undefined) return done(await createTableAs(session, tableAs, statement, bound));
+  if ("RefreshMatViewStmt" in node)
+    return done(await refreshMaterializedView(session, node.RefreshMatViewStmt, statement));
   if ("CreatedbStmt" in node) return done(await createDatabase(session, node.CreatedbStmt));
   if ("DropdbStmt" in node) return done(await dropDatabase(session, node.DropdbStmt));
   if ("ListenStmt" in node) {
@@ -134,7 +138,6 @@ const statementNames: Readonly<Record<string, string>> = {
   DefineStmt: "CREATE AGGREGATE, COLLATION, OPERATOR or a base type",
   GrantStmt: "GRANT or REVOKE",
   GrantRoleStmt: "GRANT or REVOKE",
-  RefreshMatViewStmt: "REFRESH MATERIALIZED VIEW",
   RuleStmt: "CREATE RULE",
 };
 

@@ -10,6 +10,7 @@ import { networkTypes } from "./network-types.ts";
 import { rangeTypes } from "./range-types.ts";
 import type { SqlType } from "./sql-type.ts";
 import { systemTypes } from "./system-types.ts";
+import { tidTypes } from "./tid-type.ts";
 
 /** Each returns its types without their array types. */
 export const typeFamilies: readonly (() => readonly SqlType[])[] = [
@@ -19,5 +20,6 @@ export const typeFamilies: readonly (() => readonly SqlType[])[] = [
   rangeTypes,
   jsonpathTypes,
   // One family per line.
+  tidTypes,
   systemTypes,
 ];

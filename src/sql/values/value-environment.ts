@@ -54,4 +54,12 @@ export interface CatalogNames {
   textOf(kind: NamedKind, oid: number): string | undefined;
   /** undefined: there is no such object, and the caller raises the error. Fails for a malformed or ambiguous name. */
   oidOf(kind: NamedKind, text: string): number | undefined;
+  /** The members of the partition tree of a table or index. Each precedes its partitions. */
+  partitionTree?(oid: number): readonly PartitionMember[];
+}
+
+export interface PartitionMember {
+  readonly oid: number;
+  readonly parent: number | undefined;
+  readonly isLeaf: boolean;
 }

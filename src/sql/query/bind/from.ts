@@ -93,6 +93,12 @@ function itemScope(
 
 // Tables, views, CTEs
 
+/**
+ * The `relpersistence` with which REFRESH names its materialized view; the parser never produces it. The view is then
+ * writable, and with `inh` the name stands for its query.
+ */
+export const REFRESHED = "m";
+
 export function bindTable(binding: Binding, scope: NameScope, range: RangeVar): FromItem {
   const { relname = "", schemaname, alias, location, catalogname } = range;
   if (catalogname !== undefined && catalogname !== "" && catalogname !== binding.context.database) {
@@ -124,7 +130,12 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar): 
   const schema = binding.catalog.schemaOf(relation.schema)?.name;
   if (relation.kind === "view") return bindView(binding, relation as View, alias, schema);
   if (relation.kind === "sequence") return bindView(binding, sequenceView(relation.oid, relname), alias, schema);
-  const node = scanOf(binding, relation as Table, alias?.aliasname ?? relname);
+  const { materialized, partitioning, ...own } = relation as Table;
+  if (materialized !== undefined && range.relpersistence === REFRESHED && range.inh === true)
+    return bindView(binding, { ...own, ...materialized }, alias, schema);
+  // ONLY reads the storage of a partitioned table, which is empty.
+  const isOnly = partitioning !== undefined && range.inh !== true && location !== undefined;
+  const node = scanOf(binding, isOnly ? own : (relation as Table), alias?.aliasname ?? relname);
   const table = { ...tableOf(binding, alias, relname, node.columns), relation: node.table };
   const presence = node.identity.key;
   return { node, tables: [alias === undefined ? { ...table, schema, presence } : { ...table, presence }] };

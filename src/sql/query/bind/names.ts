@@ -2,12 +2,14 @@
  * Resolves column and table names, and builds the errors for unknown names.
  * Source  PostgreSQL 15, src/backend/parser/parse_relation.c, for the rules, the messages and their hints.
  */
+
 import type { SqlError } from "../../sql-error.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { variableOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import type { NameScope, ScopeTable } from "./scope.ts";
+import { systemColumnsNamed } from "./system-columns.ts";
 
 export function findColumn(
   binding: Binding,
@@ -16,16 +18,18 @@ export function findColumn(
   location: number | undefined,
 ): Expression | undefined {
   for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) {
-    const found = at.tables.flatMap((table) => (table.hasPlainColumns ? columnsNamed(table, name) : []));
+    const found = at.tables.flatMap((table) => (table.hasPlainColumns ? columnsNamed(binding, table, name) : []));
     if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
     if (found[0] !== undefined) return located(binding.recordColumn(found[0].expression), location);
   }
   return undefined;
 }
 
-function columnsNamed({ columns, systemColumns: system }: ScopeTable, name: string): ScopeTable["columns"] {
+function columnsNamed(binding: Binding, table: ScopeTable, name: string): ScopeTable["columns"] {
+  const { columns, systemColumns: system } = table;
   spend(1 + (columns.length >> 3));
-  return (system === undefined ? columns : [...columns, ...system]).filter((column) => column.name === name);
+  const found = (system === undefined ? columns : [...columns, ...system]).filter((column) => column.name === name);
+  return found.length > 0 ? found : systemColumnsNamed(binding, table, name);
 }
 
 export function findTable(
@@ -52,7 +56,7 @@ export function findQualified(
   name: string,
   location: number | undefined,
 ): Expression | undefined {
-  const found = columnsNamed(table, name);
+  const found = columnsNamed(binding, table, name);
   if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
   return found[0] && located(binding.recordColumn(found[0].expression), location);
 }
@@ -93,7 +97,7 @@ export function missingColumn(
   name: string,
   location: number | undefined,
 ): SqlError {
-  if (systemColumns.has(name) && scope.tables.length > 0)
+  if (systemColumns.has(name) && scope.tables.some(({ relation }) => relation !== undefined))
     return binding.error("0A000", `the system column ${name} is not supported`, location);
   const message = table === undefined ? `column "${name}" does not exist` : `column ${table}.${name} does not exist`;
   return binding.error("42703", message, location, { hint: hintFor(scope, table, name) });

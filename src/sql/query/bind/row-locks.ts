@@ -4,7 +4,7 @@
  */
 import type { SelectStmt } from "@pgsql/types";
 import type { RowLockStrength } from "../../../txn/tablet-protocol.ts";
-import { notSupported } from "../../sql-error.ts";
+import { notSupported, SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import type { QueryNode, RowLock, Variable } from "../bound/bound-tree.ts";
 import { passThrough } from "../bound/expression.ts";
@@ -110,6 +110,8 @@ function withKeys(node: QueryNode, search: Search): QueryNode {
   switch (node.type) {
     case "scan":
       if (isNullable) clause.reject("cannot be applied to the nullable side of an outer join");
+      if (node.table.materialized !== undefined)
+        throw new SqlError("42809", `cannot lock rows in materialized view "${node.table.name}"`);
       found.push(node);
       return node;
     case "join": {

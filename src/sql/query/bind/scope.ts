@@ -76,7 +76,9 @@ export type Clause =
   | "column generation expressions"
   | "index expressions"
   | "trigger WHEN conditions"
-  | "index predicates";
+  | "index predicates"
+  | "partition key expressions"
+  | "partition bound";
 
 /** Window functions that share PARTITION BY, ORDER BY and frame. */
 export interface ScopeWindow {
@@ -122,7 +124,8 @@ export class NameScope {
   owns(id: number): boolean {
     if (this.#owned?.tables !== this.tables) {
       const expressions = this.tables.flatMap(({ columns }) => columns.map(({ expression }) => expression));
-      this.#owned = { tables: this.tables, ids: variablesInAll(expressions) };
+      const keys = this.tables.flatMap(({ relation, presence }) => (relation && presence?.id) ?? []);
+      this.#owned = { tables: this.tables, ids: new Set([...variablesInAll(expressions), ...keys]) };
     }
     return this.#owned.ids.has(id);
   }

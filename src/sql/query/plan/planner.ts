@@ -11,6 +11,8 @@
  *   scan     compares the primary key, which has the order and can stop early, with an index on `age`
  * If the scan chooses the primary key, it returns `isOrdered`, and the plan has no Sort operator.
  */
+import type { Catalog } from "../../catalog/catalog.ts";
+import { leavesOf } from "../../catalog/partitions.ts";
 import type { StoredExpression, Table, TableStatistics } from "../../catalog/relation.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
@@ -36,14 +38,15 @@ import { selectivityOf } from "./estimate.ts";
 import { planAggregate, planWindow } from "./group-plans.ts";
 import { hasCorrelatedSubquery } from "./join-graph.ts";
 import { hasNoEffects, planJoin } from "./join-plans.ts";
-import { planFilteredScan } from "./or-plans.ts";
 import { compileKeys, planLimit, planSort } from "./order-plans.ts";
+import { planTable } from "./partition-plans.ts";
 import { type Planned, type Planning, type RequiredProperties, takesAllRows, withColumns } from "./planning.ts";
-import { planScan } from "./scan-plans.ts";
 import { planVirtualScan } from "./virtual-plans.ts";
 
 export class Planner implements Planning {
   readonly #context: PlanContext;
+  readonly catalog: Catalog;
+  readonly isAnalysis: boolean;
   readonly types: SqlTypes;
   readonly slots: Slots = new Slots();
   readonly environment: SqlEnvironment;
@@ -51,6 +54,8 @@ export class Planner implements Planning {
 
   constructor(context: PlanContext) {
     this.#context = context;
+    this.catalog = context.catalog;
+    this.isAnalysis = (context.onRelation ?? context.onColumn ?? context.onStar) !== undefined;
     this.types = context.catalog.types;
     this.environment = context.environment;
   }
@@ -84,6 +89,11 @@ export class Planner implements Planning {
   };
 
   statisticsOf(table: Table): TableStatistics | undefined {
+    if (table.partitioning !== undefined) {
+      const all = leavesOf(this.catalog, table).flatMap((leaf) => this.statisticsOf(leaf) ?? []);
+      const sum = (field: "rowCount" | "bytes"): number => all.reduce((total, it) => total + it[field], 0);
+      return all.length === 0 ? undefined : { rowCount: sum("rowCount"), bytes: sum("bytes"), columns: [] };
+    }
     // A table that was empty is usually about to be filled.
     const statistics = this.#context.statistics?.tables.get(table.rows.storage);
     return statistics?.rowCount === 0 ? undefined : statistics;
@@ -105,7 +115,7 @@ export class Planner implements Planning {
       case "one-row":
         return { operator: oneRow(this.describe("Result", [], 1, 0.01)), isOrdered: true };
       case "scan":
-        return planScan(this, node, [], required);
+        return planTable(this, node, [], required);
       case "virtual-scan":
         return planVirtualScan(this, node, [], required);
       case "filter":
@@ -189,7 +199,7 @@ export class Planner implements Planning {
     if (scan.type === "virtual-scan") return planVirtualScan(this, scan, conjunctsOf(node.condition), required);
     if (scan.type === "scan") {
       return planCorrelatedScan(this, node, required, ({ condition }, properties) =>
-        planFilteredScan(this, scan, conjunctsOf(condition), properties),
+        planTable(this, scan, conjunctsOf(condition), properties),
       );
     }
     const input = this.plan(node.input, {

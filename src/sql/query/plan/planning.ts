@@ -1,4 +1,5 @@
 /** Types and helpers that the parts of the planner share. */
+import type { Catalog } from "../../catalog/catalog.ts";
 import type { StoredExpression } from "../../catalog/relation.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
@@ -33,6 +34,9 @@ export interface Planned {
 }
 
 export interface Planning extends Tables {
+  readonly catalog: Catalog;
+  /** DDL only resolves the names of the query. A partitioned table may then differ from its partitions. */
+  readonly isAnalysis: boolean;
   readonly types: SqlTypes;
   readonly slots: Slots;
   readonly cardinality: Cardinality;

@@ -60,7 +60,7 @@ export function lockRows(
             const keys = rows.map((row) => row[position] as Uint8Array);
             let states: readonly RowLockState[];
             // As in PostgreSQL, NOWAIT and SKIP LOCKED apply only to rows
-            if (wait !== "wait") yield* awaited(session?.lockForWrites(table));
+            if (wait !== "wait") yield* awaited(session?.lockForWrites(table, keys));
             try {
               const withTable = wait === "wait" ? session?.lockRows(table, keys, strength) : undefined;
               states = yield* awaited(withTable ?? writes.lock(keys, strength, wait));

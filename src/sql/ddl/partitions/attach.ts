@@ -1,0 +1,113 @@
+/**
+ * ATTACH PARTITION and DETACH PARTITION. Neither blocks the writers of other partitions, except for the default one.
+ * Source  PostgreSQL 15, ATExecAttachPartition() and ATExecDetachPartition(), for the rules and the messages.
+ */
+import type { AlterTableCmd, PartitionCmd } from "@pgsql/types";
+import { ancestorsOf, descendantsOf, leavesOf, partitionsOf } from "../../catalog/partitions.ts";
+import type { Table } from "../../catalog/relation.ts";
+import { referencesOf } from "../../dml/change-work.ts";
+import { hasState, SqlError } from "../../sql-error.ts";
+import { as } from "../../syntax/node-tag.ts";
+import type { DdlContext } from "../ddl-context.ts";
+import { standalone } from "../like-table.ts";
+import { changeRows, noWork } from "../table-changes.ts";
+import { inheritParts } from "./inherited-parts.ts";
+import { asPartition, checkBounds, checkDefaultPartition } from "./partition-bound.ts";
+
+/** Returns false for any other command. */
+export async function attachOrDetach(
+  ddl: DdlContext,
+  parent: Table,
+  command: AlterTableCmd | undefined,
+): Promise<boolean> {
+  const partition = as(command?.def, "PartitionCmd");
+  if (partition === undefined) return false;
+  if (parent.partitioning === undefined) throw new SqlError("42P17", `table "${parent.name}" is not partitioned`);
+  const child = ddl.table(partition.name && { ...partition.name, location: -1 });
+  ddl.checkKind(child, "OBJECT_TABLE");
+  if (command?.subtype === "AT_AttachPartition") ddl.authority.requireOwner(child);
+  for (const { rows } of [child, ...descendantsOf(ddl.change.catalog, child)]) await ddl.change.lockTable(rows);
+  if (command?.subtype === "AT_AttachPartition") await attach(ddl, parent, child, partition);
+  else if (child.partitionOf?.parent !== parent.oid)
+    throw new SqlError("42P01", `relation "${child.name}" is not a partition of relation "${parent.name}"`);
+  else if (command?.subtype === "AT_DetachPartition") await detach(ddl, parent, child);
+  else
+    throw new SqlError("55000", `cannot complete detaching partition "${child.name}"`, {
+      detail: "There's no pending concurrent detach.",
+    });
+  return true;
+}
+
+async function attach(ddl: DdlContext, parent: Table, child: Table, { bound: spec = {} }: PartitionCmd): Promise<void> {
+  if (child.partitionOf !== undefined) throw new SqlError("42809", `"${child.name}" is already a partition`);
+  if ([parent, ...ancestorsOf(ddl.change.catalog, parent)].some(({ oid }) => oid === child.oid))
+    throw new SqlError("42P07", "circular inheritance not allowed", {
+      detail: `"${parent.name}" is already a child of "${child.name}".`,
+    });
+  const partition = await asPartition(ddl, parent, child, { spec, verb: "attach" });
+  checkColumns(parent, child);
+  for (const { type, name } of parent.constraints) {
+    if (type === "check" && !child.constraints.some((it) => it.name === name))
+      throw new SqlError("42804", `child table is missing constraint "${name}"`);
+  }
+  ddl.change.put(partition);
+  await inherit(ddl, parent, partition, undefined);
+  const problem = ({ name }: Table): string => `partition constraint of relation "${name}" is violated by some row`;
+  await checkBounds(ddl, ddl.change.catalog.tableOf(child.oid) ?? partition, problem);
+  await checkDefaultPartition(ddl, partition);
+}
+
+function checkColumns(parent: Table, child: Table): void {
+  const extra = child.columns.find(({ name }) => !parent.columns.some((it) => it.name === name));
+  if (extra !== undefined)
+    throw new SqlError(
+      "42804",
+      `table "${child.name}" contains column "${extra.name}" not found in parent "${parent.name}"`,
+      {
+        detail: "The new partition may contain only the columns present in parent.",
+      },
+    );
+  for (const { name, type, typmod, collation, isNotNull, generated } of parent.columns) {
+    const own = child.columns.find((it) => it.name === name);
+    if (own === undefined) throw new SqlError("42804", `child table is missing column "${name}"`);
+    if (own.type !== type || own.typmod !== typmod)
+      throw new SqlError("42804", `child table "${child.name}" has different type for column "${name}"`);
+    if (own.collation !== collation)
+      throw new SqlError("42P21", `child table "${child.name}" has different collation for column "${name}"`);
+    if (isNotNull && !own.isNotNull)
+      throw new SqlError("42804", `column "${name}" in child table must be marked NOT NULL`);
+    if (generated !== undefined && own.generated === undefined)
+      throw new SqlError("42804", `column "${name}" in child table must be a generated column`);
+  }
+}
+
+/** partition/inherits-parts, for the child and its own partitions. */
+async function inherit(ddl: DdlContext, parent: Table, child: Table, known: Table | undefined): Promise<void> {
+  const { table, indexes, constraints } = await inheritParts(ddl, parent, child, known);
+  await changeRows(ddl, child, table, { ...noWork(), newIndexes: [...indexes], newConstraints: [...constraints] });
+  for (const below of partitionsOf(ddl.change.catalog, table)) await inherit(ddl, table, below, child);
+}
+
+async function detach(ddl: DdlContext, parent: Table, { partitionOf: _, ...child }: Table): Promise<void> {
+  const { change } = ddl;
+  change.put({ ...child, indexes: child.indexes.map(standalone), constraints: child.constraints.map(standalone) });
+  // foreign-key/parent-exists
+  const referenced = [parent, ...ancestorsOf(change.catalog, parent)].map(({ oid }) => oid);
+  for (const table of change.catalog.tables()) {
+    const constraints = referencesOf(table).filter((it) => referenced.includes(it.parent) && it.isValidated);
+    if (constraints.length === 0 || leavesOf(change.catalog, table)[0] !== table) continue;
+    await change.blockWriters(table.rows);
+    await ddl.rows.checkRows(table, { notNull: [], constraints, usesOneSnapshot: true }).catch((error: unknown) => {
+      if (!(error instanceof SqlError) || !hasState(error, "23503")) throw error;
+      const { constraint = "", detail } = error.fields;
+      throw new SqlError(
+        "23503",
+        `removing partition "${child.name}" violates foreign key constraint "${constraint}"`,
+        {
+          ...error.fields,
+          detail: detail?.replace(/is not present in table .*/, `is still referenced from table "${table.name}".`),
+        },
+      );
+    });
+  }
+}

@@ -1,0 +1,216 @@
+/**
+ * The columns, indexes and constraints that a partition has from its parent.
+ * Source  PostgreSQL 15, AttachPartitionEnsureIndexes() and ATExecAttachPartitionIdx(), for the rules and the messages.
+ *
+ * partition/inherits-parts. A partition has a copy of each index and constraint of its parent, except for an index
+ *     that is marked incomplete. A matching one that the partition already has serves as the copy.
+ */
+import type { RangeVar } from "@pgsql/types";
+import type { TableIndex } from "../../catalog/catalog.ts";
+import { mapColumns, parentOf, partitionsOf } from "../../catalog/partitions.ts";
+import {
+  type Column,
+  type Constraint,
+  type Index,
+  namesOfColumns,
+  type Oid,
+  type Table,
+} from "../../catalog/relation.ts";
+import { SqlError } from "../../sql-error.ts";
+import type { DdlContext } from "../ddl-context.ts";
+import { copyIndex, withoutComment, withoutTable } from "../like-table.ts";
+import { uniqueName } from "../object-names.ts";
+import { checkPartitioned } from "./partition-key.ts";
+
+/** An identity belongs to the parent alone, as in PostgreSQL 15. */
+export function inheritedColumn(parent: Table, column: Column, number: number): Column {
+  const { name, type, typmod, isNotNull, collation, storageMode, default: value, generated } = column;
+  return {
+    ...{ number, name, type, typmod, isNotNull, collation, storageMode },
+    ...(value === undefined ? {} : { default: value }),
+    ...(generated === undefined ? {} : { generated: withoutTable(parent.columns, generated) }),
+  };
+}
+
+export interface InheritedParts {
+  readonly table: Table;
+  /** The copies that are new, so the rows have neither entries in them nor been validated. */
+  readonly indexes: readonly Index[];
+  readonly constraints: readonly Constraint[];
+}
+
+/** partition/inherits-parts. `known`: an earlier version of the parent, whose parts are left as they are. */
+export async function inheritParts(
+  ddl: DdlContext,
+  parent: Table,
+  child: Table,
+  known?: Table,
+): Promise<InheritedParts> {
+  const old = new Set([...(known?.indexes ?? []), ...(known?.constraints ?? [])].map(({ oid }) => oid));
+  const isMissing = ({ oid }: { readonly oid: Oid }): boolean => !old.has(oid);
+  const [indexes, constraints]: [Index[], Constraint[]] = [[], []];
+  let table = child;
+  for (const model of parent.indexes.filter(isMissing)) {
+    const own = table.indexes.find(
+      (index) => index.inheritedFrom === undefined && matches({ table: parent, index: model }, { table: child, index }),
+    );
+    if (own !== undefined) {
+      table = attached({ table, index: own }, { table: parent, index: model });
+      continue;
+    }
+    const copy = await copyIndex(ddl, parent, model, table);
+    const index = withoutComment(copy.index);
+    const keys = copy.key === undefined ? [] : [withoutComment(copy.key)];
+    table = { ...table, indexes: [...table.indexes, index], constraints: [...table.constraints, ...keys] };
+    table = attached({ table, index }, { table: parent, index: model });
+    indexes.push(index);
+  }
+  for (const model of parent.constraints.filter((it) => isMissing(it) && !("index" in it))) {
+    const copy = constraintFor(parent, model, table);
+    const own = existing(table, copy);
+    const isTaken = (name: string): boolean => table.constraints.some((it) => it.name === name);
+    const name = isTaken(copy.name) ? uniqueName(table.name, "", "fkey", isTaken) : copy.name;
+    const inherited = { ...(own ?? { ...copy, oid: ddl.change.newOid(), name }), inheritedFrom: model.oid };
+    table = { ...table, constraints: [...table.constraints.filter((it) => it !== own), inherited] };
+    if (own === undefined && inherited.isValidated) constraints.push(inherited);
+  }
+  checkPartitioned(table);
+  return { table, indexes, constraints };
+}
+
+function constraintFor(parent: Table, model: Constraint, child: Table): Constraint {
+  const copy = withoutComment(model);
+  if (copy.type === "check") return { ...copy, expression: withoutTable(parent.columns, copy.expression) };
+  return copy.type === "foreign-key" ? { ...copy, columns: mapColumns(parent, child, copy.columns) } : copy;
+}
+
+/** A check matches by its name, and a foreign key by its definition. */
+function existing(table: Table, copy: Constraint): Constraint | undefined {
+  const shapeOf = (it: Constraint): string =>
+    it.type === "foreign-key"
+      ? JSON.stringify([
+          it.columns,
+          it.parent,
+          it.parentColumns,
+          it.match,
+          it.onUpdate,
+          it.onDelete,
+          it.isDeferrable,
+          it.isInitiallyDeferred,
+        ])
+      : it.type === "check"
+        ? withoutTable(table.columns, it.expression).sql
+        : "";
+  const isEqual = (it: Constraint): boolean =>
+    it.inheritedFrom === undefined && (it.isValidated || !copy.isValidated) && shapeOf(it) === shapeOf(copy);
+  if (copy.type !== "check") return table.constraints.find(isEqual);
+  const own = table.constraints.find(({ name }) => name === copy.name);
+  if (own === undefined || isEqual(own)) return own;
+  throw new SqlError(
+    "42804",
+    `child table "${table.name}" has different definition for check constraint "${copy.name}"`,
+  );
+}
+
+const keyOf = ({ table, index }: TableIndex): Constraint | undefined =>
+  table.constraints.find((it) => "index" in it && it.index === index.oid);
+
+function shapeOf({ table, index }: TableIndex): string {
+  const textOf = (stored: Index["where"]): string | undefined => stored && withoutTable(table.columns, stored).sql;
+  const key = index.key.map(({ column = 0, expression, collation, operatorClass }) => [
+    textOf(expression) ?? namesOfColumns(table, [column]),
+    collation,
+    operatorClass,
+  ]);
+  const { method, isUnique, isDeferrable, nullsAreEqual, included, where, state } = index;
+  return JSON.stringify([
+    key,
+    method,
+    isUnique,
+    isDeferrable,
+    nullsAreEqual,
+    namesOfColumns(table, included),
+    textOf(where),
+    state,
+  ]);
+}
+
+const matches = (parent: TableIndex, child: TableIndex): boolean =>
+  shapeOf(parent) === shapeOf(child) && (keyOf(parent) === undefined || keyOf(child) !== undefined);
+
+/** Returns the table of `child`, with the index and its constraint attached to those of `parent`. */
+function attached(child: TableIndex, parent: TableIndex): Table {
+  const { table, index } = child;
+  const [own, above] = [keyOf(child), keyOf(parent)];
+  return {
+    ...table,
+    indexes: table.indexes.map((it) => (it.oid === index.oid ? { ...it, inheritedFrom: parent.index.oid } : it)),
+    constraints: table.constraints.map((it) =>
+      it === own && above !== undefined ? { ...it, inheritedFrom: above.oid } : it,
+    ),
+  };
+}
+
+/** After CREATE INDEX on `before`, which the catalog has with its new index. */
+export async function indexPartitions(ddl: DdlContext, before: Table, isOnly: boolean): Promise<void> {
+  const { change } = ddl;
+  const parent = change.catalog.tableOf(before.oid) ?? before;
+  checkPartitioned(parent);
+  if (isOnly) return change.put(withIncompleteIndexes(ddl, parent, before));
+  for (const child of partitionsOf(change.catalog, parent)) {
+    await change.lockTable(child.rows);
+    const { table, indexes } = await inheritParts(ddl, parent, child, before);
+    for (const index of indexes) await ddl.rows.fillIndex(table, index);
+    change.put(table);
+    if (indexes.length > 0) await indexPartitions(ddl, child, false);
+  }
+}
+
+/** With ONLY, the indexes that are new since `before` wait for ALTER INDEX … ATTACH PARTITION. */
+export function withIncompleteIndexes(ddl: DdlContext, table: Table, before: Table): Table {
+  if (partitionsOf(ddl.change.catalog, table).length === 0) return table;
+  const isNew = ({ oid }: Index): boolean => !before.indexes.some((it) => it.oid === oid);
+  return { ...table, indexes: table.indexes.map((it) => (isNew(it) ? { ...it, isIncomplete: true } : it)) };
+}
+
+/** ALTER INDEX … ATTACH PARTITION. */
+export function attachIndex(ddl: DdlContext, parent: TableIndex, name: RangeVar | undefined): void {
+  const child = ddl.findIndex(name);
+  if (parent.table.partitioning === undefined)
+    throw new SqlError("42809", `ALTER action ATTACH PARTITION cannot be performed on relation "${parent.index.name}"`);
+  if (child === undefined)
+    throw ddl.find(name) === undefined
+      ? ddl.missing(name)
+      : new SqlError("42P17", `"${name?.relname ?? ""}" is not an index`);
+  const { table, index } = child;
+  if (index.inheritedFrom === parent.index.oid) return;
+  const reject = (sqlState: string, detail: string): never => {
+    const message = `cannot attach index "${index.name}" as a partition of index "${parent.index.name}"`;
+    throw new SqlError(sqlState, message, { detail });
+  };
+  if (table.indexes.some(({ inheritedFrom }) => inheritedFrom === parent.index.oid))
+    reject("55000", `Another index is already attached for partition "${table.name}".`);
+  if (index.inheritedFrom !== undefined) reject("55000", `Index "${index.name}" is already attached to another index.`);
+  if (table.partitionOf?.parent !== parent.table.oid)
+    reject("55000", `Index "${index.name}" is not an index on any partition of table "${parent.table.name}".`);
+  if (shapeOf(parent) !== shapeOf(child)) reject("42P17", "The index definitions do not match.");
+  if (!matches(parent, child)) {
+    const owner = `belongs to a constraint in table "${parent.table.name}"`;
+    reject("42P17", `The index "${parent.index.name}" ${owner} but no constraint exists for index "${index.name}".`);
+  }
+  ddl.change.put(attached(child, parent));
+  completeIndex(ddl, parent.table, parent.index.oid);
+}
+
+/** An index is complete once each partition has a complete one. That may complete the index above it. */
+function completeIndex(ddl: DdlContext, table: Table | undefined, oid: Oid | undefined): void {
+  const { catalog } = ddl.change;
+  const found = table?.indexes.find((it) => it.oid === oid);
+  if (table === undefined || found?.isIncomplete !== true) return;
+  const hasIndex = ({ indexes }: Table): boolean =>
+    indexes.some((it) => it.inheritedFrom === oid && it.isIncomplete !== true);
+  if (!partitionsOf(catalog, table).every(hasIndex)) return;
+  const { isIncomplete: _, ...index } = found;
+  ddl.change.put({ ...table, indexes: table.indexes.map((it) => (it === found ? index : it)) });
+  completeIndex(ddl, parentOf(catalog, table), index.inheritedFrom);
+}

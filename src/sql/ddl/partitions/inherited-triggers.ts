@@ -1,0 +1,50 @@
+/** A partition has a copy of each row trigger of its parent. The copies are updated after each DDL statement. */
+import type { Catalog } from "../../catalog/catalog.ts";
+import { ancestorsOf, mapColumns, parentOf } from "../../catalog/partitions.ts";
+import type { Table } from "../../catalog/relation.ts";
+import type { Trigger } from "../../catalog/trigger.ts";
+import { SqlError } from "../../sql-error.ts";
+import type { DdlContext } from "../ddl-context.ts";
+import { withoutComment } from "../like-table.ts";
+
+/** `before`: the catalog before the statement. */
+export async function inheritTriggers(ddl: DdlContext, before: Catalog): Promise<void> {
+  const { change } = ddl;
+  const depthOf = (table: Table): number => ancestorsOf(change.catalog, table).length;
+  const tables = change.catalog
+    .tables()
+    .filter(({ oid, partitionOf }) => (partitionOf ?? before.tableOf(oid)?.partitionOf) !== undefined);
+  for (const table of tables.sort((a, b) => depthOf(a) - depthOf(b))) {
+    const parent = parentOf(change.catalog, table);
+    const { triggers: old = [] } = table;
+    const models = parent?.triggers?.filter(({ level }) => level === "ROW") ?? [];
+    const own = old.filter(({ inheritedFrom }) => inheritedFrom === undefined);
+    const copies = parent === undefined ? [] : models.map((model) => copyOf(ddl, { model, parent, before }, table));
+    if (own.length + copies.length === old.length && copies.every((copy) => old.includes(copy))) continue;
+    const taken = copies.find(({ name }) => own.some((it) => it.name === name));
+    if (taken !== undefined)
+      throw new SqlError("42710", `trigger "${taken.name}" for relation "${table.name}" already exists`);
+    await change.blockWriters(table.rows);
+    change.put({ ...table, triggers: [...own, ...copies] });
+  }
+}
+
+interface Original {
+  readonly model: Trigger;
+  readonly parent: Table;
+  readonly before: Catalog;
+}
+
+/** An existing copy stays as it is unless the original has changed, because it may have been disabled by itself. */
+function copyOf({ change }: DdlContext, { model, parent, before }: Original, table: Table): Trigger {
+  const known = table.triggers?.find(({ inheritedFrom }) => inheritedFrom === model.oid);
+  const previous = before.tableOf(parent.oid)?.triggers?.find(({ oid }) => oid === model.oid);
+  if (known !== undefined && (previous === model || JSON.stringify(previous) === JSON.stringify(model))) return known;
+  return {
+    ...withoutComment(model),
+    oid: known?.oid ?? change.newOid(),
+    inheritedFrom: model.oid,
+    columns: mapColumns(parent, table, model.columns),
+    constraint: model.constraint && { ...model.constraint, oid: known?.constraint?.oid ?? change.newOid() },
+  };
+}

@@ -1,0 +1,177 @@
+/**
+ * The writes to a partitioned table. Each row goes to the writer of its partition, which is planned on first use and
+ * locked before its first row. The callers only see rows with the columns of the partitioned table.
+ * Source  PostgreSQL 15, sections 5.11 and 39.1 of its documentation, for row movement and the order of triggers.
+ */
+import { descendantsOf } from "../catalog/partitions.ts";
+import type { Oid, Table } from "../catalog/relation.ts";
+import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import type { PlanContext } from "../query/query-plan.ts";
+import { moveMarkerOf } from "../storage/row-keys.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import type { ChangeExecution } from "./change-execution.ts";
+import { PartitionKey } from "./partition-keys.ts";
+import type { RelationTriggers } from "./relation-triggers.ts";
+
+type Written<T> = (values: SqlValue[], execution: ChangeExecution) => MaybePromise<T>;
+
+/** The part of `TableWriter` that the router uses. */
+export interface RowWriter {
+  readonly table: Table;
+  readonly triggers: RelationTriggers | undefined;
+  complete: Written<SqlRow>;
+  beforeInsert: Written<SqlRow | undefined>;
+  beforeDelete: Written<SqlRow | undefined>;
+  insert: Written<Uint8Array>;
+  update(
+    key: Uint8Array,
+    stored: Uint8Array | undefined,
+    before: SqlRow,
+    after: SqlRow,
+    execution: ChangeExecution,
+  ): MaybePromise<void>;
+  remove(
+    key: Uint8Array,
+    stored: Uint8Array | undefined,
+    values: SqlRow,
+    execution: ChangeExecution,
+    movedTo?: SqlRow,
+  ): MaybePromise<void>;
+}
+
+/** A partition that stores rows. `toLeaf` and `fromLeaf` return a copy of a row with the other order of columns. */
+export interface Leaf<Writer> {
+  readonly writer: Writer;
+  readonly toLeaf: (row: SqlRow) => SqlValue[];
+  readonly fromLeaf: (row: SqlRow) => SqlValue[];
+}
+
+function reordering(from: Table, to: Table): (row: SqlRow) => SqlValue[] {
+  const positions = to.columns.map(({ name }) => from.columns.findIndex((column) => column.name === name));
+  return (row) => positions.map((at) => row[at] ?? null);
+}
+
+export class PartitionRouter<Writer extends RowWriter> {
+  /** A partition has a BEFORE ROW trigger. */
+  readonly mayRunSql: boolean;
+  readonly #context: PlanContext;
+  readonly #root: Writer;
+  readonly #newWriter: (context: PlanContext, table: Table) => Writer;
+  readonly #keys = new Map<Oid, PartitionKey>();
+  readonly #leaves = new Map<Oid, Leaf<Writer>>();
+
+  constructor(context: PlanContext, root: Writer, newWriter: (context: PlanContext, table: Table) => Writer) {
+    this.#context = context;
+    this.#root = root;
+    this.#newWriter = newWriter;
+    this.mayRunSql = descendantsOf(context.catalog, root.table).some(({ triggers = [] }) =>
+      triggers.some(({ timing, level }) => timing === "BEFORE" && level === "ROW"),
+    );
+  }
+
+  /** Fails with 23514 if no partition accepts the row. */
+  leafOf(row: SqlRow, execution: ChangeExecution, table: Table = this.#root.table): MaybePromise<Leaf<Writer>> {
+    const root = this.#root.table;
+    // The plan may come from another session.
+    const context = (): PlanContext => ({ ...this.#context, environment: execution.environment });
+    if (table.partitioning === undefined) {
+      let leaf = this.#leaves.get(table.oid);
+      if (leaf !== undefined) return leaf;
+      leaf = {
+        writer: this.#newWriter(context(), table),
+        toLeaf: reordering(root, table),
+        fromLeaf: reordering(table, root),
+      };
+      this.#leaves.set(table.oid, leaf);
+      return leaf;
+    }
+    let key = this.#keys.get(table.oid);
+    if (key === undefined) this.#keys.set(table.oid, (key = new PartitionKey(context(), table, root)));
+    return andThen(key.route(row, execution), (child) => this.leafOf(row, execution, child));
+  }
+
+  /** The writer of the partition with this index, if it has been used. */
+  writerOfStorage(storage: number): Writer | undefined {
+    const writers = Array.from(this.#leaves.values(), ({ writer }) => writer);
+    return writers.find(({ table }) => table.indexes.some((index) => index.storage === storage));
+  }
+
+  /** The checks of the partitioned table come last, so that errors name the partition. */
+  #completed(
+    leaf: Leaf<Writer>,
+    result: MaybePromise<SqlRow | undefined>,
+    execution: ChangeExecution,
+  ): MaybePromise<SqlRow | undefined> {
+    return andThen(result, (row) => row && this.#root.complete(leaf.fromLeaf(row), execution));
+  }
+
+  beforeInsert(values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
+    return andThen(this.leafOf(values, execution), (leaf) =>
+      andThen(execution.session.lockForWrites(leaf.writer.table), () =>
+        this.#completed(leaf, leaf.writer.beforeInsert(leaf.toLeaf(values), execution), execution),
+      ),
+    );
+  }
+
+  /** A row that moves to another partition also fires the triggers of a DELETE and of an INSERT. */
+  async beforeUpdate(before: SqlRow, after: SqlRow, execution: ChangeExecution): Promise<SqlRow | undefined> {
+    const leaf = await this.leafOf(before, execution);
+    const { writer, toLeaf, fromLeaf } = leaf;
+    const { triggers } = writer;
+    const row =
+      triggers === undefined
+        ? toLeaf(after)
+        : await triggers.beforeRow("UPDATE", toLeaf(before), toLeaf(after), execution);
+    if (row === undefined) return undefined;
+    if ((await this.leafOf(fromLeaf(row), execution)) === leaf)
+      return await this.#completed(leaf, writer.complete([...row], execution), execution);
+    return (
+      (await writer.beforeDelete(toLeaf(before), execution)) && (await this.beforeInsert(fromLeaf(row), execution))
+    );
+  }
+
+  beforeDelete(values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
+    return andThen(this.leafOf(values, execution), ({ writer, toLeaf }) =>
+      andThen(writer.beforeDelete(toLeaf(values), execution), (row) => row && values),
+    );
+  }
+
+  insert(values: SqlRow, execution: ChangeExecution): MaybePromise<Uint8Array> {
+    return andThen(this.leafOf(values, execution), ({ writer, toLeaf }) => {
+      execution.session.countChanges(writer.table, 1, 1);
+      return writer.insert(toLeaf(values), execution);
+    });
+  }
+
+  async update(
+    key: Uint8Array,
+    stored: Uint8Array | undefined,
+    before: SqlRow,
+    after: SqlRow,
+    execution: ChangeExecution,
+  ): Promise<void> {
+    const leaf = await this.leafOf(before, execution);
+    const { writer, toLeaf } = leaf;
+    const isMoved = (await this.leafOf(after, execution)) !== leaf;
+    execution.session.countChanges(writer.table, 1, isMoved ? -1 : 0);
+    if (!isMoved) return await writer.update(key, stored, toLeaf(before), toLeaf(after), execution);
+    await execution.session.lockRows(writer.table, [key], "update");
+    execution.writes.remove(moveMarkerOf(key), true); // target-stream/moved-row
+    await writer.remove(key, stored, toLeaf(before), execution, toLeaf(after));
+    await this.insert(after, execution);
+    this.#root.triggers?.capture("UPDATE", before, after, execution);
+  }
+
+  remove(
+    key: Uint8Array,
+    stored: Uint8Array | undefined,
+    values: SqlRow,
+    execution: ChangeExecution,
+  ): MaybePromise<void> {
+    return andThen(this.leafOf(values, execution), ({ writer, toLeaf }) => {
+      execution.session.countChanges(writer.table, 1, -1);
+      return writer.remove(key, stored, toLeaf(values), execution);
+    });
+  }
+}

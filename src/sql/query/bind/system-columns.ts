@@ -1,0 +1,29 @@
+/** The system columns `ctid` and `tableoid`. Both derive from the key of the row. */
+import { partitionOfStorage } from "../../catalog/partitions.ts";
+import type { ResolvedCall } from "../../functions/resolved-call.ts";
+import { storageOfKey } from "../../storage/row-keys.ts";
+import type { Expression } from "../bound/bound-tree.ts";
+import { variableOf } from "../bound/expression.ts";
+import type { Binding } from "./binding.ts";
+import type { ScopeColumn, ScopeTable } from "./scope.ts";
+
+/** Returns the column, if the name is that of a system column and the item is a table. */
+export function systemColumnsNamed(binding: Binding, table: ScopeTable, name: string): readonly ScopeColumn[] {
+  const { relation, presence: key } = table;
+  if ((name !== "ctid" && name !== "tableoid") || relation === undefined || key === undefined) return [];
+  const { catalog } = binding;
+  const resultType = binding.type(name === "ctid" ? "tid" : "oid");
+  const oidOf = (bytes: Uint8Array): number =>
+    ((relation.partitioning && partitionOfStorage(catalog, storageOfKey(bytes))) ?? relation).oid;
+  const call: ResolvedCall = {
+    name,
+    casts: [undefined],
+    argumentTypes: [key.type],
+    resultType,
+    isStrict: true,
+    volatility: "immutable",
+    evaluate: (_, bytes: Uint8Array) => (name === "ctid" ? bytes : oidOf(bytes)),
+  };
+  const expression: Expression = { type: "call", call, args: [variableOf(key)], dataType: resultType, typmod: -1 };
+  return [{ name, expression }];
+}

@@ -1,0 +1,64 @@
+/** Partitions and materialized views in the system catalog. */
+import type { Catalog } from "../catalog/catalog.ts";
+import { ancestorsOf, partitionMapOf } from "../catalog/partitions.ts";
+import type { Oid } from "../catalog/relation.ts";
+import { partitionKeyText } from "../definitions/partition-definitions.ts";
+import { requireType } from "../values/sql-type.ts";
+import { collationOid } from "./class-rows.ts";
+import { definitionOptions, viewDefinition } from "./definition-functions.ts";
+import { nodeTree } from "./node-tree.ts";
+import { type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
+
+function* inheritsRows(catalog: Catalog): Iterable<SystemRow> {
+  for (const { oid, partitionOf, indexes } of catalog.tables()) {
+    if (partitionOf !== undefined) yield { inhrelid: oid, inhparent: partitionOf.parent, inhseqno: 1 };
+    for (const index of indexes)
+      if (index.inheritedFrom !== undefined) yield { inhrelid: index.oid, inhparent: index.inheritedFrom, inhseqno: 1 };
+  }
+}
+
+function* partitionedRows(catalog: Catalog): Iterable<SystemRow> {
+  for (const table of catalog.tables()) {
+    if (table.partitioning === undefined) continue;
+    const { strategy, key } = table.partitioning;
+    const expressions = key.flatMap(({ expression }) => expression ?? []);
+    yield {
+      partrelid: table.oid,
+      partstrat: strategy.charAt(0),
+      partnatts: key.length,
+      partdefid: partitionMapOf(catalog, table)?.fallback?.oid,
+      partattrs: key.map(({ column = 0 }) => column),
+      partclass: key.map(() => 0),
+      partcollation: key.map(({ type, collation }) => collationOid(requireType(catalog.types, type), collation)),
+      partexprs: expressions.length === 0 ? undefined : nodeTree({ expressions }),
+    };
+  }
+}
+
+function* materializedRows(catalog: Catalog): Iterable<SystemRow> {
+  for (const { oid, schema, name, owner, indexes, materialized } of catalog.tables()) {
+    if (materialized === undefined) continue;
+    yield {
+      schemaname: catalog.schemaOf(schema)?.name,
+      matviewname: name,
+      matviewowner: owner,
+      hasindexes: indexes.length > 0,
+      ispopulated: materialized.isPopulated,
+      definition: (execution) => viewDefinition(execution, oid),
+    };
+  }
+}
+
+export const partitionPart: SystemPart = {
+  rows: { pg_inherits: inheritsRows, pg_partitioned_table: partitionedRows, pg_matviews: materializedRows },
+  functions: [
+    systemFunction("pg_get_partkeydef(oid) text", ({ catalog, execution }, oid: Oid) => {
+      const table = catalog.tableOf(oid);
+      return table && partitionKeyText(definitionOptions(execution), table);
+    }),
+    systemFunction("pg_partition_root(regclass) regclass", ({ catalog }, oid: Oid) => {
+      const table = catalog.tableOf(oid);
+      return table && (ancestorsOf(catalog, table).at(-1) ?? (table.partitioning && table))?.oid;
+    }),
+  ],
+};
