@@ -176,7 +176,6 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     {
       name: "MERGE",
       sql: "merge into people p using orders o on o.person = p.id when matched and o.id = 3 then update set age = 1",
-      ...later,
     },
   ],
   Tables: [

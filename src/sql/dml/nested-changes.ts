@@ -13,7 +13,7 @@ import type { ChangeExecution } from "./change-execution.ts";
 export function checkNotNested(
   key: Uint8Array,
   stored: Uint8Array,
-  verb: "updated" | "deleted",
+  verb: "updated" | "deleted" | "updated or deleted",
   { session, statement }: ChangeExecution,
 ): Promise<void> | undefined {
   if (!session.hasNestedChanges) return undefined;

@@ -1,4 +1,4 @@
-/** Plans of INSERT, UPDATE and DELETE, for a statement of its own and for one in WITH. */
+/** Plans of INSERT, UPDATE, DELETE and MERGE, for a statement of its own and for one in WITH. */
 
 import type { DeleteStmt, InsertStmt, Node, UpdateStmt } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
@@ -7,7 +7,7 @@ import { withinSteps } from "../query/bound/planning-steps.ts";
 import { ChangeBinding } from "../query/change-rows.ts";
 import { parameterTypesOf } from "../query/plan-query.ts";
 import type { ChangePlan, ChangePlanner, PlanContext, QueryPlan } from "../query/query-plan.ts";
-import { notSupported } from "../sql-error.ts";
+import { SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { MoreRows, ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -15,11 +15,12 @@ import { changing } from "./change-execution.ts";
 import { ChangedRows } from "./changed-rows.ts";
 import { planDelete } from "./plan-delete.ts";
 import { planInsert } from "./plan-insert.ts";
+import { planMerge } from "./plan-merge.ts";
 import { planUpdate } from "./plan-update.ts";
 import type { PlannedChange } from "./planned-change.ts";
 
 export interface StatementChange extends PlannedChange {
-  readonly verb: "INSERT 0" | "UPDATE" | "DELETE";
+  readonly verb: "INSERT 0" | "UPDATE" | "DELETE" | "MERGE";
   readonly parameterTypes: readonly SqlType[];
   /** As in `QueryPlan`. */
   readonly reads: QueryPlan["reads"];
@@ -27,7 +28,8 @@ export interface StatementChange extends PlannedChange {
   readonly written: QueryPlan["reads"];
 }
 
-export const isChange = (node: Node): boolean => "InsertStmt" in node || "UpdateStmt" in node || "DeleteStmt" in node;
+export const isChange = (node: Node): boolean =>
+  "InsertStmt" in node || "UpdateStmt" in node || "DeleteStmt" in node || "MergeStmt" in node;
 
 export const planChange = (statement: ParsedStatement, context: PlanContext): StatementChange =>
   withinSteps(() => planWithinSteps(statement, context));
@@ -36,7 +38,8 @@ function planWithinSteps({ node, text, more }: ParsedStatement, context: PlanCon
   const outer = { ...context, changes: changesInWith(text) };
   const change = new ChangeBinding(outer, text, statementOf(node));
   const planned = planNode(node, change, outer);
-  const verb = "InsertStmt" in node ? "INSERT 0" : "UpdateStmt" in node ? "UPDATE" : "DELETE";
+  const verb =
+    "InsertStmt" in node ? "INSERT 0" : "UpdateStmt" in node ? "UPDATE" : "DeleteStmt" in node ? "DELETE" : "MERGE";
   const run = more === undefined ? planned.run : withMoreRows(planned, more, { node, text, context: outer });
   const reads = [...change.binding.reads];
   const hasChanges = statementOf(node).withClause?.ctes?.some((cte) =>
@@ -68,7 +71,7 @@ function withMoreRows(
 }
 
 const statementOf = (node: Node): InsertStmt | UpdateStmt | DeleteStmt =>
-  as(node, "InsertStmt") ?? as(node, "UpdateStmt") ?? as(node, "DeleteStmt") ?? {};
+  as(node, "InsertStmt") ?? as(node, "UpdateStmt") ?? as(node, "DeleteStmt") ?? as(node, "MergeStmt") ?? {};
 
 function planNode(node: Node, change: ChangeBinding, context: PlanContext): PlannedChange {
   const planned = planWithoutCtes(node, change, context);
@@ -92,7 +95,8 @@ function planWithoutCtes(node: Node, change: ChangeBinding, context: PlanContext
   if ("InsertStmt" in node) return planInsert(node.InsertStmt, change, context);
   if ("UpdateStmt" in node) return planUpdate(node.UpdateStmt, change, context);
   if ("DeleteStmt" in node) return planDelete(node.DeleteStmt, change, context);
-  throw notSupported("MERGE");
+  assert("MergeStmt" in node, "a change is one of four statements");
+  return planMerge(node.MergeStmt, change, context);
 }
 
 /** `WITH gone AS (DELETE … RETURNING *) SELECT …` */
@@ -100,6 +104,7 @@ export function changesInWith(text: string): ChangePlanner {
   return {
     plan: (statement, binding): ChangePlan => {
       const node = statement as Node; // a parser node, by contract
+      if ("MergeStmt" in node) throw new SqlError("0A000", "MERGE not supported in WITH query");
       const { binding: inner } = binding as { readonly binding: { readonly context: PlanContext } };
       const change = new ChangeBinding(inner.context, text, statementOf(node), binding);
       const { columns, run } = planNode(node, change, inner.context);

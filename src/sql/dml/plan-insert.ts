@@ -5,12 +5,11 @@
 
 import type { InsertStmt } from "@pgsql/types";
 import { BATCH_BYTES } from "../budget/budget.ts";
-import type { Column, Table } from "../catalog/relation.ts";
+import type { Column } from "../catalog/relation.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import { DEFAULT_VALUE, type InsertRows, type PlanContext, type ReturningRows } from "../query/query-plan.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
-import { as } from "../syntax/node-tag.ts";
+import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { type ChangeExecution, changing } from "./change-execution.ts";
@@ -27,7 +26,7 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   const relation = statement.relation ?? {};
   const table = change.table(relation);
   const isListed = (statement.cols ?? []).length > 0;
-  const columns = isListed ? listedColumns(statement, change, table) : change.allColumns(table);
+  const columns = isListed ? change.listedColumns(table, statement.cols ?? []) : change.allColumns(table);
   const source = statement.selectStmt === undefined ? undefined : change.insert(statement, columns, isListed);
   const view = change.instead;
   if (view !== undefined) {
@@ -130,20 +129,6 @@ function* insertRows(
     const closed = input?.close();
     if (closed !== undefined) yield* awaited(closed);
   }
-}
-
-function listedColumns({ cols = [] }: InsertStmt, change: ChangeBinding, table: Table): readonly Column[] {
-  const columns: Column[] = [];
-  for (const node of cols) {
-    const { name = "", location, indirection } = as(node, "ResTarget") ?? {};
-    if (indirection !== undefined) throw notSupported("INSERT into a field or an item of a column");
-    const column = change.column(table, name, location);
-    if (columns.includes(column)) {
-      throw change.binding.error("42701", `column "${name}" specified more than once`, location);
-    }
-    columns.push(column);
-  }
-  return columns;
 }
 
 /**

@@ -7,6 +7,7 @@ import type {
   DeleteStmt,
   InferClause,
   InsertStmt,
+  MergeStmt,
   Node,
   OnConflictClause,
   RangeVar,
@@ -137,6 +138,20 @@ export class ChangeBinding {
     if (view !== undefined && position >= 0) throw computedColumn(view, position, this.#operation);
     const relation = view?.levels.at(-1)?.view ?? table;
     throw this.binding.error("42703", `column "${name}" of relation "${relation.name}" does not exist`, location);
+  }
+
+  /** The column list of INSERT. */
+  listedColumns(table: Table, list: readonly Node[]): readonly Column[] {
+    const columns: Column[] = [];
+    for (const node of list) {
+      const { name = "", location, indirection } = as(node, "ResTarget") ?? {};
+      if (indirection !== undefined) throw notSupported("INSERT into a field or an item of a column");
+      const column = this.column(table, name, location);
+      if (columns.includes(column))
+        throw this.binding.error("42701", `column "${name}" specified more than once`, location);
+      columns.push(column);
+    }
+    return columns;
   }
 
   /** The columns of an INSERT that lists none. Those of a view end before the first that cannot be assigned. */
@@ -291,7 +306,6 @@ export class ChangeBinding {
 
   /** Plans VALUES or a query as rows for these columns. `isListed`: the statement lists them, so each needs a value. */
   insert({ selectStmt, cols = [] }: InsertStmt, columns: readonly Column[], isListed: boolean): InsertRows {
-    const { binding } = this;
     this.#targets = cols;
     const select = as(selectStmt, "SelectStmt");
     if (select === undefined) throw notSupported("this source of INSERT");
@@ -302,7 +316,12 @@ export class ChangeBinding {
       select.limitOffset === undefined &&
       select.withClause === undefined;
     const node = isPlain ? this.#values(select, columns, isListed) : this.#selected(select, columns, isListed);
-    const operator = planNode(binding, this.#finish(node.query), node.variables);
+    return this.planRows(node.query, node.variables);
+  }
+
+  /** Plans the rows that the statement works on, within its WITH clause. */
+  planRows(node: QueryNode, variables: readonly Variable[]): InsertRows {
+    const operator = planNode(this.binding, this.#finish(node), variables);
     return { operator, run: (execution) => start(operator, execution) };
   }
 
@@ -373,11 +392,18 @@ export class ChangeBinding {
     binding.updatedTables.push(table.oid);
     const before = this.scope.tables;
     this.scope.tables = scope.tables;
+    const update = this.rowUpdate(table, targetList, row, whereClause);
+    this.scope.tables = before;
+    return update;
+  }
+
+  /** SET and WHERE over rows with the layout `row`, whose names are in the current scope. */
+  rowUpdate(table: Table, targetList: readonly Node[], row: readonly Variable[], whereClause?: Node): ConflictUpdate {
+    const { binding } = this;
     this.scope.clause = "UPDATE";
     const shared: Computed[] = [];
     const assignments = this.#assignments(table, targetList, shared);
     const condition = bindCondition(binding, this.scope, whereClause, "WHERE");
-    this.scope.tables = before;
     const where = condition && rowExpression(binding, condition, row);
     const queries = shared.map(({ expression }) => rowExpression(binding, expression, row));
     const variables = [...row, ...shared.map(({ variable }) => variable)];
@@ -457,12 +483,12 @@ export class ChangeBinding {
   }
 }
 
-/** RETURNING and ON CONFLICT may run after the last row was read, and DEFAULT VALUES reads none. */
-function outlivesSource(statement: InsertStmt & UpdateStmt & DeleteStmt): boolean {
+/** RETURNING, ON CONFLICT and WHEN may run after the last row was read, and DEFAULT VALUES reads none. */
+function outlivesSource(statement: InsertStmt & UpdateStmt & DeleteStmt & MergeStmt): boolean {
   const { withClause, returningClause, onConflictClause, override, selectStmt } = statement;
   if (override !== undefined && selectStmt === undefined) return true; // only INSERT has `override`
   const names = (withClause?.ctes ?? []).map((node) => as(node, "CommonTableExpr")?.ctename ?? "");
-  return names.some((name) => referencesName([returningClause, onConflictClause], name));
+  return names.some((name) => referencesName([returningClause, onConflictClause, statement.mergeWhenClauses], name));
 }
 
 function inferredPart(binding: Binding, node: Node, location: number | undefined): Node {
@@ -486,7 +512,7 @@ interface Typed {
   readonly variables: readonly Variable[];
 }
 
-function columnsOf(tables: readonly ScopeTable[]): readonly Variable[] {
+export function columnsOf(tables: readonly ScopeTable[]): readonly Variable[] {
   const variables = new Map<number, Variable>();
   for (const { columns } of tables) {
     for (const { expression } of columns)

@@ -76,6 +76,7 @@ export type Clause =
   | "column generation expressions"
   | "index expressions"
   | "trigger WHEN conditions"
+  | "MERGE WHEN conditions"
   | "index predicates"
   | "partition key expressions"
   | "partition bound";

@@ -1,0 +1,114 @@
+/**
+ * Plans the read side of MERGE: the join of source and target, and the expressions of the WHEN clauses.
+ * Source  PostgreSQL 15, the page on MERGE; src/backend/parser/parse_merge.c for the messages.
+ */
+import type { MergeStmt, MergeWhenClause, Node } from "@pgsql/types";
+import type { Column, Table } from "../catalog/relation.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { as, nodesOf } from "../syntax/node-tag.ts";
+import { bindCondition, toBoolean } from "./bind/coercion.ts";
+import { expandRow } from "./bind/expressions.ts";
+import { bindFrom, findRelation, join } from "./bind/from.ts";
+import type { Expression, Variable } from "./bound/bound-tree.ts";
+import { assign, type ChangeBinding, columnsOf } from "./change-rows.ts";
+import { type ConflictUpdate, DEFAULT_VALUE, type InsertRows, type RowExpression } from "./query-plan.ts";
+import { rowExpression } from "./row-expressions.ts";
+import { mapInOrder } from "./run/operator.ts";
+import { bindTarget } from "./view-targets.ts";
+
+/** A row has the key, the stored value and the columns of the target, all null without a match, and then the source. */
+export interface MergeRows extends InsertRows {
+  readonly table: Table;
+  readonly clauses: readonly MergeClause[];
+}
+
+export type MergeClause = { readonly isMatched: boolean; readonly condition: RowExpression | undefined } & MergeAction;
+
+type MergeAction =
+  | { readonly operation: "DELETE" | "NOTHING" }
+  | ({ readonly operation: "UPDATE"; readonly targetList: readonly Node[] } & ConflictUpdate)
+  | ({ readonly operation: "INSERT"; readonly columns: readonly Column[] } & Pick<MergeWhenClause, "override"> &
+      Pick<ConflictUpdate, "evaluate">);
+
+export function planMergeRows(statement: MergeStmt, change: ChangeBinding): MergeRows {
+  const { binding, scope } = change;
+  const { relation: range = {}, sourceRelation, joinCondition } = statement;
+  const whens = nodesOf(statement.mergeWhenClauses, "MergeWhenClause");
+  checkSyntax(statement, whens);
+  const relation = findRelation(binding, range.schemaname, range.relname ?? "", range.location);
+  if (relation.kind !== "table" || "materialized" in relation) {
+    throw new SqlError("0A000", `cannot execute MERGE on relation "${relation.name}"`, {
+      detail: `This operation is not supported for ${relation.kind === "table" ? "materialized view" : relation.kind}s.`,
+    });
+  }
+  const table = change.table(range);
+  const target = bindTarget(binding, range, "UPDATE");
+  if (target.node.type !== "scan") throw new TypeError("the target of MERGE must be a table");
+  const source = bindFrom(binding, scope, sourceRelation === undefined ? [] : [sourceRelation]);
+  const sourceTables = scope.tables;
+  const name = target.tables[0]?.name ?? "";
+  if (sourceTables.some((it) => it.name === name)) {
+    const detail = "The name is used both as MERGE target table and data source.";
+    throw new SqlError("42712", `name "${name}" specified more than once`, { detail });
+  }
+  binding.updatedTables.push(table.oid);
+  const both = [...target.tables, ...sourceTables];
+  scope.tables = both;
+  const condition = bindCondition(binding, scope, joinCondition, "JOIN conditions");
+  const { key, stored } = target.node.identity;
+  const presences = sourceTables.flatMap(({ presence }) => presence ?? []);
+  const row = [key, stored, ...target.variables, ...new Set([...columnsOf(sourceTables), ...presences])];
+  const clauses = whens.map((when): MergeClause => {
+    const isMatched = when.matchKind === "MERGE_WHEN_MATCHED";
+    [scope.tables, scope.hidden] = isMatched ? [both, []] : [sourceTables, target.tables];
+    scope.clause = "MERGE WHEN conditions";
+    const own =
+      when.condition && toBoolean(binding, binding.binders.expression(binding, scope, when.condition), "WHEN");
+    return { isMatched, condition: own && rowExpression(binding, own, row), ...actionOf(when, change, table, row) };
+  });
+  const kind = clauses.some(({ operation }) => operation === "INSERT") ? "left" : "inner";
+  return { table, clauses, ...change.planRows(join(kind, source, target.node, condition), row) };
+}
+
+function checkSyntax({ returningClause, withClause }: MergeStmt, whens: readonly MergeWhenClause[]): void {
+  if (returningClause !== undefined) throw notSupported("MERGE with RETURNING");
+  if (withClause?.recursive === true)
+    throw new SqlError("42601", "WITH RECURSIVE is not supported for MERGE statement");
+  const ended = new Set<MergeWhenClause["matchKind"]>();
+  for (const { matchKind, condition } of whens) {
+    if (matchKind === "MERGE_WHEN_NOT_MATCHED_BY_SOURCE") throw notSupported("WHEN NOT MATCHED BY SOURCE");
+    if (ended.has(matchKind))
+      throw new SqlError("42601", "unreachable WHEN clause specified after unconditional WHEN clause");
+    if (condition === undefined) ended.add(matchKind);
+  }
+}
+
+function actionOf(when: MergeWhenClause, change: ChangeBinding, table: Table, row: readonly Variable[]): MergeAction {
+  const { commandType, targetList = [], values, override = "OVERRIDING_NOT_SET" } = when;
+  if (commandType === "CMD_UPDATE")
+    return { operation: "UPDATE", targetList, ...change.rowUpdate(table, targetList, row) };
+  if (commandType !== "CMD_INSERT") return { operation: commandType === "CMD_DELETE" ? "DELETE" : "NOTHING" };
+  const { binding, scope } = change;
+  const listed = targetList.length > 0 ? change.listedColumns(table, targetList) : table.columns;
+  scope.clause = "VALUES";
+  const cells = (values ?? []).flatMap((item): readonly (Expression | undefined)[] =>
+    "SetToDefault" in item ? [undefined] : expandRow(binding, scope, [item]),
+  );
+  if (cells.length > listed.length)
+    throw binding.error("42601", "INSERT has more expressions than target columns", cells[listed.length]?.location);
+  const extra = as(targetList[cells.length], "ResTarget");
+  if (extra !== undefined)
+    throw binding.error("42601", "INSERT has more target columns than expressions", extra.location);
+  const columns = listed.slice(0, cells.length);
+  const computed = columns.map((column, i) => {
+    const cell = cells[i];
+    return cell && rowExpression(binding, assign(binding, cell, column), row);
+  });
+  return {
+    operation: "INSERT",
+    columns,
+    override,
+    evaluate: (input, execution) =>
+      mapInOrder(computed, (it) => (it === undefined ? DEFAULT_VALUE : it.evaluate(input, execution))),
+  };
+}
