@@ -127,6 +127,10 @@ export interface Table extends Relation {
   /** Withdrawn logs. Transactions open at that time may still write to them (online-ddl/log-withdrawn). */
   readonly oldLogs?: readonly number[];
   readonly triggers?: readonly Trigger[];
+  /** These three are only recorded in the catalog. An OID may be that of a dropped index. */
+  readonly clusteredIndex?: Oid | undefined;
+  readonly replicaIdentity?: "full" | "nothing" | Oid | undefined;
+  readonly extendedStatistics?: readonly ExtendedStatistics[];
   /** DISABLE TRIGGER ALL: changes of this table run no checks and actions of foreign keys. */
   readonly skipsReferences?: boolean | undefined;
   /** ON COMMIT of a temporary table. Absent: PRESERVE ROWS. */
@@ -137,6 +141,14 @@ export interface Table extends Relation {
   readonly partitioning?: Partitioning;
   /** Set for a partition. It has the columns of its parent by name, but their order and numbers may differ. */
   readonly partitionOf?: { readonly parent: Oid; readonly bound: PartitionBound };
+}
+
+/** From CREATE STATISTICS. */
+export interface ExtendedStatistics extends Pick<Relation, "oid" | "schema" | "name" | "owner" | "comment"> {
+  readonly table: Oid;
+  readonly columns: readonly number[];
+  readonly kinds: readonly string[];
+  readonly target?: number;
 }
 
 export interface Materialized extends Pick<View, "query" | "reads"> {
@@ -210,6 +222,8 @@ export interface Column {
   /** SET STORAGE and SET STATISTICS. Only recorded in the catalog. */
   readonly storageMode?: string | undefined;
   readonly statisticsTarget?: number;
+  /** `SET (n_distinct = …)`. Only recorded in the catalog. */
+  readonly parameters?: StorageParameters;
 }
 
 export const namesOfColumns = ({ columns }: Pick<View, "columns">, numbers: readonly number[]): readonly string[] =>

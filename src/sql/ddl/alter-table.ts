@@ -210,6 +210,8 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
       return { ...table, owner: ddl.owner(command.newowner) };
     case "AT_SetStatistics":
     case "AT_SetStorage":
+    case "AT_SetOptions":
+    case "AT_ResetOptions":
       return withColumn(table, alterColumnStorage(ddl, columnOf(ddl, table, name), command));
     default:
       return isTriggerCommand(command) ? enableTriggers(ddl, table, command) : alterTableStorage(ddl, table, command);

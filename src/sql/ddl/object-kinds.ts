@@ -3,6 +3,7 @@
 import type { ObjectType } from "@pgsql/types";
 import { attributeKind } from "./composite-attributes.ts";
 import { domainCheckKind, domainKind } from "./domain-kinds.ts";
+import { statisticsKind } from "./extended-statistics.ts";
 import { extensionKind, extensionMemberKinds } from "./extensions.ts";
 import type { NamedKind, ObjectKind } from "./object-kind.ts";
 import {
@@ -33,6 +34,7 @@ export const objectKinds: readonly ObjectKind[] = [
   indexKind,
   constraintKind,
   triggerKind,
+  statisticsKind,
   routineKind,
   // one kind per line
   extensionKind,
@@ -41,6 +43,7 @@ export const objectKinds: readonly ObjectKind[] = [
 
 /** For DROP, COMMENT and ALTER. `drop.ts` and `rename.ts` themselves find relations, schemas and types. */
 export const namedKinds: Readonly<Partial<Record<ObjectType, NamedKind>>> = {
+  OBJECT_STATISTIC_EXT: statisticsKind,
   OBJECT_TRIGGER: triggerKind,
   OBJECT_DOMAIN: domainKind,
   OBJECT_DOMCONSTRAINT: domainCheckKind,

@@ -9,11 +9,13 @@ import { createTrigger } from "./create-trigger.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { alterDomain, createDomain } from "./domains.ts";
 import { drop } from "./drop.ts";
+import { alterStatistics, createStatistics } from "./extended-statistics.ts";
 import { createExtension, updateExtension } from "./extensions.ts";
 import { createIndex } from "./indexes.ts";
 import { keywordsOf } from "./object-kind.ts";
 import { inheritTriggers } from "./partitions/inherited-triggers.ts";
 import { createRange } from "./range-types.ts";
+import { cluster } from "./recorded-options.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
 import { alterRoutine, createRoutine } from "./routines/create-routine.ts";
 import { alterSequence, createSequence } from "./sequences.ts";
@@ -37,7 +39,9 @@ const statements: DdlStatements = {
   AlterObjectSchemaStmt: ["ALTER %", setSchema],
   AlterOwnerStmt: ["ALTER %", changeOwner],
   AlterSeqStmt: ["ALTER SEQUENCE", alterSequence],
+  AlterStatsStmt: ["ALTER STATISTICS", alterStatistics],
   AlterTableStmt: ["ALTER %", async (ddl, statement) => (await alterTable(ddl, statement)).tag],
+  ClusterStmt: ["CLUSTER", cluster],
   CommentStmt: ["COMMENT", comment],
   CompositeTypeStmt: ["CREATE TYPE", createComposite],
   CreateDomainStmt: ["CREATE DOMAIN", createDomain],
@@ -47,6 +51,7 @@ const statements: DdlStatements = {
   CreateFunctionStmt: ["CREATE FUNCTION", createRoutine],
   CreateSchemaStmt: ["CREATE SCHEMA", createSchema],
   CreateSeqStmt: ["CREATE SEQUENCE", createSequence],
+  CreateStatsStmt: ["CREATE STATISTICS", createStatistics],
   CreateStmt: ["CREATE TABLE", createTable],
   CreateTrigStmt: ["CREATE TRIGGER", createTrigger],
   DropStmt: ["DROP %", drop],

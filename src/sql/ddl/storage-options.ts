@@ -6,6 +6,7 @@
  * that `\d` and `pg_dump` show it. Validation matters because PostgreSQL must be able to restore a dump. The
  * parameters of automatic ANALYZE do have an effect (`statistics/analyze-policy.ts`).
  */
+
 import type { AlterTableCmd, Node } from "@pgsql/types";
 import type { OperatorClass } from "../catalog/operator-classes.ts";
 import type { AccessMethod, Column, StorageParameters, Table } from "../catalog/relation.ts";
@@ -15,6 +16,7 @@ import { as, namesOf } from "../syntax/node-tag.ts";
 import { optionText } from "../syntax/option-value.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { withClusteredIndex, withReplicaIdentity } from "./recorded-options.ts";
 
 type Rule =
   | "boolean"
@@ -24,9 +26,10 @@ type Rule =
 
 const count = { min: 0, max: 2_147_483_647 };
 const percentage = { min: 0, max: 100, isReal: true };
+const distinctValues = { min: -1, max: Number.MAX_VALUE, isReal: true };
 const fillfactor = { min: 10, max: 100 };
 
-type Kind = "table" | "view" | AccessMethod;
+type Kind = "table" | "column" | "view" | AccessMethod;
 
 const rules: Readonly<Record<Kind, Readonly<Record<string, Rule>>>> = {
   table: {
@@ -43,7 +46,16 @@ const rules: Readonly<Record<Kind, Readonly<Record<string, Rule>>>> = {
     parallel_workers: { min: 0, max: 1_024 },
     toast_tuple_target: { min: 128, max: 8_160 },
     vacuum_truncate: "boolean",
+    vacuum_index_cleanup: "on-off-auto",
+    log_autovacuum_min_duration: { ...count, min: -1 },
+    autovacuum_freeze_min_age: { min: 0, max: 1_000_000_000 },
+    autovacuum_freeze_max_age: { min: 100_000, max: 2_000_000_000 },
+    autovacuum_freeze_table_age: { min: 0, max: 2_000_000_000 },
+    autovacuum_multixact_freeze_min_age: { min: 0, max: 1_000_000_000 },
+    autovacuum_multixact_freeze_max_age: { min: 10_000, max: 2_000_000_000 },
+    autovacuum_multixact_freeze_table_age: { min: 0, max: 2_000_000_000 },
   },
+  column: { n_distinct: distinctValues, n_distinct_inherited: distinctValues },
   btree: { fillfactor, deduplicate_items: "boolean" },
   hash: { fillfactor },
   gin: { fastupdate: "boolean", gin_pending_list_limit: { ...count, min: 64 } },
@@ -56,8 +68,7 @@ const rules: Readonly<Record<Kind, Readonly<Record<string, Rule>>>> = {
 };
 
 /** PostgreSQL has these too. */
-const unsupportedParameters =
-  /^(toast\.|autovacuum_\w*freeze|log_autovacuum_|vacuum_index_cleanup$|user_catalog_table$|oids$)/;
+const unsupportedParameters = /^(toast\.|user_catalog_table$|oids$)/;
 
 /** Merges the parameters of `WITH (…)` or `SET (…)` into `before`. Returns an empty object if there are none. */
 export function withParameters(
@@ -137,7 +148,8 @@ export function alterParameters<T extends { readonly parameters?: StorageParamet
   { subtype, def }: AlterTableCmd,
 ): T {
   const nodes = as(def, "List")?.items ?? [];
-  if (subtype === "AT_SetRelOptions") return { ...object, ...withParameters(kind, nodes, object.parameters) };
+  if (subtype === "AT_SetRelOptions" || subtype === "AT_SetOptions")
+    return { ...object, ...withParameters(kind, nodes, object.parameters) };
   const names = nodes.map(parameterName);
   const remaining = Object.entries(object.parameters ?? {}).filter(([name]) => !names.includes(name));
   return { ...object, parameters: Object.fromEntries(remaining) };
@@ -169,8 +181,10 @@ export function collationOf(
   return name === "default" ? undefined : name;
 }
 
-/** SET STATISTICS and SET STORAGE. */
-export function alterColumnStorage(ddl: DdlContext, column: Column, { subtype, def }: AlterTableCmd): Column {
+/** SET STATISTICS, SET STORAGE, and the options of a column. */
+export function alterColumnStorage(ddl: DdlContext, column: Column, command: AlterTableCmd): Column {
+  const { subtype, def } = command;
+  if (subtype === "AT_SetOptions" || subtype === "AT_ResetOptions") return alterParameters("column", column, command);
   const word = optionText(def)?.toLowerCase() ?? "-1";
   if (subtype === "AT_SetStatistics") {
     if (Number(word) < -1) throw new SqlError("22023", `statistics target ${word} is too low`);
@@ -194,6 +208,11 @@ export function alterTableStorage(ddl: DdlContext, table: Table, command: AlterT
     case "AT_SetLogged":
     case "AT_SetUnLogged":
       return withLogging(ddl, table, subtype === "AT_SetUnLogged");
+    case "AT_ClusterOn":
+    case "AT_DropCluster":
+      return withClusteredIndex(ddl, table, name);
+    case "AT_ReplicaIdentity":
+      return withReplicaIdentity(ddl, table, command);
     case "AT_SetTableSpace":
       checkTablespace(name);
       return table;
@@ -203,7 +222,6 @@ export function alterTableStorage(ddl: DdlContext, table: Table, command: AlterT
     // drizzle-kit writes this one before each DROP TABLE.
     case "AT_DisableRowSecurity":
     case "AT_NoForceRowSecurity":
-    case "AT_DropCluster":
     case "AT_DropOids":
       return table;
     default:

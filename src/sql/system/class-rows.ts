@@ -71,7 +71,7 @@ function tableRow(table: Table, referenced: ReadonlySet<Oid>): SystemRow {
       referenced.has(table.oid) ||
       constraints.some(({ type, isDeferrable }) => type === "foreign-key" || isDeferrable),
     relispopulated: materialized?.isPopulated ?? true,
-    relreplident: "d",
+    relreplident: typeof table.replicaIdentity === "number" ? "i" : (table.replicaIdentity?.charAt(0) ?? "d"),
     relispartition: table.partitionOf !== undefined,
     relpartbound: table.partitionOf && ((execution) => nodeTree({ text: partitionBoundText(execution, table) })),
     relhassubclass: kind === "p" && (({ catalog }) => partitionsOf(catalog, table).length > 0),
@@ -153,6 +153,7 @@ export function attributeRow(relation: Oid, column: Attribute, type: SqlType): S
     attname: column.name,
     atttypid: type.oid,
     attstattarget: column.statisticsTarget ?? -1,
+    attoptions: optionsOf(column.parameters),
     attlen: length,
     attnum: column.number,
     attndims: type.kind === "array" ? 1 : 0,

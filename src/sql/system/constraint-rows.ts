@@ -45,6 +45,8 @@ function indexRow(catalog: Catalog, table: Table, index: Index): SystemRow {
     indisvalid: index.state === "public" && index.isIncomplete !== true,
     indisready: index.state !== "delete-only",
     indislive: true,
+    indisclustered: table.clusteredIndex === index.oid,
+    indisreplident: table.replicaIdentity === index.oid,
     indkey: [...key.map(({ column }) => column ?? 0), ...included],
     indcollation: key.map(({ type, collation, column }) =>
       collationOid(requireType(catalog.types, type), collation ?? collationOf(column)),

@@ -9,6 +9,7 @@ import { definitionPart } from "./definition-functions.ts";
 import { dependencyPart } from "./dependency-rows.ts";
 import { descriptionPart } from "./description-rows.ts";
 import { domainPart } from "./domain-rows.ts";
+import { extendedStatisticsPart } from "./extended-statistics-rows.ts";
 import { extensionPart } from "./extension-rows.ts";
 import { partitionPart } from "./partition-rows.ts";
 import { rolePart } from "./role-rows.ts";
@@ -34,6 +35,7 @@ export const parts: readonly SystemPart[] = [
   definitionPart,
   dependencyPart,
   descriptionPart,
+  extendedStatisticsPart,
   domainPart,
   extensionPart,
   partitionPart,

@@ -134,7 +134,6 @@ async function runOther(
 /** Statements whose parse node name differs from their SQL name. */
 const statementNames: Readonly<Record<string, string>> = {
   CreateEventTrigStmt: "CREATE EVENT TRIGGER",
-  CreateStatsStmt: "CREATE STATISTICS",
   DefineStmt: "CREATE AGGREGATE, COLLATION, OPERATOR or a base type",
   GrantStmt: "GRANT or REVOKE",
   GrantRoleStmt: "GRANT or REVOKE",
