@@ -6,6 +6,7 @@ import type { Kernels } from "../ports/kernels.ts";
 import { bcrypt } from "./bcrypt-pool.ts";
 import { crc32 } from "./crc32.ts";
 import { hmacSha256, NodeDigest } from "./node-digests.ts";
+import { language } from "./node-languages.ts";
 
 const CIPHER = "chacha20-poly1305";
 const TAG_BYTES = 16;
@@ -26,6 +27,7 @@ export const nodeKernels: Kernels = {
   sha1: () => new NodeDigest("sha1"),
   md5: () => new NodeDigest("md5"),
   hmacSha256,
+  language,
   pbkdf2Sha256: async (password, salt, rounds) => new Uint8Array(await derive(password, salt, rounds, 32, "sha256")),
   bcrypt,
   encrypt({ key, nonce, context }, plain) {

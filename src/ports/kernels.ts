@@ -28,6 +28,14 @@ export interface Kernels {
   encrypt(cipher: Cipher, plain: Uint8Array): Uint8Array;
   /** Undefined: the bytes were not encrypted with this cipher, or were tampered with. */
   decrypt(cipher: Cipher, sealed: Uint8Array): Uint8Array | undefined;
+  /** For text search. undefined: there is no Snowball algorithm of this name. The simulator has none. */
+  language?(name: string): Language | undefined;
+}
+
+/** Both take words in lower case. */
+export interface Language {
+  readonly stem: (word: string) => string;
+  readonly stopWords: ReadonlySet<string>;
 }
 
 export interface Cipher {

@@ -26,8 +26,7 @@ const NESTED_TEXT = /\$(\w*)\$[\s\S]*?\$\1\$|'[^']*'|\([^()]*;[\s\S]*\)/g;
 const MISSING_OBJECT = /^(42P01|42883|42704|0A000)$/;
 const TEMPORARY =
   /^(create\s+(?:or\s+replace\s+)?)(?:(?:global|local)\s+)?temp(?:orary)?\s+((?:recursive\s+)?(\w+)\s+([\w"]+))/i;
-const UNSUPPORTED_COLUMN =
-  /(?<=\w\s+)(point|path|polygon|box|circle|lseg|money|tsvector)(?=\s*[,)]|\s+(not|default|primary))/gi;
+const UNSUPPORTED_COLUMN = /(?<=\w\s+)(point|path|polygon|box|circle|lseg|money)(?=\s*[,)]|\s+(not|default|primary))/gi;
 
 const succeeded: Response = { results: [] };
 const failed = (response: Response): boolean => response.error !== undefined;

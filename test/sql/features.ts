@@ -66,7 +66,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     { name: "network addresses", sql: "select '10.0.0.1'::inet", cockroachdb: yes },
     { name: "ranges", sql: "select '[1,5)'::int4range", cockroachdb: no },
     { name: "domains", sql: "create domain positive as int check (value > 0)", cockroachdb: no },
-    { name: "text search", sql: "select to_tsvector('a cat') @@ to_tsquery('cat')", cockroachdb: yes, ...later },
+    { name: "text search", sql: "select to_tsvector('a cat') @@ to_tsquery('cat')", cockroachdb: yes },
   ],
   Queries: [
     {
@@ -245,7 +245,6 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       name: "GIN indexes",
       sql: "create index on people using gin (to_tsvector('simple', name))",
       cockroachdb: yes,
-      ...later,
     },
     { name: "temporary tables, views and sequences", sql: "create temporary table x (id serial) on commit drop" },
     {

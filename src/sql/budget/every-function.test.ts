@@ -51,7 +51,7 @@ test.for(groups)("%s", { timeout: 600_000 }, async ([, own]) => {
     const { state, message, cpuMs } = outcome;
     // The generator's own mistake: the call has not reached its function. Casts to regproc and regtype fail like that.
     const isUnresolved =
-      !text.includes('::pg_catalog."reg') && (state === "42883" || message.startsWith("syntax error"));
+      !text.includes('::pg_catalog."reg') && (state === "42883" || /^syntax error(?! in ts)/.test(message));
     if (state === "XX000" || isUnresolved || cpuMs > 2 * TIMEOUT_MS)
       faults.push(`${text.slice(0, 120)} with ${label}: ${state} ${message} after ${Math.round(cpuMs)} ms`);
     expect(server.pool.heldBytes).toBe(0);

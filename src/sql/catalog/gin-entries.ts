@@ -13,6 +13,7 @@ import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { type Budget, BYTE_WORK, LONG_WORK } from "../budget/budget.ts";
 import { type GinClass, hashOfTerm, TERMS_MAX } from "../functions/gin/gin-class.ts";
 import { jsonbClass, jsonbPathClass } from "../functions/gin/jsonb-classes.ts";
+import { tsvectorClass } from "../functions/gin/tsvector-class.ts";
 import { arrayClass, scalarClass } from "../functions/gin/value-classes.ts";
 import { PREFIX_BYTES, putPrefix, storagePrefix } from "../storage/row-keys.ts";
 import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
@@ -25,6 +26,7 @@ import type { Index, IndexPart } from "./relation.ts";
 const classes: Readonly<Record<string, GinClass>> = {
   jsonb_ops: jsonbClass,
   jsonb_path_ops: jsonbPathClass,
+  tsvector_ops: tsvectorClass,
 };
 
 /** For the classes that serve no operator. */

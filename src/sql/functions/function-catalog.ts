@@ -20,6 +20,7 @@ import { seriesFunctions } from "./series-functions.ts";
 import { statisticsAggregates } from "./statistics-aggregates.ts";
 import { systemFunctions } from "./system-functions.ts";
 import { textFunctions } from "./text-functions.ts";
+import { textSearchFunctions } from "./text-search/search-functions.ts";
 import { typeFunctions } from "./type-functions.ts";
 import { windowFunctions } from "./window-functions.ts";
 
@@ -52,6 +53,7 @@ const families: readonly (() => readonly FunctionDefinition[])[] = [
   // One family per line.
   systemFunctions,
   () => [...comparisonsOf("tid"), ...extremesOf("tid")],
+  textSearchFunctions,
 ];
 
 interface Index {

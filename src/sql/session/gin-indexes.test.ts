@@ -10,6 +10,8 @@ import { MemoryServer, type TestSession, withBatchesOf, withChunksOf } from "./t
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 
+const TEXT = "to_tsvector('simple', doc)";
+
 /** Values from small, skewed domains, so that posting lists of all lengths meet. */
 class Generator {
   readonly #random: Prng;
@@ -65,6 +67,11 @@ class Generator {
     return `(${id}, ${values.map((value) => (this.below(15) === 0 ? "null" : value)).join()})`;
   }
 
+  #query(depth: number): string {
+    if (depth === 0 || this.below(3) === 0) return this.pick(this.word(), this.word(), "cata:*", `${this.word()}:*`);
+    return `${this.pick("", "", "", "!")}(${this.#query(depth - 1)} ${this.pick("&", "|", "<->")} ${this.#query(depth - 1)})`;
+  }
+
   #predicate(): string {
     const [operator, json] = [this.pick("@>", "@>", "&&", "<@", "="), this.pick("doc", "doc", "(doc -> 'a')")];
     return this.pick(
@@ -72,6 +79,7 @@ class Generator {
       `${this.words()} ${operator} words`,
       `${json} @> ${this.json()}`,
       `${this.json()} <@ doc`,
+      `${TEXT} @@ to_tsquery('simple', '${this.#query(2)}')`,
       `doc ? '${this.pick("a", "b", this.word())}'`,
       `doc ${this.pick("?|", "?&")} ${this.words()}`,
       `doc @> any (array[${this.json()}, null, ${this.json()}]::jsonb[])`,
@@ -87,7 +95,7 @@ class Generator {
 const INDEXES = [
   "on t using gin (numbers, words, doc)",
   "on t using gin (doc jsonb_path_ops)",
-  "on t using gin ((doc -> 'a'))",
+  `on t using gin ((doc -> 'a'), ${TEXT})`,
   "on t using gin (words) where id % 2 = 0",
 ];
 

@@ -13,6 +13,7 @@ import { availableExtensions } from "../extensions/available.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { asciiLower, trimSpaces } from "../values/ascii.ts";
 import { booleanOf } from "../values/number-types.ts";
+import { configurationSetting } from "../values/text-search/search-objects.ts";
 import type { ValueSettings } from "../values/value-environment.ts";
 import { zoneSetting } from "./zone-setting.ts";
 
@@ -23,7 +24,7 @@ export type Kind =
   /** A number with a unit, such as `5s` for a setting in milliseconds. */
   | { readonly type: "integer"; readonly min: number; readonly max: number; readonly unit: "ms" | "kB" | undefined }
   | { readonly type: "real"; readonly min: number; readonly max: number }
-  | { readonly type: "zone" | "date-style" | "path" };
+  | { readonly type: "zone" | "date-style" | "path" | "text-search" };
 
 export interface Flags {
   /** Each change is reported to the client. */
@@ -95,6 +96,7 @@ const definitions: readonly Definition[] = [
   define("DateStyle", { type: "date-style" }, "ISO, MDY", "How dates are written and read.", reported),
   define("default_tablespace", text, ""),
   define("default_table_access_method", text, "heap"),
+  define("default_text_search_config", { type: "text-search" }, "pg_catalog.english", "The default of text search."),
   define("default_transaction_deferrable", boolean, "off"),
   define("default_transaction_isolation", choice(...levels), "read committed", "The level of new transactions."),
   define("default_transaction_read_only", boolean, "off", "New transactions are read-only.", reported),
@@ -448,6 +450,8 @@ export class SessionSettings {
         return zoneSetting(value, this.#state.zones) ?? raise(invalid());
       case "date-style":
         return dateStyleOf(value, this.get("DateStyle")) ?? raise(invalid());
+      case "text-search":
+        return configurationSetting(value) ?? raise(invalid());
       case "path":
         return value;
     }
@@ -474,6 +478,7 @@ export class SessionSettings {
       intervalStyle: this.get("IntervalStyle") as ValueSettings["intervalStyle"],
       extraFloatDigits: Number(this.get("extra_float_digits")),
       byteaOutput: this.get("bytea_output") as ValueSettings["byteaOutput"],
+      textSearchConfig: this.get("default_text_search_config"),
       ...(changed.length === 0
         ? {}
         : { extensions: Object.fromEntries(changed.map(({ name }) => [name, this.get(name)])) }),

@@ -10,6 +10,8 @@ import { networkTypes } from "./network-types.ts";
 import { rangeTypes } from "./range-types.ts";
 import type { SqlType } from "./sql-type.ts";
 import { systemTypes } from "./system-types.ts";
+import { tsqueryType } from "./text-search/tsquery.ts";
+import { tsvectorType } from "./text-search/tsvector.ts";
 import { tidTypes } from "./tid-type.ts";
 
 /** Each returns its types without their array types. */
@@ -21,5 +23,6 @@ export const typeFamilies: readonly (() => readonly SqlType[])[] = [
   jsonpathTypes,
   // One family per line.
   tidTypes,
+  () => [tsvectorType(), tsqueryType()],
   systemTypes,
 ];

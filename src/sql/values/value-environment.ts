@@ -21,6 +21,8 @@ export interface ValueSettings {
   readonly intervalStyle: "postgres" | "postgres_verbose" | "sql_standard" | "iso_8601";
   readonly extraFloatDigits: number;
   readonly byteaOutput: "hex" | "escape";
+  /** A qualified name. */
+  readonly textSearchConfig: string;
   /** The settings of extensions that differ from their defaults. */
   readonly extensions?: Readonly<Record<string, string>>;
 }
@@ -33,6 +35,7 @@ export const defaultValueSettings: ValueSettings = {
   intervalStyle: "postgres",
   extraFloatDigits: 1,
   byteaOutput: "hex",
+  textSearchConfig: "pg_catalog.english",
 };
 
 export type NamedKind =

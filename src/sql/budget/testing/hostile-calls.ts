@@ -11,6 +11,9 @@ import { lowerBound, Multirange, Range, upperBound } from "../../values/range.ts
 import type { SqlType } from "../../values/sql-type.ts";
 import { Jsonb, type JsonNode, SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
+import { parseQuery } from "../../values/text-search/query-parser.ts";
+import { configurationOid } from "../../values/text-search/search-objects.ts";
+import { vectorOf } from "../../values/text-search/tsvector.ts";
 import { builtinTypes } from "../../values/type-registry.ts";
 
 export interface HostileCall {
@@ -101,6 +104,15 @@ const kindsByType: Readonly<Record<string, Kinds>> = {
     small: () => pathOf("$[*]"),
     descendants: () => pathOf("$.**.**.**.**"),
     many: () => pathOf('$[*] ? ($[*] > $[*] || @ like_regex "(a|aa){200}[bc]")'),
+  },
+  regconfig: { small: () => configurationOid("pg_catalog.english") ?? 0 },
+  tsvector: {
+    small: () => vectorOf(new Map([["a", [1]]])),
+    many: () => vectorOf(new Map(filled(UNWATCHED, (i) => [`a${i}`, [1 + (i % 16_000)]]))),
+  },
+  tsquery: {
+    small: () => parseQuery("a"),
+    many: () => parseQuery(filled(1_000, (i) => `a${i % 10}:*`).join(" <-> ")),
   },
   int4: { small: () => 1, largest: () => 2_147_483_647, smallest: () => -2_147_483_648, millions: () => HUGE },
   int8: { small: () => 1n, largest: () => 2n ** 63n - 1n, thousands: () => 32_000n },

@@ -7,6 +7,7 @@ import { builtinTypes } from "../../values/type-registry.ts";
 import { findCast } from "../casts.ts";
 import type { FunctionDefinition } from "../define-function.ts";
 import { allFunctions } from "../function-catalog.ts";
+import * as documents from "./random-documents.ts";
 import * as generators from "./random-strings.ts";
 import { arrayOf, type Draw, inputTexts, listed, mutated, oneOf, smallInteger, valueTexts } from "./random-strings.ts";
 
@@ -32,7 +33,7 @@ export interface CallSource {
 
 /** Functions whose results depend on the clock or the catalog, or that have their own syntax. */
 const notComparable =
-  /^(now|\w+_timestamp\(\)|current_\w+|localtime\w*|age\(\w+\)|to_reg\w+|format_type|percentile_\w+|mode\(|rank|dense_rank)/;
+  /^(now|\w+_timestamp\(\)|current_\w+|localtime\w*|age\(\w+\)|to_reg\w+|\w+\(reg(config|dictionary)|ts_debug|ts_\w+\(oid|format_type|percentile_\w+|mode\(|rank|dense_rank)/;
 
 const { rangeSubtypes, regex, regexSubject, regexFlags, jsonKey, timeUnit, zone, likePattern, similarPattern } =
   generators;
@@ -75,6 +76,16 @@ const roles: readonly (readonly [RegExp, ...(Draw | undefined)[]])[] = [
   [/^(?!any)\w+range\(\w+, \w+, text/, _, _, listed("[]|[)|(]|()|[")],
   [/^(get|set)_bit\(bit/, _, position, option],
   [/^jsonb_path/, _, _, listed('{"a": 1}|{"a": "string"}|{}')],
+  [/^ts_(parse|token_type)\(text/, listed("default|default|default|other"), documents.markup],
+  [/^ts_headline\(text/, documents.prose, _, documents.headlineOptions],
+  [/^ts_headline\(json/, _, _, listed("HighlightAll=1|MaxFragments=2")],
+  [/^to_tsquery\(text/, documents.tsquery],
+  [/^websearch_to_tsquery\(text/, documents.webQuery],
+  [/^(\w+to_tsquery|to_tsvector)\(text/, oneOf(documents.prose, documents.markup)],
+  [/^jsonb?_to_tsvector\(json/, _, listed('"all"|["key", "numeric"]|"boolean"|[]|{}|1|"x"')],
+  [/^ts_rank\w*\(float4/, listed("{0.1,0.3,0.7,1}|{1,-1,0,0.5,2}|{1}|{0,0,0,2}")],
+  [/^setweight/, _, listed("A|b|D|c")],
+  [/^ts_filter/, _, arrayOf(listed("a|B|C|d"))],
   // These numbers decide the size of the result.
   [/^(repeat|[lr]pad)\(/, _, smallInteger],
   [/^factorial/, smallInteger],
@@ -85,7 +96,12 @@ const scalarTypes = [...valueTexts.keys()];
 /** Arrays of json have no equality, and xid has no order. */
 const elementTypes = scalarTypes.filter((type) => type !== "json" && type !== "jsonpath" && type !== "xid");
 
+/** Not used for polymorphic arguments: queries with different weights are equal, so their order is unspecified. */
+const searchTexts = new Map(Object.entries({ tsvector: documents.tsvector, tsquery: documents.tsquery }));
+
 function drawOf(type: string): Draw {
+  const search = searchTexts.get(type);
+  if (search !== undefined) return search;
   const draw = type.endsWith("[]") ? arrayOf(drawOf(type.slice(0, -2))) : valueTexts.get(type);
   if (draw === undefined) throw new Error(`Cannot generate values of type ${type}: add it to valueTexts`);
   return draw;
@@ -204,7 +220,7 @@ function hasCast(from: string, to: string): boolean {
   return findCast(source, target, "explicit") !== undefined;
 }
 
-const castTypes = [...scalarTypes, "text[]", "int4[]", "numeric[]", "pair[]"];
+const castTypes = [...scalarTypes, ...searchTexts.keys(), "text[]", "int4[]", "numeric[]", "pair[]"];
 
 export const callSources: readonly CallSource[] = [
   ...allFunctions()

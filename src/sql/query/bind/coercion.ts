@@ -132,7 +132,7 @@ function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number
   // Dates, ranges, and composite types, which may contain them. A `regclass`, as in the default of a serial column,
   // depends only on the catalog version and the search path, as every plan does.
   const isPlain =
-    !("DRC".includes(category) || (name.startsWith("reg") && name !== "regclass")) ||
+    !("DRC".includes(category) || (name.startsWith("reg") && !/^reg(class|config|dictionary)$/.test(name))) ||
     (to.name === "timestamptz" ? fixedInstant : fixedDate).test(text);
   spend(category === "D" || category === "T" ? 40 : 2);
   // IntervalStyle decides whether the minus of `-1 day 2 hours` also applies to the hours.

@@ -196,8 +196,11 @@ function quantified(
   isAll: boolean,
   location: number | undefined,
 ): Expression {
-  const arrayType = (): SqlType =>
-    binding.catalog.types.byOid(resolveUnknown(binding, left).dataType.arrayOid) ?? binding.type("text[]");
+  const arrayType = (): SqlType => {
+    const { dataType } = resolveUnknown(binding, left);
+    if (dataType.name === "tsvector" && name.startsWith("@@")) return binding.type("tsquery[]");
+    return binding.catalog.types.byOid(dataType.arrayOid) ?? binding.type("text[]");
+  };
   const array = isUnknown(right) ? coerce(binding, right, arrayType()) : right;
   const element = array?.dataType.element;
   if (array === undefined || element === undefined) {
