@@ -1,5 +1,6 @@
 /**
- * Writes the names, OIDs and columns of PostgreSQL 15's system tables and views to `src/sql/catalog/system-list.ts`.
+ * Writes the names, OIDs and columns of PostgreSQL 15's system tables and views, and its keywords, to
+ * `src/sql/catalog/system-list.ts`.
  * Usage: `node scripts/record-system-relations.ts [URL]`.
  */
 import { writeFileSync } from "node:fs";
@@ -19,6 +20,10 @@ const query = `
   where relnamespace = $1::regnamespace and relkind in ('r', 'v') and relname !~ '^_'
   group by c.oid, c.relkind, c.relname order by c.oid`;
 
+/** With their categories. The exclamation mark: as a column label, the keyword requires AS. */
+const keywords = `select word || ' ' || catcode::text || case when barelabel then ',' else '!,' end as text
+  from pg_get_keywords()`;
+
 const wrapped = (text: string): string => text.replace(/(.{180,}?,) /g, "$1\n  ");
 
 if (import.meta.main) {
@@ -29,6 +34,8 @@ if (import.meta.main) {
     const { rows } = await client.query<{ readonly text: string }>(query, [schema]);
     lists.push(`export const ${name}: string = \`\n${rows.map(({ text }) => wrapped(text)).join("\n")}\`;\n`);
   }
+  const { rows } = await client.query<{ readonly text: string }>(keywords);
+  lists.push(`export const keywords: string = \`\n${wrapped(rows.map(({ text }) => text).join(" "))}\`;\n`);
   await client.end();
   const header =
     "/** Written by scripts/record-system-relations.ts from PostgreSQL 15. `system-relations.ts` reads it. */\n";

@@ -94,6 +94,7 @@ const slow: readonly string[] = [
   "src/sql/session/gin-indexes.test.ts",
   "src/sql/session/temporary-tables.test.ts",
   "src/sql/storage/scan-prefetcher.test.ts",
+  "src/sql/system/system-catalog.test.ts",
   "src/sql/threads/query-threads.test.ts",
   "src/storage/blobs/{blob-crash,blob-store,compactor}.test.ts",
   "src/storage/wal/{wal-corruption,wal-crash,wal-truncation}.test.ts",

@@ -25,7 +25,7 @@ const VOLATILE =
   /\b(random|now|(clock|statement|transaction)_timestamp|timeofday|gen_random_uuid|txid_current|version)\s*\(|\b(current_|local)time(stamp)?\b|'now'/i;
 const FIRST_USER_OID = 10_000;
 
-/** Queries of the system catalogs are not sent: they describe the server, and each one after DDL takes a second. */
+/** Queries of the system catalogs are not sent: they describe the server and its built-in objects. */
 export const readsCatalog = (sql: string): boolean =>
   /^(select|with|\()/i.test(sql) &&
   /\b(from|join)\s+(pg_|information_schema)|\b(pg_get_\w+def|pg_\w+_size|pg_describe_object|\w+_description)\s*\(/i.test(

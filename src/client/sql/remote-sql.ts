@@ -97,7 +97,7 @@ class Endpoints {
 
 /** json, jsonb, text, char and varchar: their values may look like arrays. */
 const SCALAR_TYPES = [114, 3802, 25, 1042, 1043];
-/** The protocol does not describe types. `pg_type` or `format_type` would start the catalog process on the node. */
+/** The protocol does not describe types. Asking `pg_type` would take another request. */
 const ELEMENT_TYPE =
   "SELECT CASE WHEN name LIKE '%[]' THEN left(name, -2)::regtype::oid END FROM (SELECT $1::oid::regtype::text AS name) t";
 

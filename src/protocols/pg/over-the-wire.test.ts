@@ -76,9 +76,8 @@ async function play(client: TextClient, name: string, usesFlush = false): Promis
   expect(await runLogicTest(name, readFileSync(join(folder, name), "utf8"), run)).toBe("");
 }
 
-// Those in `catalog/` need the schema mirror, which this port has not: `test/e2e/sql/sql-clients.test.ts` plays them.
 describe.each(["Query", "Flush"])("with %s", (message) => {
-  test.each(files.filter((name) => !name.startsWith("catalog")))("%s", async (name) => {
+  test.each(files)("%s", async (name) => {
     await using port = new TestPort({}, {}, message === "Query" ? "short" : undefined);
     await using client = await connect(port);
     await play(client, name, message === "Flush");
@@ -89,7 +88,7 @@ describe("with values stored out of line, in chunks of a few bytes", () => {
   // This script has thousands of rows.
   const isTooLong = (name: string): boolean =>
     name.endsWith("deferrable-keys.slt") && process.env["ALTHING_LONG"] !== "1";
-  test.each(files.filter((name) => !name.startsWith("catalog") && !isTooLong(name)))("%s", async (name) => {
+  test.each(files.filter((name) => !isTooLong(name)))("%s", async (name) => {
     await using port = new TestPort({}, withChunksOf(12));
     await using client = await connect(port);
     await play(client, name);
@@ -97,7 +96,7 @@ describe("with values stored out of line, in chunks of a few bytes", () => {
 });
 
 describe("in query threads", () => {
-  test.each(files.filter((name) => !name.startsWith("catalog")))("%s", async (name) => {
+  test.each(files)("%s", async (name) => {
     await using port = new TestPort({}, {}, "threads");
     await using client = await connect(port);
     await play(client, name);

@@ -44,7 +44,8 @@ function indexBody(options: DefinitionOptions, table: Table, index: Index, opera
     (part, i) => partText(options, table, part) + (operators[i] === undefined ? "" : ` WITH ${operators[i]}`),
   );
   const nulls = index.nullsAreEqual ? " NULLS NOT DISTINCT" : "";
-  const parameters = index.parameters === undefined ? "" : ` WITH (${parameterList(index.parameters)})`;
+  const list = parameterList(index.parameters ?? {});
+  const parameters = list === "" ? "" : ` WITH (${list})`;
   return `USING ${accessMethodOf(index)} (${parts.join(", ")})${includedText(table, index)}${nulls}${parameters}`;
 }
 

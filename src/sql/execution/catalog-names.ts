@@ -8,7 +8,7 @@ import type { Catalog } from "../catalog/catalog.ts";
 import { FIRST_OID } from "../catalog/catalog-store.ts";
 import { builtinOfMember, extensionOfMember, extensionViews, visibleExtensions } from "../catalog/extensions.ts";
 import { partitionTreeOf } from "../catalog/partitions.ts";
-import type { CatalogObject } from "../catalog/relation.ts";
+import type { CatalogObject, Table } from "../catalog/relation.ts";
 import { oidOfRole } from "../catalog/roles.ts";
 import { findSystemRelation, systemRelationOf, withSystemSchema } from "../catalog/system-relations.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
@@ -191,17 +191,26 @@ export class SessionNames implements CatalogNames {
     const system = oid < FIRST_OID ? systemRelationOf(oid) : undefined;
     if (system !== undefined)
       return this.#relationOid(system.name, undefined) === oid ? system.name : `${system.schema}.${system.name}`;
-    for (const table of catalog?.tables() ?? []) {
-      const name = table.indexes.find((index) => index.oid === oid)?.name;
-      if (name !== undefined) return this.#withSchema({ ...table, name }, this.#relationOid(name, undefined) === oid);
-    }
-    return undefined;
+    const index = catalog && indexNames(catalog).get(oid);
+    return index && this.#withSchema(index, this.#relationOid(index.name, undefined) === oid);
   }
 
   #withSchema({ schema, name }: Exclude<CatalogObject, { readonly kind: "schema" }>, isVisible: boolean): string {
     const names = isVisible ? [name] : [this.#catalog?.objectOf(schema)?.name ?? "", name];
     return names.map(quoteIdentifier).join(".");
   }
+}
+
+const indexes = new WeakMap<Catalog, ReadonlyMap<number, Table>>();
+
+/** By the OID of an index: its table, under the index's name. */
+function indexNames(catalog: Catalog): ReadonlyMap<number, Table> {
+  let names = indexes.get(catalog);
+  names ??= new Map(
+    catalog.tables().flatMap((table) => table.indexes.map(({ oid, name }) => [oid, { ...table, name }])),
+  );
+  indexes.set(catalog, names);
+  return names;
 }
 
 const quotedIfAny = (name: string | undefined): string | undefined =>

@@ -47,7 +47,7 @@ export interface PlanContext {
   readonly variables?: object | undefined;
   /** Functions that need the session, such as nextval and set_config. */
   readonly sessionFunctions?: ReadonlyMap<string, readonly SessionFunction[]>;
-  /** Finds a table or view of `pg_catalog` or `information_schema`. `schemas` are searched in order. */
+  /** Finds a system table or view, or by `name()` the result of a system function. `schemas` are searched in order. */
   readonly findVirtualTable?: (catalog: Catalog, name: string, schemas: readonly string[]) => VirtualTable | undefined;
   /** Plans INSERT, UPDATE and DELETE in WITH. Without it they fail with 0A000. */
   readonly changes?: ChangePlanner;

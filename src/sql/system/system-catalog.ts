@@ -8,7 +8,7 @@
  */
 import type { Catalog } from "../catalog/catalog.ts";
 import { CatalogVersion } from "../catalog/catalog-version.ts";
-import { findSystemRelation, type SystemRelation } from "../catalog/system-relations.ts";
+import { findSystemRelation, type SystemRelation, systemRelation } from "../catalog/system-relations.ts";
 import type { SessionExecution, SystemServices } from "../execution/session-context.ts";
 import { sessionFunctions } from "../execution/session-functions.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
@@ -111,7 +111,27 @@ function tableOf(relation: SystemRelation): SystemTable {
   return table;
 }
 
+const KEYWORDS: SystemRelation = {
+  oid: 0,
+  kind: "view",
+  schema: "pg_catalog",
+  name: "pg_get_keywords",
+  columns: "word text, catcode char, barelabel bool, catdesc text, baredesc text",
+};
+
+/** The set-returning functions without arguments that PostgreSQL's views are defined by, and these views. */
+const FUNCTION_VIEWS: ReadonlyMap<string, string> = new Map([
+  ["pg_show_all_settings()", "pg_settings"],
+  ["pg_timezone_names()", "pg_timezone_names"],
+  ["pg_lock_status()", "pg_locks"],
+]);
+
 function findTable(catalog: Catalog, name: string, schemas: readonly string[]): VirtualTable | undefined {
+  if (name.endsWith("()") && schemas.includes("pg_catalog")) {
+    const relation =
+      name === "pg_get_keywords()" ? KEYWORDS : systemRelation("pg_catalog", FUNCTION_VIEWS.get(name) ?? "");
+    if (relation !== undefined) return tableOf(relation);
+  }
   const isTaken = (schema: string): boolean => catalog.relation(name, [schema]) !== undefined;
   const builtin = findSystemRelation(name, schemas, isTaken);
   if (builtin !== undefined) return tableOf(builtin);

@@ -11,6 +11,7 @@ import { descriptionPart } from "./description-rows.ts";
 import { domainPart } from "./domain-rows.ts";
 import { extendedStatisticsPart } from "./extended-statistics-rows.ts";
 import { extensionPart } from "./extension-rows.ts";
+import { objectPart } from "./object-functions.ts";
 import { partitionPart } from "./partition-rows.ts";
 import { rolePart } from "./role-rows.ts";
 import { settingPart } from "./setting-rows.ts";
@@ -39,6 +40,7 @@ export const parts: readonly SystemPart[] = [
   domainPart,
   extensionPart,
   partitionPart,
+  objectPart,
   rolePart,
   statementPart,
   settingPart,

@@ -61,7 +61,7 @@ test("the catalog shows the options of DDL as PostgreSQL 15 does", async () => {
   const types = { getTypeParser: () => (value: string) => value };
   const client = new pg.Client({ connectionString: `postgres://althing@${node.address}/options`, types });
   await client.connect();
-  const text = readFileSync(join(import.meta.dirname, "../../sql/catalog/options.slt"), "utf8");
+  const text = readFileSync(join(import.meta.dirname, "../../sql/statements/catalog-options.slt"), "utf8");
   const differences = await runLogicTest("options.slt", text, (sql) =>
     client.query<(string | null)[]>({ text: sql, rowMode: "array" }).then(
       ({ rows }) => rows,

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type EmbeddedNode, start } from "../../../src/althing.ts";
+import { postgresBinDirectory, sharedPostgres } from "../../../src/host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../../src/host/postgres/testing/when-installed.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "althing-sql-"));
@@ -102,15 +103,32 @@ whenInstalled(hasPsql, "psql, of Debian's postgresql-client", () => {
   test("a catalog query reveals nothing about the tables of a database that was queried before", async () => {
     await psql("althing", "create database tenant");
     await psql("tenant", "create table canary (n int)", "insert into canary values (1)", "analyze canary");
-    const oid = (await psql("tenant", "select oid, reltuples from pg_class where relname = 'canary'")).split("|")[0];
-    const setting = `select current_setting('althing.table_' || ${oid ?? ""}, true) from pg_database limit 1`;
-    expect(await psql("tenant", setting)).toContain("canary");
-    expect(await psql("althing", setting)).not.toContain("canary");
+    const [oid = ""] = (await psql("tenant", "select oid, reltuples from pg_class where relname = 'canary'")).split(
+      "|",
+    );
+    const traces = `select relname::text from pg_class where oid = ${oid} union all select tablename from pg_stats
+      union all select relname from pg_stat_user_tables union all select table_name from information_schema.columns`;
+    expect((await psql("tenant", traces)).match(/canary/g)).toHaveLength(4);
+    expect(await psql("althing", traces)).not.toContain("canary");
     for (const call of [
       "pg_read_binary_file(pg_relation_filepath('pg_class'))",
       "pg_read_file('PG_VERSION')",
       "query_to_xml('select pg_read_file(''PG_VERSION'')', true, true, '')",
     ])
-      await expect(psql("althing", `select ${call} from pg_database`), call).rejects.toThrow("does not exist");
+      await expect(psql("althing", `select ${call} from pg_database`), call).rejects.toThrow("is not supported");
+  });
+
+  whenInstalled(postgresBinDirectory !== undefined, "postgresql", () => {
+    test("psql's \\d commands and pg_dump print what they print for PostgreSQL", async () => {
+      const script = join(import.meta.dirname, "../../sql/describe.psql");
+      const outputOf = async (server: string): Promise<string> => {
+        const run = async (name: string, database: string, ...args: readonly string[]): Promise<string> =>
+          (await promisify(execFile)(name, [...args, "-d", server.replace(/\w+$/, database)])).stdout;
+        await run("psql", "postgres", "-Xqc", "create database described");
+        const described = await run("psql", "described", "-XqaA", "-v", "ON_ERROR_STOP=1", "-f", script);
+        return described + (await run("pg_dump", "described")).replaceAll(/^(\\(un)?restrict|-- Dumped) .*$/gm, "");
+      };
+      expect(await outputOf(url)).toBe(await outputOf((await sharedPostgres()).url));
+    });
   });
 });

@@ -67,7 +67,8 @@ function bindItem(binding: Binding, scope: NameScope, item: Node, left: readonly
   const bind = (): FromItem => {
     if ("RangeVar" in item) return bindTable(binding, scope, item.RangeVar);
     if ("RangeSubselect" in item) return bindDerived(binding, scope, item.RangeSubselect, left);
-    if ("RangeFunction" in item) return bindFunctions(binding, scope, item.RangeFunction, left);
+    if ("RangeFunction" in item)
+      return bindVirtualCall(binding, item.RangeFunction) ?? bindFunctions(binding, scope, item.RangeFunction, left);
     if ("JoinExpr" in item) return bindJoin(binding, scope, item.JoinExpr, left);
     if ("RangeTableSample" in item) throw notSupported("TABLESAMPLE");
     throw notSupported("this FROM item");
@@ -144,6 +145,16 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar): 
 function findVirtual(binding: Binding, schema: string | undefined, name: string): VirtualTable | undefined {
   const schemas = schema === undefined ? withSystemSchema(binding.searchPath) : [schema];
   return binding.context.findVirtualTable?.(binding.catalog, name, schemas);
+}
+
+/** `FROM pg_get_keywords()`: a system function whose result is a virtual table. */
+function bindVirtualCall(binding: Binding, range: RangeFunction): FromItem | undefined {
+  const { functions = [], alias, ordinality, coldeflist } = range;
+  const call = as(as(functions[0], "List")?.items?.[0], "FuncCall");
+  const [name = "", schema] = namesOf(call?.funcname).toReversed();
+  const isPlain = functions.length === 1 && call?.args === undefined && ordinality !== true && coldeflist === undefined;
+  const table = isPlain && name.startsWith("pg_") ? findVirtual(binding, schema, `${name}()`) : undefined;
+  return table && bindVirtual(binding, table, alias ?? { aliasname: name });
 }
 
 function bindVirtual(binding: Binding, table: VirtualTable, alias: Alias | undefined): FromItem {

@@ -1,0 +1,133 @@
+/** Functions that describe an object, an index or the server, which administration tools call. */
+import { accessMethods } from "../catalog/operator-classes.ts";
+import { accessMethodOf, type Index, type Oid } from "../catalog/relation.ts";
+import { keywords } from "../catalog/system-list.ts";
+import { objectsWithin } from "../ddl/dependency-graph.ts";
+import { SqlError } from "../sql-error.ts";
+import { classOid, partOid } from "./object-ids.ts";
+import { planContextOf } from "./plan-context.ts";
+import { numberIn, textIn } from "./row-values.ts";
+import { type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
+
+/** By the addresses of `pg_depend`. A tool describes all its rows. */
+const descriptions = new WeakMap<SystemCall, ReadonlyMap<string, () => string>>();
+
+function describers(call: SystemCall): ReadonlyMap<string, () => string> {
+  const context = planContextOf(call.execution);
+  const found = new Map<string, () => string>();
+  for (const holder of call.catalog.objects()) {
+    for (const { kind, object } of objectsWithin(holder, context)) {
+      const { oid, column = 0 } = object;
+      const address = kind.catalog === "pg_attrdef" ? [partOid(oid, column), 0] : [oid, column];
+      const describe = (): string => kind.describe(object, context);
+      found.set([classOid(kind.catalog), ...address].join(), describe);
+      if (kind.catalog === "pg_class" && column === 0 && call.first("pg_rewrite", "oid", oid) !== undefined)
+        found.set([classOid("pg_rewrite"), oid, 0].join(), () => `rule _RETURN on ${describe()}`);
+    }
+  }
+  return found;
+}
+
+/** The built-in objects and the derived rows that have no kind in the dependency graph. */
+const OTHERS = [
+  ["pg_type", "type", "regtype"],
+  ["pg_proc", "function", "regprocedure"],
+  ["pg_operator", "operator", "regoperator"],
+  ["pg_namespace", "schema", "regnamespace"],
+  ["pg_authid", "role", "regrole"],
+] as const;
+
+function describeObject(call: SystemCall, table: Oid, oid: Oid, column: number): string | undefined {
+  let known = descriptions.get(call);
+  if (known === undefined) descriptions.set(call, (known = describers(call)));
+  const own = known.get([table, oid, column].join());
+  if (own !== undefined) return own();
+  const { names } = call.execution.environment;
+  const relation = table === classOid("pg_class") ? call.first("pg_class", "oid", oid) : undefined;
+  if (relation !== undefined) {
+    const noun = relation["relkind"] === "v" ? "view" : relation["relkind"] === "c" ? "composite type" : "table";
+    const attribute = call.where("pg_attribute", "attrelid", oid).find(({ attnum }) => attnum === column);
+    const prefix = attribute === undefined ? "" : `column ${textIn(attribute, "attname")} of `;
+    return `${prefix}${noun} ${names.textOf("regclass", oid) ?? ""}`;
+  }
+  const other = OTHERS.find(([name]) => classOid(name) === table);
+  const name = other && names.textOf(other[2], oid);
+  return other === undefined || name === undefined ? undefined : `${other[1]} ${name}`;
+}
+
+function indexOf(call: SystemCall, oid: Oid): Index | undefined {
+  const table = call.catalog.tableOf(numberIn(call.first("pg_index", "indexrelid", oid), "indrelid"));
+  return table?.indexes.find((index) => index.oid === oid);
+}
+
+function columnProperty(call: SystemCall, oid: Oid, column: number, name: string): boolean | undefined {
+  const index = indexOf(call, oid);
+  const part = index?.key[column - 1];
+  if (index === undefined || part === undefined) return undefined;
+  const isOrdered = accessMethods[accessMethodOf(index)].hasOrder === true;
+  const properties = {
+    asc: !part.isDescending,
+    desc: part.isDescending,
+    nulls_first: part.nullsFirst,
+    nulls_last: !part.nullsFirst,
+    orderable: true,
+    distance_orderable: false,
+    returnable: true,
+    search_array: true,
+    search_nulls: true,
+  };
+  const value = new Map(Object.entries(properties)).get(name.toLowerCase());
+  return value === undefined ? undefined : value && isOrdered;
+}
+
+const CATEGORIES: Readonly<Record<string, string>> = {
+  U: "unreserved",
+  C: "unreserved (cannot be function or type name)",
+  T: "reserved (can be function or type name)",
+  R: "reserved",
+};
+
+const keywordRows = (): readonly SystemRow[] =>
+  Array.from(keywords.matchAll(/(\w+) (\w)(!?),/g), ([, word, catcode = "", mark]) => ({
+    word,
+    catcode,
+    barelabel: mark === "",
+    catdesc: CATEGORIES[catcode],
+    baredesc: mark === "" ? "can be bare label" : "requires AS",
+  }));
+
+const UNITS = ["bytes", "kb", "mb", "gb", "tb", "pb"];
+
+/** The inverse of `pg_size_pretty`. */
+function sizeBytes(_: SystemCall, text: string): bigint {
+  const invalid = (fields = {}): SqlError => new SqlError("22023", `invalid size: "${text}"`, fields);
+  const [, number, unit = ""] = /^([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?)\s*(.*)$/is.exec(text.trim()) ?? [];
+  if (number === undefined) throw invalid();
+  const power = unit === "" ? 0 : UNITS.indexOf(unit.toLowerCase());
+  if (power < 0) {
+    const hint = 'Valid units are "bytes", "kB", "MB", "GB", "TB", and "PB".';
+    throw invalid({ detail: `Invalid size unit: "${unit}".`, hint });
+  }
+  const bytes = Number(number) * 1_024 ** power;
+  if (!(Math.abs(bytes) < 2 ** 63)) throw new SqlError("22003", "bigint out of range");
+  return BigInt(Math.sign(bytes) * Math.round(Math.abs(bytes)));
+}
+
+export const objectPart: SystemPart = {
+  builtinRows: { pg_get_keywords: keywordRows },
+  functions: [
+    systemFunction("pg_describe_object(oid, oid, int4) text", describeObject),
+    systemFunction("pg_index_column_has_property(regclass, int4, text) bool", columnProperty),
+    systemFunction("pg_relation_filenode(regclass) oid", (call, oid) => {
+      const storage = numberIn(call.first("pg_class", "oid", oid), "relfilenode");
+      return storage === 0 ? null : storage;
+    }),
+    systemFunction(
+      "pg_get_replica_identity_index(regclass) regclass",
+      ({ catalog }, oid: Oid) =>
+        catalog.tableOf(oid)?.indexes.find(({ isPrimary, isUnique }) => isPrimary && isUnique)?.oid,
+    ),
+    systemFunction("pg_size_bytes(text) int8", sizeBytes),
+    systemFunction("pg_jit_available() bool", () => false),
+  ],
+};
