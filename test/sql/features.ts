@@ -300,7 +300,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     { name: "PREPARE and EXECUTE", sql: "prepare p (int) as select * from people where id = $1; execute p (1)" },
     { name: "ANALYZE", sql: "analyze people" },
     { name: "SET, SHOW and RESET", sql: "set local time zone 'Europe/Berlin'; show timezone; reset timezone" },
-    { name: "COPY in binary format", sql: "copy people to stdout (format binary)", ...later },
+    { name: "COPY in binary format", sql: "copy people to stdout (format binary)" },
   ],
 };
 

@@ -189,7 +189,7 @@ test("what would be ignored or denied wrongly is rejected", async () => {
     "create database a owner althing template template0 encoding 'UTF8' locale 'C' connection limit -1",
   );
   for (const text of [
-    "create database b template a",
+    "create database b is_template true",
     "create database b encoding 'LATIN1'",
     "create database b oid 20000",
   ])

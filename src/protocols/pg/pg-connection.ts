@@ -604,7 +604,7 @@ export class PgConnection {
         writer.copyResponse("H", result.isBinary, result.columnCount);
         for (let lines = await result.next(); lines !== undefined; lines = await result.next()) {
           for (const line of lines) {
-            if (typeof line === "string") writer.copyData(line);
+            if (typeof line !== "function") writer.copyData(line);
             else await sendLongLine(this.#stream, line, (this.#session as SqlSession).environment); // as above
             if (writer.isFull) await this.#stream.flushAndYield();
           }

@@ -173,21 +173,30 @@ export class CatalogStore {
 
   /** Returns false if one of the databases already exists. */
   async createDatabases(names: readonly string[], owner: string): Promise<boolean> {
-    return await this.#transaction(async (transaction) => {
-      const statement = transaction.statement();
-      const [bytes] = await statement.getLocked([headerKey(CLUSTER)], "update");
-      const header = bytes === undefined ? FIRST_HEADER : decodeHeader(bytes);
-      if ((await listDatabases(transaction)).some((database) => names.includes(database.name))) return false;
-      statement.update(headerKey(CLUSTER), encodeCatalogValue({ ...header, nextOid: header.nextOid + names.length }));
-      for (const [i, name] of names.entries()) {
-        const oid = header.nextOid + i;
-        statement.update(objectKey(CLUSTER, oid), encodeCatalogValue({ oid, name, owner } satisfies SqlDatabase));
-        statement.update(headerKey(oid), encodeCatalogValue(FIRST_HEADER));
-        statement.update(objectKey(oid, PUBLIC_SCHEMA), encodeCatalogValue(publicSchema));
-      }
-      await statement.finish();
-      return true;
-    });
+    const contents = { header: FIRST_HEADER, objects: [publicSchema] };
+    return await this.#transaction((transaction) => this.addDatabases(transaction, names, owner, contents));
+  }
+
+  /** Like `createDatabases`, with this catalog, as the last statement of the caller's transaction. */
+  async addDatabases(
+    transaction: SqlTransaction,
+    names: readonly string[],
+    owner: string,
+    contents: { readonly header: CatalogHeader; readonly objects: readonly CatalogObject[] },
+  ): Promise<boolean> {
+    const statement = transaction.statement();
+    const [bytes] = await statement.getLocked([headerKey(CLUSTER)], "update");
+    const header = bytes === undefined ? FIRST_HEADER : decodeHeader(bytes);
+    if ((await listDatabases(transaction)).some((database) => names.includes(database.name))) return false;
+    statement.update(headerKey(CLUSTER), encodeCatalogValue({ ...header, nextOid: header.nextOid + names.length }));
+    for (const [i, name] of names.entries()) {
+      const oid = header.nextOid + i;
+      statement.update(objectKey(CLUSTER, oid), encodeCatalogValue({ oid, name, owner } satisfies SqlDatabase));
+      statement.update(headerKey(oid), encodeCatalogValue(contents.header));
+      for (const object of contents.objects) statement.update(objectKey(oid, object.oid), encodeCatalogValue(object));
+    }
+    await statement.finish();
+    return true;
   }
 
   /** The tables disappear immediately; their rows are removed in the background. */

@@ -208,8 +208,8 @@ export interface CopyOutResult {
   readonly type: "copy-out";
   readonly isBinary: boolean;
   readonly columnCount: number;
-  /** The next rows, each with its line ending; undefined at the end. */
-  next(): Promise<readonly (string | LongLine)[] | undefined>;
+  /** The next rows, each with its line ending or in binary format; undefined at the end. */
+  next(): Promise<readonly (string | Uint8Array | LongLine)[] | undefined>;
   /** The command tag, set after the last row: `COPY 5`. */
   readonly tag: string;
 }

@@ -36,6 +36,15 @@ interface ReservedBlock {
 
 const keyOf = ({ storage }: Sequence): Uint8Array => Uint8Array.of(...storagePrefix(storage), 1);
 
+/** The key and the value with which a new sequence starts in this state. */
+export const sequenceRow = (
+  sequence: Sequence,
+  { last, isCalled }: { readonly last: bigint; readonly isCalled: boolean },
+): readonly [Uint8Array, Uint8Array] => [
+  keyOf(sequence),
+  encodeCatalogValue({ last: String(last), isCalled } satisfies StoredValue),
+];
+
 const initialValue = ({ start, restartAt }: Sequence): StoredValue => ({ last: restartAt ?? start, isCalled: false });
 
 const read = (bytes: Uint8Array | undefined, sequence: Sequence): StoredValue =>

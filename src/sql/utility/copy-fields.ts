@@ -10,6 +10,8 @@ import { textOfBytes, textType } from "../values/text-types.ts";
 
 export interface CopyFormat {
   readonly isCsv: boolean;
+  /** The other options then have no meaning (`copy-binary.ts`). */
+  readonly isBinary?: boolean;
   readonly delimiter: string;
   readonly null: string;
   readonly quote: string;

@@ -24,6 +24,7 @@ import { isLongRow, textPieces } from "../values/long-output.ts";
 import { FORMAT_WORK } from "../values/metered-types.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import { binaryCopyIn, binaryCopyOut } from "./copy-binary.ts";
 import type { CopyFormat } from "./copy-fields.ts";
 import { CopyParser, formatLine, linePieces } from "./copy-format.ts";
 import { CopyLines } from "./copy-lines.ts";
@@ -51,6 +52,7 @@ export async function copy(session: SessionContext, node: CopyStmt, statement: P
 async function copyIn(session: SessionContext, node: CopyStmt, format: CopyFormat): Promise<CopyInResult> {
   if (node.whereClause !== undefined) throw notSupported("COPY … WHERE");
   const loader = await openLoader(session, node.relation, namesOf(node.attlist));
+  if (format.isBinary === true) return binaryCopyIn(session, loader);
   const { columns, types } = loader;
   const names = columns.map(({ name }) => name);
   checkForced(format, names);
@@ -174,6 +176,7 @@ async function copyOut(
   if (change !== undefined && change.returningClause === undefined) throw withoutRows(); // before any side effect
   const run = await session.runner.run(parsed, { index: 0, parameters: [], parameterTypes: [], mayCommit: false });
   if (run.type !== "rows") throw withoutRows();
+  if (format.isBinary === true) return binaryCopyOut(session, run);
   const { columns, rows } = run;
   const names = columns.map(({ name }) => name);
   checkForced(format, names);
@@ -262,6 +265,7 @@ function checkFormat(format: CopyFormat, { options = [], is_from: isFrom = false
     if (defname.startsWith("force_") && isFrom === (defname === "force_quote"))
       throw new SqlError("0A000", `${what} only available using COPY ${isFrom ? "TO" : "FROM"}`);
   }
+  if (format.isBinary === true && format.hasHeader) throw new SqlError("0A000", "cannot specify HEADER in BINARY mode");
   if (format.isHeaderMatched === true && !isFrom)
     throw new SqlError("0A000", 'cannot use "match" with HEADER in COPY TO');
   if (/[\r\n]/.test(delimiter)) throw new SqlError("22023", "COPY delimiter cannot be newline or carriage return");
@@ -298,8 +302,11 @@ function formatOf(options: readonly Node[]): CopyFormat {
     as(given.get(name), "String")?.sval ?? (given.has(name) ? "" : undefined);
   const isMatched = text("header")?.toLowerCase() === "match";
   const kind = text("format") ?? "text";
-  if (kind === "binary") throw notSupported("COPY in binary format");
-  if (kind !== "text" && kind !== "csv") throw new SqlError("22023", `COPY format "${kind}" not recognized`);
+  const isBinary = kind === "binary";
+  const textual = isBinary ? ["delimiter", "null"].find((name) => given.has(name)) : undefined;
+  if (textual !== undefined) throw new SqlError("42601", `cannot specify ${textual.toUpperCase()} in BINARY mode`);
+  if (kind !== "text" && kind !== "csv" && !isBinary)
+    throw new SqlError("22023", `COPY format "${kind}" not recognized`);
   const isCsv = kind === "csv";
   const known = [
     "format",
@@ -335,6 +342,7 @@ function formatOf(options: readonly Node[]): CopyFormat {
     escape: single("escape", quote),
     hasHeader: given.has("header") && (isMatched || booleanOption("header", given.get("header"))),
     isHeaderMatched: isMatched,
+    isBinary,
     forceQuote: as(given.get("force_quote"), "A_Star") === undefined ? list("force_quote") : "all",
     forceNotNull: list("force_not_null"),
     forceNull: list("force_null"),

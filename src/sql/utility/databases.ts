@@ -1,5 +1,7 @@
 /** CREATE DATABASE and DROP DATABASE. */
+
 import type { CreatedbStmt, DropdbStmt } from "@pgsql/types";
+import { Authority } from "../catalog/authority.ts";
 import { checkRole } from "../ddl/ddl-context.ts";
 import { checkSignal, sendSignal, sessionsIn } from "../execution/cluster-activity.ts";
 import { warn } from "../execution/notices.ts";
@@ -7,6 +9,7 @@ import type { SessionContext } from "../execution/session-context.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
+import { copyDatabase } from "./copy-database.ts";
 
 /** How long DROP DATABASE waits for the sessions of clients that are disconnecting. */
 const DISCONNECT_MS = 1_000;
@@ -15,7 +18,6 @@ const plainLocale = /^(c|posix|c\.utf-?8)$/i;
 
 /** The accepted option values: those that describe what every new database has anyway. */
 const supportedOptions: Readonly<Record<string, RegExp>> = {
-  template: /^template[01]$/,
   encoding: /^(utf-?8|unicode|6)$/i, // 6 is the number of UTF8
   locale: plainLocale,
   lc_collate: plainLocale,
@@ -32,17 +34,38 @@ export async function createDatabase(session: SessionContext, node: CreatedbStmt
   checkOutsideBlock(session, "CREATE DATABASE");
   const { dbname = "", options = [] } = node;
   let owner = session.user;
+  let template = "template1";
   for (const option of options) {
     const { defname = "", arg } = as(option, "DefElem") ?? {};
     if (arg === undefined) continue; // DEFAULT
     const value = as(arg, "String")?.sval ?? String(as(arg, "Integer")?.ival ?? 0);
     if (defname === "owner") owner = value;
+    else if (defname === "template") template = value;
     else if (!Object.hasOwn(supportedOptions, defname) || supportedOptions[defname]?.test(value) !== true)
       throw notSupported(`CREATE DATABASE with ${defname.toUpperCase()} ${value}`);
   }
   checkRole(owner, [session.user], session.roles.authority);
-  if (await session.services.store.createDatabases([dbname], owner)) return "CREATE DATABASE";
+  const isCreated = /^template[01]$/.test(template)
+    ? await session.services.store.createDatabases([dbname], owner)
+    : await createFromTemplate(session, template, dbname, owner);
+  if (isCreated) return "CREATE DATABASE";
   throw new SqlError("42P04", `database "${dbname}" already exists`);
+}
+
+async function createFromTemplate(
+  session: SessionContext,
+  source: string,
+  name: string,
+  owner: string,
+): Promise<boolean> {
+  const databases = await session.services.store.databases();
+  const template = databases.find((it) => it.name === source);
+  if (template === undefined) throw new SqlError("3D000", `template database "${source}" does not exist`);
+  const { scope, user } = session.roles.authority;
+  const authority = new Authority({ ...scope, database: template }, user);
+  if (!authority.ownsAll && !authority.hasPrivilegesOf(template.owner))
+    throw new SqlError("42501", `permission denied to copy database "${source}"`);
+  return !databases.some((it) => it.name === name) && (await copyDatabase(session, template, name, owner));
 }
 
 export async function dropDatabase(

@@ -2,7 +2,7 @@
 import { concatBytes } from "../../base/bytes.ts";
 import { mapChunks, unescaped } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
-import { defineType, fixedBytes } from "./define-type.ts";
+import { binaryView, defineType, fixedBytes, invalidBinary } from "./define-type.ts";
 import { requireType, type SqlType, type SqlTypes } from "./sql-type.ts";
 import { SqlRecord, type SqlValue } from "./sql-value.ts";
 import type { ValueEnvironment } from "./value-environment.ts";
@@ -134,14 +134,49 @@ export function compositeType({ fields, ...definition }: CompositeDefinition, ty
       );
     },
     binaryOf: (value: SqlRecord, environment) => recordBytes(value, environment, types),
-    readBinary: () => {
-      throw new SqlError("0A000", "binary input of composite types is not supported");
-    },
+    readBinary: (bytes, _typmod, environment) =>
+      new SqlRecord(
+        readFields(bytes, fields, environment),
+        oids,
+        fields.map(({ name }) => name),
+      ),
     compare: (a: SqlRecord, b: SqlRecord) => compareRecords(a, b, types),
     keyOf: (value: SqlRecord) => keyOfRecord(value, types),
   });
   return { ...type, fields };
 }
+
+/** The number of fields, and then each one with its type and its length. */
+function readFields(
+  bytes: Uint8Array,
+  fields: CompositeDefinition["fields"],
+  environment: ValueEnvironment,
+): SqlValue[] {
+  let at = 0;
+  const take = (length: number): Uint8Array => {
+    if (length < 0 || at + length > bytes.length) throw new SqlError("22P03", "insufficient data left in message");
+    return bytes.subarray(at, (at += length));
+  };
+  const integer = (): number => binaryView(take(4), 4).getInt32(0);
+  const count = integer();
+  if (count !== fields.length)
+    throw new SqlError("42804", `wrong number of columns: ${count}, expected ${fields.length}`);
+  const values = fields.map(({ type, typmod }, i) => {
+    // The OIDs of user-defined types differ between databases.
+    const oid = integer();
+    if (oid !== type.oid && Math.max(oid, type.oid) < FIRST_VARIABLE_OID)
+      throw new SqlError(
+        "42804",
+        `binary data has type ${oid} instead of expected ${type.oid} in record column ${i + 1}`,
+      );
+    const length = integer();
+    return length === -1 ? null : type.readBinary(take(length), typmod, environment);
+  });
+  if (at < bytes.length) throw invalidBinary();
+  return values;
+}
+
+const FIRST_VARIABLE_OID = 10_000;
 
 const malformed = (text: string, detail: string): SqlError =>
   new SqlError("22P02", `malformed record literal: "${text}"`, { detail });

@@ -1,0 +1,67 @@
+/** Partitioned tables: pruning, locks and large statements. `test/sql/statements/partitions.slt` has the rest. */
+import { expect, test } from "vitest";
+import { MemoryServer } from "./testing/memory-server.ts";
+
+const TABLES = `create table t (id int primary key, n int) partition by range (id);
+  create table low partition of t for values from (0) to (1000);
+  create table high partition of t for values from (1000) to (2000);
+  create table rest partition of t default`;
+
+async function setUp() {
+  const server = new MemoryServer();
+  const [a, b] = [await server.connect(), await server.connect()];
+  await a.run(TABLES);
+  await b.run("set lock_timeout = 100");
+  return { a, b };
+}
+
+test("a scan skips partitions by constants and by parameters", async () => {
+  const { a } = await setUp();
+  const scanned = async (sql: string): Promise<string> =>
+    (await a.run(`explain (analyze, costs off) ${sql}`))
+      .flatMap((text) => text.split("\n"))
+      .flatMap((line) => (line.includes("never executed") ? [] : (/ on (low|high|rest)\b/.exec(line)?.[1] ?? [])))
+      .join();
+  expect(await scanned("select * from t where id = 1000")).toBe("high");
+  expect(await scanned("select * from t where id >= 0 and id < 1000")).toBe("low");
+  expect(await scanned("select * from t where id > 999")).toBe("low,high,rest");
+  expect(await scanned("select * from t where id in (1, 5000)")).toBe("low,rest");
+  await a.run("prepare q (int) as select * from t where id between $1 and $1 + 5");
+  expect(await scanned("execute q (1500)")).toBe("high");
+});
+
+test("partition/row-in-bounds: DDL on a partition waits for those who write it through the parent", async () => {
+  const { a, b } = await setUp();
+  await a.run("insert into t values (1, 1)");
+  await a.run("begin; insert into t values (2500, 1); update t set n = 2 where id = 1");
+  for (const sql of ["create table more partition of t for values from (2000) to (3000)", "truncate low"])
+    expect((await b.run(sql)).join()).toMatch(/^55P03 /);
+  expect(await b.run("alter table t detach partition high")).toEqual(["ALTER TABLE"]);
+  await a.run("commit");
+  expect((await b.run("create table more partition of t for values from (2000) to (3000)")).join()).toMatch(/^23514 /);
+});
+
+test("partition/inherits-parts: a new partition enforces the keys and checks of its parent", async () => {
+  const { a } = await setUp();
+  await a.run("alter table t add check (n > 0); create table more partition of t for values from (2000) to (3000)");
+  expect((await a.run("insert into more values (2000, 0)")).join()).toMatch(/^23514 /);
+  expect((await a.run("insert into more values (2000, 1), (2000, 1)")).join()).toMatch(/^23505 /);
+});
+
+test("a partition with referenced rows cannot be detached", async () => {
+  const { a } = await setUp();
+  await a.run("create table c (id int references t); insert into t values (1); insert into c values (1)");
+  expect((await a.run("alter table t detach partition low")).join()).toMatch(/^23503 removing partition "low" /);
+});
+
+test("large statements route, move and aggregate rows, and name a duplicate", async () => {
+  const { a } = await setUp();
+  await a.run("insert into t select i, i % 2 from generate_series(0, 2999) i");
+  expect(await a.run("update t set id = id + 5000 where id < 1500")).toEqual(["UPDATE 1500"]);
+  expect(await a.run("select count(*), sum(n), min(id), count(*) filter (where id > 4000) from t")).toEqual([
+    "3000|1500|1500|1500",
+  ]);
+  expect(await a.run("insert into t select i from generate_series(-3000, 1500) i")).toEqual([
+    '23505 duplicate key value violates unique constraint "high_pkey"',
+  ]);
+});
