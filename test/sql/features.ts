@@ -285,6 +285,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     },
     { name: "DO blocks", sql: "do $$ begin end $$", ...later },
     { name: "extensions", sql: "create extension citext" },
+    { name: "pg_stat_activity and pg_locks", sql: "select * from pg_stat_activity left join pg_locks using (pid)" },
   ],
   Permissions: [
     { name: "roles", sql: "create role reader", cockroachdb: yes, ...later },
