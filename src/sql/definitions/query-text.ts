@@ -16,7 +16,7 @@ import { parseStatements } from "../syntax/parse-statement.ts";
 import { callTerm, writeKey, writeOrder, writeWindow } from "./call-terms.ts";
 import { hasColumns, termOf, variableIdOf } from "./expression-terms.ts";
 import { type DefinitionOptions, INDENT, Printer, type Printers } from "./printer.ts";
-import { fullName, qualifiedName, relationName, typeName } from "./sql-names.ts";
+import { fullName, relationName, typeName, virtualName } from "./sql-names.ts";
 
 export const printers: Printers = { term: termOf, subquery: (p, select) => writeQuery(p, select, { isNamed: false }) };
 
@@ -299,7 +299,7 @@ class FromClause {
       const { relname = "", schemaname, alias, inh } = item.RangeVar;
       const relation = p.plan.catalog.relationOf(p.relations.get(item.RangeVar) ?? 0);
       if (inh !== true) p.write("ONLY ");
-      if (relation === undefined) p.write(qualifiedName(schemaname === undefined ? [relname] : [schemaname, relname]));
+      if (relation === undefined) p.write(virtualName(p.plan, schemaname, relname));
       else p.write((p.cteNames.includes(relname) ? fullName : relationName)(p.plan, relation));
       if (alias !== undefined || name !== relname) writeAlias(alias?.colnames !== undefined);
     } else if ("RangeSubselect" in item) {

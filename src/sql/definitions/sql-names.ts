@@ -1,5 +1,6 @@
 /** The names of objects in SQL text: qualified with their schema, unless the current search path finds them. */
-import { extensionOfMember, SYSTEM_SCHEMA } from "../catalog/extensions.ts";
+import { extensionOfMember, extensionViews, installedExtensions, SYSTEM_SCHEMA } from "../catalog/extensions.ts";
+import { operatorClasses } from "../catalog/operator-classes.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { PlanContext } from "../query/query-plan.ts";
@@ -18,6 +19,21 @@ export const fullName = ({ catalog }: NameContext, object: { readonly schema: Oi
 export function relationName(context: NameContext, relation: { readonly schema: Oid; readonly name: string }): string {
   const isVisible = context.catalog.relation(relation.name, context.searchPath)?.schema === relation.schema;
   return isVisible ? quoteIdentifier(relation.name) : fullName(context, relation);
+}
+
+const inSchema = ({ searchPath }: NameContext, schema: string, name: string): string =>
+  qualifiedName(schema === "pg_catalog" || searchPath.includes(schema) ? [name] : [schema, name]);
+
+export function operatorClassName(context: NameContext, name: string): string {
+  const { extension } = operatorClasses().find((it) => it.name === name) ?? {};
+  const installed = installedExtensions(context.catalog).find(({ object }) => object.name === extension);
+  return inSchema(context, installed?.schemaName ?? "pg_catalog", name);
+}
+
+/** For a relation of `pg_catalog`, of `information_schema`, or of an extension. */
+export function virtualName(context: NameContext, schema: string | undefined, name: string): string {
+  const view = extensionViews(context.catalog).find((it) => it.name === name);
+  return view === undefined ? qualifiedName(schema === undefined ? [name] : [schema, name]) : inSchema(context, view.schema, name);
 }
 
 /** Without a typmod, `character` and `bit` would mean a length of 1. */

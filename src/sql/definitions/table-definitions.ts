@@ -17,7 +17,7 @@ import { parseStored } from "../query/bind/stored-expressions.ts";
 import { tagOf } from "../syntax/node-tag.ts";
 import { expressionText } from "./expression-text.ts";
 import type { DefinitionOptions } from "./printer.ts";
-import { fullName, relationName, stringLiteral } from "./sql-names.ts";
+import { fullName, relationName, stringLiteral , operatorClassName } from "./sql-names.ts";
 
 const BOOL = 16;
 
@@ -80,7 +80,7 @@ function partText(options: DefinitionOptions, table: Table, part: IndexPart): st
   const inherited = table.columns.find(({ number }) => number === part.column)?.collation;
   let text = partValue(options, table, part);
   if (collation !== undefined && collation !== inherited) text += ` COLLATE ${quoteIdentifier(collation)}`;
-  if (operatorClass !== undefined) text += ` ${quoteIdentifier(operatorClass)}`;
+  if (operatorClass !== undefined) text += ` ${operatorClassName(options.plan, operatorClass)}`;
   if (parameters !== undefined) text += ` (${parameterList(parameters)})`;
   if (isDescending) text += " DESC";
   return nullsFirst === isDescending ? text : `${text} NULLS ${nullsFirst ? "FIRST" : "LAST"}`;
