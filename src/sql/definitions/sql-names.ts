@@ -33,7 +33,9 @@ export function operatorClassName(context: NameContext, name: string): string {
 /** For a relation of `pg_catalog`, of `information_schema`, or of an extension. */
 export function virtualName(context: NameContext, schema: string | undefined, name: string): string {
   const view = extensionViews(context.catalog).find((it) => it.name === name);
-  return view === undefined ? qualifiedName(schema === undefined ? [name] : [schema, name]) : inSchema(context, view.schema, name);
+  return view === undefined
+    ? qualifiedName(schema === undefined ? [name] : [schema, name])
+    : inSchema(context, view.schema, name);
 }
 
 /** Without a typmod, `character` and `bit` would mean a length of 1. */

@@ -17,7 +17,7 @@ import { parseStored } from "../query/bind/stored-expressions.ts";
 import { tagOf } from "../syntax/node-tag.ts";
 import { expressionText } from "./expression-text.ts";
 import type { DefinitionOptions } from "./printer.ts";
-import { fullName, relationName, stringLiteral , operatorClassName } from "./sql-names.ts";
+import { fullName, operatorClassName, relationName, stringLiteral } from "./sql-names.ts";
 
 const BOOL = 16;
 

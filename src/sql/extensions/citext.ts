@@ -12,6 +12,7 @@ import { resolveFunction } from "../functions/function-resolution.ts";
 import { hashBytes } from "../functions/hash-text.ts";
 import { lowerCase, upperCase } from "../functions/letter-case.ts";
 import type { Evaluate } from "../functions/resolved-call.ts";
+import { SqlError } from "../sql-error.ts";
 import { withoutPadding } from "../values/comparison.ts";
 import { fullText, type Inet } from "../values/network-types.ts";
 import type { SqlArray, SqlValue } from "../values/sql-value.ts";
@@ -21,7 +22,18 @@ import { textOfBytes, textType } from "../values/text-types.ts";
 import { builtinTypes } from "../values/type-registry.ts";
 import type { ExtensionContents } from "./define-extension.ts";
 
-const compare = (a: string, b: string): number => compareText(lowerCase(a), lowerCase(b));
+const foldAscii = (code: number): number => (code >= 0x41 && code <= 0x5a ? code + 0x20 : code);
+
+/** Creates no strings while both are ASCII. */
+function compare(a: string, b: string): number {
+  for (let i = 0; i < a.length && i < b.length; i++) {
+    const left = a.charCodeAt(i);
+    const right = b.charCodeAt(i);
+    if ((left | right) >= 0x80) return compareText(lowerCase(a), lowerCase(b));
+    if (foldAscii(left) !== foldAscii(right)) return foldAscii(left) - foldAscii(right);
+  }
+  return a.length - b.length;
+}
 
 /** The code of a built-in function of `count` text arguments. */
 function builtin(name: string, count: number): Evaluate {
@@ -117,8 +129,16 @@ const comparisonFunctions = (): readonly FunctionDefinition[] => [
   fn("citext_hash(citext) int4", (_, text: string) => hashBytes(utf8(lowerCase(text))) | 0),
 ];
 
+/** Sorting and hashing fold a value in one step that cannot be interrupted. */
+const LENGTH_MAX = 1024 * 1024;
+
+function checked(text: string): string {
+  if (text.length <= LENGTH_MAX) return text;
+  throw new SqlError("54000", `value too long for type citext: the limit is ${LENGTH_MAX} characters`);
+}
+
 /** Not a relabeling: the planner would take an index on one type for an index on the other. */
-const unchanged = (_: unknown, text: string): string => text;
+const convert = (_: unknown, text: string): string => checked(text);
 
 export const citext = (): ExtensionContents => ({
   types: [
@@ -134,19 +154,24 @@ export const citext = (): ExtensionContents => ({
       },
       compare,
       keyOf: lowerCase,
-      parse: (text) => text,
+      parse: checked,
       textOf: (text: string) => text,
       binaryOf: (text: string) => utf8(text),
-      readBinary: (bytes) => textOfBytes(bytes),
+      readBinary: (bytes) => checked(textOfBytes(bytes)),
     },
   ],
   casts: [
-    { from: "citext", to: "text", context: "implicit", convert: unchanged },
-    { from: "citext", to: "varchar", context: "implicit", convert: unchanged },
-    { from: "citext", to: "bpchar", context: "assignment", convert: unchanged },
-    { from: "text", to: "citext", context: "assignment", convert: unchanged },
-    { from: "varchar", to: "citext", context: "assignment", convert: unchanged },
-    { from: "bpchar", to: "citext", context: "assignment", convert: (_, text: string) => withoutPadding(text) },
+    { from: "citext", to: "text", context: "implicit", convert },
+    { from: "citext", to: "varchar", context: "implicit", convert },
+    { from: "citext", to: "bpchar", context: "assignment", convert },
+    { from: "text", to: "citext", context: "assignment", convert },
+    { from: "varchar", to: "citext", context: "assignment", convert },
+    {
+      from: "bpchar",
+      to: "citext",
+      context: "assignment",
+      convert: (_, text: string) => checked(withoutPadding(text)),
+    },
     { from: "inet", to: "citext", context: "assignment", convert: (_, value: Inet) => fullText(value) },
     { from: "bool", to: "citext", context: "assignment", convert: (_, value: boolean) => String(value) },
   ],

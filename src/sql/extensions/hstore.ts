@@ -10,6 +10,7 @@ import {
   generic,
   genericOperator,
   lax,
+  type Options,
   operator,
   setOf,
 } from "../functions/define-function.ts";
@@ -105,10 +106,12 @@ function looseJson({ pairs }: Hstore): string {
 const toJson = (_: unknown, { pairs }: Hstore): string => jsonbText(pairs);
 const toJsonb = (_: unknown, { pairs }: Hstore): Jsonb => new Jsonb(pairs);
 
+const linear: Options = { isLinear: true };
+
 /** An operator on hstore, with the functions that do the same. */
 function both(symbol: string, names: string, right: string, result: string, code: Evaluate): FunctionDefinition[] {
-  const functions = names.split(" ").map((name) => fn(`${name}(hstore, ${right}) ${result}`, code));
-  return [operator(`hstore ${symbol} ${right} ${result}`, code), ...functions];
+  const functions = names.split(" ").map((name) => fn(`${name}(hstore, ${right}) ${result}`, code, linear));
+  return [operator(`hstore ${symbol} ${right} ${result}`, code, linear), ...functions];
 }
 
 const comparisons = (): readonly FunctionDefinition[] => [

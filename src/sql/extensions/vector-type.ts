@@ -77,27 +77,20 @@ function parseItem(text: string): number | undefined {
   }
 }
 
-/** Big-endian, from `offset` on. */
-const bytesOf = (items: Float32Array, offset: number): Uint8Array =>
-  fixedBytes(offset + items.byteLength, (view) => {
-    for (let i = 0; i < items.length; i++) view.setFloat32(offset + 4 * i, items[i] ?? 0);
+/** Two bytes for the number of dimensions, two zero bytes, and the numbers. */
+const binaryOf = ({ items }: Vector): Uint8Array =>
+  fixedBytes(4 + items.byteLength, (view) => {
+    view.setInt16(0, items.length);
+    for (let i = 0; i < items.length; i++) view.setFloat32(4 + 4 * i, items[i] ?? 0);
   });
 
-function itemsOf(bytes: Uint8Array): Float32Array {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const items = new Float32Array(bytes.length >> 2);
-  for (let i = 0; i < items.length; i++) items[i] = view.getFloat32(4 * i);
-  return items;
-}
-
-/** Two bytes for the number of dimensions, two zero bytes, and the numbers. */
 function readBinary(bytes: Uint8Array, typmod: number): Vector {
   const header = binaryView(bytes.subarray(0, 4), 4);
   const [count, unused] = [header.getInt16(0), header.getInt16(2)];
   checkDimensions(count);
   if (unused !== 0) throw new SqlError("22000", `expected unused to be 0, not ${unused}`);
-  binaryView(bytes, 4 + 4 * count);
-  return fit(Vector.of(itemsOf(bytes.subarray(4))), typmod);
+  const view = binaryView(bytes, 4 + 4 * count);
+  return fit(Vector.of(Array.from({ length: count }, (_, i) => view.getFloat32(4 + 4 * i))), typmod);
 }
 
 /** The sign bit of each number is inverted; for a negative number, all bits are. */
@@ -122,18 +115,16 @@ export const vectorType: ExtensionType = {
   representation: "custom",
   category: "U",
   codec: {
-    write: (out: ByteWriter, { items }: Vector) => void out.raw(bytesOf(items, 0)),
-    read: (bytes) => new Vector(itemsOf(bytes)),
+    // In the byte order of the machine, which is little-endian on all supported ones. So decoding is one copy.
+    write: (out: ByteWriter, { items }: Vector) =>
+      void out.raw(new Uint8Array(items.buffer, items.byteOffset, items.byteLength)),
+    read: (bytes) => new Vector(new Float32Array(new Uint8Array(bytes).buffer)),
     sortKey,
   },
   compare: compareVectors,
   parse: (text, typmod) => fit(parse(text), typmod),
   textOf: ({ items }: Vector) => `[${Array.from(items, (item) => float4Text(item)).join()}]`,
-  binaryOf({ items }: Vector) {
-    const bytes = bytesOf(items, 4);
-    bytes.set([items.length >> 8, items.length]);
-    return bytes;
-  },
+  binaryOf,
   readBinary,
   coerce: fit,
   typmodOf(modifiers) {

@@ -55,7 +55,15 @@ const innerProduct = (a: Float32Array, b: Float32Array): number => Math.fround(d
 
 /** NaN for a zero vector. */
 function cosine(a: Float32Array, b: Float32Array): number {
-  const similarity = innerProduct(a, b) / Math.sqrt(innerProduct(a, a) * innerProduct(b, b));
+  let [ab, aa, bb] = [0, 0, 0];
+  for (let i = 0; i < a.length; i++) {
+    const x = a[i] as number;
+    const y = b[i] as number;
+    ab += x * y;
+    aa += x * x;
+    bb += y * y;
+  }
+  const similarity = Math.fround(ab) / Math.sqrt(Math.fround(aa) * Math.fround(bb));
   return 1 - Math.max(-1, Math.min(1, similarity));
 }
 

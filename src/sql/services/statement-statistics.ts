@@ -6,9 +6,11 @@
  *     executed ones are evicted first.
  */
 import { utf8 } from "../../base/bytes.ts";
+import { treeBytes } from "../budget/session-memory.ts";
 import type { StatementFilter, StatementReport } from "../contract/activity.ts";
 import { hashBytes } from "../functions/hash-text.ts";
 import { tryDeparse } from "../syntax/deparse.ts";
+import { tagOf } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { hashOf } from "../values/comparison.ts";
 
@@ -16,6 +18,7 @@ export const ENTRIES_MAX = 5_000;
 /** Statements that begin with the same text of this length share an entry. */
 const TEXT_MAX = 8 * 1024;
 const SHOWN_TEXT_MAX = 2 * 1024;
+const TREE_BYTES_MAX = 256 * 1024;
 /** Evicted together, so that the entries are rarely sorted. */
 const EVICTED = ENTRIES_MAX / 20;
 
@@ -57,6 +60,10 @@ function normalize(text: string): Normalized {
   return { id: String(id), query: Array.from(query.slice(0, SHOWN_TEXT_MAX)).join("").toWellFormed() }; // a copy
 }
 
+/** The text of one statement of a script. A very large one is named only by its kind. */
+const ownText = (statement: ParsedStatement): string =>
+  (treeBytes(statement) <= TREE_BYTES_MAX ? tryDeparse(statement.node) : undefined) ?? `<${tagOf(statement.node)}>`;
+
 export class StatementStatistics {
   readonly #entries = new Map<string, Entry>();
   /** Most statements come from the statement cache, so their text is normalized once. */
@@ -71,8 +78,7 @@ export class StatementStatistics {
   ): void {
     let normalized = this.#normalized.get(statement);
     if (normalized === undefined) {
-      const own = isInScript && statement.text.length <= 8 * TEXT_MAX ? tryDeparse(statement.node) : undefined;
-      this.#normalized.set(statement, (normalized = normalize(own ?? statement.text)));
+      this.#normalized.set(statement, (normalized = normalize(isInScript ? ownText(statement) : statement.text)));
     }
     let entry = normalized.last;
     if (entry === undefined || entry.isRemoved || entry.database !== database || entry.user !== user)
