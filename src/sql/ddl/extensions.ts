@@ -6,6 +6,7 @@
 import type { AlterExtensionStmt, CreateExtensionStmt, Node } from "@pgsql/types";
 import { findExtension, plpgsqlExtension, SYSTEM_SCHEMA } from "../catalog/extensions.ts";
 import type { CatalogObject, Extension, Oid } from "../catalog/relation.ts";
+import { inputTypesOf } from "../catalog/routine.ts";
 import { availableExtension, availableExtensions } from "../extensions/available.ts";
 import type { AvailableExtension } from "../extensions/define-extension.ts";
 import { loadExtension } from "../extensions/loaded-extension.ts";
@@ -13,6 +14,7 @@ import type { PlanContext } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { nameOf, nodesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { extensionWithFunction } from "./extension-members.ts";
 import { dependsOn, type NamedKind, type ObjectKind, visibleName } from "./object-kind.ts";
 
 function optionsOf(ddl: DdlContext, options: readonly Node[] | undefined): ReadonlyMap<string, string> {
@@ -52,9 +54,11 @@ export function createExtension(ddl: DdlContext, statement: CreateExtensionStmt)
     throw new SqlError("22023", message, { hint: `The available version is "${version}".` });
   }
   const schemaName = options.get("schema");
+  if (schemaName === "pg_temp") throw ddl.error("3F000", 'schema "pg_temp" does not exist');
   const schema = schemaName === "pg_catalog" ? SYSTEM_SCHEMA : ddl.schemaFor(schemaName).oid;
   checkTypeNames(ddl, available, schema, (type) => `type "${type}" already exists`);
   ddl.change.put({ oid: ddl.change.newOid(), kind: "extension", name, schema, owner: ddl.user, version, comment });
+  checkFunctionNames(ddl, name, schema);
   return "CREATE EXTENSION";
 }
 
@@ -67,6 +71,15 @@ function checkTypeNames(
   const schemaName = ddl.change.catalog.schemaOf(schema)?.name ?? "pg_catalog";
   for (const { name } of loadExtension(available).typesIn(schemaName)) {
     if (ddl.change.catalog.types.byName(name, schemaName) !== undefined) throw ddl.error("42710", message(name));
+  }
+}
+
+/** Call after the extension has been stored. */
+function checkFunctionNames(ddl: DdlContext, name: string, schema: Oid): void {
+  for (const routine of ddl.change.catalog.objects()) {
+    if (routine.kind !== "routine" || routine.schema !== schema) continue;
+    if (extensionWithFunction(ddl, [ddl.schemaName(schema), routine.name], inputTypesOf(routine))?.object.name === name)
+      throw ddl.error("42723", `function "${routine.name}" already exists with same argument types`);
   }
 }
 
@@ -109,6 +122,7 @@ export const extensionKind: ObjectKind<Extension> & NamedKind<Extension> = {
     const where = ddl.schemaName(schema);
     checkTypeNames(ddl, available, schema, (type) => `type "${type}" already exists in schema "${where}"`);
     ddl.change.put({ ...extension, schema });
+    checkFunctionNames(ddl, extension.name, schema);
   },
 };
 

@@ -16,6 +16,7 @@ import { isSystemColumn } from "./column-definitions.ts";
 import { columnOf } from "./constraints.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { rangeOf } from "./drop.ts";
+import { extensionWithType, memberError } from "./extension-members.ts";
 import { changeOwnerOfNamed, commentOnNamed, isRegistered, renameNamed, setSchemaOfNamed } from "./named-objects.ts";
 import { mapExpressions, propagateRenames, rewritten } from "./stored-names.ts";
 import { putWithViews } from "./view-columns.ts";
@@ -174,6 +175,8 @@ function renameColumn(ddl: DdlContext, table: Table | View, before: string, name
 function userTypeOf(ddl: DdlContext, node: Node | undefined): UserType {
   const range = rangeOf(node);
   const type = ddl.findType(range);
+  const extension = extensionWithType(ddl, [range.schemaname ?? [], range.relname ?? ""].flat());
+  if (type === undefined && extension !== undefined) throw memberError(extension, `type ${range.relname ?? ""}`);
   if (type === undefined) throw ddl.error("42704", `type "${range.relname ?? ""}" does not exist`);
   return type;
 }

@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, their reference pages; src/backend/commands/functioncmds.c for the messages.
  */
 import type { AlterFunctionStmt, CreateFunctionStmt, DefElem, Node, VariableSetStmt } from "@pgsql/types";
-import { isInput, isOutput, type Routine, unknownLanguage } from "../../catalog/routine.ts";
+import { inputTypesOf, isInput, isOutput, type Routine, unknownLanguage } from "../../catalog/routine.ts";
 import { signatureOf } from "../../definitions/routine-definitions.ts";
 import { isChange } from "../../dml/plan-change.ts";
 import { isPolymorphic } from "../../functions/common-type.ts";
@@ -13,6 +13,7 @@ import { textOfNode } from "../../syntax/deparse.ts";
 import { as, nameOf, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import { requireType } from "../../values/sql-type.ts";
 import type { DdlContext } from "../ddl-context.ts";
+import { extensionWithFunction, memberError } from "../extension-members.ts";
 import { keywordsOf } from "../object-kind.ts";
 import { checkPolymorphism, invalidDefinition, signatureOfStatement } from "./parameters.ts";
 import { findRoutine, routineIn } from "./routine-kind.ts";
@@ -53,7 +54,10 @@ export async function createRoutine(ddl: DdlContext, statement: CreateFunctionSt
 /** Stores a new routine, or with OR REPLACE a new definition of an existing one. */
 export function putRoutine(ddl: DdlContext, described: Routine, mayReplace: boolean): Routine {
   const old = routineIn(ddl, described);
-  if (old !== undefined && !mayReplace)
+  const names = [ddl.schemaName(described.schema), described.name];
+  const extension = extensionWithFunction(ddl, names, inputTypesOf(described));
+  if (extension !== undefined && mayReplace) throw memberError(extension, `function ${described.name}`);
+  if ((old ?? extension) !== undefined && !mayReplace)
     throw new SqlError("42723", `function "${described.name}" already exists with same argument types`);
   if (old !== undefined) checkReplacement(ddl, old, described);
   const { standardBody: _, aggregate: __, ...kept } = old ?? described;

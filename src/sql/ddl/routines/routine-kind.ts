@@ -12,7 +12,15 @@ import { as, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { type DdlContext, isSystemSchema } from "../ddl-context.ts";
 import { expressionDependencies } from "../expression-dependencies.ts";
-import { type Dependency, dependsOn, keywordsOf, type NamedKind, type ObjectKind } from "../object-kind.ts";
+import { extensionWithFunction, memberError } from "../extension-members.ts";
+import {
+  type Dependency,
+  dependsOn,
+  keywordsOf,
+  type NamedKind,
+  type ObjectKind,
+  visibleName,
+} from "../object-kind.ts";
 import { planBodyStatement } from "./validation.ts";
 
 export const routineKind: ObjectKind<Routine> & NamedKind<Routine> = {
@@ -31,6 +39,7 @@ export const routineKind: ObjectKind<Routine> & NamedKind<Routine> = {
   ],
   find(ddl, name, { objectType, command, isOptional }) {
     const found = findRoutine(ddl, as(name, "ObjectWithArgs") ?? {}, objectType, isOptional);
+    if (found instanceof SqlError) checkNoMember(ddl, as(name, "ObjectWithArgs") ?? {}, command === "drop");
     if (
       found instanceof SqlError ||
       found.routineKind !== "aggregate" ||
@@ -46,6 +55,17 @@ export const routineKind: ObjectKind<Routine> & NamedKind<Routine> = {
   rename: (ddl, routine, name) => move(ddl, { ...routine, name }),
   setSchema: (ddl, routine, schema) => (schema === routine.schema ? undefined : move(ddl, { ...routine, schema })),
 };
+
+function checkNoMember(ddl: DdlContext, object: ObjectWithArgs, isDrop: boolean): void {
+  const names = namesOf(object.objname);
+  const types = typesOf(ddl, nodesOf(object.objargs, "TypeName"));
+  if (types instanceof SqlError) return;
+  const oids = object.args_unspecified === true ? undefined : types.map(({ oid }) => oid);
+  const extension = extensionWithFunction(ddl, names, oids);
+  if (extension === undefined) return;
+  const name = visibleName(ddl.plan, { ...extension.object, name: names.at(-1) ?? "" });
+  throw memberError(extension, `function ${name}(${types.map(({ sqlName }) => sqlName).join()})`, isDrop);
+}
 
 /** As in PostgreSQL, only a body in the standard's syntax depends on what it uses. */
 function bodyDependencies(routine: Routine, context: PlanContext): readonly Dependency[] {
