@@ -76,7 +76,7 @@ const slow: readonly string[] = [
   "src/protocols/s3/short-requests.test.ts",
   "src/ring/{placements,slot-table}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
-  "src/server/{access-limits,access-matrix,access-records,job-saga-access,protocol-server,query-thread}.test.ts",
+  "src/server/{access-limits,access-matrix,access-records,job-saga-access,protocol-server,query-thread,sql-roles}.test.ts",
   "src/server/tablet-reader-thread.test.ts",
   "src/sim/replicated-group.test.ts",
   "src/sim/checkers/{linearizability-box,linearizability-long,txn-oracle,txn-stores}.test.ts",

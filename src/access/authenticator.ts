@@ -8,12 +8,16 @@
  * authenticate/unknown-user. A user that does not exist, or has no password, gets a mock verifier that is the same on
  *     all nodes. So the messages and the work are those of a wrong password.
  * authenticate/audience. A token with an audience is accepted only by one process of one node, or only for one file.
+ * authenticate/guest-passwords. The password of a user whom a guest has created in SQL is valid only for SQL, and only
+ *     where and while guests are admitted. So a guest cannot keep its access, or obtain a token or a key.
  * authenticate/serial-guesses. The passwords from one network are verified one at a time. Otherwise a burst would pass
  *     the rate limit before its first failure, and each of its attempts would cost a key derivation.
  */
+
 import { utf8 } from "../base/bytes.ts";
 import { AlthingError, isCoreError } from "../base/errors.ts";
 import type { GuestAccess } from "../config/node-config.ts";
+import type { Clock } from "../ports/clock.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
 import type { LoginAttempt, LoginGuard } from "./audit/audit-log.ts";
@@ -32,6 +36,7 @@ import {
   UNRESTRICTED_GUEST,
 } from "./principal.ts";
 import { matchesVerifier, mockVerifier } from "./scram-verifier.ts";
+import { hasExpired, type SqlAttributes } from "./sql-roles.ts";
 import type { StoredUsers } from "./stored-users.ts";
 import { principalIn, type TokenSigner } from "./token-signer.ts";
 import { PASSWORD_MAX } from "./user-rows.ts";
@@ -44,7 +49,7 @@ export interface AuthenticatorOptions {
   /** Only on an acceptor. */
   readonly verdicts?: MemberVerdicts | undefined;
   readonly signer: TokenSigner;
-  readonly ports: { readonly kernels: Kernels; readonly random: Random };
+  readonly ports: { readonly clock: Clock; readonly kernels: Kernels; readonly random: Random };
   readonly guestAccess: GuestAccess;
   /** The token of the principal `NODE`. Default: there is none. */
   readonly adminToken?: string | undefined;
@@ -215,15 +220,27 @@ export class Authenticator {
     const record = users?.record(name);
     const finish = (isProven: boolean): Principal => {
       const principal = userPrincipal(name, { type: "password", serial: record?.passwordSerial ?? -1 }, origin.address);
-      if (isProven && record?.verifier !== undefined && this.access.isAuthenticated(principal)) {
+      const isValid = isProven && record?.verifier !== undefined && this.access.isAuthenticated(principal);
+      const obstacle = this.#obstacleTo(record?.sql, origin);
+      if (isValid && obstacle === undefined) {
         logins?.succeeded(attempt, name);
         return principal;
       }
-      const known = record?.verifier === undefined ? "the user has no password" : "wrong password";
+      const known = record?.verifier === undefined ? "the user has no password" : (obstacle ?? "wrong password");
       logins?.failed(attempt, record === undefined ? "unknown user" : known);
       throw new AlthingError("UNAUTHENTICATED", "Cannot log in: the user name or the password is wrong");
     };
     return { verifier: record?.verifier ?? mock, finish }; // authenticate/unknown-user
+  }
+
+  /** Why even the correct password is rejected, for the audit log. SQL reports NOLOGIN itself, as PostgreSQL does. */
+  #obstacleTo(sql: SqlAttributes | undefined, { protocol }: Origin): string | undefined {
+    if (sql === undefined) return undefined;
+    const isSql = protocol === "postgresql";
+    // authenticate/guest-passwords
+    if (sql.origin === "guest" && !(isSql && this.admitsGuests)) return "a guest has set the password";
+    if (hasExpired(sql, this.#options.ports.clock.wallMs())) return "the password has expired";
+    return sql.canLogin || isSql ? undefined : "the user may not log in";
   }
 
   /** For protocols that send the password itself. Fails as `PasswordLogin.finish` and `Users.refresh` do. */

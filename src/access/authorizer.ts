@@ -238,6 +238,13 @@ export class Authorizer implements AccessControl {
     return this.#options.signer.sign({ ...principal, expiresAtMs, restrictions, audience }, isLocal);
   }
 
+  /** For the session that has just set its user's password to `verifier`. Unchanged if the password is another one. */
+  withPassword(principal: Principal, verifier: string | undefined): Principal {
+    const record = this.#users?.record(principal.user);
+    if (record === undefined || record.verifier !== verifier) return principal;
+    return { ...principal, credential: { type: "password", serial: record.passwordSerial } };
+  }
+
   delegate(principal: Principal): Uint8Array {
     return encodePrincipal({ ...principal, expiresAtMs: undefined });
   }
@@ -280,6 +287,8 @@ export class Authorizer implements AccessControl {
     const { record, grants } = found;
     if (credential.serial !== (credential.type === "password" ? record.passwordSerial : record.serial))
       return undefined;
+    // authenticate/guest-passwords
+    if (credential.type === "password" && record.sql?.origin === "guest" && !this.#admitsGuests()) return undefined;
     if (credential.type === "access-key" && !found.keys.has(credential.id)) return undefined;
     return credential.type === "token" && !found.tokens.has(credential.id) ? undefined : grants;
   }

@@ -109,3 +109,13 @@ const textOf = (role: SqlRole): string =>
       .filter(([, value]) => value !== undefined)
       .sort(([a], [b]) => (a < b ? -1 : 1)),
   );
+
+const YEAR_2000_MS = 946_684_800_000;
+
+/** VALID UNTIL */
+export const hasExpired = ({ validUntil }: SqlAttributes, nowMs: number): boolean =>
+  validUntil !== undefined && Number(validUntil) / 1_000 + YEAR_2000_MS < nowMs;
+
+/** The role comes from CREATE ROLE, and has received no permission, key or token since. */
+export const isOnlyForSql = ({ origin, connectsTo }: SqlRole): boolean =>
+  origin !== "cluster" && connectsTo !== undefined;

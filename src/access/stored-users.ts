@@ -27,6 +27,7 @@ import { newSerial, replaceEntry, updateEntries, userError } from "./entry-updat
 import { checkPermissions } from "./permissions.ts";
 import { isVerifier, SCRAM_SALT_BYTES, scramVerifier } from "./scram-verifier.ts";
 import { SecretBox } from "./secret-box.ts";
+import { isOnlyForSql } from "./sql-roles.ts";
 import { StoredRoles } from "./stored-roles.ts";
 import { StoredSqlRoles } from "./stored-sql-roles.ts";
 import { TokenSigner } from "./token-signer.ts";
@@ -141,7 +142,7 @@ export class StoredUsers implements Users {
     const { directory } = this.#options;
     if (!this.#isCurrent) return false; // users/empty-after-catch-up
     if (this.#empty.version !== directory.version)
-      this.#empty = { version: directory.version, isEmpty: directory.list(USER_PREFIX).length === 0 };
+      this.#empty = { version: directory.version, isEmpty: this.sqlRoles.list().every(isOnlyForSql) };
     return this.#empty.isEmpty;
   }
 
@@ -230,7 +231,11 @@ export class StoredUsers implements Users {
   async setPassword(name: string, password: string): Promise<void> {
     const operation = `set the password of ${name}`;
     const login = await this.#login(name, password);
-    await this.#update(operation, () => this.#replace(name, { ...this.#require(name, operation), ...login }));
+    await this.#update(operation, () => {
+      const record = this.#require(name, operation);
+      const sql = record.sql?.origin === "guest" ? { ...record.sql, origin: "sql" as const } : record.sql;
+      return this.#replace(name, { ...record, ...login, sql });
+    });
   }
 
   async createKey(user: string, given?: { readonly id: string; readonly secret: string }): Promise<AccessKey> {

@@ -85,7 +85,7 @@ export interface Users {
   tokens(user: string): readonly TokenInfo[];
   /** The SCRAM-SHA-256 verifier, in PostgreSQL's format. Undefined: the user has no password. */
   passwordVerifier(user: string): string | undefined;
-  /** No users exist. False while this node cannot know. */
+  /** No users exist, other than roles that are only for SQL. False while this node cannot know. */
   readonly isEmpty: boolean;
   /** No node admits guests, whatever its `guestAccess`. */
   readonly isAuthEnabled: boolean;

@@ -200,6 +200,16 @@ describe("rows as input", () => {
     await expect(read(own, disguised), "its rows").rejects.toMatchObject(DENIED);
   });
 
+  test("table-access/no-policies a table whose policies apply to the user cannot be scanned", async () => {
+    const owner = await node.connectSql("owner", "shop");
+    const own = storageOf(anna);
+    const orders = await own.list("table:shop.public.orders");
+    await owner.query("alter table orders enable row level security");
+    await expect(read(own, orders), "even at an earlier snapshot").rejects.toMatchObject(DENIED);
+    await owner.query("alter role anna bypassrls");
+    expect(await read(own, orders)).toBe('{"s":"é"}\n');
+  });
+
   test("a scan of stored rows at a future timestamp is rejected, and does not end the node", async () => {
     const stored = (last: number) => ({ stored: Buffer.of(0x60, 0x7f, 0, 0, 0, last).toString("base64") });
     const reader = await node.addUser("early", "read database:althing");

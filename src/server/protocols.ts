@@ -126,7 +126,7 @@ export function keyspaceApi(
   const http = httpAccessOf(port);
   const files = objects && { service: new StoredFiles(objects, nodeKernels), guard: new FileGuard(http, objects) };
   const { access } = http;
-  const tables = new TableAccess(service, access);
+  const tables = new TableAccess(service, access, port.authenticator.users?.sqlRoles);
   const shared = { transactions, limits, budget: port.pending, observer, http };
   const calls = new ClientCalls({ service, tables, ...shared });
   const ports = { clock: new NodeClock(), random: new NodeRandom() };

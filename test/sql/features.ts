@@ -288,9 +288,9 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     { name: "pg_stat_activity and pg_locks", sql: "select * from pg_stat_activity left join pg_locks using (pid)" },
   ],
   Permissions: [
-    { name: "roles", sql: "create role reader", cockroachdb: yes, ...later },
-    { name: "GRANT", sql: "grant select on people to public", cockroachdb: yes, ...later },
-    { name: "row-level security", sql: "alter table people enable row level security", ...later },
+    { name: "roles", sql: "create role features_reader; drop role features_reader", cockroachdb: yes },
+    { name: "GRANT", sql: "grant select on people to public", cockroachdb: yes },
+    { name: "row-level security", sql: "alter table people enable row level security" },
   ],
   Tools: [
     {

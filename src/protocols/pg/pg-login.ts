@@ -24,7 +24,8 @@ export async function authenticate(
 ): Promise<{ readonly principal: Principal; readonly signature?: Uint8Array }> {
   const { users } = authenticator;
   const { remoteAddress: address = "", clientCertificate } = security;
-  if (users?.isEmpty !== true || !authenticator.admitsGuests) await users?.refresh();
+  if (users?.isEmpty !== true || users.sqlRoles.list().length > 0 || !authenticator.admitsGuests)
+    await users?.refresh();
   const certificate = clientCertificate?.commonName === user ? clientCertificate : undefined;
   if (token !== undefined || certificate !== undefined) {
     try {

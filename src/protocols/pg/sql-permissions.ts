@@ -1,13 +1,16 @@
 /** The permissions of a SQL session, for the PostgreSQL protocol and the console. */
+
 import type { Authorizer } from "../../access/authorizer.ts";
-import { isUser, type Principal, type Resource } from "../../access/principal.ts";
+import { CLUSTER, isUser, type Principal, type Resource } from "../../access/principal.ts";
+import type { RoleChange } from "../../access/sql-roles.ts";
 import type { SqlAction, SqlPermissions } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 
 export class SessionPermissions implements SqlPermissions {
   readonly client: SqlPermissions["client"];
   readonly #access: Authorizer;
-  readonly #principal: Principal;
+  #principal: Principal;
+  #watching: { readonly onRevoked: () => void; stop: () => void } | undefined;
   readonly #database: Extract<Resource, { readonly name: string }>;
   /** The actions that the session has performed on its database. */
   readonly #used = new Set<SqlAction>();
@@ -32,6 +35,36 @@ export class SessionPermissions implements SqlPermissions {
     return isAllowed;
   }
 
+  get managesUsers(): boolean {
+    return this.#access.allow(this.#principal, "users", CLUSTER);
+  }
+
+  get isNarrowed(): boolean {
+    return this.client !== "guest" && this.#principal.restrictions.length > 0;
+  }
+
+  get hasPassword(): boolean {
+    const { credential, tokenKey, expiresAtMs } = this.#principal;
+    return credential.type === "password" && tokenKey === undefined && expiresAtMs === undefined;
+  }
+
+  async changeUsers(changes: readonly RoleChange[], apply: () => Promise<boolean>): Promise<boolean> {
+    const own = this.hasPassword ? changes.find(({ name }) => name === this.#principal.user) : undefined;
+    if (own !== undefined) this.#watching?.stop();
+    try {
+      if (!(await apply())) return false;
+    } finally {
+      if (own !== undefined) this.#principal = this.#access.withPassword(this.#principal, own.after?.verifier);
+      if (own !== undefined && this.#watching !== undefined)
+        this.#watching.stop = this.#subscribe(this.#watching.onRevoked);
+    }
+    for (const { name, before, after } of changes) {
+      const action = before === undefined ? "user.create" : after === undefined ? "user.delete" : "user.alter";
+      this.#access.record(this.#principal, { category: "permission", action, target: name, outcome: "success" });
+    }
+    return true;
+  }
+
   isWithinToken(action: SqlAction, database: string): boolean {
     return this.#access.isWithinRestrictions(this.#principal, action, { type: "database", name: database });
   }
@@ -48,10 +81,18 @@ export class SessionPermissions implements SqlPermissions {
 
   /** Calls `onRevoked` when the credential, or an action that the session has used, is revoked. */
   watch(onRevoked: (error: SqlError) => void): () => void {
+    const revoked = (): void =>
+      onRevoked(new SqlError("57P01", "terminating connection because its credentials or permissions were revoked"));
+    this.#watching = { onRevoked: revoked, stop: this.#subscribe(revoked) };
+    return () => {
+      this.#watching?.stop();
+      this.#watching = undefined;
+    };
+  }
+
+  #subscribe(onRevoked: () => void): () => void {
     const isAllowed = (): boolean =>
       [...this.#used].every((action) => this.#access.allow(this.#principal, action, this.#database));
-    return this.#access.watch(this.#principal, isAllowed, () =>
-      onRevoked(new SqlError("57P01", "terminating connection because its credentials or permissions were revoked")),
-    );
+    return this.#access.watch(this.#principal, isAllowed, onRevoked);
   }
 }

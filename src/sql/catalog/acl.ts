@@ -68,11 +68,11 @@ const aclKinds: Readonly<Record<string, AclKind>> = {
   sequence: "sequence",
   schema: "schema",
   routine: "function",
-  function: "function",
   enum: "type",
   composite: "type",
   domain: "type",
   range: "type",
+  multirange: "type",
   database: "database",
 };
 
@@ -96,3 +96,27 @@ const those = (test: (letter: string) => boolean): string => ALL_PRIVILEGES.spli
 export const union = (a: string, b: string): string => those((one) => a.includes(one) || b.includes(one));
 export const common = (a: string, b: string): string => those((one) => a.includes(one) && b.includes(one));
 export const without = (a: string, b: string): string => those((one) => a.includes(one) && !b.includes(one));
+
+/** ALTER DEFAULT PRIVILEGES: the list for the new objects of one kind that one role creates. */
+export interface DefaultAcl {
+  readonly role: string;
+  readonly kind: AclKind;
+  readonly acl: Acl;
+}
+
+export const ownedDatabase = (database: Omit<Owned, "kind">): Owned => ({ ...database, kind: "database" });
+
+/** The new owner takes the place of the old one in the list, as grantee and as grantor. */
+export function withOwner<T extends Pick<Owned, "owner" | "acl">>(object: T, owner: string): T {
+  if (object.acl === undefined) return { ...object, owner };
+  const replaced = (role: string): string => (role === object.owner ? owner : role);
+  const merged = new Map<string, AclItem>();
+  for (const item of object.acl) {
+    const [grantee, grantor] = [replaced(item.grantee), replaced(item.grantor)];
+    const key = JSON.stringify([grantee, grantor]);
+    const { privileges = "", grantable = "" } = merged.get(key) ?? {};
+    const both = { privileges: union(privileges, item.privileges), grantable: union(grantable, item.grantable) };
+    merged.set(key, { grantee, grantor, ...both });
+  }
+  return { ...object, owner, acl: [...merged.values()] };
+}

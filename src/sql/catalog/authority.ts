@@ -28,11 +28,12 @@ const nouns: Readonly<Record<string, string>> = {
   composite: "type",
   domain: "type",
   range: "type",
-  routine: "function",
+  multirange: "type",
 };
 
 export function nounOf(object: Owned): string {
   if ("materialized" in object && object.materialized !== undefined) return "materialized view";
+  if ("routineKind" in object && typeof object.routineKind === "string") return object.routineKind;
   return nouns[object.kind] ?? object.kind.replaceAll("-", " ");
 }
 
@@ -48,6 +49,8 @@ export class Authority {
   readonly isSuperuser: boolean;
   /** A superuser, or a user with the permission `ddl` on the database. */
   readonly ownsAll: boolean;
+  /** May create and drop the database. */
+  readonly managesDatabase: boolean;
   readonly #readsAll: boolean;
   readonly #writesAll: boolean;
   /** The role itself, and the roles whose privileges it inherits. */
@@ -70,6 +73,7 @@ export class Authority {
       invoker !== undefined && roles.holds(invoker.user, action, database.name);
     // authority/cluster-permissions
     this.ownsAll = this.isSuperuser || (holds("ddl") && holds("read"));
+    this.managesDatabase = this.isSuperuser || holds("ddl");
     this.#readsAll = holds("read") || invokerHolds("read") || this.#inherited.has("pg_read_all_data");
     this.#writesAll =
       (holds("write") && holds("read")) || invokerHolds("write") || this.#inherited.has("pg_write_all_data");
@@ -109,6 +113,11 @@ export class Authority {
   /** Whether SET ROLE may select the role. */
   isMemberOf(role: string): boolean {
     return this.isSuperuser || this.memberships.has(role);
+  }
+
+  /** Fails with 42501. */
+  requireMember(role: string): void {
+    if (!this.isMemberOf(role)) throw new SqlError("42501", `must be member of role "${role}"`);
   }
 
   isAdminOf(role: string): boolean {
@@ -167,6 +176,12 @@ export class Authority {
   isSubjectToPolicies(table: Table): boolean {
     if (table.hasRowSecurity !== true || this.isSuperuser || this.role.bypassesRowSecurity) return false;
     return table.forcesRowSecurity === true || !this.owns(table);
+  }
+
+  /** For a qualified name. Fails with 42501. */
+  requireUsage(catalog: Catalog, name: string): void {
+    const schema = this.isSuperuser || name === "pg_temp" ? undefined : catalog.schema(name);
+    if (schema !== undefined) this.require(schema, "U");
   }
 
   /** The search path without the schemas on which the role lacks USAGE. */

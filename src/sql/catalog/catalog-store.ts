@@ -26,9 +26,10 @@ import { CATALOG_STORAGE, storagePrefix } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { StatementReads } from "../storage/statement-reads.ts";
-import type { Acl } from "./acl.ts";
+import { type Acl, type DefaultAcl, PUBLIC } from "./acl.ts";
 import { CatalogVersion } from "./catalog-version.ts";
-import type { CatalogObject, Oid } from "./relation.ts";
+import type { CatalogObject, Oid, Schema } from "./relation.ts";
+import { DATABASE_OWNER } from "./roles.ts";
 
 export interface CatalogHeader {
   readonly version: number;
@@ -40,6 +41,7 @@ export interface SqlDatabase {
   readonly name: string;
   readonly owner: string;
   readonly acl?: Acl | undefined;
+  readonly defaultAcls?: readonly DefaultAcl[] | undefined;
   /** ALTER DATABASE … SET */
   readonly settings?: readonly (readonly [name: string, value: string])[] | undefined;
   readonly comment?: string;
@@ -92,11 +94,15 @@ export function decodeCatalogValue<T>(bytes: Uint8Array): T {
 export const decodeHeader = (bytes: Uint8Array): CatalogHeader => decodeCatalogValue<CatalogHeader>(bytes);
 
 /** The schema that every new database has. */
-const publicSchema: CatalogObject = {
+export const publicSchema: Schema = {
   oid: PUBLIC_SCHEMA,
   kind: "schema",
   name: "public",
-  owner: "althing",
+  owner: DATABASE_OWNER,
+  acl: [
+    { grantee: DATABASE_OWNER, grantor: DATABASE_OWNER, privileges: "UC", grantable: "" },
+    { grantee: PUBLIC, grantor: DATABASE_OWNER, privileges: "U", grantable: "" },
+  ],
   comment: "standard public schema",
 };
 

@@ -1,43 +1,99 @@
-/** Finds the database to which a range of stored rows belongs, for readers without a session. */
-import { containsRange, type KeyRange } from "../../keyspace/key-range.ts";
+/** Decides whether a reader without a session may scan a range of stored rows. */
+
+import type { SqlRoles } from "../../access/sql-roles.ts";
+import { containsRange, type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { Row } from "../../txn/transaction-service.ts";
 import { PREFIX_BYTES, storageOfKey, storageRange } from "../storage/row-keys.ts";
-import { CLUSTER, databaseRange, databasesIn, objectsIn } from "./catalog-store.ts";
-import type { Oid } from "./relation.ts";
+import { Authority } from "./authority.ts";
+import {
+  CLUSTER,
+  databaseRange,
+  databasesIn,
+  decodeHeader,
+  headerKey,
+  objectsIn,
+  type SqlDatabase,
+} from "./catalog-store.ts";
+import type { Oid, Table } from "./relation.ts";
+import { RoleCatalog } from "./roles.ts";
 
 type Scan = (range: KeyRange) => AsyncIterable<readonly Row[]>;
 
+type Scans = Readonly<Record<"current" | "snapshot", Scan>>;
+
 const CACHED_MAX = 10_000;
+const DATABASES_MAX = 16;
+
+/** A reader of stored rows. Policies cannot filter them, so it must not be subject to any. */
+export interface RowReader {
+  mayRead(database: string): boolean;
+  /** Undefined: no policy applies to the reader. */
+  readonly role: { readonly name: string; readonly roles: SqlRoles } | undefined;
+}
+
+export type RangeAccess = "allowed" | "no-permission" | "row-security";
 
 export class RangeOwners {
   /** The database of each storage id. An entry never becomes wrong (catalog/ids-not-reused). */
   readonly #owners = new Map<number, Oid>();
+  /** The tables of each database by their storage ids, at the newest catalog version that has been read. */
+  readonly #tables = new Map<Oid, { readonly version: number; readonly tables: ReadonlyMap<number, Table> }>();
 
   /**
-   * Whether the range lies within the catalog or one table of an accepted database, or within the list of databases.
+   * The range must lie within the catalog or one table of a readable database, or within the list of databases.
    * Names are read with `current`, because a database can be renamed, and tables with `snapshot`.
    */
-  async isWithin(
-    range: KeyRange,
-    accepts: (database: string) => boolean,
-    { current, snapshot }: Readonly<Record<"current" | "snapshot", Scan>>,
-  ): Promise<boolean> {
-    if (containsRange(databaseRange(CLUSTER), range)) return true;
-    const databases = await databasesIn(current(databaseRange(CLUSTER)));
-    const accepted = databases.filter(({ name }) => accepts(name)).map(({ oid }) => oid);
-    if (accepted.some((oid) => containsRange(databaseRange(oid), range))) return true;
-    if (range.from.length < PREFIX_BYTES) return false;
+  async accessTo(range: KeyRange, reader: RowReader, scans: Scans): Promise<RangeAccess> {
+    if (containsRange(databaseRange(CLUSTER), range)) return "allowed";
+    const databases = await databasesIn(scans.current(databaseRange(CLUSTER)));
+    const readable = databases.filter(({ name }) => reader.mayRead(name));
+    if (readable.some(({ oid }) => containsRange(databaseRange(oid), range))) return "allowed";
+    if (range.from.length < PREFIX_BYTES) return "no-permission";
     const storage = storageOfKey(range.from);
-    if (!containsRange(storageRange(storage), range)) return false;
-    const known = this.#owners.get(storage);
-    if (known !== undefined) return accepted.includes(known);
-    for (const oid of accepted) {
-      const objects = await objectsIn(snapshot(databaseRange(oid)));
-      if (![...objects.values()].some((one) => one.kind === "table" && one.rows.storage === storage)) continue;
-      if (this.#owners.size >= CACHED_MAX) this.#owners.clear();
-      this.#owners.set(storage, oid);
-      return true;
-    }
-    return false;
+    const database = containsRange(storageRange(storage), range)
+      ? await this.#owner(storage, readable, scans)
+      : undefined;
+    if (database === undefined) return "no-permission";
+    if (reader.role === undefined) return "allowed";
+    // An older snapshot does not escape a policy that has been enabled since.
+    const table =
+      (await this.#currentTables(database.oid, scans.current)).get(storage) ??
+      (await tablesIn(database.oid, scans.snapshot)).get(storage);
+    const roles = new RoleCatalog(reader.role.roles, undefined, undefined);
+    const authority = new Authority({ roles, database, appliesPolicies: true }, reader.role.name);
+    return table !== undefined && authority.isSubjectToPolicies(table) ? "row-security" : "allowed";
   }
+
+  async #owner(
+    storage: number,
+    databases: readonly SqlDatabase[],
+    { snapshot }: Scans,
+  ): Promise<SqlDatabase | undefined> {
+    const known = this.#owners.get(storage);
+    if (known !== undefined) return databases.find(({ oid }) => oid === known);
+    for (const database of databases) {
+      if (!(await tablesIn(database.oid, snapshot)).has(storage)) continue;
+      if (this.#owners.size >= CACHED_MAX) this.#owners.clear();
+      this.#owners.set(storage, database.oid);
+      return database;
+    }
+    return undefined;
+  }
+
+  async #currentTables(database: Oid, scan: Scan): Promise<ReadonlyMap<number, Table>> {
+    let version = 0;
+    for await (const page of scan(singleKeyRange(headerKey(database))))
+      for (const [, bytes] of page) ({ version } = decodeHeader(bytes));
+    const known = this.#tables.get(database);
+    if (known?.version === version) return known.tables;
+    const tables = await tablesIn(database, scan);
+    if (this.#tables.size >= DATABASES_MAX) this.#tables.clear();
+    this.#tables.set(database, { version, tables });
+    return tables;
+  }
+}
+
+async function tablesIn(database: Oid, scan: Scan): Promise<ReadonlyMap<number, Table>> {
+  const objects = [...(await objectsIn(scan(databaseRange(database)))).values()];
+  return new Map(objects.flatMap((one) => (one.kind === "table" ? [[one.rows.storage, one] as const] : [])));
 }

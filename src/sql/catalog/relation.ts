@@ -7,7 +7,7 @@
  * parsing is fast.
  */
 
-import type { Acl } from "./acl.ts";
+import type { Acl, DefaultAcl } from "./acl.ts";
 import type { Routine } from "./routine.ts";
 import type { Trigger } from "./trigger.ts";
 
@@ -25,7 +25,6 @@ export interface Extension {
   /** The schema of its objects, which may be pg_catalog. */
   readonly schema: Oid;
   readonly owner: string;
-  readonly acl?: Acl | undefined;
   readonly version: string;
   readonly comment?: string;
 }
@@ -36,6 +35,7 @@ export interface Schema {
   readonly name: string;
   readonly owner: string;
   readonly acl?: Acl | undefined;
+  readonly defaultAcls?: readonly DefaultAcl[] | undefined;
   readonly comment?: string;
 }
 
@@ -91,6 +91,7 @@ export interface Relation {
   readonly schema: Oid;
   readonly name: string;
   readonly owner: string;
+  readonly acl?: Acl | undefined;
   readonly comment?: string;
   readonly parameters?: StorageParameters;
 }

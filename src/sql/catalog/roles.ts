@@ -87,6 +87,10 @@ export class RoleCatalog implements SqlRoles {
     this.implicitUser = implicitUser;
   }
 
+  with(draft: RoleDraft): RoleCatalog {
+    return new RoleCatalog(this.#stored, draft, this.implicitUser);
+  }
+
   /** Undefined also for the roles that exist without being users. */
   stored(name: string): SqlRole | undefined {
     const change = this.draft?.changes.get(name);
@@ -117,6 +121,9 @@ export class RoleCatalog implements SqlRoles {
 
   /** The direct memberships in roles that still exist. */
   membershipsOf(role: SqlRole): SqlRole["memberOf"] {
-    return role.memberOf.filter((membership) => this.role(membership.role)?.serial === membership.serial);
+    return role.memberOf.filter(({ role: name, serial }) => {
+      const group = this.role(name);
+      return group !== undefined && group.serial === serial;
+    });
   }
 }

@@ -2,8 +2,10 @@
  * The descriptor of a user-defined function, procedure or aggregate.
  * Source  PostgreSQL 15, sections 53.39 (pg_proc) and 53.2 (pg_aggregate) of its documentation.
  */
+
 import type { Volatility } from "../functions/resolved-call.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
+import type { Acl } from "./acl.ts";
 
 export interface Routine {
   readonly oid: number;
@@ -11,6 +13,7 @@ export interface Routine {
   readonly schema: number;
   readonly name: string;
   readonly owner: string;
+  readonly acl?: Acl | undefined;
   readonly comment?: string;
   readonly routineKind: "function" | "procedure" | "aggregate";
   /** An aggregate has the language `internal`. */

@@ -12,6 +12,7 @@
  * Calls run sequentially, in call order. All of them fail with `SqlError`. A method whose promise is optional returns
  * one only if it has to wait: a client sends four messages per statement, and most of them need only local state.
  */
+import type { RoleChange } from "../../access/sql-roles.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { SqlError } from "../sql-error.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -53,6 +54,14 @@ export type SqlAction = "connect" | "read" | "write" | "ddl";
 export interface SqlPermissions {
   /** `user`: the client has proven that it is the session's user. The others may choose any name. */
   readonly client: "user" | "guest" | "node";
+  /** Has the permission `users` of the cluster. */
+  readonly managesUsers: boolean;
+  /** Has a token that does not include all permissions of its user. */
+  readonly isNarrowed: boolean;
+  /** Has proven its password in this session. */
+  readonly hasPassword: boolean;
+  /** Calls `apply`, and records the changes in the audit log. The session survives a change of its own password. */
+  changeUsers(changes: readonly RoleChange[], apply: () => Promise<boolean>): Promise<boolean>;
   /** False if the client has a narrowed token that excludes the action. No GRANT overrides that. */
   isWithinToken(action: SqlAction, database: string): boolean;
   allows(action: SqlAction, database: string): boolean;

@@ -25,6 +25,7 @@ import { checkRetyped } from "./index-methods.ts";
 import { uniqueName } from "./object-names.ts";
 import { alterPartitioned, checkInherited } from "./partitions/alter-partitions.ts";
 import { attachOrDetach } from "./partitions/attach.ts";
+import { alterRowSecurity } from "./privileges/policies.ts";
 import { alterTag } from "./rename.ts";
 import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
@@ -214,7 +215,8 @@ async function alter(ddl: DdlContext, table: Table, command: AlterTableCmd, work
     case "AT_ResetOptions":
       return withColumn(table, alterColumnStorage(ddl, columnOf(ddl, table, name), command));
     default:
-      return isTriggerCommand(command) ? enableTriggers(ddl, table, command) : alterTableStorage(ddl, table, command);
+      if (isTriggerCommand(command)) return enableTriggers(ddl, table, command);
+      return alterRowSecurity(table, command) ?? alterTableStorage(ddl, table, command);
   }
 }
 

@@ -19,6 +19,7 @@ import {
 } from "../catalog/relation.ts";
 import { referencesOf } from "../dml/change-work.ts";
 import { findCast } from "../functions/casts.ts";
+import { requireOnColumns } from "../query/bind/privileges.ts";
 import { notSupported } from "../sql-error.ts";
 import { namesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -238,6 +239,7 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
   if (columns.length !== parentColumns.length) {
     throw ddl.error("42830", "number of referencing and referenced columns for foreign key disagree");
   }
+  if (!isOwn) requireOnColumns(ddl.authority, parent, "x", parentColumns);
   const referenced = parentColumns.map(({ number }) => number);
   const matching = parent.indexes.filter(
     ({ state, where, key, isIncomplete }) =>

@@ -26,6 +26,7 @@ import { textOfNode } from "../syntax/deparse.ts";
 import { positionOf } from "../syntax/parse-statement.ts";
 import type { SqlNotice } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
+import type { RoleChanges } from "./privileges/role-changes.ts";
 
 /**
  * The operations that DDL needs on stored rows. The statement holds the table lock (catalog/table-lock), unless it
@@ -82,6 +83,7 @@ export interface DdlOptions {
   readonly user: string;
   readonly authority: Authority;
   readonly settings: DdlSettings;
+  readonly roles: RoleChanges;
   readonly rows: RowChanges;
   /** For evaluating defaults. */
   readonly execution: Execution;
@@ -94,6 +96,7 @@ export class DdlContext {
   readonly user: string;
   /** That of the current user. `plan` has none, because DDL also binds the definitions of other owners. */
   readonly authority: Authority;
+  readonly roles: RoleChanges;
   readonly rows: RowChanges;
   readonly execution: Execution;
   /** Called with the tables of TRUNCATE. False: the statement does nothing yet, because triggers have to fire first. */
@@ -102,13 +105,14 @@ export class DdlContext {
   readonly #plan: PlanContext;
   #notice: DdlOptions["notice"];
 
-  constructor({ change, plan, text, user, authority, rows, execution, notice, settings }: DdlOptions) {
+  constructor({ change, plan, text, user, authority, roles, rows, execution, notice, settings }: DdlOptions) {
     this.settings = settings;
     this.change = change;
     this.#plan = plan;
     this.text = text;
     this.user = user;
     this.authority = authority;
+    this.roles = roles;
     this.rows = rows;
     this.execution = execution;
     this.#notice = notice;
@@ -116,7 +120,7 @@ export class DdlContext {
 
   /** Resolves the role of OWNER TO or AUTHORIZATION. Fails with 42704 unless it is in `pg_roles`. */
   owner(role: RoleSpec | undefined): string {
-    const name = role?.roletype === "ROLESPEC_PUBLIC" ? "public" : (role?.rolename ?? this.user);
+    const name = role?.roletype === "ROLESPEC_PUBLIC" ? "public" : this.roles.nameOf(role);
     const owners = Array.from(this.change.catalog.objects(), ({ owner }) => owner);
     checkRole(name, [this.user, ...owners], this.authority);
     return name;
@@ -144,6 +148,10 @@ export class DdlContext {
 
   notice(sqlState: string, message: string, detail?: string): void {
     this.#notice({ severity: "NOTICE", sqlState, message, ...(detail === undefined ? {} : { detail }) });
+  }
+
+  warn(sqlState: string, message: string): void {
+    this.#notice({ severity: "WARNING", sqlState, message });
   }
 
   /** Suppresses notices, for a retry of a statement that has already sent them. */
@@ -198,6 +206,9 @@ export class DdlContext {
       throw this.error("42P16", "cannot create temporary relation in non-temporary schema", name.location);
     if (name?.relpersistence === "u" && schema.oid === TEMPORARY_SCHEMA_OID)
       throw this.error("42P16", "only temporary relations may be created in temporary schemas", name.location);
+    // `privileges/ddl-checks.ts` would find this too, but only after the work, and without the position.
+    if (schema.oid !== TEMPORARY_SCHEMA_OID && !this.authority.has(schema, "C"))
+      throw this.error("42501", `permission denied for schema ${schema.name}`, name?.location);
     return schema;
   }
 
@@ -276,6 +287,6 @@ export const nameOfRange = (name: RangeVar | undefined): string =>
 export function checkRole(name: string, others: readonly string[], { scope }: Authority): void {
   if (scope.roles.role(name) !== undefined || others.includes(name)) return;
   throw new SqlError("42704", `role "${name}" does not exist`, {
-    hint: "Create it with `althing user create`. pg_dump omits owners with --no-owner.",
+    hint: "Create it with CREATE ROLE or `althing user create`. pg_dump omits owners with --no-owner.",
   });
 }

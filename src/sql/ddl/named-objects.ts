@@ -25,7 +25,7 @@ interface NameFields {
 }
 
 /** The parser has several forms for names. Returns that of DROP. */
-function nameNode({ object, relation, subname }: NameFields): Node {
+export function nameNode({ object, relation, subname }: NameFields): Node {
   if (object !== undefined && subname === undefined) return object;
   const own = object !== undefined && "List" in object ? (object.List.items ?? []) : [];
   const names = [relation?.schemaname, relation?.relname, subname].filter((name) => name !== undefined);

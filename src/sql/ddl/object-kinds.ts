@@ -6,6 +6,7 @@ import { domainCheckKind, domainKind } from "./domain-kinds.ts";
 import { statisticsKind } from "./extended-statistics.ts";
 import { extensionKind, extensionMemberKinds } from "./extensions.ts";
 import type { NamedKind, ObjectKind } from "./object-kind.ts";
+import { policyKind } from "./privileges/policies.ts";
 import {
   columnKind,
   constraintKind,
@@ -39,6 +40,7 @@ export const objectKinds: readonly ObjectKind[] = [
   // one kind per line
   extensionKind,
   ...extensionMemberKinds,
+  policyKind,
 ];
 
 /** For DROP, COMMENT and ALTER. `drop.ts` and `rename.ts` themselves find relations, schemas and types. */
@@ -53,4 +55,5 @@ export const namedKinds: Readonly<Partial<Record<ObjectType, NamedKind>>> = {
   OBJECT_AGGREGATE: routineKind,
   // one object type per line
   OBJECT_EXTENSION: extensionKind,
+  OBJECT_POLICY: policyKind,
 };

@@ -14,6 +14,14 @@ import { createExtension, updateExtension } from "./extensions.ts";
 import { createIndex } from "./indexes.ts";
 import { keywordsOf } from "./object-kind.ts";
 import { inheritTriggers } from "./partitions/inherited-triggers.ts";
+import { alterClusterObject } from "./privileges/cluster-objects.ts";
+import { alterDatabaseSet } from "./privileges/databases.ts";
+import { alterDefaultPrivileges } from "./privileges/default-privileges.ts";
+import { grant } from "./privileges/grant.ts";
+import { grantRole } from "./privileges/memberships.ts";
+import { alterPolicy, createPolicy } from "./privileges/policies.ts";
+import { alterRole, alterRoleSet, createRole, dropRole } from "./privileges/role-statements.ts";
+import { dropOwned, reassignOwned } from "./privileges/role-uses.ts";
 import { createRange } from "./range-types.ts";
 import { cluster } from "./recorded-options.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
@@ -32,12 +40,17 @@ type DdlStatements = { readonly [N in Node as keyof N]?: DdlStatement<N[keyof N]
 
 /** In alphabetical order. */
 const statements: DdlStatements = {
+  AlterDatabaseSetStmt: ["ALTER DATABASE", alterDatabaseSet],
+  AlterDefaultPrivilegesStmt: ["ALTER DEFAULT PRIVILEGES", alterDefaultPrivileges],
   AlterDomainStmt: ["ALTER DOMAIN", alterDomain],
   AlterEnumStmt: ["ALTER TYPE", alterEnum],
   AlterExtensionStmt: ["ALTER EXTENSION", updateExtension],
   AlterFunctionStmt: ["ALTER %", alterRoutine],
   AlterObjectSchemaStmt: ["ALTER %", setSchema],
   AlterOwnerStmt: ["ALTER %", changeOwner],
+  AlterPolicyStmt: ["ALTER POLICY", alterPolicy],
+  AlterRoleSetStmt: ["ALTER ROLE", alterRoleSet],
+  AlterRoleStmt: ["ALTER ROLE", alterRole],
   AlterSeqStmt: ["ALTER SEQUENCE", alterSequence],
   AlterStatsStmt: ["ALTER STATISTICS", alterStatistics],
   AlterTableStmt: ["ALTER %", async (ddl, statement) => (await alterTable(ddl, statement)).tag],
@@ -47,15 +60,22 @@ const statements: DdlStatements = {
   CreateDomainStmt: ["CREATE DOMAIN", createDomain],
   CreateEnumStmt: ["CREATE TYPE", createEnum],
   CreateExtensionStmt: ["CREATE EXTENSION", createExtension],
+  CreatePolicyStmt: ["CREATE POLICY", createPolicy],
   CreateRangeStmt: ["CREATE TYPE", createRange],
   CreateFunctionStmt: ["CREATE FUNCTION", createRoutine],
+  CreateRoleStmt: ["CREATE ROLE", createRole],
   CreateSchemaStmt: ["CREATE SCHEMA", createSchema],
   CreateSeqStmt: ["CREATE SEQUENCE", createSequence],
   CreateStatsStmt: ["CREATE STATISTICS", createStatistics],
   CreateStmt: ["CREATE TABLE", createTable],
   CreateTrigStmt: ["CREATE TRIGGER", createTrigger],
+  DropOwnedStmt: ["DROP OWNED", dropOwned],
+  DropRoleStmt: ["DROP ROLE", dropRole],
   DropStmt: ["DROP %", drop],
+  GrantRoleStmt: ["GRANT ROLE", grantRole],
+  GrantStmt: ["GRANT", grant],
   IndexStmt: ["CREATE INDEX", createIndex],
+  ReassignOwnedStmt: ["REASSIGN OWNED", reassignOwned],
   RenameStmt: ["ALTER %", rename],
   TruncateStmt: ["TRUNCATE TABLE", truncate],
   ViewStmt: ["CREATE VIEW", createView],
@@ -93,5 +113,5 @@ export async function preservingReferences<T>(ddl: DdlContext, work: (ddl: DdlCo
 export async function runDdl(ddl: DdlContext, node: Node): Promise<string> {
   const run = statementOf(node)?.[1];
   if (run === undefined) throw notSupported(tagOf(node).replace(/Stmt$/, ""));
-  return await run(ddl, Object.values(node)[0]);
+  return await (alterClusterObject(ddl, node) ?? run(ddl, Object.values(node)[0]));
 }

@@ -260,6 +260,12 @@ export function propagateRenames(
     return rewritten(isSame ? stored : { ...stored, searchPath }, kind, change(stored, table));
   };
   putChanged(ddl, follow, follow);
+  for (const table of ddl.change.catalog.tables()) {
+    const followed = (it: StoredExpression | undefined) => it && follow(it, table);
+    const policies = table.policies?.map((it) => ({ ...it, using: followed(it.using), check: followed(it.check) }));
+    if (policies !== undefined && JSON.stringify(policies) !== JSON.stringify(table.policies))
+      ddl.change.put({ ...table, policies });
+  }
 }
 
 /** A new table, sequence or type may shadow one later in a search path. Qualifies the references to the old one. */

@@ -22,6 +22,7 @@ export async function truncate(ddl: DdlContext, statement: TruncateStmt): Promis
       });
     }
     for (const each of [table, ...descendantsOf(ddl.change.catalog, table)]) tables.set(each.oid, each);
+    ddl.authority.require(table, "D");
   }
   const isCascade = statement.behavior === "DROP_CASCADE";
   for (const table of tables.values()) {
@@ -36,6 +37,7 @@ export async function truncate(ddl: DdlContext, statement: TruncateStmt): Promis
         });
       }
       ddl.notice("00000", `truncate cascades to table "${child.name}"`);
+      ddl.authority.require(child, "D");
       tables.set(child.oid, child); // the loop visits it too
     }
   }
@@ -47,6 +49,7 @@ export async function truncate(ddl: DdlContext, statement: TruncateStmt): Promis
     if (statement.restart_seqs !== true) continue;
     for (const sequence of ddl.change.catalog.objects()) {
       if (sequence.kind !== "sequence" || sequence.ownedBy?.table !== table.oid) continue;
+      ddl.authority.requireOwner(sequence);
       ddl.change.discardStorage(sequence.storage);
       const { restartAt: _, ...plain } = sequence;
       ddl.change.put({ ...plain, storage: await ddl.change.newStorage() });

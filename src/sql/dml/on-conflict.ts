@@ -14,6 +14,7 @@ import type { Index, Table } from "../catalog/relation.ts";
 import { rowOfEntry } from "../catalog/table-entries.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
+import { withPolicyCheck } from "../query/policy-checks.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
 import { newestChunks, type RowLoader } from "../storage/large-values.ts";
@@ -39,6 +40,11 @@ export function planConflict(
   const { table } = writer;
   const arbiters = arbitersOf(clause, table, (infer, indexes) => change.inferred(infer, relation, table, indexes));
   const siteOf = conflictSites(writer, clause.infer === undefined ? undefined : arbiters, context);
+  if (clause.infer?.conname !== undefined)
+    change.requireRead(
+      table,
+      arbiters.flatMap(({ key }) => key.flatMap(({ column }) => column ?? [])),
+    );
   if (clause.action !== "ONCONFLICT_UPDATE") {
     return async (rows, execution) => {
       const written: SqlRow[] = [];
@@ -54,7 +60,7 @@ export function planConflict(
     };
   }
   const update = change.conflict(clause, relation, table);
-  const assign = assignments(writer, update.assigned, context);
+  const assign = withPolicyCheck(change.policyCheck(table, "update"), assignments(writer, update.assigned, context));
   const strength = assignedKeys(writer, update.assigned).length > 0 ? "update" : "no-key-update";
   return async (rows, execution) => {
     const written: SqlRow[] = [];

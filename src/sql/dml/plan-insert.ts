@@ -8,6 +8,7 @@ import { BATCH_BYTES } from "../budget/budget.ts";
 import type { Column } from "../catalog/relation.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
+import { withPolicyCheck } from "../query/policy-checks.ts";
 import { DEFAULT_VALUE, type InsertRows, type PlanContext, type ReturningRows } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -28,6 +29,7 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   const isListed = (statement.cols ?? []).length > 0;
   const columns = isListed ? change.listedColumns(table, statement.cols ?? []) : change.allColumns(table);
   const source = statement.selectStmt === undefined ? undefined : change.insert(statement, columns, isListed);
+  change.requireWrite(table, "a", source === undefined ? [] : columns);
   const view = change.instead;
   if (view !== undefined) {
     if (statement.onConflictClause?.infer !== undefined)
@@ -36,10 +38,11 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
     return insertInstead(context, { view, table, columns, source, returning });
   }
   const writer = new TableWriter(context, table, assignedNames(change, table, statement.onConflictClause?.targetList));
-  const complete = rowCompletion(writer, columns, statement.override, context);
+  const completion = rowCompletion(writer, columns, statement.override, context);
   const conflict =
     statement.onConflictClause && planConflict(statement.onConflictClause, relation, change, writer, context);
   const returning = change.returning(statement.returningClause?.exprs, relation);
+  const complete = withPolicyCheck(change.policyCheck(table, "insert"), completion);
   const isOnlyChange = !change.binding.locksRows;
   const allDefaults = columns.map(() => DEFAULT_VALUE);
   const plan = { writer, source, allDefaults, complete, conflict, returning, isOnlyChange };

@@ -3,10 +3,12 @@
  * join and its WHEN conditions always see the version of a row that it replaces.
  * Source  PostgreSQL 15, the page on MERGE.
  */
+
 import type { MergeStmt } from "@pgsql/types";
 import { keyName } from "../../txn/key-name.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import { type MergeClause, type MergeRows, planMergeRows } from "../query/merge-rows.ts";
+import { withPolicyCheck } from "../query/policy-checks.ts";
 import { type PlanContext, rowChanged } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -59,7 +61,10 @@ function planAction(
     case "NOTHING":
       return {};
     case "INSERT": {
-      const complete = rowCompletion(writer, clause.columns, clause.override, context);
+      const complete = withPolicyCheck(
+        clause.checkNew,
+        rowCompletion(writer, clause.columns, clause.override, context),
+      );
       return {
         async apply(row, execution) {
           const values = await complete((await clause.evaluate(row, execution)) ?? [], execution);
@@ -69,11 +74,12 @@ function planAction(
       };
     }
     case "UPDATE": {
-      const assign = assignments(writer, clause.assigned, context);
+      const assign = withPolicyCheck(clause.checkNew, assignments(writer, clause.assigned, context));
       return {
         strength: assignedKeys(writer, clause.assigned).length > 0 ? "update" : "no-key-update",
         async apply(row, execution) {
           const before = oldRow(row);
+          await clause.checkStored?.(before, execution);
           const after = await assign(before, (await clause.evaluate(row, execution)) ?? [], execution);
           if (after === undefined) return false;
           await checkNotNested(keyOfTarget(row), storedOfTarget(row), "updated or deleted", execution);
@@ -86,6 +92,7 @@ function planAction(
       return {
         strength: "update",
         async apply(row, execution) {
+          await clause.checkStored?.(oldRow(row), execution);
           if ((await writer.beforeDelete(oldRow(row), execution)) === undefined) return false;
           await checkNotNested(keyOfTarget(row), storedOfTarget(row), "updated or deleted", execution);
           await writer.remove(keyOfTarget(row), storedOfTarget(row), oldRow(row), execution);

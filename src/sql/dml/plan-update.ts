@@ -5,6 +5,7 @@ import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { Table } from "../catalog/relation.ts";
 import { type MaybePromise } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
+import { withPolicyCheck } from "../query/policy-checks.ts";
 import type { Assigned, PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { nodesOf } from "../syntax/node-tag.ts";
@@ -24,7 +25,7 @@ export function planUpdate(statement: UpdateStmt, change: ChangeBinding, context
   if (change.instead !== undefined) return changeInstead(context, change.instead, "UPDATE", targets);
   const { table, returning, assigned, assignedAt } = targets;
   const writer = new TableWriter(context, table, assignedNames(change, table, statement.targetList));
-  const assign = assignments(writer, assigned, context);
+  const assign = withPolicyCheck(change.policyCheck(table, "update"), assignments(writer, assigned, context));
   // As in PostgreSQL, the lock strength depends on the values, because many applications assign every column.
   const keys = assignedKeys(writer, assigned);
   const strengthOf = (row: SqlRow): LockStrength =>

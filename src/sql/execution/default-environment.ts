@@ -17,6 +17,7 @@ export function defaultEnvironment(options: SqlServerOptions, catalog: CatalogVe
   const settings = SessionSettings.begin(firstDatabase.owner, timeZones, new Map(), {
     checkChange: () => undefined,
     isSuperuser: () => true,
+    administers: () => true,
   });
   const now = wallMicros(clock);
   return {

@@ -208,6 +208,7 @@ export interface StatementServices {
     readonly path: readonly string[];
     /** The transaction's catalog version, or the newest one that this node has cached. */
     knownCatalog(block: TransactionBlock): CatalogVersion | undefined;
+    newestCatalog(block?: TransactionBlock): CatalogVersion | undefined;
     /** Reads the catalog version of a new statement's snapshot. */
     current(block: TransactionBlock): Promise<CatalogVersion>;
     /** Calls `work` with that version, and again if the catalog changes meanwhile. */

@@ -4,6 +4,7 @@
  */
 
 import { sleep } from "../../ports/clock.ts";
+import type { Privilege } from "../catalog/acl.ts";
 import type { Sequence } from "../catalog/relation.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import { searchPathIn } from "../catalog/temporary-objects.ts";
@@ -58,6 +59,12 @@ function sequenceOf({ catalog }: SessionExecution, oid: SqlValue): Sequence {
   throw new SqlError("42809", `"${relation?.name ?? textOf(oid)}" is not a sequence`);
 }
 
+/** Needs one of the privileges. Call it after the catalog has been verified, or a recent GRANT might be missed. */
+function checkSequence({ owner }: SessionExecution, sequence: Sequence, first: Privilege, other = first): void {
+  const { authority } = owner.roles;
+  if (!authority.has(sequence, other)) authority.require(sequence, first);
+}
+
 const sequencesOf = ({ sequences, owner }: SessionExecution): Sequences => sequences ?? owner.services.sequences;
 
 function nextValue(execution: SessionExecution, oid: SqlValue): SqlValue | Promise<SqlValue> {
@@ -71,7 +78,10 @@ function nextValue(execution: SessionExecution, oid: SqlValue): SqlValue | Promi
   };
   // Another node may have given the sequence a new storage with RESTART. Values from the old storage would eventually
   // repeat (sequence/unique-values).
-  const next = andThen(execution.checked.check(), () => sequencesOf(execution).next(sequence));
+  const next = andThen(execution.checked.check(), () => {
+    checkSequence(execution, sequence, "U", "w");
+    return sequencesOf(execution).next(sequence);
+  });
   return andThen(next, note);
 }
 
@@ -84,6 +94,7 @@ async function setValue(
   const sequence = sequenceOf(execution, oid);
   if (!isTemporary(sequence)) checkWritable(execution.owner, execution.block, "setval()");
   await execution.checked.check();
+  checkSequence(execution, sequence, "w");
   await sequencesOf(execution).set(sequence, value as bigint, isCalled);
   if (isCalled) execution.owner.sequenceValues.set(sequence.oid, value as bigint);
   return value;
@@ -92,11 +103,13 @@ async function setValue(
 async function stateOf(execution: SessionExecution, oid: SqlValue): ReturnType<Sequences["state"]> {
   const sequence = sequenceOf(execution, oid);
   await execution.checked.check();
+  checkSequence(execution, sequence, "r");
   return await sequencesOf(execution).state(sequence);
 }
 
 function currentValue(execution: SessionExecution, oid: SqlValue): SqlValue {
   const sequence = sequenceOf(execution, oid);
+  checkSequence(execution, sequence, "U", "r");
   const value = execution.owner.sequenceValues.get(sequence.oid);
   if (value !== undefined) return value;
   throw new SqlError("55000", `currval of sequence "${sequence.name}" is not yet defined in this session`);
@@ -200,7 +213,7 @@ const all: readonly SessionFunction[] = [
     "pg_notify(text,text)",
     "void",
     ({ owner }, channel, payload) => {
-      owner.permissions?.require("write", owner.database.name);
+      owner.roles.requireClass("write", owner.database.name);
       queueNotification(owner, textOf(channel), textOf(payload));
       return "";
     },

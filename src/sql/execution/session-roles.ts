@@ -5,11 +5,14 @@
  * session-roles/checked-change. The session user and the current user are settings, so that they roll back with a
  *     transaction. Every assignment of these settings is checked here, whichever statement or function makes it.
  */
-import type { SqlRoleStore } from "../../access/sql-roles.ts";
+
+import type { RoleChange, SqlRoleStore } from "../../access/sql-roles.ts";
+import { isCoreError } from "../../base/errors.ts";
 import { Authority } from "../catalog/authority.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
-import { plainRole, RoleCatalog, type RoleDraft } from "../catalog/roles.ts";
-import type { SqlPermissions } from "../contract/sql-session.ts";
+import { BOOTSTRAP_ROLE, plainRole, RoleCatalog, type RoleDraft } from "../catalog/roles.ts";
+import type { SqlAction, SqlPermissions } from "../contract/sql-session.ts";
+import type { RoleClient } from "../ddl/privileges/role-changes.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";
 import type { RoleRules, SessionSettings } from "../state/settings.ts";
@@ -20,9 +23,10 @@ interface RoleSession {
   readonly settings: SessionSettings;
   readonly block: TransactionBlock | undefined;
   readonly permissions: SqlPermissions | undefined;
+  readonly runner: { readonly routines: { readonly isRunning: boolean } };
 }
 
-export class SessionRoles implements RoleRules {
+export class SessionRoles implements RoleRules, RoleClient {
   /** The user who logged in. */
   readonly login: string;
   readonly #session: RoleSession;
@@ -39,8 +43,10 @@ export class SessionRoles implements RoleRules {
     this.#store = store;
     this.login = login;
     // A guest may choose any name. With that of a role from CREATE ROLE, it is that role.
-    const isUser = session.permissions?.client === "user";
-    this.#implicitUser = isUser || (store.role(login)?.origin ?? "cluster") !== "cluster" ? undefined : login;
+    const { client = "node" } = session.permissions ?? {};
+    const isRole =
+      (store.role(login)?.origin ?? "cluster") !== "cluster" && !(client === "node" && login === BOOTSTRAP_ROLE);
+    this.#implicitUser = client === "user" || isRole ? undefined : login;
   }
 
   /** `current_user` */
@@ -105,6 +111,90 @@ export class SessionRoles implements RoleRules {
   get usesPrivileges(): boolean {
     const role = this.catalog.stored(this.login) ?? plainRole(this.login);
     return role.origin !== "cluster" || role.isSuperuser || role.grantedIn.includes(this.#session.database.oid);
+  }
+
+  get isGuest(): boolean {
+    const { client, managesUsers } = this.#session.permissions ?? {};
+    return client === "guest"
+      ? managesUsers !== true
+      : client === "user" && this.#store.role(this.login)?.origin === "guest";
+  }
+
+  get managesUsers(): boolean {
+    return this.#session.permissions?.managesUsers ?? true;
+  }
+
+  get isNarrowed(): boolean {
+    return this.#session.permissions?.isNarrowed ?? false;
+  }
+
+  get hasPassword(): boolean {
+    return this.#session.permissions?.hasPassword ?? false;
+  }
+
+  get isNested(): boolean {
+    return this.#session.runner.routines.isRunning;
+  }
+
+  mayConnectTo(database: string): boolean {
+    return this.#session.permissions?.allows("connect", database) ?? true;
+  }
+
+  /** Whether the client may run statements of this class at all. Privileges are checked later. */
+  allowsClass(action: SqlAction, database: string): boolean {
+    const { permissions } = this.#session;
+    if (permissions === undefined || permissions.allows(action, database)) return true;
+    return (
+      this.usesPrivileges && permissions.allows("connect", database) && permissions.isWithinToken(action, database)
+    );
+  }
+
+  /** Fails with 42501. */
+  requireClass(action: SqlAction, database: string): void {
+    if (!this.allowsClass(action, database)) this.#session.permissions?.require(action, database);
+  }
+
+  /** The settings from ALTER DATABASE and ALTER ROLE. Later ones take precedence. */
+  get defaults(): readonly (readonly [string, string])[] {
+    const { oid, settings = [] } = this.#session.database;
+    const own = this.catalog.stored(this.login)?.settings ?? [];
+    return [...settings, ...[0, oid].flatMap((id) => own.find(({ database }) => database === id)?.values ?? [])];
+  }
+
+  refresh(): Promise<void> {
+    return this.#store.refresh();
+  }
+
+  /**
+   * Publishes a transaction's changes of roles, and then commits it. Roles and tables are in different stores, so the
+   * changes are undone if the commit certainly fails. Fails with 40001 if another client has changed one of the roles.
+   */
+  async commitWith({ changes }: RoleDraft, commit: () => MaybePromise<void>): Promise<void> {
+    const all = [...changes.values()];
+    if (!(await this.#apply(all)))
+      throw new SqlError("40001", "could not serialize access due to a concurrent change of a role");
+    try {
+      await commit();
+    } catch (error) {
+      if (error instanceof SqlError && error.retry !== "unsafe") {
+        await this.#apply(all.map(({ name, before, after }) => ({ name, before: after, after: before }))).catch(
+          (failure: unknown) => {
+            if (!isCoreError(failure)) throw failure; // the first error is the one to report
+          },
+        );
+      }
+      throw error;
+    }
+  }
+
+  async #apply(changes: readonly RoleChange[]): Promise<boolean> {
+    if (changes.length === 0) return true;
+    const apply = (): Promise<boolean> => this.#store.apply(changes);
+    return await (this.#session.permissions?.changeUsers(changes, apply) ?? apply());
+  }
+
+  administers(user: string): boolean {
+    return this.authorityOf(this.#definer ?? user).ownsAll;
   }
 
   isSuperuser(user: string): boolean {

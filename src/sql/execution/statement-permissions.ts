@@ -1,5 +1,6 @@
 /**
  * The permission that each class of statement needs on the session's database, before it is analyzed.
+ * For a role from CREATE ROLE, and a user whom GRANT has named, privileges decide instead (`session-roles.ts`).
  *
  * sql-access/default-ddl. A statement that is not listed here needs `ddl`.
  * sql-access/nested-writes. A statement that can write without being a change, such as a query with `nextval`, FOR
@@ -12,7 +13,7 @@ import type { TransactionBlock } from "../state/transaction-block.ts";
 import { tagOf } from "../syntax/node-tag.ts";
 import type { SessionContext } from "./session-context.ts";
 
-type Session = Pick<SessionContext, "permissions" | "database">;
+type Session = Pick<SessionContext, "permissions" | "roles" | "database">;
 
 const classes: Readonly<Record<Exclude<SqlAction, "ddl">, readonly string[]>> = {
   connect: [
@@ -35,13 +36,13 @@ export const statementActions: ReadonlyMap<string, SqlAction> = new Map(
 const ACCESS_SHARE = 1;
 
 /** Fails with 42501. Writes and DDL also need `read`, because their conditions, errors and RETURNING reveal rows. */
-export function checkStatement({ permissions, database }: Session, node: Node): void {
+export function checkStatement({ permissions, roles, database }: Session, node: Node): void {
   if (permissions === undefined) return;
-  if ("CreatedbStmt" in node) return permissions.require("ddl", node.CreatedbStmt.dbname ?? "");
-  if ("DropdbStmt" in node) return permissions.require("ddl", node.DropdbStmt.dbname ?? "");
+  if ("CreatedbStmt" in node) return roles.requireClass("ddl", node.CreatedbStmt.dbname ?? "");
+  if ("DropdbStmt" in node) return roles.requireClass("ddl", node.DropdbStmt.dbname ?? "");
   const action = actionOf(node);
-  permissions.require(action, database.name);
-  if (action === "write" || action === "ddl") permissions.require("read", database.name);
+  roles.requireClass(action, database.name);
+  if (action === "write" || action === "ddl") roles.requireClass("read", database.name);
 }
 
 function actionOf(node: Node): SqlAction {
@@ -51,7 +52,7 @@ function actionOf(node: Node): SqlAction {
 }
 
 /** sql-access/nested-writes. Fails with 42501 or 25006. `what` names the statement or function. */
-export function checkWritable({ permissions, database }: Session, block: TransactionBlock, what: string): void {
-  permissions?.require("write", database.name);
+export function checkWritable({ roles, database }: Session, block: TransactionBlock, what: string): void {
+  roles.requireClass("write", database.name);
   if (block.isReadOnly) throw readOnly(what);
 }

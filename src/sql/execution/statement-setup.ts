@@ -30,6 +30,7 @@ import { CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
 import { referencesTo } from "./child-references.ts";
 import type { SessionContext, SessionExecution, StatementServices } from "./session-context.ts";
 import { type InnerStatements, StatementChanges } from "./statement-changes.ts";
+import { formatSetting, knownSetting } from "./transaction-settings.ts";
 import { wallMicros } from "./wall-micros.ts";
 
 /** The parts of the environment that do not change between statements. */
@@ -65,6 +66,8 @@ export class StatementSetup {
   readonly header: CatalogHeaderRow;
   readonly temporary: TemporarySchema;
   #fixed: FixedEnvironment | undefined;
+  readonly #setting = (name: string, isOptional: boolean): string | undefined =>
+    isOptional ? knownSetting(this.#session, name) : formatSetting(this.#session, name);
   readonly #pause = (): Promise<void> | undefined => this.#session.budget.pause();
 
   constructor(session: SessionContext, inner: InnerStatements & Pick<StatementServices, "routines">) {
@@ -151,6 +154,7 @@ export class StatementSetup {
       types,
       names,
       budget: this.#session.budget,
+      setting: this.#setting,
     };
   }
 
@@ -184,16 +188,17 @@ export class StatementSetup {
 
   context(block: TransactionBlock, catalog: CatalogVersion, parameterTypes: readonly number[]): PlanContext {
     const { user, database, services } = this.#session;
+    const { authority } = this.#session.roles;
     return {
       catalog,
       statistics: services.analyzer.statistics(database.oid),
-      searchPath: searchPathIn(catalog, this.#session.settings.path),
+      searchPath: authority.usablePath(catalog, searchPathIn(catalog, this.#session.settings.path)),
       environment: this.environment(block, catalog),
       parameterTypes,
       sessionFunctions: services.system.functions,
       findVirtualTable: services.system.findTable,
       user,
-      authority: this.#session.roles.authority,
+      authority,
       database: database.name,
       databaseOid: database.oid,
     };
@@ -225,7 +230,9 @@ export class StatementSetup {
   }
 
   relation(catalog: Catalog, range: RangeVar | undefined): ReturnType<Catalog["relation"]> {
-    const path = range?.schemaname === undefined ? this.path : [range.schemaname];
+    const { authority } = this.#session.roles;
+    if (range?.schemaname !== undefined) authority.requireUsage(catalog, range.schemaname);
+    const path = range?.schemaname === undefined ? authority.usablePath(catalog, this.path) : [range.schemaname];
     return catalog.relation(range?.relname ?? "", path);
   }
 

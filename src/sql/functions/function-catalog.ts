@@ -1,4 +1,6 @@
 /** All functions and operators by name. */
+
+import { aclFunctions } from "./acl-functions.ts";
 import { aggregates, extremesOf } from "./aggregates.ts";
 import { arrayFunctions } from "./array-functions.ts";
 import { bitFunctions } from "./bit-functions.ts";
@@ -54,6 +56,7 @@ const families: readonly (() => readonly FunctionDefinition[])[] = [
   systemFunctions,
   () => [...comparisonsOf("tid"), ...extremesOf("tid")],
   textSearchFunctions,
+  aclFunctions,
 ];
 
 interface Index {

@@ -14,6 +14,7 @@ import type {
   SelectStmt,
   UpdateStmt,
 } from "@pgsql/types";
+import type { Authority } from "../catalog/authority.ts";
 import type { Column, Index, StoredExpression, Table, View } from "../catalog/relation.ts";
 import type { RowOperation } from "../catalog/trigger.ts";
 import { notSupported } from "../sql-error.ts";
@@ -24,6 +25,8 @@ import { Binding } from "./bind/binding.ts";
 import { bindCondition, coerce, resolveUnknown, toBoolean } from "./bind/coercion.ts";
 import { expandRow } from "./bind/expressions.ts";
 import { bindFrom, findRelation, join, REFRESHED } from "./bind/from.ts";
+import { isOn, requireOnColumns, type TargetUse } from "./bind/privileges.ts";
+import { barrier, type PolicyCommand, visibleRows } from "./bind/row-security.ts";
 import { NameScope, type ScopeTable } from "./bind/scope.ts";
 import { bindQuery } from "./bind/select.ts";
 import { bindStored } from "./bind/stored-expressions.ts";
@@ -35,6 +38,7 @@ import { withCheckOptions } from "./check-options.ts";
 import { givenRowsTable, runOnGivenRows } from "./given-rows.ts";
 import { implies } from "./plan/implies.ts";
 import { planNode } from "./plan-query.ts";
+import { type CheckedRow, type PolicyCheck, planPolicyCheck } from "./policy-checks.ts";
 import {
   type Assigned,
   type ChangePlan,
@@ -47,7 +51,14 @@ import {
 } from "./query-plan.ts";
 import { returningRows, rowExpression } from "./row-expressions.ts";
 import { mapInOrder, type Operator, start } from "./run/operator.ts";
-import { type BoundTarget, basePositions, bindTarget, computedColumn, tableOfTarget } from "./view-targets.ts";
+import {
+  type BoundTarget,
+  basePositions,
+  bindTarget,
+  computedColumn,
+  requireThroughViews,
+  tableOfTarget,
+} from "./view-targets.ts";
 
 /** Binds one DML statement. All its parts share the parameter types, so they use one instance. */
 export class ChangeBinding {
@@ -62,6 +73,7 @@ export class ChangeBinding {
   /** Plans the statement again with given rows as its target. */
   readonly #planRecheck: TargetRows["planRecheck"];
   #isRecheck = false;
+  readonly #use: TargetUse = { isRead: false };
   readonly #operation: RowOperation;
   /** Set by `table` if the statement names a view. */
   #view: BoundTarget | undefined;
@@ -117,7 +129,7 @@ export class ChangeBinding {
       throw this.binding.error("42809", `cannot change materialized view "${relname}"`);
     if (relation.kind === "table") return relation as Table;
     if (relation.kind === "view") {
-      this.#view = bindTarget(this.binding, range, this.#operation);
+      this.#view = bindTarget(this.binding, range, this.#operation, true, this.#use);
       return tableOfTarget(this.#view, this.#operation);
     }
     throw this.binding.error("42809", `cannot change sequence "${relname}"`);
@@ -162,6 +174,44 @@ export class ChangeBinding {
     return positions.slice(0, end < 0 ? undefined : end).flatMap((at) => table.columns[at] ?? []);
   }
 
+  /** Fails with 42501. `columns`: those of the result of `table` that the statement assigns. */
+  requireWrite(table: Table, privilege: "a" | "w" | "d", columns: readonly Pick<Column, "number">[]): void {
+    const written = table.columns.filter((column) => columns.some(({ number }) => number === column.number));
+    if (this.#view === undefined) requireOnColumns(this.binding.authority, table, privilege, written);
+    else
+      requireThroughViews(
+        this.#view,
+        privilege,
+        written.map((column) => table.columns.indexOf(column)),
+      );
+  }
+
+  /** For columns that the statement reads without naming them. Fails with 42501. */
+  requireRead(table: Table, numbers: readonly number[]): void {
+    this.#use.isRead = true;
+    requireOnColumns(
+      this.#authority,
+      table,
+      "r",
+      table.columns.filter(({ number }) => numbers.includes(number)),
+    );
+  }
+
+  /** Its privileges and policies apply to the result of `table`. */
+  get #authority(): Authority | undefined {
+    return this.#view === undefined ? this.binding.authority : this.#view.authority;
+  }
+
+  #commands(command: PolicyCommand): readonly PolicyCommand[] {
+    return this.#use.isRead ? [command, "select"] : [command];
+  }
+
+  /** Call it after binding all that may read the target's columns. Undefined: no policy applies. */
+  policyCheck(table: Table, command: PolicyCommand, checked: CheckedRow = "new"): PolicyCheck | undefined {
+    const { binding } = this;
+    return binding.as(this.#authority, () => planPolicyCheck(binding, table, this.#commands(command), checked));
+  }
+
   update(statement: UpdateStmt): TargetRows {
     const { relation, fromClause, whereClause, targetList = [], returningClause } = statement;
     return this.#target(relation, fromClause, whereClause, targetList, returningClause?.exprs);
@@ -182,9 +232,8 @@ export class ChangeBinding {
     const { binding, scope } = this;
     const range = relation ?? {};
     const table = this.table(range);
-    const target = this.#view ?? bindTarget(binding, range, this.#operation);
+    const target = this.#view ?? bindTarget(binding, range, this.#operation, true, this.#use);
     const unread = new Set<number>();
-    const { identity, input } = this.#targetRows(target, unread);
     binding.updatedTables.push(table.oid);
     // FROM does not see the target, but everything after it does
     const others = from === undefined ? undefined : bindFrom(binding, scope, from);
@@ -199,6 +248,11 @@ export class ChangeBinding {
     scope.clause = "UPDATE";
     const shared: Computed[] = [];
     const assignments = this.#assignments(table, list, shared);
+    if (this.#operation === "DELETE") this.requireWrite(table, "d", []);
+    // RETURNING is bound after the rows have been planned.
+    if (table.hasRowSecurity === true && JSON.stringify(returning ?? []).includes('"ColumnRef":'))
+      this.#use.isRead = true;
+    const { identity, input } = this.#targetRows(target, unread);
     let node: QueryNode = others === undefined ? input : join("inner", input, others, undefined);
     if (condition !== undefined) node = { type: "filter", input: node, condition };
     const presences = otherTables.flatMap(({ isNullable, presence }) =>
@@ -226,7 +280,8 @@ export class ChangeBinding {
     const computed = [...shared, ...assignments].map(({ expression }) => expression);
     computed.push(...target.levels.flatMap((level) => level.condition ?? []));
     const read = variablesInAll(condition === undefined ? computed : [condition, ...computed]);
-    for (const { id, columnNumber } of target.variables)
+    // Policies may read any column.
+    for (const { id, columnNumber } of this.#authority?.isSubjectToPolicies(table) === true ? [] : target.variables)
       if (!read.has(id) && returned?.variables.has(id) !== true) unread.add(columnNumber);
     return {
       table,
@@ -247,15 +302,19 @@ export class ChangeBinding {
     { node, variables, levels }: BoundTarget,
     unread: ReadonlySet<number>,
   ): { readonly input: QueryNode; readonly identity: { readonly key: Variable; readonly stored: Variable } } {
+    const { binding } = this;
     const shown = (input: QueryNode): QueryNode =>
-      levels.reduce(
-        (rows, { condition }): QueryNode =>
-          condition === undefined ? rows : { type: "filter", input: rows, condition },
-        input,
-      );
+      levels.reduce((rows, { view, condition }): QueryNode => {
+        const filtered: QueryNode = condition === undefined ? rows : { type: "filter", input: rows, condition };
+        return isOn(view, "security_barrier") ? barrier(binding, filtered) : filtered;
+      }, input);
     if (node.type === "scan") {
       const table = this.#isRecheck ? givenRowsTable(node.table) : node.table;
-      return { input: shown({ ...node, table, unread }), identity: node.identity };
+      const commands = this.#commands(this.#operation === "DELETE" ? "delete" : "update");
+      const rows = binding.as(this.#authority, () =>
+        visibleRows(binding, { ...node, table, unread }, node.table, commands),
+      );
+      return { input: shown(rows), identity: node.identity };
     }
     if (this.instead === undefined) throw new TypeError("the target of a DML statement must be a table");
     const bytea = this.binding.type("bytea");
@@ -301,6 +360,12 @@ export class ChangeBinding {
         isWholeColumn: indirection === undefined,
       });
     }
+    if (found.size > 0)
+      this.requireWrite(
+        table,
+        "w",
+        [...found.keys()].map((number) => ({ number })),
+      );
     return [...found.values()];
   }
 
@@ -394,7 +459,14 @@ export class ChangeBinding {
     this.scope.tables = scope.tables;
     const update = this.rowUpdate(table, targetList, row, whereClause);
     this.scope.tables = before;
-    return update;
+    this.#use.isRead = true; // the arbiter index reads it
+    const check = this.policyCheck(table, "update", "conflict");
+    if (check === undefined) return update;
+    const evaluate: ConflictUpdate["evaluate"] = async (stored, execution) => {
+      await check(stored, execution); // before WHERE, which could otherwise reveal a hidden row
+      return await update.evaluate(stored, execution);
+    };
+    return { ...update, evaluate };
   }
 
   /** SET and WHERE over rows with the layout `row`, whose names are in the current scope. */
@@ -474,7 +546,7 @@ export class ChangeBinding {
     const { binding } = this;
     const scope = new NameScope(undefined);
     scope.ctes = this.scope.ctes;
-    const target = bindTarget(binding, relation, "INSERT");
+    const target = bindTarget(binding, relation, "INSERT", true, this.#use);
     const excluded = hasExcluded
       ? bindTarget(binding, { ...relation, alias: { aliasname: "excluded" } }, "INSERT")
       : undefined;

@@ -19,7 +19,11 @@ export function withCheckOptions(
   const levels = checkOptions(target);
   if (levels.length === 0) return returning;
   const checks = levels.map(({ view, condition }) => ({ view, ...rowExpression(binding, condition, row) }));
-  const mayShowRow = binding.context.authority?.has(target.base, "r") !== false;
+  const { authority } = binding.context;
+  const { base } = target;
+  const mayShowRow =
+    authority === undefined ||
+    (authority.has(base, "r") && !(base.kind === "table" && authority.isSubjectToPolicies(base)));
   return {
     columns: returning?.columns,
     variables: new Set([...(returning?.variables ?? []), ...variablesInAll(levels.map(({ condition }) => condition))]),

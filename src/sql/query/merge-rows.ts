@@ -2,15 +2,20 @@
  * Plans the read side of MERGE: the join of source and target, and the expressions of the WHEN clauses.
  * Source  PostgreSQL 15, the page on MERGE; src/backend/parser/parse_merge.c for the messages.
  */
+
 import type { MergeStmt, MergeWhenClause, Node } from "@pgsql/types";
 import type { Column, Table } from "../catalog/relation.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, nodesOf } from "../syntax/node-tag.ts";
+import type { Binding } from "./bind/binding.ts";
 import { bindCondition, toBoolean } from "./bind/coercion.ts";
 import { expandRow } from "./bind/expressions.ts";
 import { bindFrom, findRelation, join } from "./bind/from.ts";
+import { requireOnColumns } from "./bind/privileges.ts";
+import { visibleRows } from "./bind/row-security.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
 import { assign, type ChangeBinding, columnsOf } from "./change-rows.ts";
+import { type PolicyCheck, planPolicyCheck } from "./policy-checks.ts";
 import { type ConflictUpdate, DEFAULT_VALUE, type InsertRows, type RowExpression } from "./query-plan.ts";
 import { rowExpression } from "./row-expressions.ts";
 import { mapInOrder } from "./run/operator.ts";
@@ -22,7 +27,14 @@ export interface MergeRows extends InsertRows {
   readonly clauses: readonly MergeClause[];
 }
 
-export type MergeClause = { readonly isMatched: boolean; readonly condition: RowExpression | undefined } & MergeAction;
+export type MergeClause = { readonly isMatched: boolean; readonly condition: RowExpression | undefined } & MergeAction &
+  MergeChecks;
+
+/** The policies for the matched row, and for the row that is written. */
+interface MergeChecks {
+  readonly checkStored?: PolicyCheck | undefined;
+  readonly checkNew?: PolicyCheck | undefined;
+}
 
 type MergeAction =
   | { readonly operation: "DELETE" | "NOTHING" }
@@ -64,10 +76,26 @@ export function planMergeRows(statement: MergeStmt, change: ChangeBinding): Merg
     scope.clause = "MERGE WHEN conditions";
     const own =
       when.condition && toBoolean(binding, binding.binders.expression(binding, scope, when.condition), "WHEN");
-    return { isMatched, condition: own && rowExpression(binding, own, row), ...actionOf(when, change, table, row) };
+    const action = actionOf(when, change, table, row);
+    if (action.operation === "INSERT") change.requireWrite(table, "a", action.columns);
+    if (action.operation === "DELETE") change.requireWrite(table, "d", []);
+    if (action.operation === "NOTHING") requireOnColumns(binding.authority, table, "r");
+    const checks = checksOf(binding, table, action);
+    return { isMatched, condition: own && rowExpression(binding, own, row), ...action, ...checks };
   });
   const kind = clauses.some(({ operation }) => operation === "INSERT") ? "left" : "inner";
-  return { table, clauses, ...change.planRows(join(kind, source, target.node, condition), row) };
+  const visible = visibleRows(binding, target.node, table, ["select"]);
+  return { table, clauses, ...change.planRows(join(kind, source, visible, condition), row) };
+}
+
+function checksOf(binding: Binding, table: Table, { operation }: MergeAction): MergeChecks {
+  if (operation === "NOTHING") return {};
+  if (operation === "INSERT") return { checkNew: planPolicyCheck(binding, table, ["insert"], "new") };
+  if (operation === "DELETE") return { checkStored: planPolicyCheck(binding, table, ["delete"], "merge") };
+  return {
+    checkStored: planPolicyCheck(binding, table, ["update"], "merge"),
+    checkNew: planPolicyCheck(binding, table, ["update", "select"], "new"),
+  };
 }
 
 function checkSyntax({ returningClause, withClause }: MergeStmt, whens: readonly MergeWhenClause[]): void {

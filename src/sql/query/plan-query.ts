@@ -15,6 +15,7 @@ import type { Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
 import { mapSubqueries } from "./bound/expression.ts";
 import { withinSteps } from "./bound/planning-steps.ts";
 import { idsOf } from "./bound/query-node.ts";
+import { withoutIdleBarriers } from "./plan/barriers.ts";
 import { inlineCtes } from "./plan/inline-ctes.ts";
 import { orderJoins } from "./plan/join-order.ts";
 import { Planner } from "./plan/planner.ts";
@@ -56,11 +57,14 @@ function planBound(binding: Binding, { node, columns }: BoundQuery): OperatorPla
   };
 }
 
-const rewrite = (node: QueryNode, planner: Planner): QueryNode => orderJoins(pushDown(inlineCtes(node)), planner);
+function rewrite(binding: Binding, node: QueryNode, planner: Planner): QueryNode {
+  const pushed = pushDown(inlineCtes(node));
+  return orderJoins(binding.hasBarrier ? withoutIdleBarriers(pushed) : pushed, planner);
+}
 
 export function planNode(binding: Binding, node: QueryNode, columns: readonly Variable[]): Operator {
   const planner = new Planner(binding.context);
-  const { operator } = planner.plan(rewrite(node, planner), { needed: idsOf(columns), frame: undefined });
+  const { operator } = planner.plan(rewrite(binding, node, planner), { needed: idsOf(columns), frame: undefined });
   return planner.ordered(operator, columns);
 }
 
@@ -70,7 +74,7 @@ export function expressionPlanner(
   variables: readonly Variable[],
 ): { readonly layout: RowLayout; readonly prepare: (e: Expression) => Expression } {
   const planner = new Planner(binding.context);
-  const prepare = (e: Expression): Expression => mapSubqueries(e, (query) => rewrite(query, planner));
+  const prepare = (e: Expression): Expression => mapSubqueries(e, (query) => rewrite(binding, query, planner));
   return { layout: planner.layoutOf({ variables }, undefined), prepare };
 }
 

@@ -4,7 +4,9 @@
  * Source  PostgreSQL 15, the page on CREATE VIEW; rewriteTargetView() in src/backend/rewrite/rewriteHandler.c for the
  *         messages.
  */
+
 import type { RangeVar, SelectStmt } from "@pgsql/types";
+import type { Authority } from "../catalog/authority.ts";
 import type { Column, Table, View } from "../catalog/relation.ts";
 import type { RowOperation } from "../catalog/trigger.ts";
 import { SqlError } from "../sql-error.ts";
@@ -13,6 +15,7 @@ import { parseStatements } from "../syntax/parse-statement.ts";
 import type { Binding } from "./bind/binding.ts";
 import { bindCondition, resolveUnknown } from "./bind/coercion.ts";
 import { bindTable, findRelation } from "./bind/from.ts";
+import { guardReads, requireOnColumns, type TargetUse, withViewOwner } from "./bind/privileges.ts";
 import { NameScope, type ScopeColumn, type ScopeTable } from "./bind/scope.ts";
 import { bindTargets } from "./bind/select.ts";
 import type { Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
@@ -20,6 +23,8 @@ import type { Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
 export interface BoundTarget {
   /** Where the rows are written: a table, or a view with INSTEAD OF triggers. */
   readonly base: Table | View;
+  /** Its privileges and policies apply to `base`. */
+  readonly authority: Authority | undefined;
   /** The rows of `base`, without the conditions of the views. */
   readonly node: QueryNode;
   /** One for each column of `base`. */
@@ -32,6 +37,8 @@ export interface BoundTarget {
 
 export interface ViewLevel {
   readonly view: View;
+  /** Needs the privileges on the view. */
+  readonly authority: Authority | undefined;
   readonly condition: Expression | undefined;
   readonly columns: readonly ScopeColumn[];
 }
@@ -45,17 +52,18 @@ export function bindTarget(
   range: RangeVar,
   operation: RowOperation,
   usesTriggers = true,
+  use: TargetUse = { isRead: false },
 ): BoundTarget {
   const { schemaname, relname = "", location } = range;
   // Only `bindTable` accepts other relations than these two.
   const relation = findRelation(binding, schemaname, relname, location) as Table | View;
   if (relation.kind === "view" && !(usesTriggers && hasInsteadTrigger(relation, operation)))
-    return throughView(binding, relation, range, operation, usesTriggers);
-  const { node, tables } = bindTable(binding, new NameScope(undefined), range);
+    return throughView(binding, relation, range, operation, usesTriggers, use);
+  const { node, tables } = bindTable(binding, new NameScope(undefined), range, use);
   const variables = (tables[0]?.columns ?? []).flatMap(({ expression: e }) =>
     e.type === "variable" ? e.variable : [],
   );
-  return { base: relation, node, variables, tables, levels: [] };
+  return { base: relation, authority: binding.authority, node, variables, tables, levels: [] };
 }
 
 function throughView(
@@ -64,13 +72,14 @@ function throughView(
   { alias }: RangeVar,
   operation: RowOperation,
   usesTriggers: boolean,
+  use: TargetUse,
 ): BoundTarget {
   const { sql, searchPath } = view.query;
   const select = as(parseStatements(sql)[0]?.node, "SelectStmt") ?? {};
   const reject = (reason: string): SqlError => notUpdatable(view, operation, reason);
   const reason = reasonOfSyntax(binding, view, select);
   if (reason !== undefined) throw reject(reason);
-  const { inner, condition, targets } = binding.within(sql, searchPath, () => {
+  const bind = () => {
     const inner = bindTarget(binding, as(select.fromClause?.[0], "RangeVar") ?? {}, operation, usesTriggers);
     const scope = new NameScope(undefined);
     scope.tables = inner.tables;
@@ -78,7 +87,8 @@ function throughView(
     const found = reasonOfCalls(scope) ?? (operation === "DELETE" ? undefined : reasonOfColumns(scope, targets));
     if (found !== undefined) throw reject(found);
     return { inner, targets, condition: bindCondition(binding, scope, select.whereClause, "WHERE") };
-  });
+  };
+  const { inner, condition, targets } = withViewOwner(binding, view, () => binding.within(sql, searchPath, bind));
   const aliases = namesOf(alias?.colnames);
   const columns = targets.map(({ expression }, i) => ({
     name: aliases[i] ?? view.columns[i]?.name ?? "",
@@ -86,7 +96,32 @@ function throughView(
   }));
   const schema = alias === undefined ? binding.catalog.schemaOf(view.schema)?.name : undefined;
   const tables = [{ name: alias?.aliasname ?? view.name, schema, columns, hasPlainColumns: true }];
-  return { ...inner, tables, levels: [...inner.levels, { view, condition, columns }] };
+  guardReads(
+    binding,
+    view,
+    columns.map(({ expression }) => expression),
+    use,
+  );
+  return { ...inner, tables, levels: [...inner.levels, { view, authority: binding.authority, condition, columns }] };
+}
+
+/** Checks the privilege on each view and on `base`. `positions`: of the written columns in `base`. */
+export function requireThroughViews(
+  target: BoundTarget,
+  privilege: "a" | "w" | "d",
+  positions: readonly number[],
+): void {
+  for (const { view, authority, columns } of target.levels.toReversed()) {
+    const written = view.columns.filter((_, i) => positions.includes(basePosition(target, columns[i]?.expression)));
+    requireOnColumns(authority, view, privilege, written);
+  }
+  const { authority, base } = target;
+  requireOnColumns(
+    authority,
+    base,
+    privilege,
+    positions.flatMap((position) => base.columns[position] ?? []),
+  );
 }
 
 /** Considers only the view itself, not whether its base relation is updatable. */

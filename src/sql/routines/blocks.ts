@@ -2,7 +2,9 @@
  * PL/pgSQL blocks: their variables and exception handlers; and COMMIT and ROLLBACK.
  * Source  PostgreSQL 15, sections 43.6.8 and 43.8 of its documentation.
  */
+
 import { limitErrorOf } from "../budget/budget.ts";
+import { withoutHiddenRows } from "../execution/hidden-rows.ts";
 import { changeSetting, formatSetting } from "../execution/transaction-settings.ts";
 import { andThen, awaited, type Coroutine, runCoroutine } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";
@@ -73,7 +75,7 @@ function guarded(
       const outcome = body(frame);
       jump = outcome instanceof Promise ? yield* awaited(outcome) : outcome;
     } catch (thrown) {
-      const [error, { place }] = [limitErrorOf(thrown) ?? thrown, frame];
+      const [error, { place }] = [limitErrorOf(thrown) ?? withoutHiddenRows(thrown, frame.stack.session), frame];
       try {
         yield* subtransactions.rollBack(subtransaction);
       } catch {

@@ -8,7 +8,7 @@
  */
 
 import type { CallStmt, DoStmt, Node } from "@pgsql/types";
-import { isOutput, type Routine, unknownLanguage } from "../catalog/routine.ts";
+import { isOutput, type Routine, TRIGGER_TYPE, unknownLanguage } from "../catalog/routine.ts";
 import type { StatementDescription } from "../contract/sql-session.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import type { RunOptions, SessionContext, SessionExecution, SessionRoutines } from "../execution/session-context.ts";
@@ -249,6 +249,9 @@ function asRoutine(session: SessionContext, routine: Routine, run: () => MaybePr
     }
   }
   const start = (): MaybePromise<Frame> => runCoroutine(withSettings());
+  // DDL binds defaults and index expressions without privileges, and then evaluates them.
+  if (routine.isSecurityDefiner && routine.acl !== undefined && routine.resultType !== TRIGGER_TYPE)
+    session.roles.authority.require(routine, "X", routine.routineKind);
   return routine.isSecurityDefiner ? session.roles.runAs(routine.owner, start) : start();
 }
 

@@ -4,11 +4,14 @@
  */
 
 import type { Node } from "@pgsql/types";
+import { newSerial } from "../../access/entry-updates.ts";
 import { withdrawChecks } from "../catalog/announced-checks.ts";
 import { CatalogChange, CatalogLockNeeded } from "../catalog/catalog-change.ts";
 import { type DdlLock, waitingLock, withDdlLocks } from "../catalog/ddl-locks.ts";
 import { isTemporary, type Relation, TEMPORARY_SCHEMA } from "../catalog/relation.ts";
 import { DdlContext, type DdlOptions } from "../ddl/ddl-context.ts";
+import { withPrivileges } from "../ddl/privileges/ddl-checks.ts";
+import { RoleChanges } from "../ddl/privileges/role-changes.ts";
 import { nameOfDdl, preservingReferences } from "../ddl/run-ddl.ts";
 import { listDeferred } from "../dml/trigger-events.ts";
 import type { ConstraintChecks } from "../execution/constraint-checks.ts";
@@ -22,6 +25,7 @@ import { readOnly } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import { assignmentOf } from "../utility/utility.ts";
 import type { SqlNotice } from "../values/sql-row.ts";
 
 export interface DdlRunner {
@@ -42,6 +46,7 @@ interface DdlAttempt<T> {
   readonly change: CatalogChange;
   readonly sequences: NewSequences;
   readonly execution: SessionExecution;
+  readonly roles: RoleChanges;
 }
 
 export async function executeDdl<T>(
@@ -54,6 +59,7 @@ export async function executeDdl<T>(
 ): Promise<T> {
   if (block.isReadOnly) throw readOnly(nameOfDdl(statement.node));
   const { services, database } = runner.session;
+  if (namesRoles(statement.node)) await runner.session.roles.refresh();
   let sent = 0;
   const attempt = (lock: DdlLock | undefined): Promise<DdlAttempt<T>> => {
     let count = 0;
@@ -67,7 +73,7 @@ export async function executeDdl<T>(
   const unlocked = mayBeTemporary(runner.setup, block, statement.node)
     ? await attempt(undefined).catch(ignoreLockNeeded)
     : undefined;
-  const { result, change, sequences, execution } =
+  const { result, change, sequences, execution, roles } =
     unlocked ??
     (await (block.level === "read-committed"
       ? withDdlLocks(block.transaction, attempt, (plain) => services.leases.revoke(database.oid, plain))
@@ -77,10 +83,21 @@ export async function executeDdl<T>(
   await change.finish();
   const duplicate = await change.statement.finish();
   if (duplicate !== undefined) throw execution.work.duplicateOf(duplicate);
-  block.state = { ...block.state, draft: change.draft, temporary: change.temporary };
+  block.state = {
+    ...block.state,
+    draft: change.draft,
+    temporary: change.temporary,
+    roles: roles.draft ?? block.state.roles,
+  };
   await runner.constraints.afterStatement(execution.work.takeChecks(), block);
   return result;
 }
+
+/** Another node may have created a role a moment ago. */
+const namesRoles = (node: Node): boolean =>
+  /Role|Owne|Grant|DefaultPrivileges|Policy/.test(tagOf(node)) ||
+  as(node, "CreateSchemaStmt")?.authrole !== undefined ||
+  (as(node, "RenameStmt")?.renameType ?? as(node, "CommentStmt")?.objtype) === "OBJECT_ROLE";
 
 function ignoreLockNeeded(error: unknown): undefined {
   if (!(error instanceof CatalogLockNeeded)) throw error;
@@ -139,16 +156,24 @@ async function attemptDdl<T>(
     // Above READ COMMITTED the transaction's snapshot may be older than the table lock.
     newStatement: () => block.transaction.statement(block.level !== "read-committed"),
   });
+  const { authority } = session.roles;
+  const roles = new RoleChanges(authority, {
+    client: session.roles,
+    settingOf: (set) => assignmentOf(session, set),
+    newSerial: () => newSerial(services.random),
+  });
   const ddl = new DdlContext({
     change,
     plan: context(),
     text: statement.text,
     user,
-    authority: session.roles.authority,
     settings: session.settings,
+    authority,
+    roles,
     rows,
     execution,
     notice,
   });
-  return { result: await preservingReferences(ddl, work), change, sequences, execution };
+  const result = await preservingReferences(ddl, () => withPrivileges(ddl, statement.node, () => work(ddl)));
+  return { result, change, sequences, execution, roles };
 }

@@ -23,6 +23,7 @@ import type {
   SqlSessionOptions,
   StatementDescription,
 } from "../contract/sql-session.ts";
+import { withoutHiddenRows } from "../execution/hidden-rows.ts";
 import { internalError } from "../execution/notices.ts";
 import { SessionActivity } from "../execution/session-activity.ts";
 import type { RunOptions, SessionContext, SharedServices } from "../execution/session-context.ts";
@@ -618,7 +619,8 @@ export class Session implements SqlSession, SessionContext {
     );
   }
 
-  #errorOf(error: unknown): SqlError {
+  #errorOf(thrown: unknown): SqlError {
+    const error = withoutHiddenRows(thrown, this);
     this.fail();
     if (isCoreError(error)) return storageError(error);
     if (!(error instanceof SqlError)) return limitErrorOf(error) ?? internalError(this, error);

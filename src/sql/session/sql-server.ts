@@ -35,6 +35,7 @@ import { storageError } from "../storage/storage-errors.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
 import { systemCatalog } from "../system/system-catalog.ts";
 import { QueryThreads } from "../threads/query-threads.ts";
+import { checkAdmission } from "./admission.ts";
 import { Session } from "./session.ts";
 import { COUNTER_MAX, isSessionOf, sessionId } from "./session-id.ts";
 
@@ -119,6 +120,12 @@ export class LocalSqlServer implements SqlServer {
       cancelKey: this.#services.random.below(2 ** 31),
       closed: () => this.#sessions.delete(processId),
     });
+    try {
+      checkAdmission(session, this.#sessions.values());
+    } catch (error) {
+      await session.close();
+      throw error;
+    }
     this.#sessions.set(processId, session);
     return session;
   }

@@ -101,7 +101,7 @@ export class StatementRunner implements StatementServices {
     usesCachedCatalog = false,
   ): Promise<StatementDescription> {
     if (!isPlannable(statement.node)) return { parameterTypes: [], columns: undefined };
-    this.session.permissions?.require("read", this.session.database.name);
+    this.session.roles.requireClass("read", this.session.database.name);
     const block = this.session.begin();
     const { plans, pause } = this.session.services;
     // Yield to the event loop between decoding a large parse tree, scanning it, planning it and running it.
@@ -307,10 +307,10 @@ export class StatementRunner implements StatementServices {
     { statement, parameterTypes, description: described }: DirectStatement,
     read: ParameterReader,
   ): MaybePromise<DirectResult | undefined> {
-    const { services, database, settings, permissions } = this.session;
+    const { services, database, settings, roles } = this.session;
     const catalog = this.setup.newestCatalog();
     if (statement === undefined || catalog === undefined) return undefined;
-    if (permissions?.allows("read", database.name) === false) return undefined;
+    if (!roles.allowsClass("read", database.name)) return undefined;
     const planned = this.#plans.get(statement, catalog, parameterTypes, described);
     if (planned?.type !== "query" || !planned.plan.isDirect) return undefined;
     const { plan } = planned;
@@ -454,7 +454,12 @@ export class StatementRunner implements StatementServices {
     const fenced = this.session.advisoryLocks.fence(block);
     if (fenced !== undefined) yield* awaited(fenced);
     try {
-      yield* awaited(block.transaction.commit());
+      const { roles } = block.state;
+      yield* awaited(
+        roles === undefined
+          ? block.transaction.commit()
+          : this.session.roles.commitWith(roles, () => block.transaction.commit()),
+      );
       if (block.changedRows !== undefined) services.analyzer.committed(database.oid, block.changedRows);
     } finally {
       if (block.transaction.hasWritten) this.#followerReads.catchUp(); // also if the outcome is unknown

@@ -200,6 +200,10 @@ export interface RoleRules {
   /** Fails unless the session may assign this value. Undefined: it resets the setting. */
   checkChange(name: "role" | "session_authorization", value: string | undefined, sessionUser: string): void;
   isSuperuser(user: string): boolean;
+  /** Whether the current user may do in this database what PostgreSQL allows only to superusers. */
+  administers(user: string): boolean;
+  /** From ALTER DATABASE and ALTER ROLE. One that is no longer valid is skipped. */
+  readonly defaults?: readonly (readonly [name: string, value: string])[];
 }
 
 /** They are assigned only together, and RESET ALL leaves them. */
@@ -265,6 +269,13 @@ export class SessionSettings {
       session: empty,
       local: empty,
     });
+    for (const [name, value] of rules.defaults ?? []) {
+      try {
+        settings = settings.set(name, value, false, false); // the role that stored it had the privilege
+      } catch (error) {
+        if (!(error instanceof SqlError)) throw error;
+      }
+    }
     for (const [name, value] of startup) settings = settings.set(name, value, false);
     const { session, initial } = settings.#state;
     return new SessionSettings({ ...settings.#state, initial: new Map([...initial, ...session]), session: empty });
@@ -306,7 +317,7 @@ export class SessionSettings {
   }
 
   /** `isLocal`: until the end of the transaction. Fails with 42704, 22023 or 55P02. */
-  set(name: string, value: string, isLocal: boolean): SessionSettings {
+  set(name: string, value: string, isLocal: boolean, isChecked = true): SessionSettings {
     const key = keyOf(name);
     const definition = byName.get(key);
     // Names with a dot are custom application settings: `SET app.tenant = '7'`.
@@ -325,6 +336,8 @@ export class SessionSettings {
     }
     if (definition?.isReadOnly === true) throw fixedSetting(definition.name);
     if (key === "role" || key === "session_authorization") return this.#withIdentity(key, value, isLocal);
+    if (key === "session_replication_role" && isChecked && !this.#state.rules.administers(this.user))
+      throw new SqlError("42501", `permission denied to set parameter "${key}"`);
     this.#checkSize(key, value);
     const checked = definition === undefined ? value : this.#check(definition, value);
     return this.#with(key, checked, isLocal);

@@ -18,6 +18,7 @@ import { columnsOf, INFORMATION_SCHEMA, PG_CATALOG, systemRelations } from "../c
 import { partitionBoundText } from "../definitions/partition-definitions.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { accessMethodOid, HEAP } from "./access-method-rows.ts";
+import { aclCell } from "./acl-text.ts";
 import { nodeTree } from "./node-tree.ts";
 import { BOOTSTRAP_USER, C_COLLATION, partOid } from "./object-ids.ts";
 import { pagesOf, tuplesOf } from "./statistics-rows.ts";
@@ -30,7 +31,7 @@ export const optionsOf = (parameters: StorageParameters | undefined): readonly s
   return list.length === 0 ? undefined : list;
 };
 
-type Owned = Pick<Relation, "oid" | "schema" | "name" | "owner" | "parameters">;
+type Owned = Pick<Relation, "oid" | "schema" | "name" | "owner" | "acl" | "parameters">;
 
 /** The columns that all kinds of relations have. */
 export function classRow(relation: Owned, relkind: string, relnatts: number, own: SystemRow): SystemRow {
@@ -39,6 +40,7 @@ export function classRow(relation: Owned, relkind: string, relnatts: number, own
     relname: relation.name,
     relnamespace: relation.schema,
     relowner: oidOfRole(relation.owner),
+    relacl: aclCell(relation.acl),
     relkind,
     relnatts,
     reltuples: -1,
@@ -72,6 +74,8 @@ function tableRow(table: Table, referenced: ReadonlySet<Oid>): SystemRow {
       constraints.some(({ type, isDeferrable }) => type === "foreign-key" || isDeferrable),
     relispopulated: materialized?.isPopulated ?? true,
     relreplident: typeof table.replicaIdentity === "number" ? "i" : (table.replicaIdentity?.charAt(0) ?? "d"),
+    relrowsecurity: table.hasRowSecurity === true,
+    relforcerowsecurity: table.forcesRowSecurity === true,
     relispartition: table.partitionOf !== undefined,
     relpartbound: table.partitionOf && ((execution) => nodeTree({ text: partitionBoundText(execution, table) })),
     relhassubclass: kind === "p" && (({ catalog }) => partitionsOf(catalog, table).length > 0),
@@ -108,7 +112,7 @@ function* classRows(catalog: Catalog): Iterable<SystemRow> {
     } else if (object.kind === "sequence") {
       yield classRow(object, "S", SEQUENCE_COLUMNS.length, { relfilenode: object.storage, relpages: 1, reltuples: 1 });
     } else if (object.kind === "composite") {
-      yield classRow(object, "c", object.fields?.length ?? 0, { reltype: object.oid });
+      yield classRow({ ...object, acl: undefined }, "c", object.fields?.length ?? 0, { reltype: object.oid });
     }
   }
 }
@@ -170,6 +174,7 @@ export function attributeRow(relation: Oid, column: Attribute, type: SqlType): S
     attisdropped: false,
     attislocal: true,
     attcollation: collationOid(type, column.collation),
+    attacl: aclCell(column.acl),
   };
 }
 

@@ -1,8 +1,11 @@
 /** Schemas, databases, tablespaces, languages and collations. */
+
 import { builtins } from "../catalog/builtin-names.ts";
 import { oidOfRole } from "../catalog/roles.ts";
 import { INFORMATION_SCHEMA, PG_CATALOG, PG_TOAST } from "../catalog/system-relations.ts";
+import { aclCell } from "./acl-text.ts";
 import { BOOTSTRAP_USER, classOid, DEFAULT_TABLESPACE } from "./object-ids.ts";
+import { databasesOf } from "./role-rows.ts";
 import { type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
 import { objectsOf } from "./type-rows.ts";
 
@@ -15,12 +18,13 @@ export const LANGUAGES = { internal: 12, c: 13, sql: 14, plpgsql: 13_561 } as co
 /** psql lists only languages that have a handler. */
 const PLPGSQL_HANDLER = 13_558;
 
-async function databaseRows({ execution }: SystemCall): Promise<readonly SystemRow[]> {
-  const { services, settings } = execution.owner;
-  return (await services.store.databases()).map(({ oid, name, owner }) => ({
+async function databaseRows(call: SystemCall): Promise<readonly SystemRow[]> {
+  const { settings } = call.execution.owner;
+  return (await databasesOf(call)).map(({ oid, name, owner, acl }) => ({
     oid,
     datname: name,
     datdba: oidOfRole(owner),
+    datacl: aclCell(acl),
     encoding: UTF8,
     datlocprovider: "c",
     datallowconn: true,
@@ -47,10 +51,6 @@ const collationRows = (): readonly SystemRow[] =>
     };
   });
 
-/** pg_dump leaves the schema `public` out only if it has this owner, as in a new database of PostgreSQL. */
-const PUBLIC_SCHEMA = 2_200;
-const DATABASE_OWNER = "pg_database_owner";
-
 export const clusterPart: SystemPart = {
   builtinRows: {
     pg_namespace: () =>
@@ -74,15 +74,16 @@ export const clusterPart: SystemPart = {
   },
   rows: {
     pg_namespace: (catalog) =>
-      objectsOf(catalog).flatMap(({ kind, oid, name, owner }) => {
-        const isInitial = oid === PUBLIC_SCHEMA && owner === "althing";
-        return kind === "schema" ? { oid, nspname: name, nspowner: oidOfRole(isInitial ? DATABASE_OWNER : owner) } : [];
-      }),
+      objectsOf(catalog).flatMap((it) =>
+        it.kind === "schema"
+          ? { oid: it.oid, nspname: it.name, nspowner: oidOfRole(it.owner), nspacl: aclCell(it.acl) }
+          : [],
+      ),
   },
   liveRows: {
     pg_database: databaseRows,
-    pg_shdescription: async ({ execution }) =>
-      (await execution.owner.services.store.databases()).flatMap(({ oid, comment }) =>
+    pg_shdescription: async (call) =>
+      (await databasesOf(call)).flatMap(({ oid, comment }) =>
         comment === undefined ? [] : { objoid: oid, classoid: classOid("pg_database"), description: comment },
       ),
   },

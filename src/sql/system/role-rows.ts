@@ -1,76 +1,134 @@
-/** The users of the cluster and the owners of objects as roles. All are superusers. */
-import { oidOfRole } from "../catalog/roles.ts";
-import {
-  type SystemCall,
-  type SystemFunction,
-  type SystemPart,
-  type SystemRow,
-  systemFunction,
-} from "./system-part.ts";
+/**
+ * Roles, their memberships and settings.
+ *
+ * role-rows/verifiers. `pg_authid` and `pg_shadow` show a password verifier only to a superuser whose client could also
+ *     replace that password. The others are secrets of the cluster.
+ */
+import { isOnlyForSql, type SqlRole } from "../../access/sql-roles.ts";
+import { CLUSTER, databaseRange, databasesIn, type SqlDatabase } from "../catalog/catalog-store.ts";
+import { oidOfRole, plainRole } from "../catalog/roles.ts";
+import { SqlError } from "../sql-error.ts";
+import { classOid } from "./object-ids.ts";
+import { type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
 
-const roleNames = ({ execution: { owner } }: SystemCall): readonly string[] =>
-  owner.roles.catalog.list().map(({ name }) => name);
+/** As the statement sees them, with the changes of its transaction. */
+export const databasesOf = ({ execution }: SystemCall): Promise<readonly SqlDatabase[]> =>
+  databasesIn(execution.reads.scan(databaseRange(CLUSTER)));
 
-const roleRows = (call: SystemCall): readonly SystemRow[] =>
-  roleNames(call).map((rolname) => {
-    const isUser = !rolname.startsWith("pg_");
-    return {
-      oid: oidOfRole(rolname),
-      rolname,
-      rolsuper: isUser,
-      rolinherit: true,
-      rolcreaterole: false,
-      rolcreatedb: isUser,
-      rolcanlogin: isUser,
-      rolreplication: false,
-      rolbypassrls: false,
-      rolconnlimit: -1,
-    };
-  });
+const known = new WeakMap<SystemCall, ReadonlyMap<number, SqlRole>>();
 
-const userRows = (call: SystemCall): readonly SystemRow[] =>
-  roleNames(call)
-    .filter((name) => !name.startsWith("pg_"))
-    .map((usename) => ({
-      usename,
-      usesysid: oidOfRole(usename),
-      usecreatedb: true,
-      usesuper: true,
-      userepl: false,
-      usebypassrls: false,
-      passwd: "********",
-    }));
-
-const names = new WeakMap<SystemCall, ReadonlyMap<number, string>>();
-
-export function roleName(call: SystemCall, oid: number): string {
-  let known = names.get(call);
-  if (known === undefined) {
-    const all = [...roleNames(call), ...Array.from(call.catalog.objects(), ({ owner }) => owner)];
-    names.set(call, (known = new Map([...new Set(all)].map((name) => [oidOfRole(name), name]))));
-  }
-  return known.get(oid) ?? `unknown (OID=${oid})`;
+/** By OID. A guest or a removed user may own objects under a name that is no role; it is listed too. */
+export function rolesOf(call: SystemCall): ReadonlyMap<number, SqlRole> {
+  let roles = known.get(call);
+  if (roles !== undefined) return roles;
+  const { owner } = call.execution;
+  const owners = new Set([owner.database.owner, ...Array.from(call.catalog.objects(), (object) => object.owner)]);
+  const listed = new Map(owner.roles.catalog.list().map((role) => [role.name, role]));
+  for (const name of owners) if (!listed.has(name)) listed.set(name, plainRole(name));
+  roles = new Map([...listed.values()].map((role) => [oidOfRole(role.name), role]));
+  known.set(call, roles);
+  return roles;
 }
 
-const OBJECTS = "table sequence schema database function type language tablespace any_column".split(" ");
+export const roleName = (call: SystemCall, oid: number): string =>
+  rolesOf(call).get(oid)?.name ?? `unknown (OID=${oid})`;
 
-const privilegeFunctions = (name: string, lists: readonly string[]): readonly SystemFunction[] =>
-  ["", "name, ", "oid, "].flatMap((user) =>
-    lists.map((list) => systemFunction(`${name}(${user}${list}, text) bool`, () => true)),
+const configOf = (values: SqlDatabase["settings"]): readonly string[] | undefined =>
+  values?.map(([name, value]) => `${name}=${value}`);
+
+/** With the columns of both `pg_authid` and `pg_shadow`. */
+function roleRow(role: SqlRole, password: string | undefined): SystemRow {
+  const [oid, isSuperuser] = [oidOfRole(role.name), role.isSuperuser || role.isAdmin];
+  const validUntil = role.validUntil === undefined ? undefined : BigInt(role.validUntil);
+  const config = configOf(role.settings.find(({ database }) => database === 0)?.values);
+  return {
+    ...{ oid, rolname: role.name, rolsuper: isSuperuser, rolinherit: role.inherits, rolcanlogin: role.canLogin },
+    ...{ rolcreaterole: role.canCreateRole, rolcreatedb: role.canCreateDatabase, rolreplication: role.isReplication },
+    ...{ rolbypassrls: role.bypassesRowSecurity, rolconnlimit: role.connectionLimit, rolpassword: password },
+    ...{ rolvaliduntil: validUntil, rolconfig: config },
+    ...{ usesysid: oid, usename: role.name, usesuper: isSuperuser, usecreatedb: role.canCreateDatabase },
+    ...{ userepl: role.isReplication, usebypassrls: role.bypassesRowSecurity, passwd: password },
+    ...{ valuntil: validUntil, useconfig: config },
+  };
+}
+
+const publicRows = (call: SystemCall): readonly SystemRow[] =>
+  [...rolesOf(call).values()].map((role) => roleRow(role, "********"));
+
+/** role-rows/verifiers */
+function secretRows(call: SystemCall, relation: string): readonly SystemRow[] {
+  const { roles } = call.execution.owner;
+  if (!roles.authority.isSuperuser) throw new SqlError("42501", `permission denied for ${relation}`);
+  const isEditable = (role: SqlRole): boolean =>
+    isOnlyForSql(role)
+      ? !roles.isNarrowed && roles.mayConnectTo(role.connectsTo ?? "") && (role.origin === "guest" || !roles.isGuest)
+      : roles.managesUsers && !roles.isNested;
+  return [...rolesOf(call).values()].map((role) => roleRow(role, isEditable(role) ? role.verifier : undefined));
+}
+
+const canLogIn = (row: SystemRow): boolean => row["rolcanlogin"] === true;
+
+function membershipsOf(call: SystemCall): readonly (SqlRole["memberOf"][number] & { readonly member: string })[] {
+  const { catalog } = call.execution.owner.roles;
+  return catalog.list().flatMap((role) => catalog.membershipsOf(role).map((it) => ({ ...it, member: role.name })));
+}
+
+function groupRows(call: SystemCall): readonly SystemRow[] {
+  const members = Map.groupBy(membershipsOf(call), ({ role }) => role);
+  return [...rolesOf(call)].flatMap(([grosysid, { name, canLogin }]) =>
+    canLogin ? [] : { groname: name, grosysid, grolist: (members.get(name) ?? []).map((it) => oidOfRole(it.member)) },
   );
+}
+
+async function settingRows(call: SystemCall): Promise<readonly SystemRow[]> {
+  const databases = await databasesOf(call);
+  const exists = (database: number): boolean => database === 0 || databases.some(({ oid }) => oid === database);
+  return [
+    ...databases.flatMap(({ oid, settings = [] }) =>
+      settings.length === 0 ? [] : { setdatabase: oid, setrole: 0, setconfig: configOf(settings) },
+    ),
+    ...[...rolesOf(call)].flatMap(([setrole, { settings }]) =>
+      settings.flatMap(({ database, values }) =>
+        exists(database) ? { setdatabase: database, setrole, setconfig: configOf(values) } : [],
+      ),
+    ),
+  ];
+}
+
+async function applicableRows(call: SystemCall): Promise<readonly SystemRow[]> {
+  const { roles, database } = call.execution.owner;
+  const owner = (await databasesOf(call)).find(({ oid }) => oid === database.oid)?.owner ?? database.owner;
+  return [...membershipsOf(call), { member: owner, role: "pg_database_owner", hasAdminOption: false }]
+    .filter(({ member }) => roles.authority.hasPrivilegesOf(member))
+    .map((it) => ({ grantee: it.member, role_name: it.role, is_grantable: it.hasAdminOption ? "YES" : "NO" }));
+}
 
 export const rolePart: SystemPart = {
   liveRows: {
-    pg_authid: roleRows,
-    pg_roles: (call) => roleRows(call).map((row) => ({ ...row, rolpassword: "********" })),
-    pg_user: userRows,
-    pg_shadow: userRows,
+    pg_authid: (call) => secretRows(call, "table pg_authid"),
+    pg_shadow: (call) => secretRows(call, "view pg_shadow").filter(canLogIn),
+    pg_roles: publicRows,
+    pg_user: (call) => publicRows(call).filter(canLogIn),
+    pg_group: groupRows,
+    pg_auth_members: (call) =>
+      membershipsOf(call).map(({ role, member, grantor, hasAdminOption }) => ({
+        roleid: oidOfRole(role),
+        member: oidOfRole(member),
+        grantor: oidOfRole(grantor),
+        admin_option: hasAdminOption,
+      })),
+    pg_db_role_setting: settingRows,
+    pg_shdescription: (call) =>
+      [...rolesOf(call)].flatMap(([objoid, { comment }]) =>
+        comment === undefined ? [] : { objoid, classoid: classOid("pg_authid"), description: comment },
+      ),
+    "information_schema.enabled_roles": (call) =>
+      [...rolesOf(call).values()].flatMap(({ name }) =>
+        call.execution.owner.roles.authority.hasPrivilegesOf(name) ? { role_name: name } : [],
+      ),
+    "information_schema.applicable_roles": applicableRows,
+    "information_schema.administrable_role_authorizations": async (call) =>
+      (await applicableRows(call)).filter((row) => row["is_grantable"] === "YES"),
   },
-  functions: [
-    systemFunction("pg_get_userbyid(oid) name", roleName),
-    ...OBJECTS.flatMap((kind) => privilegeFunctions(`has_${kind}_privilege`, ["text", "oid"])),
-    ...privilegeFunctions("has_column_privilege", ["text, text", "text, int2", "oid, text", "oid, int2"]),
-    ...privilegeFunctions("pg_has_role", ["name", "oid"]),
-    systemFunction("acldefault(char, oid) aclitem[]", () => null),
-  ],
+  functions: [systemFunction("pg_get_userbyid(oid) name", roleName)],
 };

@@ -13,6 +13,7 @@ import { extendedStatisticsPart } from "./extended-statistics-rows.ts";
 import { extensionPart } from "./extension-rows.ts";
 import { objectPart } from "./object-functions.ts";
 import { partitionPart } from "./partition-rows.ts";
+import { privilegePart } from "./privilege-rows.ts";
 import { rolePart } from "./role-rows.ts";
 import { settingPart } from "./setting-rows.ts";
 import { sizePart } from "./size-functions.ts";
@@ -41,6 +42,7 @@ export const parts: readonly SystemPart[] = [
   extensionPart,
   partitionPart,
   objectPart,
+  privilegePart,
   rolePart,
   statementPart,
   settingPart,

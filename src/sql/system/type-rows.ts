@@ -1,4 +1,5 @@
 /** `pg_type` and `pg_enum`. The built-in rows are those of the types that Althing implements. */
+import type { Owned } from "../catalog/acl.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogObject, Oid } from "../catalog/relation.ts";
@@ -6,6 +7,7 @@ import { oidOfRole } from "../catalog/roles.ts";
 import { PG_CATALOG } from "../catalog/system-relations.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { allBuiltinTypes } from "../values/type-registry.ts";
+import { aclCell } from "./acl-text.ts";
 import { BOOTSTRAP_USER, C_COLLATION, DEFAULT_COLLATION, partOid, viewArrayOid } from "./object-ids.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
 
@@ -122,14 +124,17 @@ export function typeRow(
 export function typeRows(
   catalog: Catalog,
   oid: Oid,
-  { schema, owner }: { readonly schema: Oid; readonly owner: string },
+  { schema, owner, kind, acl }: { readonly schema: Oid; readonly owner: string } & Partial<Owned>,
   own: SystemRow = {},
 ): readonly SystemRow[] {
   const type = catalog.types.byOid(oid);
   if (type === undefined) return [];
   const array = catalog.types.byOid(type.arrayOid);
   const common = { typnamespace: schema, typowner: oidOfRole(owner) };
-  return [typeRow(type, { ...common, ...own }), ...(array === undefined ? [] : [typeRow(array, common)])];
+  return [
+    typeRow(type, { ...common, typacl: kind === "table" ? undefined : aclCell(acl), ...own }),
+    ...(array === undefined ? [] : [typeRow(array, common)]),
+  ];
 }
 
 /** The row type of a view exists only here. */

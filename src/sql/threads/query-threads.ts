@@ -304,7 +304,7 @@ class MovableQuery implements QueryRows {
       parameterTypes: this.#plan.parameterTypes.map(({ oid }) => oid),
       columnTypes: this.#plan.columns.map(({ type }) => type.oid),
       formats: this.#formats,
-      searchPath: owner.runner.setup.path,
+      searchPath: owner.roles.authority.usablePath(this.#execution.catalog, owner.runner.setup.path),
       user: owner.user,
       userNames: userNames(),
       database: { oid: owner.database.oid, name: owner.database.name },

@@ -5,6 +5,8 @@
 
 import type { RangeVar, VacuumStmt } from "@pgsql/types";
 import { leavesOf } from "../catalog/partitions.ts";
+import type { Table } from "../catalog/relation.ts";
+import { warn } from "../execution/notices.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { missingRelation } from "../execution/statement-setup.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
@@ -61,6 +63,10 @@ async function updateStatistics(session: SessionContext, ranges: readonly (Range
       .flatMap((it) => (it.kind === "table" ? leavesOf(catalog, it) : []));
     for (const table of ranges.length === 0 ? [...catalog.objects()] : requested) {
       if (table.kind !== "table") continue;
+      if (!mayAnalyze(session, table)) {
+        warn(session, "01000", `skipping "${table.name}" --- only table or database owner can analyze it`);
+        continue;
+      }
       const { reads, check, pause } = setup.execution(block, catalog, []);
       await services.analyzer.analyze(database.oid, catalog, table, {
         reads,
@@ -72,4 +78,12 @@ async function updateStatistics(session: SessionContext, ranges: readonly (Range
       block.changedRows?.delete(table.rows.storage);
     }
   });
+}
+
+/** Also a user with the permission `write` on the database. */
+function mayAnalyze({ roles, database }: SessionContext, table: Table): boolean {
+  const { authority } = roles;
+  return (
+    authority.owns(table) || authority.owns(database) || roles.catalog.holds(authority.user, "write", database.name)
+  );
 }

@@ -14,6 +14,8 @@ import type { SessionContext } from "../execution/session-context.ts";
 import { checkWritable } from "../execution/statement-permissions.ts";
 import { missingRelation } from "../execution/statement-setup.ts";
 import { quotedName } from "../functions/quote.ts";
+import { requireOnColumns } from "../query/bind/privileges.ts";
+import { isRestricted } from "../query/bind/row-security.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import type { StatementRun } from "../state/portal.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
@@ -365,6 +367,11 @@ async function openLoader(
     if (table.kind !== "table") throw new SqlError("42809", `cannot copy to ${table.kind} "${table.name}"`);
     if (table.materialized !== undefined)
       throw new SqlError("42809", `cannot copy to materialized view "${table.name}"`);
+    requireOnColumns(session.roles.authority, table, "a", copiedColumns(table, names));
+    if (isRestricted(session.roles.authority, table))
+      throw new SqlError("0A000", "COPY FROM not supported with row-level security", {
+        hint: "Use INSERT statements instead.",
+      });
     const execution = setup.execution(block, catalog, []);
     await execution.session.lockForWrites(table);
     return await new TableLoader({

@@ -1,7 +1,8 @@
 /** CREATE DATABASE and DROP DATABASE. */
 
 import type { CreatedbStmt, DropdbStmt } from "@pgsql/types";
-import { Authority } from "../catalog/authority.ts";
+import { ownedDatabase } from "../catalog/acl.ts";
+import { Authority, type AuthorityScope } from "../catalog/authority.ts";
 import { checkRole } from "../ddl/ddl-context.ts";
 import { checkSignal, sendSignal, sessionsIn } from "../execution/cluster-activity.ts";
 import { warn } from "../execution/notices.ts";
@@ -30,6 +31,9 @@ const supportedOptions: Readonly<Record<string, RegExp>> = {
   is_template: /^(false|off)$/i,
 };
 
+const authorityIn = ({ roles: { authority } }: SessionContext, database: AuthorityScope["database"]): Authority =>
+  new Authority({ ...authority.scope, database }, authority.user);
+
 export async function createDatabase(session: SessionContext, node: CreatedbStmt): Promise<string> {
   checkOutsideBlock(session, "CREATE DATABASE");
   const { dbname = "", options = [] } = node;
@@ -44,7 +48,13 @@ export async function createDatabase(session: SessionContext, node: CreatedbStmt
     else if (!Object.hasOwn(supportedOptions, defname) || supportedOptions[defname]?.test(value) !== true)
       throw notSupported(`CREATE DATABASE with ${defname.toUpperCase()} ${value}`);
   }
-  checkRole(owner, [session.user], session.roles.authority);
+  if (owner !== session.user) await session.roles.refresh();
+  const { authority } = session.roles;
+  checkRole(owner, [session.user], authority);
+  if (!authorityIn(session, { name: dbname, owner }).managesDatabase) {
+    if (!authority.role.canCreateDatabase) throw new SqlError("42501", "permission denied to create database");
+    authority.requireMember(owner);
+  }
   const isCreated = /^template[01]$/.test(template)
     ? await session.services.store.createDatabases([dbname], owner)
     : await createFromTemplate(session, template, dbname, owner);
@@ -80,6 +90,8 @@ export async function dropDatabase(
     warn(session, "00000", `database "${dbname}" does not exist, skipping`, "NOTICE");
     return "DROP DATABASE";
   }
+  const authority = authorityIn(session, database);
+  if (!authority.managesDatabase) authority.requireOwner(ownedDatabase(database));
   // FORCE is the only option.
   const terminated = options.length > 0 ? await sessionsIn(session, database.oid, 0) : [];
   for (const other of terminated) checkSignal(session, other, "terminate");

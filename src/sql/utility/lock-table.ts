@@ -4,6 +4,7 @@ import type { Node, RangeVar } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
 import { strengthsConflict } from "../../txn/lock-strength.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
+import { permissionDenied } from "../catalog/authority.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
@@ -27,6 +28,11 @@ const tableLockStrengths: readonly LockStrength[] = [
   "update", // ACCESS EXCLUSIVE
 ];
 
+/** A mode needs one of these. */
+const SHARE_PRIVILEGES = ["r"] as const;
+const EXCLUSIVE_PRIVILEGES = ["w", "d", "D"] as const;
+const ROW_EXCLUSIVE_PRIVILEGES = ["a", ...EXCLUSIVE_PRIVILEGES] as const;
+
 export async function lockTables(
   session: SessionContext,
   { relations = [], mode = 8, nowait }: { relations?: Node[]; mode?: number; nowait?: boolean },
@@ -43,7 +49,7 @@ export async function lockTables(
 
 /** `mode` is the number in the parse tree. */
 export async function lockTable(
-  { runner: { setup }, services, database }: SessionContext,
+  { runner: { setup }, services, database, roles }: SessionContext,
   block: TransactionBlock,
   range: RangeVar | undefined,
   mode: number,
@@ -54,6 +60,8 @@ export async function lockTable(
   await setup.withCurrent(block, async (catalog) => {
     const table = setup.relation(catalog, range);
     if (table === undefined) throw missingRelation(range);
+    const privileges = mode === 1 ? SHARE_PRIVILEGES : mode === 3 ? ROW_EXCLUSIVE_PRIVILEGES : EXCLUSIVE_PRIVILEGES;
+    if (!privileges.some((privilege) => roles.authority.has(table, privilege))) throw permissionDenied(table);
     if (table.kind !== "table") throw notSupported(`LOCK TABLE of a ${table.kind}`);
     if (table.materialized !== undefined && range?.relpersistence !== REFRESHED)
       throw new SqlError("42809", `cannot lock relation "${table.name}"`, {

@@ -88,6 +88,7 @@ async function runOther(
 ): Promise<StatementRun> {
   const { node } = statement;
   const bound = { parameters, parameterTypes: described?.parameterTypes.map(({ oid }) => oid) ?? [] };
+  if ("VariableSetStmt" in node && isUnknownRole(session, node.VariableSetStmt)) await session.roles.refresh();
   if ("VariableSetStmt" in node) return done(setVariable(session, node.VariableSetStmt));
   if ("VariableShowStmt" in node) return show(session, node.VariableShowStmt.name ?? "");
   if ("DiscardStmt" in node) return done(await discard(session, node.DiscardStmt.target));
@@ -135,8 +136,6 @@ async function runOther(
 const statementNames: Readonly<Record<string, string>> = {
   CreateEventTrigStmt: "CREATE EVENT TRIGGER",
   DefineStmt: "CREATE AGGREGATE, COLLATION, OPERATOR or a base type",
-  GrantStmt: "GRANT or REVOKE",
-  GrantRoleStmt: "GRANT or REVOKE",
   RuleStmt: "CREATE RULE",
 };
 
@@ -221,6 +220,13 @@ async function endAndChain(session: SessionContext, isCommit: boolean): Promise<
 
 // Settings
 
+/** Another node may have created the role a moment ago. */
+const isUnknownRole = ({ roles }: SessionContext, { name, args: [value] = [] }: VariableSetStmt): boolean =>
+  (name === "role" || name === "session_authorization") &&
+  value !== undefined &&
+  valueOf(value) !== "none" &&
+  roles.catalog.role(valueOf(value)) === undefined;
+
 function setVariable(
   session: SessionContext,
   { kind, name = "", args = [], is_local: isLocal = false }: VariableSetStmt,
@@ -244,14 +250,30 @@ function setVariable(
       return "SET";
     default: {
       if (isLocal && !session.isInBlock) warn(session, "25P01", "SET LOCAL can only be used in transaction blocks");
-      if (args.length > 1 && !/^(search_path|datestyle)$/i.test(name))
-        throw new SqlError("22023", `SET ${name} takes only one argument`);
-      const isList = name.toLowerCase() === "search_path";
-      const values = args.map((node) => valueOf(node)).map((value) => (isList ? pathItem(value) : value));
-      changeSetting(session, name, values.join(", "), isLocal);
+      changeSetting(session, name, valuesOf(name, args), isLocal);
       return "SET";
     }
   }
+}
+
+function valuesOf(name: string, args: readonly Node[]): string {
+  if (args.length > 1 && !/^(search_path|datestyle)$/i.test(name))
+    throw new SqlError("22023", `SET ${name} takes only one argument`);
+  const isList = name.toLowerCase() === "search_path";
+  return args.map((node) => (isList ? pathItem(valueOf(node)) : valueOf(node))).join(", ");
+}
+
+/** Checks the SET clause of ALTER ROLE or ALTER DATABASE. Returns the name, and no value for RESET. */
+export function assignmentOf(
+  session: SessionContext,
+  { kind, name = "", args = [] }: VariableSetStmt,
+): readonly [string, string | undefined] {
+  if (kind === "VAR_SET_MULTI") throw notSupported(`SET ${name} here`);
+  const key = canonicalName(name.toLowerCase());
+  if (kind === "VAR_RESET" || kind === "VAR_SET_DEFAULT") return [key, undefined];
+  const value = kind === "VAR_SET_CURRENT" ? formatSetting(session, name) : valuesOf(name, args);
+  session.settings.set(name, value, false);
+  return [key, value];
 }
 
 const pathItem = (name: string): string => (/^[a-z_][a-z0-9_$]*$/.test(name) ? name : quotedName(name));
@@ -338,6 +360,8 @@ async function reindex(session: SessionContext, { relation, kind }: ReindexStmt)
   if ((index ?? found) === undefined) throw missingRelation(relation);
   if (kind === "REINDEX_OBJECT_INDEX" && index === undefined)
     throw new SqlError("42809", `"${relname}" is not an index`);
+  const table = catalog.index(relname, path)?.table ?? found;
+  if (table !== undefined) session.roles.authority.requireOwner({ ...table, name: relname }, index && "index");
   const indexes = found?.kind === "table" ? found.indexes : [index];
   if (indexes.some((it) => it !== undefined && it.state !== "public"))
     throw notSupported("REINDEX of an invalid index");

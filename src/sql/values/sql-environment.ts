@@ -11,4 +11,6 @@ export interface SqlEnvironment extends ValueEnvironment {
   readonly random: Random;
   readonly kernels: Kernels;
   readonly types: SqlTypes;
+  /** `current_setting`. Only in a session's own thread. */
+  readonly setting?: (name: string, isOptional: boolean) => string | undefined;
 }

@@ -11,13 +11,15 @@
  */
 
 import type { Node, SelectStmt } from "@pgsql/types";
+import type { Authority } from "../../catalog/authority.ts";
 import { builtins } from "../../catalog/builtin-names.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
-import type { Oid } from "../../catalog/relation.ts";
+import type { Oid, Table, View } from "../../catalog/relation.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { positionOf } from "../../syntax/parse-statement.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
+import { variablesIn } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { PlanContext } from "../query-plan.ts";
 import type { BindTrace } from "./bind-trace.ts";
@@ -86,6 +88,18 @@ export class Binding {
   /** The SQL functions that are being inlined, and the parameters of the innermost one. */
   inlining: readonly Oid[] = [];
   inlinedVariables: RoutineVariables | undefined;
+  /** The privileges that apply to the relations being bound. Inside a view they are those of its owner. */
+  authority: Authority | undefined;
+  /** The views, each with the authority that refers to it, and the tables whose policies are being bound. */
+  readonly enclosing: { readonly relation: Table | View; readonly authority: Authority | undefined }[] = [];
+  /** By the id of a scan's key: checks that its rows may be locked, and returns those that may. */
+  readonly onLock: Map<number, () => QueryNode> = new Map();
+  hasBarrier = false;
+  /** The names being resolved come from the catalog, and were checked when they were stored. */
+  isStored = false;
+  /** Called for each reference to a column by its name. */
+  onReference: ((variable: Variable, location: number) => void) | undefined;
+  #guards: Map<number | Expression, () => void> | undefined;
   readonly #types = new Map<string, SqlType>();
   #variables = 0;
   #depth = 0;
@@ -94,6 +108,7 @@ export class Binding {
     this.binders = binders;
     this.context = context;
     this.catalog = context.catalog;
+    this.authority = context.authority;
     this.text = text;
     this.searchPath = context.searchPath;
     this.parameters = context.parameterTypes.map((oid) => {
@@ -118,10 +133,43 @@ export class Binding {
   }
 
   /** Records a reference to this column. */
-  recordColumn(column: Expression): Expression {
+  recordColumn(column: Expression, location?: number): Expression {
     spend();
+    this.checkGuards(column);
+    if (column.type === "variable" && location !== undefined) this.onReference?.(column.variable, location);
     if (column.type === "variable") this.context.onColumn?.(column.variable);
     return column;
+  }
+
+  /** privileges/guarded-columns. `check` is called for each reference to a variable or a view's column. */
+  guard(column: number | Expression, check: () => void): void {
+    (this.#guards ??= new Map()).set(column, check);
+  }
+
+  checkGuards(e: Expression): void {
+    if (this.#guards !== undefined) for (const column of [e, ...variablesIn(e)]) this.#guards.get(column)?.();
+  }
+
+  /** Binds with the privileges and policies of another role. */
+  as<T>(authority: Authority | undefined, work: () => T): T {
+    const before = this.authority;
+    this.authority = authority;
+    try {
+      return work();
+    } finally {
+      this.authority = before;
+    }
+  }
+
+  /** For a policy, which may read every column of its table. */
+  unguarded<T>(work: () => T): T {
+    const guards = this.#guards;
+    this.#guards = undefined;
+    try {
+      return work();
+    } finally {
+      this.#guards = guards;
+    }
   }
 
   /** Records a reference to a field of a row, if its type is a composite type or that of a table. */
@@ -204,12 +252,12 @@ export class Binding {
   /** Binds SQL text stored in the catalog: a view or an expression. */
   within<T>(text: string, searchPath: readonly string[], work: () => T): T {
     spend(200 + 4 * text.length); // it was parsed just now
-    const before = [this.text, this.searchPath] as const;
-    [this.text, this.searchPath] = [text, searchPath];
+    const before = [this.text, this.searchPath, this.isStored] as const;
+    [this.text, this.searchPath, this.isStored] = [text, searchPath, true];
     try {
       return this.nested(work);
     } finally {
-      [this.text, this.searchPath] = before;
+      [this.text, this.searchPath, this.isStored] = before;
     }
   }
 }

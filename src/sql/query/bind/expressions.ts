@@ -183,6 +183,7 @@ function bindColumn(binding: Binding, scope: NameScope, { fields = [], location 
 
 /** A whole-row reference: `SELECT t FROM t`. */
 export function wholeRow(binding: Binding, table: ScopeTable): Expression {
+  for (const { expression } of table.columns) binding.checkGuards(expression);
   const [only] = table.columns;
   if (table.value !== undefined) return table.value;
   if (table.isScalar === true && only !== undefined) return only.expression;

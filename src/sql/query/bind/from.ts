@@ -18,9 +18,11 @@ import { formOf, setFunction } from "./calls.ts";
 import { resolveUnknown, toBoolean, unify } from "./coercion.ts";
 import { columnName } from "./column-names.ts";
 import { operation } from "./operations.ts";
+import { guardReads, isOn, requireOnColumns, type TargetUse, withViewOwner } from "./privileges.ts";
 import { bindRecords, routineInFrom, transitionRows, withFields } from "./record-functions.ts";
 import { findFunction } from "./resolution.ts";
 import { resolveRoutine } from "./routine-resolution.ts";
+import { barrier, readableRows } from "./row-security.ts";
 import { type Clause, NameScope, type ScopeColumn, type ScopeTable } from "./scope.ts";
 
 export interface FromItem {
@@ -100,7 +102,8 @@ function itemScope(
  */
 export const REFRESHED = "m";
 
-export function bindTable(binding: Binding, scope: NameScope, range: RangeVar): FromItem {
+/** `target`: the statement changes the relation, and applies its policies itself. */
+export function bindTable(binding: Binding, scope: NameScope, range: RangeVar, target?: TargetUse): FromItem {
   const { relname = "", schemaname, alias, location, catalogname } = range;
   if (catalogname !== undefined && catalogname !== "" && catalogname !== binding.context.database) {
     const name = [catalogname, schemaname, relname].join(".");
@@ -129,18 +132,30 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar): 
   const relation = findRelation(binding, schemaname, relname, location);
   binding.context.onRelation?.(range, relation.oid);
   const schema = binding.catalog.schemaOf(relation.schema)?.name;
-  if (relation.kind === "view") return bindView(binding, relation as View, alias, schema);
+  const requireSelect = (): void =>
+    target === undefined ? requireOnColumns(binding.authority, relation, "r") : undefined;
+  if (relation.kind !== "table") requireSelect();
   if (relation.kind === "sequence") return bindView(binding, sequenceView(relation.oid, relname), alias, schema);
+  if (relation.kind === "view") {
+    const item = withViewOwner(binding, relation as View, () => bindView(binding, relation as View, alias, schema));
+    guardReads(binding, relation, idsInOrder(variablesOf(item.node)), target);
+    return item;
+  }
   const { materialized, partitioning, ...own } = relation as Table;
   if (materialized !== undefined && range.relpersistence === REFRESHED && range.inh === true)
     return bindView(binding, { ...own, ...materialized }, alias, schema);
   // ONLY reads the storage of a partitioned table, which is empty.
   const isOnly = partitioning !== undefined && range.inh !== true && location !== undefined;
   const node = scanOf(binding, isOnly ? own : (relation as Table), alias?.aliasname ?? relname);
+  const rows = target === undefined ? readableRows(binding, node) : node;
+  requireSelect();
+  guardReads(binding, relation, idsInOrder([...node.columns, node.identity.key]), target);
   const table = { ...tableOf(binding, alias, relname, node.columns), relation: node.table };
   const presence = node.identity.key;
-  return { node, tables: [alias === undefined ? { ...table, schema, presence } : { ...table, presence }] };
+  return { node: rows, tables: [alias === undefined ? { ...table, schema, presence } : { ...table, presence }] };
 }
+
+const idsInOrder = (variables: readonly Variable[]): readonly number[] => variables.map(({ id }) => id);
 
 function findVirtual(binding: Binding, schema: string | undefined, name: string): VirtualTable | undefined {
   const schemas = schema === undefined ? withSystemSchema(binding.searchPath) : [schema];
@@ -197,6 +212,7 @@ export function findRelation(
   location: number | undefined,
 ): Relation {
   const isQualified = schema !== undefined && schema !== "";
+  if (isQualified && !binding.isStored) binding.authority?.requireUsage(binding.catalog, schema);
   const relation = binding.catalog.relation(name, isQualified ? [schema] : binding.searchPath);
   if (relation === undefined && findVirtual(binding, isQualified ? schema : undefined, name) !== undefined)
     throw notSupported(`changing the system catalog "${name}"`);
@@ -206,7 +222,7 @@ export function findRelation(
   return relation;
 }
 
-type BoundView = Pick<View, "oid" | "name" | "query"> & {
+type BoundView = Pick<View, "oid" | "name" | "query" | "parameters"> & {
   readonly columns: readonly { readonly number: number; readonly name: string }[];
 };
 
@@ -236,7 +252,8 @@ function bindView(binding: Binding, view: BoundView, alias: Alias | undefined, s
   });
   const variables = outputs.map(({ variable }) => variable);
   const table = tableOf(binding, alias, view.name, variables);
-  const node: QueryNode = { type: "project", input: query.node, outputs };
+  const input = isOn(view, "security_barrier") ? barrier(binding, query.node) : query.node;
+  const node: QueryNode = { type: "project", input, outputs };
   return withPresence(binding, node, [alias === undefined ? { ...table, schema } : table]);
 }
 

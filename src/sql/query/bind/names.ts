@@ -20,7 +20,7 @@ export function findColumn(
   for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) {
     const found = at.tables.flatMap((table) => (table.hasPlainColumns ? columnsNamed(binding, table, name) : []));
     if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
-    if (found[0] !== undefined) return located(binding.recordColumn(found[0].expression), location);
+    if (found[0] !== undefined) return located(binding.recordColumn(found[0].expression, location), location);
   }
   return undefined;
 }
@@ -58,7 +58,7 @@ export function findQualified(
 ): Expression | undefined {
   const found = columnsNamed(binding, table, name);
   if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
-  return found[0] && located(binding.recordColumn(found[0].expression), location);
+  return found[0] && located(binding.recordColumn(found[0].expression, location), location);
 }
 
 function located(expression: Expression, location: number | undefined): Expression {

@@ -25,6 +25,8 @@ type Scan = QueryNode & { readonly type: "scan" };
 
 interface Clause extends Pick<RowLock, "strength" | "wait"> {
   reject(reason: string): never;
+  /** Checks the privileges for locking, and applies the policies for UPDATE. */
+  lockable(scan: Scan): QueryNode;
 }
 
 /** Constructs that a locked subquery must not contain. */
@@ -60,7 +62,8 @@ export function lockedRows(
     if (scope.sets.length > 0) reject("is not allowed with set-returning functions in the target list");
     binding.isWriting = true;
     binding.locksRows = true;
-    const clause: Clause = { strength: requested, wait, reject };
+    const lockable = (scan: Scan): QueryNode => binding.onLock.get(scan.identity.key.id)?.() ?? scan;
+    const clause: Clause = { strength: requested, wait, reject, lockable };
     const found: Scan[] = [];
     if (lockedRels === undefined) from = withKeys(from, { clause, found, only: undefined, isNullable: false });
     for (const item of lockedRels ?? []) {
@@ -113,7 +116,7 @@ function withKeys(node: QueryNode, search: Search): QueryNode {
       if (node.table.materialized !== undefined)
         throw new SqlError("42809", `cannot lock rows in materialized view "${node.table.name}"`);
       found.push(node);
-      return node;
+      return clause.lockable(node);
     case "join": {
       const side = (input: QueryNode, kind: string): QueryNode =>
         withKeys(input, { ...search, isNullable: isNullable || node.kind === kind || node.kind === "full" });
@@ -131,6 +134,7 @@ function withKeys(node: QueryNode, search: Search): QueryNode {
     }
     case "limit": {
       const input = withKeys(node.input, search);
+      if (node.isBarrier === true) return { ...node, input };
       const locks = locksOf(found.splice(first), clause);
       return { ...node, input: locks.length === 0 ? input : { type: "lock", input, locks } };
     }

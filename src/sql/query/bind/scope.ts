@@ -74,6 +74,7 @@ export type Clause =
   | "check constraints"
   | "DEFAULT expressions"
   | "column generation expressions"
+  | "policy expressions"
   | "index expressions"
   | "trigger WHEN conditions"
   | "MERGE WHEN conditions"

@@ -284,6 +284,8 @@ export type QueryNode =
       readonly offset: Expression | undefined;
       /** FETCH … WITH TIES: also returns rows that equal the last row in these keys. */
       readonly ties: readonly SortKey[] | undefined;
+      /** Limits nothing, but only leakproof conditions move below it (`plan/barriers.ts`). */
+      readonly isBarrier?: boolean;
     }
   | {
       readonly type: "set-operation";

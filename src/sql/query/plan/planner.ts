@@ -142,7 +142,7 @@ export class Planner implements Planning {
         return { operator: this.unique(input.operator, on, frame), isOrdered: input.isOrdered };
       }
       case "limit":
-        return planLimit(this, node, required);
+        return node.isBarrier === true ? this.plan(node.input, required) : planLimit(this, node, required);
       case "set-operation":
         return this.#setOperation(node, required);
       case "with":
@@ -353,7 +353,8 @@ export class Planner implements Planning {
 
 const plain = (operator: Operator): Planned => ({ operator, isOrdered: false });
 
-const hasLimit = (node: QueryNode): boolean => node.type === "limit" || inputsOf(node).some(hasLimit);
+const hasLimit = (node: QueryNode): boolean =>
+  (node.type === "limit" && node.isBarrier !== true) || inputsOf(node).some(hasLimit);
 
 const sideOf = (columns: readonly SetColumn[], side: keyof SetColumn): readonly Variable[] =>
   columns.map((column) => column[side]);

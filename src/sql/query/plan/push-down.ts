@@ -6,6 +6,7 @@
  * query, then those of the outer one. With the view `SELECT val::int AS n FROM raw WHERE kind = 'num'`, `WHERE n > 1`
  * casts only the values of that kind.
  */
+
 import type { Expression, JoinKind, QueryNode, Variable } from "../bound/bound-tree.ts";
 import {
   conjunction,
@@ -21,6 +22,7 @@ import {
   variablesIn,
 } from "../bound/expression.ts";
 import { idsOf, mapExpressions, mapInputs, variablesOf } from "../bound/query-node.ts";
+import { isLeakproof } from "./barriers.ts";
 import { factoredConjuncts } from "./or-factors.ts";
 import { pullUp } from "./pull-up.ts";
 import { asSemiJoin } from "./semi-joins.ts";
@@ -30,6 +32,10 @@ type Conditions = readonly Expression[];
 /** Pushes the query's own predicates and `conditions` down as far as possible. */
 export function pushDown(original: QueryNode, conditions: Conditions = []): QueryNode {
   const node = pullUp(original);
+  if (node.type === "limit" && node.isBarrier === true) {
+    const [below, above] = split(conditions, isLeakproof); // barrier/leakproof-only
+    return filtered({ ...node, input: pushDown(node.input, below) }, above);
+  }
   switch (node.type) {
     case "filter":
       return pushDown(node.input, [...factoredConjuncts(pushInside(node.condition)), ...conditions]);

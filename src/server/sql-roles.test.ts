@@ -1,0 +1,190 @@
+/** SQL's roles are the cluster's users, and give nobody more permissions of the cluster. On a node in memory. */
+import { once } from "node:events";
+import type pg from "pg";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { PASSWORD, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
+
+let node: SecuredNode;
+let admin: pg.Client;
+
+beforeAll(async () => {
+  node = await SecuredNode.open({ guestAccess: "data" });
+  admin = await node.connectSql((await node.addUser("root", "admin")).name);
+  await admin.query("create table t (id int primary key, tenant text); insert into t values (1, 'a'), (2, 'b')");
+  await admin.query("create database other");
+});
+afterAll(() => node.close());
+
+/** The SQLSTATE, or the values of the last statement's rows. */
+async function run(client: pg.Client, text: string): Promise<string> {
+  try {
+    const results = [await client.query<unknown[]>({ text, rowMode: "array" })].flat();
+    return results.at(-1)?.rows.join(" ") ?? "";
+  } catch (error) {
+    return (error as pg.DatabaseError).code ?? String(error);
+  }
+}
+
+const logIn = (name: string, database = "althing", password = PASSWORD): Promise<string> =>
+  node.connectSql(name, database, password).then(
+    () => "ok",
+    (error: unknown) => (error as pg.DatabaseError).code ?? String(error),
+  );
+
+async function newRole(name: string, options = ""): Promise<pg.Client> {
+  await admin.query(`create user ${name} password '${PASSWORD}' ${options}`);
+  return await node.connectSql(name);
+}
+
+describe("a role from CREATE ROLE", () => {
+  test("sql-roles/connect-only: is a user with the permission connect, and has only its privileges", async () => {
+    const app = await newRole("app");
+    expect(node.users.user("app")).toMatchObject({ isAdmin: false, permissions: [{ actions: ["connect"] }] });
+    expect(await run(app, "select current_user, current_setting('is_superuser')")).toBe("app,off");
+    for (const text of ["table t", "create table u ()", "create database u", "create role u", "table pg_authid"])
+      expect(await run(app, text), text).toBe("42501");
+  });
+
+  test("authority/in-plan-key: a prepared statement follows GRANT, REVOKE and membership", async () => {
+    const client = await newRole("prepared");
+    const read = (): Promise<unknown> =>
+      client.query({ name: "q", text: "select tenant from t where id = $1", values: [1] }).then(
+        ({ rowCount }) => rowCount,
+        (error: unknown) => (error as pg.DatabaseError).code,
+      );
+    await admin.query("create role readers role prepared; grant select on t to readers");
+    expect([await read(), await read(), await read()]).toEqual([1, 1, 1]);
+    await admin.query("revoke readers from prepared");
+    expect(await read()).toBe("42501");
+    await admin.query("grant readers to prepared");
+    expect(await read()).toBe(1);
+    await admin.query("revoke select on t from readers");
+    expect(await read()).toBe("42501");
+  });
+
+  test("exists for others only after the commit", async () => {
+    await admin.query("begin; create role pending; savepoint s; create role undone; rollback to s; set role pending");
+    expect(node.users.user("pending")).toBeUndefined();
+    await admin.query("reset role; commit");
+    await admin.query("begin; do 'begin create role aborted; end'; rollback");
+    expect(["pending", "undone", "aborted"].map((name) => node.users.user(name)?.name)).toEqual([
+      "pending",
+      undefined,
+      undefined,
+    ]);
+  });
+
+  test("logs in only with LOGIN, a valid password, CONNECT and a free connection", async () => {
+    await newRole("limited", "connection limit 1");
+    expect(await logIn("limited")).toBe("53300");
+    await admin.query("alter role limited connection limit -1 valid until '2001-01-01'");
+    expect(await logIn("limited")).toBe("28P01");
+    await admin.query("alter role limited valid until 'infinity' nologin");
+    expect(await logIn("limited")).toBe("28000");
+    await admin.query("alter role limited login; revoke connect on database other from public");
+    expect([await logIn("limited"), await logIn("limited", "other")]).toEqual(["ok", "42501"]);
+    await admin.query("grant connect on database other to public");
+  });
+
+  test("keeps its session when it changes its own password, and loses the others", async () => {
+    const [own, second] = [await newRole("rotating"), await node.connectSql("rotating")];
+    const ended = once(second, "error");
+    expect(await run(own, "alter role rotating password 'new'")).toBe("");
+    expect(await ended).toMatchObject([{ code: "57P01" }]);
+    expect(await run(own, "select 1")).toBe("1");
+    expect([await logIn("rotating"), await logIn("rotating", "althing", "new")]).toEqual(["28P01", "ok"]);
+  });
+
+  test("begins a session with the settings of its database and its own", async () => {
+    await admin.query("alter database other set work_mem = '1MB'; alter database other set app.a = 'database'");
+    await newRole("tuned");
+    await admin.query("alter role tuned in database other set app.b = 'both'; alter role tuned set app.b = 'role'");
+    const text = "reset all; select current_setting('app.a', true), current_setting('app.b')";
+    expect(await run(await node.connectSql("tuned", "other"), text)).toBe("database,both");
+    expect(await run(await node.connectSql("tuned"), text)).toBe(",role");
+  });
+});
+
+describe("a user with permissions of the cluster", () => {
+  test("authority/cluster-permissions: needs no GRANT, and is subject to policies", async () => {
+    await admin.query("create table guarded as table t; alter table guarded enable row level security");
+    await admin.query("create policy own on guarded using (tenant = current_user)");
+    const reader = await node.connectSql((await node.addUser("a", "connect,read database:althing")).name);
+    expect([await run(reader, "select id from t"), await run(reader, "select id from guarded")]).toEqual(["1 2", "1"]);
+    const owner = await node.connectSql((await node.addUser("migrator", "all database:althing")).name);
+    expect(await run(owner, "alter table guarded add n int; select count(*) from guarded")).toBe("2");
+    for (const text of ["create role u", "set role root", "table pg_shadow", "alter database other set app.a = 1"])
+      expect(await run(owner, text), text).toBe("42501");
+    const definer = "create function f() returns int security definer return 1; alter function f() owner to root";
+    expect(await run(owner, definer)).toBe("42501");
+  });
+
+  test("gets privileges with GRANT only in that database, and never beyond a narrowed token", async () => {
+    const anna = await node.addUser("anna", "connect database:*");
+    await admin.query("grant select, insert on t to anna");
+    expect(await run(await node.connectSql("anna"), "select count(*) from t")).toBe("2");
+    expect(await run(await node.connectSql("anna", "other"), "select 1")).toBe("42501");
+    const permissions = permissionsOf(["connect,read database:althing"]);
+    const token = String((await node.post(anna, "tokens/narrow", { ttlMs: 600_000, permissions })).json["token"]);
+    const narrowed = await node.connectSql({ ...anna, token });
+    expect([await run(narrowed, "select 1 from t limit 1"), await run(narrowed, "insert into t values (3)")]).toEqual([
+      "1",
+      "42501",
+    ]);
+    await node.users.remove("anna");
+    await node.addUser("anna", "connect database:*");
+    expect(await run(await node.connectSql("anna"), "table t")).toBe("42501");
+  });
+
+  test("cannot obtain write with ddl and GRANT", async () => {
+    const client = await node.connectSql((await node.addUser("dba", "connect,read,ddl database:althing")).name);
+    expect(await run(client, "grant insert on t to dba")).toBe("42501");
+  });
+});
+
+describe("role-changes/no-more-than-creator", () => {
+  test("a role connects only where its creator does", async () => {
+    await node.addUser("shop", "all database:althing");
+    await admin.query("alter role shop createrole; create role everywhere");
+    const shop = await node.connectSql("shop");
+    expect(await run(shop, `create user clerk createdb password '${PASSWORD}'`)).toBe("");
+    expect([await logIn("clerk"), await logIn("clerk", "other")]).toEqual(["ok", "42501"]);
+    expect(await run(await node.connectSql("clerk"), "create database mine")).toBe("42501");
+    for (const text of [
+      "alter role everywhere login password 'x'",
+      "grant pg_read_all_data to clerk",
+      "grant root to clerk",
+    ])
+      expect(await run(shop, text), text).toBe("42501");
+  });
+
+  test("role-rows/verifiers: a superuser of SQL neither changes a user of the cluster nor sees its verifier", async () => {
+    const client = await newRole("super", "superuser");
+    for (const text of ["alter role root password 'x'", "drop role root", "alter role root nologin"])
+      expect(await run(client, text), text).toBe("42501");
+    const verifiers =
+      "select rolname, rolpassword is null from pg_authid where rolname in ('root', 'super') order by 1";
+    expect(await run(client, verifiers)).toBe("root,true super,false");
+    expect(await run(admin, verifiers)).toBe("root,false super,false");
+    expect(await run(admin, "do $$ begin alter role root password 'x'; end $$")).toBe("42501");
+  });
+});
+
+test("role-changes/guests-stay-guests, authenticate/guest-passwords: a guest's role is a guest too", async () => {
+  const guest = await node.connectSql("postgres");
+  await admin.query("create role administered");
+  for (const text of ["alter role root password 'x'", "alter role administered login password 'x'", "drop role root"])
+    expect(await run(guest, text), text).toBe("42501");
+  expect(await run(guest, `create user plain; create user kept superuser password '${PASSWORD}'`)).toBe("");
+  expect(await run(await node.connectSql("plain"), "table t")).toBe("42501");
+  const kept = await node.connectSql("kept");
+  expect(await run(kept, `create user child password '${PASSWORD}'`)).toBe("");
+  const login = await node.post({ name: "", token: "" }, "login", { name: "kept", password: PASSWORD });
+  expect(login.status).toBe(401);
+  const ended = once(kept, "error");
+  await node.administer("auth/enable", {});
+  expect(await ended).toMatchObject([{ code: "57P01" }]);
+  expect([await logIn("kept"), await logIn("child")]).toEqual(["28P01", "28P01"]);
+  await admin.query(`alter role kept password '${PASSWORD}'`);
+  expect(await logIn("kept")).toBe("ok");
+});

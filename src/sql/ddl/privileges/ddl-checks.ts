@@ -1,0 +1,187 @@
+/**
+ * Ownership and privileges for all DDL, so that no statement has to check them itself.
+ * Leaves  the objects that a statement names to `ddl-targets.ts`.
+ *
+ * ddl-checks/default-deny. A statement for which `ddl-targets.ts` knows no target may change or drop only objects that
+ *     the current user owns.
+ * ddl-checks/by-result. What follows from a new object, a new owner or a new schema is derived from the difference
+ *     between the two catalog versions, whichever statement has made it.
+ */
+
+import type { Node } from "@pgsql/types";
+import { aclKindOf, ownedDatabase, withOwner } from "../../catalog/acl.ts";
+import { Authority } from "../../catalog/authority.ts";
+import type { Catalog } from "../../catalog/catalog.ts";
+import type { SqlDatabase } from "../../catalog/catalog-store.ts";
+import { type CatalogObject, isTemporary, TEMPORARY_SCHEMA, type View } from "../../catalog/relation.ts";
+import { SqlError } from "../../sql-error.ts";
+import { as } from "../../syntax/node-tag.ts";
+import type { DdlContext } from "../ddl-context.ts";
+import { readView } from "../stored-names.ts";
+import { authorityIn, currentDatabase, writeDatabases } from "./databases.ts";
+import { checkTargets } from "./ddl-targets.ts";
+import { initialAcl } from "./default-privileges.ts";
+import { followRenames } from "./policies.ts";
+
+/** Runs `work`, which is the statement `node` or one of its phases. Fails with 42501. */
+export async function withPrivileges<T>(ddl: DdlContext, node: Node, work: () => Promise<T>): Promise<T> {
+  const { authority, change } = ddl;
+  const before = change.catalog;
+  const isChecked = authority.ownsAll || checkTargets(ddl, node);
+  const result = await work();
+  if (change.catalog !== before && as(node, "RenameStmt")?.renameType !== "OBJECT_ROLE") {
+    const changed = [...change.catalog.objects()].filter((object) => before.objectOf(object.oid) !== object);
+    if (!isChecked) checkOwnsChanged(ddl, before);
+    const hasNew = changed.some(({ oid }) => before.objectOf(oid) === undefined);
+    const database = hasNew ? await currentDatabase(ddl) : undefined;
+    for (const object of changed) {
+      const old = before.objectOf(object.oid);
+      if (old !== undefined) await completeChange(ddl, node, old, object);
+      else if (database !== undefined) completeNew(ddl, object, database);
+      checkDefiner(ddl, old, object);
+      if (
+        !authority.ownsAll &&
+        "ViewStmt" in node &&
+        object.kind === "view" &&
+        object.name === node.ViewStmt.view?.relname
+      )
+        requireSchemas(ddl, object);
+    }
+    followRenames(ddl, before, changed);
+  }
+  writeDatabases(ddl);
+  return result;
+}
+
+/** ddl-checks/default-deny */
+function checkOwnsChanged({ authority, change }: DdlContext, before: Catalog): void {
+  for (const old of before.objects()) if (change.catalog.objectOf(old.oid) !== old) authority.requireOwner(old);
+}
+
+function requireCreate(ddl: DdlContext, authority: Authority, object: CatalogObject): void {
+  const schema = object.kind === "schema" ? undefined : ddl.change.catalog.schemaOf(object.schema);
+  if (schema !== undefined && !isTemporary(object)) authority.require(schema, "C");
+}
+
+/** Names in a view are not checked when it is used. */
+function requireSchemas({ authority, plan }: DdlContext, view: View): void {
+  for (const [, oid] of readView(plan, view.query)?.ranges ?? []) {
+    const relation = plan.catalog.relationOf(oid);
+    const schema = relation === undefined || isTemporary(relation) ? undefined : plan.catalog.schemaOf(relation.schema);
+    if (schema !== undefined) authority.require(schema, "U");
+  }
+}
+
+/** The types that an object stores, takes or returns. */
+function typesOf(object: CatalogObject | undefined): readonly number[] {
+  if (object?.kind === "table" || object?.kind === "view") return object.columns.map(({ type }) => type);
+  if (object?.kind === "routine") return [object.resultType, ...object.parameters.map(({ type }) => type)];
+  if (object?.kind === "composite") return (object.fields ?? []).map(({ type }) => type);
+  return object?.kind === "domain" && object.domain !== undefined ? [object.domain.base] : [];
+}
+
+function requireTypes({ authority, change }: DdlContext, old: CatalogObject | undefined, object: CatalogObject): void {
+  if (authority.ownsAll) return;
+  for (const oid of typesOf(object).filter((one) => !typesOf(old).includes(one))) {
+    const type = change.catalog.objectOf(change.catalog.types.byOid(oid)?.element?.oid ?? oid);
+    if (type !== undefined && aclKindOf(type) === "type") authority.require(type, "U");
+  }
+}
+
+function checkNew(ddl: DdlContext, object: CatalogObject, database: SqlDatabase): void {
+  const authority = authorityIn(ddl, database);
+  if (isTemporary(object) || (object.kind === "schema" && object.name === TEMPORARY_SCHEMA)) {
+    if (!authority.has(ownedDatabase(database), "T"))
+      throw new SqlError("42501", `permission denied to create temporary tables in database "${database.name}"`);
+  } else if (object.kind === "schema") {
+    authority.require(ownedDatabase(database), "C");
+    authority.requireMember(object.owner);
+  } else if (object.kind !== "extension") requireCreate(ddl, authority, object);
+  else if (!authority.has(ownedDatabase(database), "C")) {
+    throw new SqlError("42501", `permission denied to create extension "${object.name}"`, {
+      hint: "Must have CREATE privilege on current database to create this extension.",
+    });
+  }
+  requireTypes(ddl, undefined, object);
+}
+
+/** ddl-checks/by-result */
+function completeNew(ddl: DdlContext, object: CatalogObject, database: SqlDatabase): void {
+  const { catalog } = ddl.change;
+  if (!ddl.authority.ownsAll) checkNew(ddl, object, database);
+  const kind = aclKindOf(object);
+  if (kind === undefined) return;
+  const table = object.kind === "sequence" ? catalog.objectOf(object.ownedBy?.table ?? 0) : undefined;
+  const { owner } = table ?? object;
+  const schema = object.kind === "schema" ? undefined : catalog.schemaOf(object.schema);
+  const acl = initialAcl(kind, owner, database.defaultAcls, schema?.defaultAcls);
+  // LIKE and PARTITION OF copy columns, but not their privileges.
+  if (object.kind === "table" && object.columns.some((column) => column.acl !== undefined))
+    ddl.change.put({ ...object, acl, columns: object.columns.map(({ acl: _, ...column }) => column) });
+  else if (acl !== undefined || owner !== object.owner) ddl.change.put({ ...object, ...{ owner, acl } });
+}
+
+/** ddl-checks/by-result */
+async function completeChange(ddl: DdlContext, node: Node, old: CatalogObject, changed: CatalogObject): Promise<void> {
+  const { authority, change } = ddl;
+  const isReplaced = "ViewStmt" in node || "CreateFunctionStmt" in node || "DefineStmt" in node;
+  let object = isReplaced ? withAclsOf(old, changed) : changed;
+  const isMoved = old.name !== object.name || ("schema" in old && "schema" in object && old.schema !== object.schema);
+  if (!authority.ownsAll && isMoved) {
+    requireCreate(ddl, authority, object);
+    if (object.kind === "schema") authority.require(ownedDatabase(await currentDatabase(ddl)), "C");
+  }
+  requireTypes(ddl, old, object);
+  if (old.owner !== object.owner) {
+    const { owner } = object;
+    await checkNewOwner(ddl, object);
+    object = withOwner({ ...object, owner: old.owner }, owner);
+    if (object.kind === "table") object = { ...object, columns: columnsWithOwner(object.columns, old.owner, owner) };
+    if (object.kind === "view") object = { ...object, columns: columnsWithOwner(object.columns, old.owner, owner) };
+    for (const owned of [...change.catalog.objects()]) {
+      if (owned.kind === "sequence" && owned.ownedBy?.table === object.oid && owned.owner !== owner)
+        change.put(withOwner(owned, owner));
+    }
+  }
+  if (object !== changed) change.put(object);
+}
+
+type AclHolder = Omit<Parameters<typeof withOwner>[0], "owner">;
+
+const columnsWithOwner = <T extends AclHolder>(columns: readonly T[], from: string, to: string): readonly T[] =>
+  columns.map((column) =>
+    column.acl === undefined ? column : { ...column, acl: withOwner({ owner: from, acl: column.acl }, to).acl },
+  );
+
+async function checkNewOwner(ddl: DdlContext, object: CatalogObject): Promise<void> {
+  const { authority } = ddl;
+  const table = object.kind === "sequence" ? ddl.change.catalog.objectOf(object.ownedBy?.table ?? 0) : undefined;
+  if (table !== undefined && table.owner !== object.owner) {
+    throw new SqlError("0A000", `cannot change owner of sequence "${object.name}"`, {
+      detail: `Sequence "${object.name}" is linked to table "${table.name}".`,
+    });
+  }
+  if (authority.ownsAll) return;
+  authority.requireMember(object.owner);
+  if (object.kind === "schema") authority.require(ownedDatabase(await currentDatabase(ddl)), "C");
+  else requireCreate(ddl, new Authority(authority.scope, object.owner), object);
+}
+
+/** CREATE OR REPLACE keeps the privileges. */
+function withAclsOf(old: CatalogObject, object: CatalogObject): CatalogObject {
+  const kept = "acl" in old && old.acl !== undefined ? { ...object, acl: old.acl } : object;
+  if (old.kind !== "view" || kept.kind !== "view" || old.columns.every(({ acl }) => acl === undefined)) return kept;
+  return { ...kept, columns: kept.columns.map((column, i) => ({ ...column, acl: old.columns[i]?.acl })) };
+}
+
+/** The permission `ddl` confers the ownership of all objects, but must not confer the attributes of their owners. */
+function checkDefiner({ authority }: DdlContext, old: CatalogObject | undefined, object: CatalogObject): void {
+  if (object.kind !== "routine" || !object.isSecurityDefiner || authority.isMemberOf(object.owner)) return;
+  const codeOf = (it: CatalogObject | undefined): string =>
+    JSON.stringify(it?.kind === "routine" && [it.owner, it.source, it.settings, it.isSecurityDefiner]);
+  if (!authority.ownsAll || codeOf(old) === codeOf(object)) return;
+  const { roles } = authority.scope;
+  const { isSuperuser, isAdmin, canCreateRole, canCreateDatabase, origin } = roles.role(object.owner) ?? authority.role;
+  if (isSuperuser || isAdmin || canCreateRole || canCreateDatabase || origin === "cluster")
+    authority.requireMember(object.owner);
+}

@@ -1,0 +1,95 @@
+/**
+ * GRANT and REVOKE of membership in roles.
+ * Source  PostgreSQL 15, section 22.3 of its documentation, for the rules; src/backend/commands/user.c for the messages.
+ */
+import type { GrantRoleStmt, RoleSpec } from "@pgsql/types";
+import type { SqlRole } from "../../../access/sql-roles.ts";
+import { Authority } from "../../catalog/authority.ts";
+import { DATABASE_OWNER, isPredefinedRole } from "../../catalog/roles.ts";
+import { notSupported, SqlError } from "../../sql-error.ts";
+import { nodesOf } from "../../syntax/node-tag.ts";
+import { booleanOption } from "../../syntax/option-value.ts";
+import type { DdlContext } from "../ddl-context.ts";
+
+export function grantRole(ddl: DdlContext, statement: GrantRoleStmt): string {
+  const { roles } = ddl;
+  let hasAdminOption = false;
+  for (const { defname = "", arg } of nodesOf(statement.opt, "DefElem")) {
+    if (defname !== "admin") throw notSupported(`the option ${defname.toUpperCase()} of a membership`);
+    hasAdminOption = statement.is_grant !== true || booleanOption(defname, arg);
+  }
+  const grantor = statement.grantor === undefined ? ddl.user : roles.role(statement.grantor).name;
+  const members = nodesOf(statement.grantee_roles, "RoleSpec");
+  for (const member of members) roles.role(member);
+  for (const { priv_name: rolename = "", cols } of nodesOf(statement.granted_roles, "AccessPriv")) {
+    if (cols !== undefined) throw new SqlError("0LP01", "column names cannot be included in GRANT/REVOKE ROLE");
+    if (statement.is_grant === true) addMembers(ddl, { rolename }, members, { hasAdminOption, grantor });
+    else removeMembers(ddl, { rolename }, members, hasAdminOption);
+  }
+  return statement.is_grant === true ? "GRANT ROLE" : "REVOKE ROLE";
+}
+
+function checkAdministers({ roles, authority }: DdlContext, role: SqlRole): void {
+  if ((role.isSuperuser || role.isAdmin) && !roles.isUnrestricted)
+    throw new SqlError("42501", "must be superuser to alter superusers");
+  if (!authority.isSuperuser && authority.isAdminOf(role.name) && !roles.client.isNarrowed) return;
+  // A predefined role would give CREATEROLE all data of the databases.
+  if (!(isPredefinedRole(role.name) ? roles.isUnrestricted : roles.canCreateRole))
+    throw new SqlError("42501", `must have admin option on role "${role.name}"`);
+  roles.checkEditable(role);
+}
+
+export function addMembers(
+  ddl: DdlContext,
+  group: RoleSpec,
+  members: readonly RoleSpec[],
+  { hasAdminOption = false, grantor = ddl.user }: { readonly hasAdminOption?: boolean; readonly grantor?: string },
+): void {
+  const { roles, authority } = ddl;
+  if (members.length === 0) return;
+  checkAdministers(ddl, roles.role(group));
+  // The name of a guest is a role only in that guest's sessions.
+  if (roles.role(group).serial === 0 && !isPredefinedRole(roles.nameOf(group))) roles.put(roles.role(group));
+  const role = roles.role(group);
+  if (role.name === DATABASE_OWNER) throw new SqlError("0LP01", `role "${role.name}" cannot have explicit members`);
+  if (grantor !== ddl.user && !roles.isUnrestricted) throw new SqlError("42501", "must be superuser to set grantor");
+  for (const spec of members) {
+    const member = roles.role(spec);
+    if (member.name === DATABASE_OWNER)
+      throw new SqlError("0LP01", `role "${member.name}" cannot be a member of any role`);
+    if (new Authority({ ...authority.scope, roles: roles.catalog }, role.name).memberships.has(member.name))
+      throw new SqlError("0LP01", `role "${role.name}" is a member of role "${member.name}"`);
+    const current = roles.catalog.membershipsOf(member);
+    const known = current.find((one) => one.role === role.name);
+    if (known !== undefined && (known.hasAdminOption || !hasAdminOption)) {
+      ddl.notice("00000", `role "${member.name}" is already a member of role "${role.name}"`);
+      continue;
+    }
+    const added = { role: role.name, serial: role.serial, grantor, hasAdminOption };
+    roles.put({ ...member, memberOf: [...current.filter((one) => one !== known), added] });
+    roles.enrol(member.name, ddl.change.database);
+  }
+}
+
+/** `isOnlyOption`: the members lose only the admin option. */
+export function removeMembers(
+  ddl: DdlContext,
+  group: RoleSpec,
+  members: readonly RoleSpec[],
+  isOnlyOption = false,
+): void {
+  const { roles } = ddl;
+  const role = roles.role(group);
+  checkAdministers(ddl, role);
+  for (const spec of members) {
+    const member = roles.role(spec);
+    const current = roles.catalog.membershipsOf(member);
+    const known = current.find((one) => one.role === role.name);
+    if (known === undefined) {
+      ddl.warn("01000", `role "${member.name}" is not a member of role "${role.name}"`);
+      continue;
+    }
+    const kept = isOnlyOption ? [{ ...known, hasAdminOption: false }] : [];
+    roles.put({ ...member, memberOf: current.flatMap((one) => (one === known ? kept : [one])) });
+  }
+}

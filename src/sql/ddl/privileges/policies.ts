@@ -1,0 +1,221 @@
+/**
+ * CREATE, ALTER and DROP POLICY, and the row security options of ALTER TABLE. `query/bind/row-security.ts` applies
+ * the policies.
+ * Source  PostgreSQL 15, src/backend/commands/policy.c, for the messages.
+ *
+ * policy/qualified-columns. A stored expression with a subquery qualifies its column references. Otherwise a column
+ *     that is added to the subquery's table could capture a reference to the policy's table, and admit other rows.
+ */
+import type { AlterPolicyStmt, AlterTableCmd, CreatePolicyStmt, Node, RangeVar } from "@pgsql/types";
+import { PUBLIC } from "../../catalog/acl.ts";
+import type { Catalog } from "../../catalog/catalog.ts";
+import type { CatalogObject, Oid, Policy, StoredExpression, Table } from "../../catalog/relation.ts";
+import { binders } from "../../query/bind/binders.ts";
+import { Binding } from "../../query/bind/binding.ts";
+import { scanOf } from "../../query/bind/from.ts";
+import { bindPolicy } from "../../query/bind/row-security.ts";
+import { parseStored } from "../../query/bind/stored-expressions.ts";
+import type { Variable } from "../../query/bound/bound-tree.ts";
+import { withinSteps } from "../../query/bound/planning-steps.ts";
+import type { PlanContext } from "../../query/query-plan.ts";
+import { notSupported, SqlError } from "../../sql-error.ts";
+import { textOfNode } from "../../syntax/deparse.ts";
+import { as, nameOf, nodesOf, visit } from "../../syntax/node-tag.ts";
+import type { DdlContext } from "../ddl-context.ts";
+import { expressionDependencies } from "../expression-dependencies.ts";
+import type { NamedKind, ObjectKind } from "../object-kind.ts";
+import { tablePartKind } from "../table-parts.ts";
+
+export const policyKind: ObjectKind & NamedKind = tablePartKind<Policy>({
+  catalog: "pg_policy",
+  noun: "policy",
+  partsOf: (relation) => (relation.kind === "table" ? relation.policies : undefined),
+  withParts: (relation, policies) => (relation.kind === "table" ? { ...relation, policies } : relation),
+  dependencies: ({ using, check }, table, context) =>
+    [using, check].flatMap((stored) => (stored === undefined ? [] : expressionDependencies(context, stored, table))),
+});
+
+/** Undefined: the command is not about row security. */
+export function alterRowSecurity(table: Table, { subtype }: AlterTableCmd): Table | undefined {
+  if (subtype === "AT_EnableRowSecurity" || subtype === "AT_DisableRowSecurity")
+    return { ...table, hasRowSecurity: subtype === "AT_EnableRowSecurity" };
+  if (subtype === "AT_ForceRowSecurity" || subtype === "AT_NoForceRowSecurity")
+    return { ...table, forcesRowSecurity: subtype === "AT_ForceRowSecurity" };
+  return undefined;
+}
+
+function checkClauses(command: string, { qual, with_check: check }: AlterPolicyStmt, isNew: boolean): void {
+  if ((command === "select" || command === "delete") && check !== undefined) {
+    const message = isNew
+      ? "WITH CHECK cannot be applied to SELECT or DELETE"
+      : "only USING expression allowed for SELECT, DELETE";
+    throw new SqlError("42601", message);
+  }
+  if (command === "insert" && qual !== undefined)
+    throw new SqlError("42601", "only WITH CHECK expression allowed for INSERT");
+}
+
+function rolesOf(ddl: DdlContext, nodes: readonly Node[] | undefined): readonly string[] {
+  const specs = nodesOf(nodes, "RoleSpec");
+  const roles = specs.map((spec) => ddl.roles.grantee(spec, ddl.change.catalog));
+  if (!roles.includes(PUBLIC)) return roles;
+  if (roles.length > 1) ddl.warn("22023", "ignoring specified roles other than PUBLIC");
+  return [PUBLIC];
+}
+
+async function tableOf(ddl: DdlContext, { location: _, ...range }: RangeVar = {}): Promise<Table> {
+  const table = ddl.table(range);
+  await ddl.change.lockTable(table.rows);
+  return table;
+}
+
+export async function createPolicy(ddl: DdlContext, statement: CreatePolicyStmt): Promise<string> {
+  const { policy_name: name = "", cmd_name: command = "all", qual, with_check: check } = statement;
+  checkClauses(command, statement, true);
+  const roles = rolesOf(ddl, statement.roles);
+  const table = await tableOf(ddl, statement.table);
+  const policy: Policy = {
+    oid: ddl.change.newOid(),
+    name,
+    command: command as Policy["command"], // the grammar has no others
+    isPermissive: statement.permissive === true,
+    roles,
+    using: qual && stored(ddl, table, qual),
+    check: check && stored(ddl, table, check),
+  };
+  const { policies = [] } = table;
+  if (policies.some((other) => other.name === name))
+    throw new SqlError("42710", `policy "${name}" for table "${table.name}" already exists`);
+  ddl.change.put({ ...table, policies: [...policies, policy] });
+  return "CREATE POLICY";
+}
+
+export async function alterPolicy(ddl: DdlContext, statement: AlterPolicyStmt): Promise<string> {
+  const { policy_name: name = "", qual, with_check: check } = statement;
+  const roles = statement.roles && rolesOf(ddl, statement.roles);
+  const table = await tableOf(ddl, statement.table);
+  const { policies = [] } = table;
+  const before = policies.find((policy) => policy.name === name);
+  if (before === undefined) throw new SqlError("42704", `policy "${name}" for table "${table.name}" does not exist`);
+  checkClauses(before.command, statement, false);
+  const policy: Policy = {
+    ...before,
+    roles: roles ?? before.roles,
+    using: qual === undefined ? before.using : stored(ddl, table, qual),
+    check: check === undefined ? before.check : stored(ddl, table, check),
+  };
+  ddl.change.put({ ...table, policies: policies.map((other) => (other === before ? policy : other)) });
+  return "ALTER POLICY";
+}
+
+interface Resolved {
+  /** The columns, by the location of their references. `isOwn`: of the row to which the policy applies. */
+  readonly columns: ReadonlyMap<number, { readonly variable: Variable; readonly isOwn: boolean }>;
+  readonly relations: ReadonlyMap<object, Oid>;
+}
+
+function resolve(context: PlanContext, table: Table, node: Node, text: string): Resolved {
+  const columns = new Map<number, { readonly variable: Variable; readonly isOwn: boolean }>();
+  const relations = new Map<object, Oid>();
+  const onRelation = (range: object, oid: Oid): void => void relations.set(range, oid);
+  const binding = new Binding({ ...context, onRelation, hasParameters: false }, text, binders);
+  const row = scanOf(binding, table, table.name).columns;
+  binding.onReference = (variable, location) => {
+    if (binding.text === text) columns.set(location, { variable, isOwn: row.includes(variable) });
+  };
+  withinSteps(() => bindPolicy(binding, table, row, node));
+  return { columns, relations };
+}
+
+const namesToNodes = (...names: readonly string[]): Node[] => names.map((sval) => ({ String: { sval } }));
+
+/** Checks the expression (policy/qualified-columns). */
+function stored(ddl: DdlContext, table: Table, given: Node): StoredExpression {
+  const node = JSON.parse(JSON.stringify(given)) as Node; // a copy, because trees are shared
+  const { columns, relations } = resolve(ddl.plan, table, node, ddl.text);
+  const aliases = new Set<string | undefined>();
+  visit(node, (inner) => void aliases.add(as(inner, "RangeVar")?.alias?.aliasname ?? as(inner, "RangeVar")?.relname));
+  visit(node, (inner) => {
+    const reference = as(inner, "ColumnRef");
+    const found = columns.get(reference?.location ?? -1);
+    if (reference?.fields?.length !== 1 || found === undefined || relations.size === 0) return;
+    const { tableName, tableOid } = found.variable;
+    // A subquery's table with the same name would capture the qualified reference.
+    if (tableName === undefined || tableOid === 0 || (found.isOwn && aliases.has(tableName))) return;
+    reference.fields = [...namesToNodes(tableName), ...reference.fields];
+  });
+  return ddl.stored(node);
+}
+
+/** Rewrites the policies after a table or a column has been renamed, and rejects a new type for a column in them. */
+export function followRenames(ddl: DdlContext, before: Catalog, changed: readonly CatalogObject[]): void {
+  const isAltered = (object: CatalogObject): boolean => {
+    const old = before.objectOf(object.oid);
+    if ((object.kind !== "table" && object.kind !== "view") || old?.kind !== object.kind) return false;
+    const differs = ({ number, name, type }: { number: number; name: string; type: Oid }): boolean =>
+      old.columns.some((it) => it.number === number && (it.name !== name || it.type !== type));
+    return old.name !== object.name || object.columns.some(differs);
+  };
+  if (!changed.some(isAltered)) return;
+  for (const table of ddl.change.catalog.tables()) {
+    const old = before.tableOf(table.oid);
+    if (old?.policies === undefined || table.policies === undefined) continue;
+    const policies = table.policies.map((policy) => {
+      const { using, check } = old.policies?.find(({ oid }) => oid === policy.oid) ?? {};
+      const follow = (it: StoredExpression | undefined) => it && renamed(ddl, before, old, policy, it);
+      return { ...policy, using: follow(using), check: follow(check) };
+    });
+    if (JSON.stringify(policies) !== JSON.stringify(table.policies)) ddl.change.put({ ...table, policies });
+  }
+}
+
+function renamed(
+  ddl: DdlContext,
+  before: Catalog,
+  table: Table,
+  policy: Policy,
+  old: StoredExpression,
+): StoredExpression {
+  const after = ddl.change.catalog;
+  const { node, text } = parseStored(old.sql);
+  const { columns, relations } = resolve(
+    { ...ddl.plan, catalog: before, searchPath: old.searchPath },
+    table,
+    node,
+    text,
+  );
+  visit(node, (inner) => {
+    const range = as(inner, "RangeVar");
+    const relation = range && after.relationOf(relations.get(range) ?? 0);
+    if (range !== undefined && relation !== undefined && relation.name !== range.relname) {
+      range.alias ??= { aliasname: range.relname ?? "" };
+      [range.schemaname, range.relname] = [ddl.schemaName(relation.schema), relation.name];
+    }
+    const reference = as(inner, "ColumnRef");
+    const found = columns.get(reference?.location ?? -1);
+    const holder = after.relationOf(found?.variable.tableOid ?? 0);
+    if (reference?.fields === undefined || found === undefined || holder === undefined || holder.kind === "sequence")
+      return;
+    const { columnNumber, name, type } = found.variable;
+    const column = holder.columns.find(({ number }) => number === columnNumber);
+    if (column === undefined || nameOf(reference.fields.at(-1)) !== name) return;
+    if (column.type !== type.oid) {
+      throw new SqlError("0A000", "cannot alter type of a column used in a policy definition", {
+        detail: `policy ${policy.name} on table ${table.name} depends on column "${name}"`,
+      });
+    }
+    const qualifier = reference.fields.slice(-2, -1).map((it) => (found.isOwn ? holder.name : nameOf(it)));
+    reference.fields = namesToNodes(...qualifier, column.name);
+  });
+  const now = { ...old, sql: textOfNode(node) };
+  try {
+    const parsed = parseStored(now.sql);
+    resolve({ ...ddl.plan, searchPath: old.searchPath }, after.tableOf(table.oid) ?? table, parsed.node, parsed.text);
+  } catch (error) {
+    if (!(error instanceof SqlError) || !error.sqlState.startsWith("42")) throw error;
+    throw notSupported(`this change of a name that the policy ${policy.name} on ${table.name} uses`).with({
+      hint: "Nothing was changed. Drop the policy, and create it again afterwards.",
+    });
+  }
+  return now;
+}

@@ -1,0 +1,177 @@
+/**
+ * The changes that one statement makes to roles, and the limits that the cluster's permissions set on them (ADR 132).
+ * They take effect when the transaction commits.
+ *
+ * role-changes/no-more-than-creator. A new role gets the permission `connect` on databases to which its creator may
+ *     connect, and no other. A role that has more than its editor would give it can be changed only by a client with
+ *     the permission `users`, and not from within a function, because another user may have written that function.
+ * role-changes/guests-stay-guests. A guest changes only the roles that guests have created.
+ */
+import type { RoleSpec, VariableSetStmt } from "@pgsql/types";
+import { ANY } from "../../../access/principal.ts";
+import type { SqlRole } from "../../../access/sql-roles.ts";
+import { isUserName } from "../../../access/user-rows.ts";
+import { PUBLIC } from "../../catalog/acl.ts";
+import type { Authority } from "../../catalog/authority.ts";
+import type { Catalog } from "../../catalog/catalog.ts";
+import { isPredefinedRole, type RoleCatalog, type RoleDraft } from "../../catalog/roles.ts";
+import { SqlError } from "../../sql-error.ts";
+
+/** The client of a session, as far as it matters for changes of roles. `execution/session-roles.ts` implements it. */
+export interface RoleClient {
+  readonly login: string;
+  readonly sessionUser: string;
+  /** A guest, or a role that a guest has created. */
+  readonly isGuest: boolean;
+  /** Has the permission `users` of the cluster. */
+  readonly managesUsers: boolean;
+  /** Has a token that does not include all permissions of its user. */
+  readonly isNarrowed: boolean;
+  /** Has proven its password in this session. */
+  readonly hasPassword: boolean;
+  /** The statement is part of a function, a procedure or a DO block. */
+  readonly isNested: boolean;
+  /** `database` may be `ANY`. */
+  mayConnectTo(database: string): boolean;
+  /** Fails with 42501 unless the client may run statements of this class in the database. */
+  requireClass(action: "write" | "ddl", database: string): void;
+}
+
+/** The canonical name and the value of a SET clause. Without a value it resets the setting. Fails as SET does. */
+export type SettingOf = (statement: VariableSetStmt) => readonly [name: string, value: string | undefined];
+
+let lastDraft = 0;
+
+export const missingRole = (name: string): SqlError => new SqlError("42704", `role "${name}" does not exist`);
+
+export class RoleChanges {
+  readonly client: RoleClient;
+  readonly settingOf: SettingOf;
+  readonly #authority: Authority;
+  readonly #newSerial: () => number;
+  #catalog: RoleCatalog;
+
+  constructor(
+    authority: Authority,
+    parts: { readonly client: RoleClient; readonly settingOf: SettingOf; readonly newSerial: () => number },
+  ) {
+    this.client = parts.client;
+    this.settingOf = parts.settingOf;
+    this.#authority = authority;
+    this.#newSerial = parts.newSerial;
+    this.#catalog = authority.scope.roles;
+  }
+
+  /** With the changes so far. */
+  get catalog(): RoleCatalog {
+    return this.#catalog;
+  }
+
+  /** Undefined: the statement has changed no role. */
+  get draft(): RoleDraft | undefined {
+    return this.#catalog === this.#authority.scope.roles ? undefined : this.#catalog.draft;
+  }
+
+  /** The current user may do what a superuser may do to roles. */
+  get isUnrestricted(): boolean {
+    const { user, isSuperuser } = this.#authority;
+    const isOwnUser = user === this.client.login && this.#catalog.role(user)?.origin === "cluster";
+    return isSuperuser || (isOwnUser && this.client.managesUsers);
+  }
+
+  get canCreateRole(): boolean {
+    return this.isUnrestricted || this.#authority.role.canCreateRole;
+  }
+
+  /** `PUBLIC` for that keyword. */
+  nameOf(spec: RoleSpec | undefined): string {
+    if (spec?.roletype === "ROLESPEC_PUBLIC") return PUBLIC;
+    if (spec?.roletype === "ROLESPEC_SESSION_USER") return this.client.sessionUser;
+    return spec?.rolename ?? this.#authority.user;
+  }
+
+  /** Fails with 42704. */
+  role(spec: RoleSpec | undefined): SqlRole {
+    const name = this.nameOf(spec);
+    const role = this.#catalog.role(name);
+    if (role === undefined) throw missingRole(name === PUBLIC ? "public" : name);
+    return role;
+  }
+
+  /** The name of a role, or `PUBLIC`. Guests own objects under names that are no roles. Fails with 42704. */
+  grantee(spec: RoleSpec | undefined, objects: Catalog): string {
+    const name = this.nameOf(spec);
+    if (name === PUBLIC || this.#catalog.role(name) !== undefined) return name;
+    for (const { owner } of objects.objects()) if (owner === name) return name;
+    throw missingRole(name);
+  }
+
+  /** The fields of a role that the client creates now (role-changes/no-more-than-creator). */
+  identityOfNew(name: string): Pick<SqlRole, "name" | "serial" | "origin" | "connectsTo"> {
+    const { client } = this;
+    this.#checkToken();
+    if (!isUserName(name) || name === "none") {
+      throw new SqlError("42602", `invalid role name "${name}"`, {
+        detail: "A name consists of ASCII letters, digits and _ . @ -, and begins with a letter, a digit or _.",
+      });
+    }
+    const connectsTo = client.mayConnectTo(ANY) ? ANY : this.#authority.scope.database.name;
+    return { name, serial: this.#newSerial(), origin: client.isGuest ? "guest" : "sql", connectsTo };
+  }
+
+  #checkToken(): void {
+    if (!this.client.isNarrowed || this.client.managesUsers) return;
+    throw new SqlError("42501", "permission denied to change roles", {
+      detail: "A narrowed token needs the permission users.",
+    });
+  }
+
+  /** Fails with 42501 unless the client may change the role's credentials and attributes, or give it members. */
+  checkEditable(role: SqlRole): void {
+    const { client } = this;
+    this.#checkToken();
+    if (this.#catalog.stored(role.name) === undefined) return;
+    const { origin, connectsTo, name } = role;
+    // role-changes/no-more-than-creator, role-changes/guests-stay-guests
+    const isSqlOnly = origin !== "cluster" && connectsTo !== undefined;
+    if (isSqlOnly && client.mayConnectTo(connectsTo) && (origin === "guest" || !client.isGuest)) return;
+    if (client.managesUsers && (isSqlOnly || !client.isNested)) return;
+    throw new SqlError("42501", `permission denied to change role "${name}"`, {
+      detail: client.managesUsers
+        ? "A user with permissions of the cluster cannot be changed from within a function."
+        : "Only a client with the permission users of the cluster can change this user.",
+    });
+  }
+
+  /** Stores a role. One that has existed only by its name, such as that of a guest, becomes a user. */
+  put(role: SqlRole): void {
+    if (isPredefinedRole(role.name)) throw reservedRole(role.name, "Cannot alter reserved roles.");
+    if (role.serial !== 0) return this.#change(role.name, role);
+    if (!this.isUnrestricted) throw new SqlError("42501", "must be superuser to alter superusers");
+    this.#change(role.name, { ...role, ...this.identityOfNew(role.name) });
+  }
+
+  drop(name: string): void {
+    this.#change(name, undefined);
+  }
+
+  /** Makes SQL privileges apply to a user of the cluster who has so far had only permissions (`usesPrivileges`). */
+  enrol(name: string, database: number): void {
+    const role = this.#catalog.stored(name);
+    if (role?.origin !== "cluster" || role.isAdmin || role.grantedIn.includes(database)) return;
+    // Otherwise a user with `ddl` could obtain `write` with GRANT.
+    this.client.requireClass("write", this.#authority.scope.database.name);
+    this.#change(name, { ...role, grantedIn: [...role.grantedIn, database] });
+  }
+
+  #change(name: string, after: SqlRole | undefined): void {
+    const changes = new Map(this.#catalog.draft?.changes);
+    const before = changes.has(name) ? changes.get(name)?.before : this.#catalog.stored(name);
+    if (before === undefined && after === undefined) changes.delete(name);
+    else changes.set(name, { name, before, after });
+    this.#catalog = this.#catalog.with({ id: ++lastDraft, changes });
+  }
+}
+
+export const reservedRole = (name: string, detail?: string): SqlError =>
+  new SqlError("42939", `role name "${name}" is reserved`, { detail });

@@ -1,0 +1,32 @@
+/** Removes the values from the detail of a constraint violation, unless the current user may read all rows. */
+import type { Catalog } from "../catalog/catalog.ts";
+import type { Table } from "../catalog/relation.ts";
+import { SqlError } from "../sql-error.ts";
+import type { SessionContext } from "./session-context.ts";
+
+/** The table that the error names, and the one to which its foreign key refers. */
+function tablesOf({ fields }: SqlError, catalog: Catalog | undefined): readonly (Table | undefined)[] {
+  const table = catalog?.relation(fields.table ?? "", [fields.schema ?? ""]);
+  // A table that is not in the catalog yet, or no longer, has only rows that the failed statement has given it.
+  if (table?.kind !== "table") return [];
+  const constraint = table.constraints.find(({ name }) => name === fields.constraint);
+  const isOfParent = constraint?.type === "foreign-key" && fields.detail?.includes("is still referenced") === true;
+  const tables = [isOfParent ? catalog?.tableOf(constraint.parent) : table];
+  for (const one of tables) if (one?.partitionOf !== undefined) tables.push(catalog?.tableOf(one.partitionOf.parent));
+  return tables;
+}
+
+/** Call it wherever a client or a function gets to see an error, and before the failure rolls back SET LOCAL ROLE. */
+export function withoutHiddenRows(error: unknown, session: SessionContext): unknown {
+  if (!(error instanceof SqlError) || !error.sqlState.startsWith("23")) return error;
+  const [{ detail }, { authority }] = [error.fields, session.roles];
+  if (authority.isSuperuser || detail === undefined) return error;
+  const tables = tablesOf(error, session.runner.setup.newestCatalog(session.block)).filter(
+    (table) => table !== undefined,
+  );
+  const isReadable = tables.length === 0 || tables.some((table) => authority.has(table, "r"));
+  if (isReadable && !tables.some((table) => authority.isSubjectToPolicies(table))) return error;
+  const reference = / (is not present in|is still referenced from) table "(?:(?! table ").)*"\.$/su.exec(detail);
+  const shown = error.sqlState === "23503" && reference !== null ? `Key${reference[0]}` : undefined;
+  return new SqlError(error.sqlState, error.message, { ...error.fields, detail: shown });
+}

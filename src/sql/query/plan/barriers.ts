@@ -1,0 +1,70 @@
+/**
+ * Security barriers: the rows below one have passed a policy, or the conditions of a `security_barrier` view.
+ * Source  PostgreSQL's documentation, section 41.5 (leakproof functions).
+ *
+ * barrier/leakproof-only. Only a condition that can neither fail nor have an effect moves below a barrier. So an
+ *     index or a tablet evaluates no other condition of the user on a hidden row.
+ */
+import type { Expression, QueryNode } from "../bound/bound-tree.ts";
+import { childrenOf, isVolatile, mapSubqueries, some } from "../bound/expression.ts";
+import { mapExpressions, mapInputs } from "../bound/query-node.ts";
+
+const COMPARISONS = /^([<>]=?|=|<>)$/;
+const WIDENED = /^(int[248]|float4|text|varchar|bpchar|name)$/;
+
+/** barrier/leakproof-only */
+export function isLeakproof(e: Expression): boolean {
+  switch (e.type) {
+    case "constant":
+    case "parameter":
+    case "variable":
+      return true;
+    case "and":
+    case "or":
+    case "not":
+    case "is":
+    case "is-null":
+    case "relabel":
+    case "array":
+      return childrenOf(e).every(isLeakproof);
+    case "cast":
+      return e.cast.context === "implicit" && WIDENED.test(e.argument.dataType.name) && isWidening(e);
+    case "call":
+    case "quantified":
+      return COMPARISONS.test(e.call.name) && e.call.origin?.isOperator === true && childrenOf(e).every(isOperand);
+    default:
+      return false;
+  }
+}
+
+/** `text` to `regclass` is implicit too, and fails with the value in its message. */
+const isWidening = ({ argument, dataType }: Expression & { readonly type: "cast" }): boolean =>
+  dataType.category === argument.dataType.category &&
+  !dataType.name.startsWith("reg") &&
+  dataType.name !== "oid" &&
+  isLeakproof(argument);
+
+/** A value that is the same for all rows, such as `now() - interval '1 day'`, reveals none of them. */
+const isOperand = (e: Expression): boolean =>
+  isLeakproof(e) || (!isVolatile(e) && !some(e, ({ type }) => type === "variable" || type === "subquery"));
+
+/** What the joins and filters directly above a node could move into it. */
+type Above = "nothing" | "leakproof" | "anything";
+
+/** Removes the barriers that hold back no condition, so that their tables can be joined through indexes. */
+export function withoutIdleBarriers(node: QueryNode, above: Above = "nothing"): QueryNode {
+  if (node.type === "limit" && node.isBarrier === true && above !== "anything")
+    return withoutIdleBarriers(node.input, above);
+  const below = passedOn(node, above);
+  const inner = mapExpressions(node, (e) => mapSubqueries(e, (query) => withoutIdleBarriers(query)));
+  return mapInputs(inner, (input) => withoutIdleBarriers(input, below));
+}
+
+function passedOn(node: QueryNode, above: Above): Above {
+  if (node.type === "filter" || node.type === "join")
+    return above !== "anything" && (node.condition === undefined || isLeakproof(node.condition))
+      ? "leakproof"
+      : "anything";
+  if (node.type !== "project" || above === "nothing") return "nothing";
+  return node.outputs.every(({ expression }) => isLeakproof(expression)) ? above : "anything";
+}
