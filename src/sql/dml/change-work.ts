@@ -64,6 +64,8 @@ export class ChangeWork {
   isAction = false;
   /** The key of the row that was inserted or updated last, for the system columns of RETURNING. */
   lastKey: Uint8Array | null = null;
+  /** The OIDs of the relations that the statement changes (trigger/table-unchanged). */
+  targets: number[] | undefined;
   /** Set by ON CONFLICT DO UPDATE. */
   affected: AffectedRows | undefined;
   /** Set if the statement updates or deletes in a table twice. */
@@ -74,6 +76,10 @@ export class ChangeWork {
   constructor(environment: SqlEnvironment, referencesTo: ReferencesTo) {
     this.#environment = environment;
     this.#referencesTo = referencesTo;
+  }
+
+  addTarget({ oid }: Pick<Table, "oid">): void {
+    if (this.targets?.includes(oid) !== true) (this.targets ??= []).push(oid);
   }
 
   get newChecks(): number {

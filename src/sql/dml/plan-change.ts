@@ -84,11 +84,14 @@ const ignoreRows = (): undefined => undefined;
 
 /** `growth`: by how many rows each changed row grows the table. An upsert counts as an insert. */
 function counted({ run, table, columns }: PlannedChange, growth: number): PlannedChange["run"] {
-  return (execution, emit) =>
-    andThen(run(execution, columns === undefined ? ignoreRows : emit), (count) => {
-      changing(execution).session.countChanges(table, count, growth * count);
+  return (execution, emit) => {
+    const { session, work } = changing(execution);
+    work.addTarget(table);
+    return andThen(run(execution, columns === undefined ? ignoreRows : emit), (count) => {
+      session.countChanges(table, count, growth * count);
       return count;
     });
+  };
 }
 
 function planWithoutCtes(node: Node, change: ChangeBinding, context: PlanContext): PlannedChange {

@@ -84,6 +84,7 @@ export class TableLoader {
       this.#checks.every(({ isVolatile }) => !isVolatile) &&
       table.indexes.every((index) => isPackable(index) && index.isDeferrable !== true);
     execution.statement.writes.mode = "early";
+    execution.work.addTarget(table);
   }
 
   /** Fires the BEFORE STATEMENT triggers. Call before adding rows. */

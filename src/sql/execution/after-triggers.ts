@@ -29,6 +29,7 @@ export async function fireEvents(events: readonly TriggerEvent[], context: Firin
     const { relation, triggers } = event.firing;
     for (const trigger of triggers) {
       if (!functions.has(trigger)) {
+        execution.work.addTarget(relation);
         const exists = hasTrigger(execution.catalog, relation.oid, trigger);
         functions.set(trigger, exists ? triggerFunction(context.plan(execution), relation, trigger) : undefined);
       }

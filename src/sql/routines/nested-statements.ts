@@ -5,8 +5,10 @@
  * routines/snapshots. Each statement of a volatile routine has a new snapshot, and is retried alone. The queries of a
  *     stable or immutable routine use the snapshot of the calling statement, and it cannot write.
  */
+
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { isDdl, nameOfDdl } from "../ddl/run-ddl.ts";
+import { checkTablesUnchanged } from "../execution/active-tables.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { isPlannable, type PlannedStatement, planStatement } from "../execution/planned-statement.ts";
 import { checkStatement } from "../execution/statement-permissions.ts";
@@ -227,7 +229,14 @@ export class StatementSite {
     yield* subtransactions.beforeWrite();
     const variables = this.source.variables(frame, []);
     const options = { index: 0, parameters, parameterTypes: [], mayCommit: false };
-    return resultOf(frame, yield* awaited(session.runner.run({ ...statement, variables }, options)));
+    const run = yield* awaited(session.runner.run({ ...statement, variables }, options));
+    const now = session.runner.setup.knownCatalog(frame.block);
+    for (let outer: Frame | undefined = frame; outer !== undefined && now !== undefined; outer = outer.parent) {
+      const { caller } = outer.options;
+      if (caller?.work.targets !== undefined)
+        checkTablesUnchanged(caller, now, nameOfDdl(node).replace("TRUNCATE TABLE", "TRUNCATE"));
+    }
+    return resultOf(frame, run);
   }
 }
 
