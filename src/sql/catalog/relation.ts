@@ -331,7 +331,7 @@ export interface ForeignKey {
 
 export type ReferenceAction = "no-action" | "restrict" | "cascade" | "set-null" | "set-default";
 
-export interface View extends Relation {
+export interface View extends Relation, Pick<Table, "rowType" | "rowArrayType"> {
   readonly kind: "view";
   readonly query: StoredExpression;
   readonly columns: readonly Pick<Column, "number" | "name" | "type" | "typmod" | "default" | "comment" | "acl">[];

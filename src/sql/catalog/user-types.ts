@@ -10,7 +10,7 @@ import type { CatalogObject, Oid, UserType } from "./relation.ts";
 type Definition = Omit<UserType, "kind">;
 
 function definitionOf(object: CatalogObject): readonly Definition[] {
-  if (object.kind === "table")
+  if (object.kind === "table" || object.kind === "view")
     return [{ ...object, oid: object.rowType, arrayOid: object.rowArrayType, fields: object.columns }];
   return isUserType(object) && object.kind !== "multirange" ? [object] : [];
 }

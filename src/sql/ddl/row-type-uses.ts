@@ -4,7 +4,7 @@ import { partTypesOf } from "../values/domain-type.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
-const rowTypeOf = (holder: CatalogObject): Oid => (holder.kind === "table" ? holder.rowType : holder.oid);
+const rowTypeOf = (holder: CatalogObject): Oid => ("rowType" in holder ? holder.rowType : holder.oid);
 
 function contains(type: SqlType | undefined, row: Oid): boolean {
   if (type === undefined) return false;

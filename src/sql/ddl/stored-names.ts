@@ -153,7 +153,7 @@ function typeOfName(catalog: Catalog, names: readonly string[], path: readonly s
   const own = catalog.userType(name, where);
   if (own !== undefined || (schema === undefined && catalog.types.byName(name, "pg_catalog") !== undefined)) return own;
   const relation = catalog.relation(name, where);
-  return relation?.kind === "table" ? relation : undefined;
+  return relation?.kind === "sequence" ? undefined : relation;
 }
 
 function relationOfText(catalog: Catalog, text: string, path: readonly string[]): CatalogObject | undefined {

@@ -11,6 +11,7 @@ import { whyNotUpdatable } from "../query/view-targets.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { withParameters } from "./storage-options.ts";
 import { putWithViews } from "./view-columns.ts";
 
@@ -51,19 +52,21 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
     checkColumns(ddl, before, columns);
   }
   ddl.checkNoType(schema, plain);
-  const old = before?.kind === "view" ? before.columns : [];
+  const replaced = before?.kind === "view" ? before : undefined;
   const view: View = {
     ...withParameters("view", [...(statement.options ?? []), ...checkOptionOf(statement)]),
     ...commented(before?.comment),
     oid: before?.oid ?? ddl.change.newOid(),
     kind: "view",
+    rowType: replaced?.rowType ?? ddl.change.newOid(),
+    rowArrayType: replaced?.rowArrayType ?? ddl.change.newOid(),
     schema: schema.oid,
     name: plain,
     owner: before?.owner ?? ddl.user,
     query: ddl.stored(withoutStars(query, stars)),
-    columns: columns.map((column, i) => ({ ...old[i], ...column })),
+    columns: columns.map((column, i) => ({ ...replaced?.columns[i], ...column })),
     reads: plan.reads,
-    ...(before?.kind === "view" && before.triggers !== undefined ? { triggers: before.triggers } : {}),
+    ...(replaced?.triggers && { triggers: replaced.triggers }),
   };
   putWithViews(ddl, view);
   checkCheckOption(ddl, view);
@@ -107,6 +110,9 @@ const targetOf = ({ table, name }: StarColumn): Node => {
 
 function checkColumns(ddl: DdlContext, before: View, columns: View["columns"]): void {
   if (columns.length < before.columns.length) throw ddl.error("42P16", "cannot drop columns from view");
+  if (columns.some(({ type }) => containsRow(ddl, type, before)))
+    throw ddl.error("42P16", `composite type ${before.name} cannot be made a member of itself`);
+  if (columns.length > before.columns.length) checkRowTypeUnused(ddl, before, { isNullAdded: true });
   for (const [i, old] of before.columns.entries()) {
     const column = columns[i];
     if (column === undefined) return;

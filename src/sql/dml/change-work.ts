@@ -60,6 +60,8 @@ export class ChangeWork {
   #keptChecks = 0;
   /** Set if a changed relation has triggers. */
   triggers: TriggerEvents | undefined;
+  /** The BEFORE STATEMENT triggers that have fired, each with its operation. Referential actions share the set. */
+  firedBefore: Set<string> | undefined;
   /** The statement is a referential action, so its checks and AFTER triggers join those of its cause. */
   isAction = false;
   /** The key of the row that was inserted or updated last, for the system columns of RETURNING. */

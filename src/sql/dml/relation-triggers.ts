@@ -130,8 +130,9 @@ export class RelationTriggers {
     for (const operation of operations) {
       const list = this.#beforeStatement[operation];
       for (const { trigger, call } of list.planned) {
-        if (events.fired.has(`${trigger.oid} ${operation}`)) continue; // trigger/once-per-statement
-        events.fired.add(`${trigger.oid} ${operation}`);
+        const fired = (execution.work.firedBefore ??= new Set());
+        if (fired.has(`${trigger.oid} ${operation}`)) continue; // trigger/once-per-statement
+        fired.add(`${trigger.oid} ${operation}`);
         const { triggers } = yield* this.#firing(list, undefined, undefined, execution);
         if (triggers.includes(trigger)) yield* awaited(call({ firing: list }, execution));
       }

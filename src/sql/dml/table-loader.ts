@@ -23,6 +23,8 @@ const BATCH_ROWS = 512;
 
 export interface TableLoaderOptions {
   readonly table: Table;
+  /** `table` stands for a view, whose INSTEAD OF triggers receive the rows. */
+  readonly isView?: boolean;
   /** The statement's column list, in order. Empty means all columns. */
   readonly names: readonly string[];
   readonly context: PlanContext;
@@ -49,6 +51,7 @@ export class TableLoader {
   readonly types: readonly SqlType[];
   /** True if a row needs only its given values and NOT NULL: no default or other expression, except for checks. */
   readonly acceptsStoredRows: boolean;
+  readonly #isView: boolean;
   readonly #writer: TableWriter;
   readonly #complete: RowCompletion;
   readonly #execution: ChangeExecution;
@@ -60,8 +63,9 @@ export class TableLoader {
   #count = 0;
   #pausedAt = 0;
 
-  constructor({ table, names, context, execution, finish }: TableLoaderOptions) {
+  constructor({ table, isView = false, names, context, execution, finish }: TableLoaderOptions) {
     this.table = table;
+    this.#isView = isView;
     this.columns = copiedColumns(table, names);
     this.#writer = new TableWriter(context, table);
     this.types = this.columns.flatMap((column) => context.catalog.types.byOid(column.type) ?? []);
@@ -115,7 +119,7 @@ export class TableLoader {
           ? error.with({ where: [error.fields.where ?? [], whereOf(index)].flat().join("\n") })
           : error;
       }
-      const written = row && this.#writer.insert(row, execution);
+      const written = this.#isView ? undefined : row && this.#writer.insert(row, execution);
       if (written instanceof Promise) await written;
       if (row !== undefined) this.#count++;
       const pause = this.pause();

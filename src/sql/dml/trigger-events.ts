@@ -50,8 +50,6 @@ export const bytesOfEvent = (event: TriggerEvent): number =>
 const keyOf = ({ relation, operation }: Omit<Firing, "triggers">): string => `${relation.oid} ${operation}`;
 
 export class TriggerEvents {
-  /** The BEFORE STATEMENT triggers that have fired, each with its operation. */
-  readonly fired: Set<string> = new Set();
   readonly #environment: SqlEnvironment;
   readonly #statements = new Map<string, StatementEvent>();
   readonly #earlier: (SpilledEvents | readonly TriggerEvent[])[] = [];
@@ -115,6 +113,18 @@ export class TriggerEvents {
       if (own === undefined) this.addStatement(event);
       for (const row of event.oldRows ?? []) own?.oldRows?.push(row);
       for (const row of event.newRows ?? []) own?.newRows?.push(row);
+    }
+  }
+
+  /** Leaves the statement-level triggers of an operation to `next` if that continues it, as a cascade in one table does. */
+  postponeTo(next: TriggerEvents): void {
+    for (const [key, own] of this.#statements) {
+      const later = next.#statements.get(key);
+      if (later === undefined) continue;
+      const oldRows = own.oldRows?.concat(later.oldRows ?? []);
+      const newRows = own.newRows?.concat(later.newRows ?? []);
+      next.#statements.set(key, { firing: own.firing, oldRows, newRows });
+      this.#statements.set(key, { firing: { ...own.firing, triggers: [] }, oldRows, newRows });
     }
   }
 

@@ -31,7 +31,7 @@ import { afterWrites, type StatementSetup } from "./statement-setup.ts";
 /** The key for ALL in `constraintModes`. No constraint has this OID. */
 const ALL = 0;
 
-type AfterWork = Pick<ChangeWork, "triggers" | "isAction">;
+type AfterWork = Pick<ChangeWork, "triggers" | "isAction" | "firedBefore">;
 
 export class ConstraintChecks {
   readonly #setup: StatementSetup;
@@ -40,6 +40,8 @@ export class ConstraintChecks {
   #queued = 0;
   /** The AFTER triggers of those actions. */
   #events: TriggerEvents | undefined;
+  /** The statement that has caused them. */
+  #cause: AfterWork | undefined;
 
   constructor(setup: StatementSetup) {
     this.#setup = setup;
@@ -68,6 +70,12 @@ export class ConstraintChecks {
     }
     const immediate = checks.filter((check) => !shouldDefer(check));
     await this.#check(immediate, block, work);
+  }
+
+  /** Makes a statement a referential action of the one whose checks are running. */
+  markAction(work: ChangeWork): void {
+    work.isAction = true;
+    if (this.#cause !== undefined) work.firedBefore = this.#cause.firedBefore ??= new Set();
   }
 
   /** A deferred trigger may defer more work. */
@@ -136,7 +144,8 @@ export class ConstraintChecks {
       return await this.#enqueue(checks, this.#queue, block);
     }
     // A statement in a trigger completes its own checks and triggers before the trigger continues.
-    const outer = [this.#queue, this.#queued, this.#events] as const;
+    const outer = [this.#queue, this.#queued, this.#events, this.#cause] as const;
+    this.#cause = work;
     try {
       for (let round = [checks]; round.length > 0; [round, events] = [this.#queue, this.#events]) {
         [this.#queue, this.#queued, this.#events] = [[], 0, undefined];
@@ -144,11 +153,12 @@ export class ConstraintChecks {
         if (events !== undefined) await this.#fire(events, block);
       }
     } finally {
-      [this.#queue, this.#queued, this.#events] = outer;
+      [this.#queue, this.#queued, this.#events, this.#cause] = outer;
     }
   }
 
   async #fire(events: TriggerEvents, block: TransactionBlock): Promise<void> {
+    if (this.#events !== undefined) events.postponeTo(this.#events);
     const context: FiringContext = { ...this.#firingContext(block), statementOf: (it) => events.statement(it.firing) };
     try {
       for await (const chunk of events.chunks()) await fireEvents(chunk, context);

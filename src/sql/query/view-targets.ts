@@ -95,7 +95,7 @@ function throughView(
     expression: resolveUnknown(binding, expression),
   }));
   const schema = alias === undefined ? binding.catalog.schemaOf(view.schema)?.name : undefined;
-  const tables = [{ name: alias?.aliasname ?? view.name, schema, columns, hasPlainColumns: true }];
+  const tables = [{ name: alias?.aliasname ?? view.name, schema, columns, hasPlainColumns: true, view }];
   guardReads(
     binding,
     view,
@@ -203,8 +203,6 @@ export function computedColumn(target: BoundTarget, position: number, operation:
 export const viewAsTable = (view: View): Table => ({
   ...view,
   kind: "table",
-  rowType: 0,
-  rowArrayType: 0,
   columns: view.columns.map((column) => ({ ...column, isNotNull: false })),
   columnNumberNext: view.columns.length + 1,
   rows: { storage: 0, key: [] },

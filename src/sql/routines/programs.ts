@@ -4,7 +4,6 @@ import { isInput, isOutput, type Routine } from "../catalog/routine.ts";
 import { signatureOf } from "../definitions/routine-definitions.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
-import { recordOf } from "../query/bind/coercion.ts";
 import { bodyOf, variableTypes } from "../query/bind/declared-types.ts";
 import type { RoutineCall, TriggerCall } from "../query/routine-call.ts";
 import { SqlError } from "../sql-error.ts";
@@ -59,18 +58,10 @@ export function triggerProgramOf(
   );
 }
 
-const rowTypes = new WeakMap<object, SqlType>();
-
 /** The rows of a trigger's relation. Its descriptor belongs to the catalog of the calling statement. */
 export function rowTypeOfRelation(frame: Frame, relation: Table | View): SqlType {
   const { types } = frame.options.caller?.catalog ?? frame.scope.catalog;
-  if (relation.kind === "table") return requireType(types, relation.rowType);
-  let type = rowTypes.get(relation);
-  if (type === undefined) {
-    const fields = relation.columns.map((column) => ({ ...column, type: requireType(types, column.type) }));
-    rowTypes.set(relation, (type = recordOf(new Binding(frame.context, "", binders), fields)));
-  }
-  return type;
+  return requireType(types, relation.rowType);
 }
 
 /** `transitionTables` is undefined unless it is a trigger function. */

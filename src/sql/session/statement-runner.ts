@@ -511,7 +511,7 @@ export class StatementRunner implements StatementServices {
       const planned = planStatement(statement, 0, context, this.session.services.plans);
       const latest = isLatest ? block.transaction.statement(isLatest) : undefined;
       const execution = this.setup.execution(block, catalog, parameters, latest);
-      execution.work.isAction = true;
+      this.constraints.markAction(execution.work);
       const rows = new BufferedRows(execution);
       try {
         if (planned.type === "change") return (await runCoroutine(this.#change(planned.plan, execution))).rows.rows;

@@ -105,7 +105,7 @@ function* classRows(catalog: Catalog): Iterable<SystemRow> {
       for (const index of object.indexes) yield indexRow(object, index);
     } else if (object.kind === "view") {
       yield classRow(object, "v", object.columns.length, {
-        reltype: object.oid,
+        reltype: object.rowType,
         relhasrules: true,
         relhastriggers: object.triggers !== undefined,
       });

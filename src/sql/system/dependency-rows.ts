@@ -2,7 +2,7 @@
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { allDependencies, type DependencyRow } from "../ddl/dependency-graph.ts";
-import { classOid, partOid, viewArrayOid } from "./object-ids.ts";
+import { classOid, partOid } from "./object-ids.ts";
 import { planContextOf } from "./plan-context.ts";
 import type { SystemCall, SystemPart, SystemRow } from "./system-part.ts";
 
@@ -41,10 +41,6 @@ function* derivedRows(catalog: Catalog): Iterable<SystemRow> {
   for (const object of catalog.objects()) {
     const { oid } = object;
     if (object.kind === "composite") yield row(["pg_class", oid], ["pg_type", oid], "i");
-    if (object.kind === "view") {
-      yield row(["pg_type", oid], ["pg_class", oid], "i");
-      yield row(["pg_type", viewArrayOid(oid)], ["pg_type", oid], "i");
-    }
     if (object.kind === "view" || (object.kind === "table" && object.materialized !== undefined))
       yield row(["pg_rewrite", oid], ["pg_class", oid], "i");
     for (const { number, generated } of object.kind === "table" ? object.columns : [])

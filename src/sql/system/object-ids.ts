@@ -2,7 +2,7 @@
  * The OIDs of rows that have no `CatalogObject`. They are derived from the OID of the object that they belong to, and
  * are unique within their system table.
  *
- * A view's row type and rule, and a composite type's row in `pg_class`, have the OID of the object itself.
+ * A view's rule, and a composite type's row in `pg_class`, have the OID of the object itself.
  */
 import { FIRST_OID } from "../catalog/catalog-store.ts";
 import type { Oid } from "../catalog/relation.ts";
@@ -22,6 +22,3 @@ const DERIVED_OIDS = 2 ** 31 - FIRST_OID - 1;
 /** For a column default or an enum label. Two objects share values only if their OIDs are about a million apart. */
 export const partOid = (owner: Oid, number: number): Oid =>
   FIRST_OID + (((owner - FIRST_OID) * 2_048 + number) % DERIVED_OIDS);
-
-/** The array type of a view's row type. */
-export const viewArrayOid = (view: Oid): Oid => 2 ** 30 + view;

@@ -8,7 +8,7 @@ import { PG_CATALOG } from "../catalog/system-relations.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { allBuiltinTypes } from "../values/type-registry.ts";
 import { aclCell } from "./acl-text.ts";
-import { BOOTSTRAP_USER, C_COLLATION, DEFAULT_COLLATION, partOid, viewArrayOid } from "./object-ids.ts";
+import { BOOTSTRAP_USER, C_COLLATION, DEFAULT_COLLATION, partOid } from "./object-ids.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
 
 /** How PostgreSQL would store a value of the type. `pg_attribute` repeats it for each column. */
@@ -132,23 +132,8 @@ export function typeRows(
   const array = catalog.types.byOid(type.arrayOid);
   const common = { typnamespace: schema, typowner: oidOfRole(owner) };
   return [
-    typeRow(type, { ...common, typacl: kind === "table" ? undefined : aclCell(acl), ...own }),
+    typeRow(type, { ...common, typacl: kind === "table" || kind === "view" ? undefined : aclCell(acl), ...own }),
     ...(array === undefined ? [] : [typeRow(array, common)]),
-  ];
-}
-
-/** The row type of a view exists only here. */
-function viewTypeRows(view: Extract<CatalogObject, { readonly kind: "view" }>): readonly SystemRow[] {
-  const { oid, name } = view;
-  const common = { typnamespace: view.schema, typowner: oidOfRole(view.owner) };
-  const base = { schema: "", length: -1, isPreferred: false, element: undefined };
-  const arrayOid = viewArrayOid(oid);
-  return [
-    typeRow({ ...base, oid, name, arrayOid, kind: "composite", category: "C" }, { ...common, typrelid: oid }),
-    typeRow(
-      { ...base, oid: arrayOid, name: `_${name}`, arrayOid: 0, kind: "array", category: "A" },
-      { ...common, typelem: oid, typalign: "d" },
-    ),
   ];
 }
 
@@ -158,8 +143,8 @@ export const objectsOf = (catalog: Catalog): readonly CatalogObject[] =>
 
 function* userTypeRows(catalog: Catalog): Iterable<SystemRow> {
   for (const object of objectsOf(catalog)) {
-    if (object.kind === "table") yield* typeRows(catalog, object.rowType, object, { typrelid: object.oid });
-    else if (object.kind === "view") yield* viewTypeRows(object);
+    if (object.kind === "table" || object.kind === "view")
+      yield* typeRows(catalog, object.rowType, object, { typrelid: object.oid });
     else if (object.kind === "composite") yield* typeRows(catalog, object.oid, object, { typrelid: object.oid });
     else if (object.kind === "enum") yield* typeRows(catalog, object.oid, object);
   }

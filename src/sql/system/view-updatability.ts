@@ -29,7 +29,8 @@ export function accepts(
   try {
     return operations.every((operation) => {
       const target = bindTarget(new Binding(planContextOf(execution), "", binders), range, operation, usesTriggers);
-      return column === undefined || (basePositions(target)[column - 1] ?? -1) >= 0;
+      const positions = basePositions(target).filter((_, i) => column === undefined || i + 1 === column);
+      return operation === "DELETE" || positions.some((at) => at >= 0);
     });
   } catch (error) {
     if (hasState(error, "55000")) return false;

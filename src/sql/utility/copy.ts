@@ -16,6 +16,7 @@ import { missingRelation } from "../execution/statement-setup.ts";
 import { quotedName } from "../functions/quote.ts";
 import { requireOnColumns } from "../query/bind/privileges.ts";
 import { isRestricted } from "../query/bind/row-security.ts";
+import { hasInsteadTrigger, viewAsTable } from "../query/view-targets.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import type { StatementRun } from "../state/portal.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
@@ -364,18 +365,24 @@ async function openLoader(
     const table = setup.relation(catalog, range);
     if (table === undefined || !isTemporary(table)) checkWritable(session, block, "COPY FROM");
     if (table === undefined) throw missingRelation(range);
-    if (table.kind !== "table") throw new SqlError("42809", `cannot copy to ${table.kind} "${table.name}"`);
-    if (table.materialized !== undefined)
+    const isView = table.kind === "view";
+    if (table.kind === "sequence" || (isView && !hasInsteadTrigger(table, "INSERT"))) {
+      const hint = isView ? "To enable copying to a view, provide an INSTEAD OF INSERT trigger." : undefined;
+      throw new SqlError("42809", `cannot copy to ${table.kind} "${table.name}"`, { hint });
+    }
+    if (!isView && table.materialized !== undefined)
       throw new SqlError("42809", `cannot copy to materialized view "${table.name}"`);
-    requireOnColumns(session.roles.authority, table, "a", copiedColumns(table, names));
-    if (isRestricted(session.roles.authority, table))
+    const target = isView ? viewAsTable(table) : table;
+    requireOnColumns(session.roles.authority, table, "a", copiedColumns(target, names));
+    if (isRestricted(session.roles.authority, target))
       throw new SqlError("0A000", "COPY FROM not supported with row-level security", {
         hint: "Use INSERT statements instead.",
       });
     const execution = setup.execution(block, catalog, []);
-    await execution.session.lockForWrites(table);
+    await (isView ? execution.checked.check() : execution.session.lockForWrites(table));
     return await new TableLoader({
-      table,
+      table: target,
+      isView,
       names,
       context: setup.context(block, catalog, []),
       execution,

@@ -178,7 +178,7 @@ export class Binding {
     if (onColumn === undefined) return;
     for (const table of this.catalog.objects()) {
       if (table.oid === row.oid) onColumn({ tableOid: table.oid, columnNumber: index + 1 });
-      if (table.kind === "table" && table.rowType === row.oid)
+      if ("rowType" in table && table.rowType === row.oid)
         onColumn({ tableOid: table.oid, columnNumber: table.columns[index]?.number ?? 0 });
     }
   }

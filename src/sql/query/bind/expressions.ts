@@ -188,7 +188,7 @@ export function wholeRow(binding: Binding, table: ScopeTable): Expression {
   if (table.value !== undefined) return table.value;
   if (table.isScalar === true && only !== undefined) return only.expression;
   // a table has its own row type, with named fields
-  const { relation } = table;
+  const relation = table.relation ?? table.view;
   const fields = table.columns.map(({ name, expression }) => ({
     name,
     type: expression.dataType,

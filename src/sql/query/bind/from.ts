@@ -251,7 +251,11 @@ function bindView(binding: Binding, view: BoundView, alias: Alias | undefined, s
     return { variable: binding.variable(column.name, inner.type, inner.typmod, origin), expression: variableOf(inner) };
   });
   const variables = outputs.map(({ variable }) => variable);
-  const table = tableOf(binding, alias, view.name, variables);
+  const stored = binding.catalog.relationOf(view.oid);
+  const table = {
+    ...tableOf(binding, alias, view.name, variables),
+    view: stored?.kind === "view" ? stored : undefined,
+  };
   const input = isOn(view, "security_barrier") ? barrier(binding, query.node) : query.node;
   const node: QueryNode = { type: "project", input, outputs };
   return withPresence(binding, node, [alias === undefined ? { ...table, schema } : table]);

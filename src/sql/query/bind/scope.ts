@@ -7,7 +7,7 @@
  */
 
 import type { Node } from "@pgsql/types";
-import type { Table } from "../../catalog/relation.ts";
+import type { Table, View } from "../../catalog/relation.ts";
 import type {
   AggregateCall,
   Cte,
@@ -36,6 +36,8 @@ export interface ScopeTable {
   readonly systemColumns?: readonly ScopeColumn[];
   /** The stored table. Absent for a subquery, even if it selects all columns of one. */
   readonly relation?: Table;
+  /** A view that gives a whole-row reference its type. */
+  readonly view?: Pick<View, "rowType" | "columns"> | undefined;
   /** Whether the columns can be referenced unqualified and are part of `*`. */
   readonly hasPlainColumns: boolean;
   /** A variable that is null where an outer join found no match. */

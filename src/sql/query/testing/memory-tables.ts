@@ -143,6 +143,8 @@ export class MemoryTables implements StatementReads {
       const view: View = {
         oid: oid++,
         kind: "view",
+        rowType: oid++,
+        rowArrayType: oid++,
         schema: 2200,
         name,
         owner: "test",
