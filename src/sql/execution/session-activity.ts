@@ -8,48 +8,29 @@ import type { ClientConnection, DatabaseReport } from "../contract/activity.ts";
 import type { DirectResult } from "../contract/sql-session.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { QueryRows } from "../query/query-plan.ts";
-import { StatementStatistics } from "../services/statement-statistics.ts";
 import type { StatementRun } from "../state/portal.ts";
-import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
-import type { RunOptions, SessionContext } from "./session-context.ts";
+import type { ActivityState, RunOptions, SessionContext } from "./session-context.ts";
 
 /** As PostgreSQL's default `track_activity_query_size`. */
 export const QUERY_LENGTH_MAX = 1_023;
 /** An idle session retains its last text, so the start of a longer one is copied. */
 const RETAINED_LENGTH_MAX = 16 * 1024;
 
-/** The counters that the sessions of a node share. */
-export class NodeActivity {
-  readonly statements: StatementStatistics = new StatementStatistics();
-  readonly databases: Map<number, DatabaseReport> = new Map();
-
-  countsOf(database: number): DatabaseReport {
-    let counts = this.databases.get(database);
-    if (counts === undefined)
-      this.databases.set(database, (counts = { database, commits: 0, rollbacks: 0, sessions: 0, terminated: 0 }));
-    return counts;
-  }
-}
-
-/** `other`: a transaction beside the session's own, in which the running call may wait. */
-type CallState = () => { readonly isRunning: boolean; readonly other: SqlTransaction | undefined };
-
-export class SessionActivity {
+export class SessionActivity implements ActivityState {
   readonly client: ClientConnection;
-  readonly call: CallState;
+  readonly call: ActivityState["call"];
   readonly counts: DatabaseReport;
   readonly startedAtMs: number;
   query = "";
   queryAtMs: number | undefined;
-  /** The end of the last statement. Undefined while one runs. */
   idleAtMs: number | undefined;
   readonly #session: SessionContext;
   /** The catalog version for which `#isMeasured` was determined. */
   #version: Catalog["version"] | undefined;
   #isMeasured = false;
 
-  constructor(session: SessionContext, client: ClientConnection | undefined, call: CallState) {
+  constructor(session: SessionContext, client: ClientConnection | undefined, call: ActivityState["call"]) {
     this.#session = session;
     this.client = client ?? {};
     this.call = call;
@@ -58,7 +39,6 @@ export class SessionActivity {
     this.idleAtMs = this.startedAtMs = session.services.clock.wallMs();
   }
 
-  /** `text` is the client's own, and never that of a shared template. */
   begin(text: string): void {
     this.query = text.length > RETAINED_LENGTH_MAX ? Array.from(text.slice(0, QUERY_LENGTH_MAX)).join("") : text;
     this.queryAtMs = this.#session.services.clock.wallMs();
@@ -69,7 +49,6 @@ export class SessionActivity {
     this.idleAtMs ??= this.#session.services.clock.wallMs();
   }
 
-  /** Runs a statement of the client. `isInScript`: its text has other statements too. */
   run(statement: ParsedStatement, options: RunOptions, isInScript = false): MaybePromise<StatementRun> {
     const record = this.#recorder(statement, isInScript);
     const run = this.#session.runner.run(statement, options);

@@ -8,6 +8,7 @@ import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogLeases } from "../catalog/catalog-leases.ts";
 import type { CatalogStore, SqlDatabase } from "../catalog/catalog-store.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import type { ClientConnection, DatabaseReport } from "../contract/activity.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { SqlListener, SqlPermissions, StatementDescription } from "../contract/sql-session.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
@@ -20,6 +21,7 @@ import type { PlanContext, QueryPlan, QueryRows } from "../query/query-plan.ts";
 import type { RoutineCalls } from "../query/routine-call.ts";
 import type { TemporaryFiles } from "../query/run/temporary-files.ts";
 import type { AdvisoryLocks } from "../services/advisory-locks.ts";
+import type { NodeActivity } from "../services/node-activity.ts";
 import type { Notifications } from "../services/notifications.ts";
 import type { Sequences, SequenceValues } from "../services/sequence-values.ts";
 import type { SqlError } from "../sql-error.ts";
@@ -38,7 +40,6 @@ import type { CheckedStatement } from "./checked-statement.ts";
 import type { PlanCache } from "./plan-cache.ts";
 import type { PlannedStatement } from "./planned-statement.ts";
 import type { RowNumbers } from "./row-numbers.ts";
-import type { NodeActivity, SessionActivity } from "./session-activity.ts";
 import type { SessionRoles } from "./session-roles.ts";
 import type { StatementCache, TemplateMatch } from "./statement-cache.ts";
 
@@ -94,7 +95,7 @@ export interface SessionContext {
   /** Assigning notifies the client. Inside a transaction, changes roll back with it. */
   settings: SessionSettings;
   readonly advisoryLocks: AdvisoryLocks;
-  readonly activity: SessionActivity;
+  readonly activity: ActivityState;
   /** The channels subscribed with LISTEN. */
   readonly channels: Set<string>;
   readonly cursors: Map<string, Cursor>;
@@ -135,6 +136,23 @@ export interface SessionContext {
   /** Closes the session, and reports the error to its client as FATAL. */
   terminate(error: SqlError): void;
   close(): Promise<void>;
+}
+
+/** `session-activity.ts` */
+export interface ActivityState {
+  readonly client: ClientConnection;
+  /** `other`: a transaction beside the session's own, in which the running call may wait. */
+  readonly call: () => { readonly isRunning: boolean; readonly other: SqlTransaction | undefined };
+  readonly counts: DatabaseReport;
+  readonly startedAtMs: number;
+  readonly query: string;
+  readonly queryAtMs: number | undefined;
+  /** The end of the last statement. Undefined while one runs. */
+  readonly idleAtMs: number | undefined;
+  /** `text` is the client's own, and never that of a shared template. */
+  begin(text: string): void;
+  /** Runs a statement of the client. `isInScript`: its text has other statements too. */
+  run(statement: ParsedStatement, options: RunOptions, isInScript?: boolean): MaybePromise<StatementRun>;
 }
 
 export interface RunOptions {

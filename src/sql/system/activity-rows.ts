@@ -19,7 +19,9 @@ const timestampOf = (ms: number | undefined): bigint | undefined =>
 const xidOf = (transaction: string): number => Math.max(3, hashOf(transaction));
 
 const inetOf = ({ environment }: SessionExecution, address: string | undefined): SqlValue | undefined =>
-  address && typeOfColumn("inet").parse(address.replace(/^::ffff:(?=\d+\.)|%.*/g, ""), -1, environment);
+  address === undefined
+    ? undefined
+    : typeOfColumn("inet").parse(address.replace(/^::ffff:(?=\d+\.)|%.*/g, ""), -1, environment);
 
 const collected = new WeakMap<SystemCall, Promise<readonly SessionReport[]>>();
 
@@ -47,7 +49,8 @@ function activityRow(execution: SessionExecution, session: SessionReport): Syste
   };
   if (!isVisible(execution, session)) return { ...common, query: "<insufficient privilege>" };
   const lock = session.locks.find(({ isGranted }) => !isGranted)?.type;
-  const [waitType, wait] = state === "active" ? [lock && "Lock", lock] : ["Client", "ClientRead"];
+  const [waitType, wait] =
+    state === "active" ? [lock === undefined ? undefined : "Lock", lock] : ["Client", "ClientRead"];
   return {
     ...common,
     client_addr: inetOf(execution, client.address),

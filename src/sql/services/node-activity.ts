@@ -1,0 +1,15 @@
+/** The counters that the sessions of a node share, for `pg_stat_database` and `pg_stat_statements`. */
+import type { DatabaseReport } from "../contract/activity.ts";
+import { StatementStatistics } from "./statement-statistics.ts";
+
+export class NodeActivity {
+  readonly statements: StatementStatistics = new StatementStatistics();
+  readonly databases: Map<number, DatabaseReport> = new Map();
+
+  countsOf(database: number): DatabaseReport {
+    let counts = this.databases.get(database);
+    if (counts === undefined)
+      this.databases.set(database, (counts = { database, commits: 0, rollbacks: 0, sessions: 0, terminated: 0 }));
+    return counts;
+  }
+}
