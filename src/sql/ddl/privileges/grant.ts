@@ -23,6 +23,7 @@ import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import { type DdlContext, isSystemSchema, nameOfRange } from "../ddl-context.ts";
 import { rangeOf } from "../drop.ts";
+import { MemberError } from "../extension-members.ts";
 import { findNamed } from "../named-objects.ts";
 import { keywordsOf } from "../object-kind.ts";
 import { type AclChange, type AclContext, changedAcl } from "./acl-changes.ts";
@@ -96,7 +97,7 @@ export async function grant(ddl: DdlContext, statement: GrantStmt): Promise<stri
       continue;
     }
     const isAll = statement.targtype === "ACL_TARGET_ALL_IN_SCHEMA";
-    const objects = isAll ? allIn(ddl, statement.objtype, node) : named(ddl, statement, node);
+    const objects = isAll ? allIn(ddl, statement.objtype, node) : changeable(ddl, statement, node);
     const grants = new Grants(ddl, ddl.authority, request);
     if (objects.length > 0) ddl.change.put(...objects.map((object) => grants.applyTo(object)));
   }
@@ -119,6 +120,16 @@ function allIn(ddl: DdlContext, type: ObjectType | undefined, node: Node): reado
     if (object.kind !== "routine" || type === "OBJECT_ROUTINE") return true;
     return (object.routineKind === "procedure") === (type === "OBJECT_PROCEDURE");
   });
+}
+
+/** Every role may use the functions of an extension, so granting that changes nothing. Dumps contain such grants. */
+function changeable(ddl: DdlContext, statement: GrantStmt, node: Node): readonly CatalogObject[] {
+  try {
+    return named(ddl, statement, node);
+  } catch (error) {
+    if (error instanceof MemberError && statement.is_grant === true && statement.grant_option !== true) return [];
+    throw error;
+  }
 }
 
 function named(ddl: DdlContext, { objtype }: GrantStmt, node: Node): readonly CatalogObject[] {
