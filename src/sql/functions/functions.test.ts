@@ -65,7 +65,7 @@ whenInstalled(postgresBinDirectory !== undefined, "functions (PostgreSQL, Debian
       const rows = await oracle.query(`
         select proname as name, proargtypes::oid[] as arguments, prorettype as result, proisstrict as strict,
                provolatile::text as volatility, provariadic as variadic
-          from pg_proc where pronamespace = 'pg_catalog'::regnamespace
+          from pg_proc where pronamespace in ('pg_catalog'::regnamespace, 'information_schema'::regnamespace)
         union all
         select oprname, array_remove(array[oprleft, oprright], 0), oprresult, null, null, 0 from pg_operator`);
       const known = new Map(

@@ -1,4 +1,5 @@
 /** Set-returning functions that queries on the system catalog use. */
+import { SqlError } from "../sql-error.ts";
 import { type SqlArray, SqlRecord } from "../values/sql-value.ts";
 import { type FunctionDefinition, setOf, stable } from "./define-function.ts";
 
@@ -17,8 +18,9 @@ export const systemFunctions = (): readonly FunctionDefinition[] => [
     "pg_options_to_table(options_array text[]) option_name text, option_value text",
     () =>
       function* (_, { items }: SqlArray) {
+        if (items.includes(null)) throw new SqlError("22004", "null array element not allowed in this context");
         for (const item of items) {
-          const option = typeof item === "string" ? item : "";
+          const option = item as string; // of the type text
           const at = option.indexOf("=");
           const fields = at < 0 ? [option, null] : [option.slice(0, at), option.slice(at + 1)];
           yield new SqlRecord(fields, [TEXT, TEXT], ["option_name", "option_value"]);
