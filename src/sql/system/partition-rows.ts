@@ -2,7 +2,7 @@
 import type { Catalog } from "../catalog/catalog.ts";
 import { ancestorsOf, partitionMapOf } from "../catalog/partitions.ts";
 import type { Oid } from "../catalog/relation.ts";
-import { partitionKeyText } from "../definitions/partition-definitions.ts";
+import { partitionConstraintText, partitionKeyText } from "../definitions/partition-definitions.ts";
 import { requireType } from "../values/sql-type.ts";
 import { collationOid } from "./class-rows.ts";
 import { definitionOptions, viewDefinition } from "./definition-functions.ts";
@@ -55,6 +55,10 @@ export const partitionPart: SystemPart = {
     systemFunction("pg_get_partkeydef(oid) text", ({ catalog, execution }, oid: Oid) => {
       const table = catalog.tableOf(oid);
       return table && partitionKeyText(definitionOptions(execution), table);
+    }),
+    systemFunction("pg_get_partition_constraintdef(oid) text", ({ catalog, execution }, oid: Oid) => {
+      const table = catalog.tableOf(oid);
+      return table && partitionConstraintText(definitionOptions(execution), table);
     }),
     systemFunction("pg_partition_root(regclass) regclass", ({ catalog }, oid: Oid) => {
       const table = catalog.tableOf(oid);

@@ -52,7 +52,9 @@ export async function inheritParts(
   let table = child;
   for (const model of parent.indexes.filter(isMissing)) {
     const own = table.indexes.find(
-      (index) => index.inheritedFrom === undefined && matches({ table: parent, index: model }, { table: child, index }),
+      (index) =>
+        (index.inheritedFrom ?? index.isIncomplete) === undefined &&
+        matches({ table: parent, index: model }, { table: child, index }),
     );
     if (own !== undefined) {
       table = attached({ table, index: own }, { table: parent, index: model });

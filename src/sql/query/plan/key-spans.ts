@@ -219,7 +219,7 @@ export const isSingle = ({ equal }: Span): boolean =>
   equal.every(({ operator, values }) => operator === "=" && values.length === 1);
 
 /** The values that a comparison allows. */
-function valuesOf(
+export function valuesOf(
   { operator, values }: Comparison,
   layout: RowLayout,
 ): (runtime: Runtime) => MaybePromise<readonly SqlValue[]> {

@@ -14,7 +14,7 @@ import type { Operator } from "../run/operator.ts";
 import { append, either } from "../run/row-operators.ts";
 import { isKeyColumn } from "./estimate.ts";
 import { type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
-import { planScan, type Scan, sortingCost } from "./scan-plans.ts";
+import { planScan, rowIdsOf, type Scan, sortingCost } from "./scan-plans.ts";
 
 /** Each branch checks that no earlier branch holds, so the work is quadratic in this number. */
 const ALTERNATIVES_MAX = 16;
@@ -47,7 +47,7 @@ export function planFilteredScan(
     needed: withColumns(required.needed, conditions),
     grouping: undefined,
   };
-  const tableIds = idsOf(node.columns);
+  const tableIds = rowIdsOf(node);
   const isConstant = (e: Expression): boolean => !readsAny(e, tableIds);
   const isOwnKey = (e: Expression): boolean =>
     e.type === "variable" && tableIds.has(e.variable.id) && isKeyColumn(e.variable, planner);

@@ -8,7 +8,6 @@ import { SqlError } from "../../sql-error.ts";
 import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import type { Expression, Variable } from "../bound/bound-tree.ts";
 import { conjunction, isVolatile, keyOf, some, substitute, variableOf } from "../bound/expression.ts";
-import { idsOf } from "../bound/query-node.ts";
 import { compile, isAsync } from "../run/compile-expression.ts";
 import { appendChosen, mergeChosen } from "../run/merge-append.ts";
 import type { Operator } from "../run/operator.ts";
@@ -19,7 +18,7 @@ import { planFilteredScan } from "./or-plans.ts";
 import { compileKeys } from "./order-plans.ts";
 import { operandsOf, prunedPartitions } from "./partition-pruning.ts";
 import { type Planned, type Planning, type RequiredProperties, withColumns } from "./planning.ts";
-import type { Scan } from "./scan-plans.ts";
+import { rowIdsOf, type Scan } from "./scan-plans.ts";
 
 /** Plans a table of any kind. */
 export function planTable(
@@ -114,7 +113,7 @@ function select(
 ): Selection {
   const map = partitionMapOf(planner.catalog, table);
   if (map === undefined) return { leaves: [table], choose: () => [table], isDynamic: false };
-  const tableIds = idsOf([...node.columns, node.identity.key]);
+  const tableIds = rowIdsOf(node);
   const key = (table.partitioning?.key ?? []).map(({ column, expression: stored }) => {
     const name = table.columns.find(({ number }) => number === column)?.name;
     const variable = node.columns.find((it) => it.name === name) as Variable; // a part is a column or an expression

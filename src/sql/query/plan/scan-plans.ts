@@ -36,6 +36,7 @@ import {
   spanOf,
 } from "./key-spans.ts";
 import { type Planned, type Planning, type RequiredProperties, takesAllRows, withColumns } from "./planning.ts";
+import { tidKeys, tidSpan } from "./tid-lookups.ts";
 
 export type Scan = QueryNode & { readonly type: "scan" };
 
@@ -45,6 +46,9 @@ const SPARE_ROWS = 2;
 const GIN_SELECTIVITY = 0.001;
 const GIN_ROWS_MIN = 5;
 
+/** The variables that differ from row to row. The system columns derive from the key. */
+export const rowIdsOf = ({ columns, identity }: Scan): ReadonlySet<number> => idsOf(columns).add(identity.key.id);
+
 export const sortingCost = (rows: number): number => rows * Math.log2(rows + 1) * ROW_COST;
 
 interface Path {
@@ -52,6 +56,8 @@ interface Path {
   /** Undefined for the primary index. */
   readonly secondary: Index | undefined;
   readonly span: Span;
+  /** The span has values of `ctid`, and not of the columns of the index. */
+  readonly isByTid?: boolean;
   readonly direction: "forward" | "reversed" | undefined;
   readonly rows: number;
   readonly cost: number;
@@ -70,7 +76,7 @@ export function planScan(
   required: RequiredProperties,
 ): Planned {
   const { table } = node;
-  const tableIds = idsOf(node.columns);
+  const tableIds = rowIdsOf(node);
   // a predicate with a subquery can still provide the values of a span
   const paths = [
     pathOf(planner, node, table.rows, undefined, conditions, tableIds, required),
@@ -90,6 +96,11 @@ export function planScan(
     const gin = matchGin(index, columnsOf(planner, node, index), conditions, tableIds, planner.types);
     if (gin !== undefined) paths.push(ginPath(planner, node, gin, tableIds, required));
   }
+  const span = tidSpan(node.identity.key, conditions, tableIds);
+  if (span !== undefined) {
+    const costs = { rows: 1, entriesRead: 1, cost: startCost + ROW_COST, total: 0 };
+    paths.push({ index: table.rows, secondary: undefined, span, direction: undefined, isByTid: true, ...costs });
+  }
   const best = paths.reduce((a, b) => (b.total < a.total ? b : a));
   const properties = best.gin === undefined ? required : { ...required, grouping: undefined, limit: undefined };
   return planPath(planner, node, best, conditions, properties);
@@ -103,7 +114,7 @@ function planPath(
   required: RequiredProperties,
 ): Planned {
   const { table, columns, identity, alias } = node;
-  const tableIds = idsOf(columns);
+  const tableIds = rowIdsOf(node);
   const checked = conditions.filter((condition) => !best.span.covered.has(condition));
   // The scan evaluates synchronous predicates, unless they need an earlier guard: `kind = current_setting(…)`.
   const guardAt = checked.findIndex(
@@ -121,10 +132,11 @@ function planPath(
   const hasStored = needed.has(identity.stored.id);
   const outerLayout = planner.layoutOf({ variables: [] }, required.frame);
   const isLookup =
-    best.secondary === undefined &&
-    best.index.key.length > 0 &&
-    best.span.equal.length === best.index.key.length &&
-    best.span.equal.every(({ operator: op }) => op !== "null");
+    best.isByTid === true ||
+    (best.secondary === undefined &&
+      best.index.key.length > 0 &&
+      best.span.equal.length === best.index.key.length &&
+      best.span.equal.every(({ operator: op }) => op !== "null"));
   const isInOrder = required.order === undefined || best.direction !== undefined;
   const limit = above === undefined && isInOrder ? required.limit : undefined;
   const program =
@@ -132,6 +144,7 @@ function planPath(
       ? undefined
       : planProgram({
           columns: read,
+          keyId: identity.key.id,
           needed: hasKey || hasStored ? undefined : withColumns(required.needed, [above]),
           mayStopEarly: limit !== undefined || best.entriesRead < best.rows,
           knownRows: isConstrained(best.span) ? undefined : planner.statisticsOf(table)?.rowCount,
@@ -178,7 +191,7 @@ function planPath(
     operator = lookup({
       parts,
       variables,
-      keys: guarded(prefixesOf(best.index, best.span.equal, outerLayout, planner.types), guards, outerLayout),
+      keys: guarded(keysOf(best, outerLayout, planner), guards, outerLayout),
       frame,
       condition: compute,
       isDirect: !best.span.equal.some(({ values }) => values.some(isAsync)),
@@ -234,6 +247,13 @@ function planPath(
   return { operator, isOrdered };
 }
 
+const keysOf = (
+  { index, span, isByTid }: Path,
+  layout: RowLayout,
+  { types }: Planning,
+): ReturnType<typeof prefixesOf> =>
+  isByTid === true ? tidKeys(index.storage, span, layout) : prefixesOf(index, span.equal, layout, types);
+
 /** A filter may reject a few more rows than expected, and reading those costs less than a second page. */
 function firstRowsOf(
   { entriesRead, rows }: Path,
@@ -256,7 +276,8 @@ function guarded<T>(
   return (runtime) => (test([], runtime) === true ? keys(runtime) : []);
 }
 
-function titleOf({ secondary, span, direction }: Path, table: Table, name: string): string {
+function titleOf({ secondary, span, direction, isByTid }: Path, table: Table, name: string): string {
+  if (isByTid === true) return `Tid Scan on ${name}`;
   if (secondary === undefined && !isConstrained(span) && direction === undefined) return `Seq Scan on ${name}`;
   const index = secondary ?? table.indexes.find(({ isPrimary }) => isPrimary);
   const backward = direction === "reversed" ? " Backward" : "";

@@ -32,6 +32,8 @@ export interface ScanSpec {
   readonly mayStopEarly: boolean;
   /** The number of rows that the scan reads, if statistics show that. */
   readonly knownRows: number | undefined;
+  /** The variable of the row's key, which a program cannot read. */
+  readonly keyId: number;
   readonly conditions: readonly Expression[];
   readonly grouping: GroupingRequest | undefined;
   /** Locates the variables of outer queries. */
@@ -63,6 +65,7 @@ const REQUEST_ROWS_MIN = 32 * 1024;
 
 export function planProgram({
   columns,
+  keyId,
   needed,
   mayStopEarly,
   knownRows,
@@ -71,7 +74,8 @@ export function planProgram({
   outerLayout,
 }: ScanSpec): PlannedProgram {
   const rowIds = new Set(columns.map(({ variable }) => variable.id));
-  const isPushable = (e: Expression | undefined): boolean => e === undefined || canPushDown(e, rowIds);
+  const isPushable = (e: Expression | undefined): boolean =>
+    e === undefined || (canPushDown(e, rowIds) && !variablesInAll([e]).has(keyId));
   const pushed = new Set(conditions.filter(isPushable));
   const condition = conjunction([...pushed]);
   const residual = conjunction(conditions.filter((e) => !pushed.has(e)));
