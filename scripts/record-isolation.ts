@@ -35,7 +35,7 @@ class RecordedSession implements ScriptedSession {
         const lines = rows.map((row) => row.map((value) => value ?? "∅").join("|"));
         return lines.length === 0 ? "no rows" : lines.join(" ");
       }
-      return /^(INSERT|UPDATE|DELETE)$/.test(command) ? `${command} ${rowCount}` : command;
+      return /^(INSERT|UPDATE|DELETE|MERGE)$/.test(command) ? `${command} ${rowCount}` : command;
     } catch (error) {
       if (!(error instanceof pg.DatabaseError)) throw error;
       return `${error.code ?? ""} ${error.message}`;

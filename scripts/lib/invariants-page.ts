@@ -176,6 +176,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/threads": ["src/sql/threads/query-threads.test.ts"],
   "sql/statistics": ["src/sql/statistics/analyzer.test.ts"],
   "sql/schema-change": ["src/sql/schema-change/online-change.test.ts"],
+  "sql/execution/active-tables.ts": ["src/sql/session/statements.test.ts"],
   "sql/execution": ["src/sql/session/concurrency.test.ts"],
   "sql/state": ["src/sql/session/concurrency.test.ts"],
   "sql/services": ["src/sql/services/advisory-locks.test.ts", "src/sql/session/concurrency.test.ts"],
