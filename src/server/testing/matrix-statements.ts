@@ -7,6 +7,7 @@ export const matrixSchema: readonly string[] = [
   "create table t (n int primary key, note text); insert into t values (1, 'canary'), (9, '')",
   "create table spare (n int); insert into spare values (1); create sequence s; create type e as enum ('a')",
   "create view counting as select nextval('s'); create view dropped as select 1",
+  "create procedure remove(int) language sql as 'delete from t where n = $1'",
   "create database spare",
 ];
 
@@ -46,6 +47,12 @@ const others: Readonly<Record<string, readonly Sample[]>> = {
     ["writer", "explain analyze with gone as (delete from t where n = 9 returning n) select 1"],
     ["administrator", "explain analyze create table explained as select 1"],
   ],
+  DoStmt: [
+    ["reader", "do 'begin perform from t; end'"],
+    ["writer", "do 'begin delete from t where n = 9; end'"],
+    ["administrator", "do 'begin create table done (); end'"],
+  ],
+  CallStmt: [["writer", "call remove(9)"]],
   ListenStmt: [["reader", "listen c"]],
   LockStmt: [
     ["reader", "begin; lock t in access share mode"],
@@ -94,7 +101,6 @@ const definitions: Readonly<Record<string, readonly string[]>> = {
   AlterTableStmt: ["alter table spare add m int"],
   AlterTypeStmt: ["alter type d set (storage = plain)"],
   AlterUserMappingStmt: ["alter user mapping for reader server x options (a '1')"],
-  CallStmt: ["call p()"],
   ClusterStmt: ["cluster t"],
   CommentStmt: ["comment on table t is 'changed'"],
   CompositeTypeStmt: ["create type pair as (a int, b int)"],
@@ -128,7 +134,6 @@ const definitions: Readonly<Record<string, readonly string[]>> = {
   CreateUserMappingStmt: ["create user mapping for reader server x"],
   CreatedbStmt: ["create database made"],
   DefineStmt: ["create collation x (locale = 'C')"],
-  DoStmt: ["do 'begin delete from spare; end'"],
   DropOwnedStmt: ["drop owned by reader"],
   DropRoleStmt: ["drop role nobody"],
   DropStmt: ["drop view dropped"],

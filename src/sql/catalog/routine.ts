@@ -22,10 +22,15 @@ export interface Routine {
   /** With several output parameters it is `record`. */
   readonly resultType: number;
   readonly returnsSet: boolean;
-  /** The body as written, or the statements of `BEGIN ATOMIC` or `RETURN`, separated by semicolons. */
+  /** The body as written. Empty if there is a `standardBody`. */
   readonly source: string;
   /** Set for a body in the standard's syntax. Its names are resolved with the search path of its author. */
-  readonly standardBody?: { readonly form: "atomic" | "return"; readonly searchPath: readonly string[] };
+  readonly standardBody?: {
+    readonly form: "atomic" | "return";
+    readonly searchPath: readonly string[];
+    /** For RETURN, its expression. */
+    readonly statements: readonly string[];
+  };
   readonly volatility: Volatility;
   readonly isStrict: boolean;
   readonly isSecurityDefiner: boolean;

@@ -1,6 +1,6 @@
 /** The table of DDL statements. A feature adds a line for each of its statements. */
 
-import type { Node } from "@pgsql/types";
+import type { DefineStmt, Node, ObjectType } from "@pgsql/types";
 import { notSupported } from "../sql-error.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
 import { alterTable } from "./alter-table.ts";
@@ -25,6 +25,7 @@ import { dropOwned, reassignOwned } from "./privileges/role-uses.ts";
 import { createRange } from "./range-types.ts";
 import { cluster } from "./recorded-options.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
+import { createAggregate } from "./routines/create-aggregate.ts";
 import { alterRoutine, createRoutine } from "./routines/create-routine.ts";
 import { alterSequence, createSequence } from "./sequences.ts";
 import { freezeTimeLiterals } from "./stored-literals.ts";
@@ -37,6 +38,17 @@ import { createView } from "./views.ts";
 type DdlStatement<T> = readonly [name: string, run: (ddl: DdlContext, statement: T) => Promise<string> | string];
 
 type DdlStatements = { readonly [N in Node as keyof N]?: DdlStatement<N[keyof N]> };
+
+/** The statements of the form CREATE kind name (option = value, …). */
+const definitions: Partial<Record<ObjectType, DdlStatement<DefineStmt>[1]>> = {
+  OBJECT_AGGREGATE: createAggregate,
+};
+
+function define(ddl: DdlContext, statement: DefineStmt): Promise<string> | string {
+  const run = definitions[statement.kind ?? "OBJECT_TYPE"];
+  if (run !== undefined) return run(ddl, statement);
+  throw notSupported(statement.kind === "OBJECT_TYPE" ? "a base type" : `CREATE ${keywordsOf(statement.kind)}`);
+}
 
 /** In alphabetical order. */
 const statements: DdlStatements = {
@@ -69,6 +81,7 @@ const statements: DdlStatements = {
   CreateStatsStmt: ["CREATE STATISTICS", createStatistics],
   CreateStmt: ["CREATE TABLE", createTable],
   CreateTrigStmt: ["CREATE TRIGGER", createTrigger],
+  DefineStmt: ["CREATE %", define],
   DropOwnedStmt: ["DROP OWNED", dropOwned],
   DropRoleStmt: ["DROP ROLE", dropRole],
   DropStmt: ["DROP %", drop],

@@ -5,6 +5,7 @@ import type { Catalog } from "../catalog/catalog.ts";
 import { isDomain, mapDomainExpressions } from "../catalog/domains.ts";
 import type { CatalogObject, Column, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { type IndexPart } from "../catalog/relation.ts";
+import type { Routine } from "../catalog/routine.ts";
 import { quotedName } from "../functions/quote.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { PlanContext } from "../query/query-plan.ts";
@@ -226,6 +227,11 @@ export function propagateRenames(
         type.names = now.map((sval) => ({ String: { sval } }));
         return true;
       }
+      const qualifier = as(as(node, "FuncCall")?.funcname?.at(-2), "String");
+      if (qualifier?.sval !== undefined && schemaNow(qualifier.sval) !== qualifier.sval) {
+        qualifier.sval = schemaNow(qualifier.sval);
+        return true;
+      }
       const text = relationTextIn(node);
       if (text?.sval !== undefined) {
         const { sval } = text;
@@ -234,7 +240,10 @@ export function propagateRenames(
         text.sval = relationText(...now);
         return true;
       }
-      const range = as(node, "RangeVar");
+      // The target of a change in the body of a routine has no tag.
+      const change =
+        as(node, "InsertStmt") ?? as(node, "UpdateStmt") ?? as(node, "DeleteStmt") ?? as(node, "MergeStmt");
+      const range = as(node, "RangeVar") ?? change?.relation;
       const { relname = "", schemaname } = range ?? {};
       if (range === undefined) return false;
       const now = nowOf(
@@ -308,9 +317,41 @@ export function putChanged(
         return now;
       });
       if (changed.length > 0 || holder !== object) ddl.change.put(table);
+    } else if (object.kind === "routine") {
+      const routine = mapRoutine(object, (stored) => map(stored, NO_TABLE, undefined), mapQuery);
+      if (routine !== object) ddl.change.put(routine);
     } else if (isDomain(object)) {
       const domain = mapDomainExpressions(object, map);
       if (domain !== object) ddl.change.put(domain);
     }
   }
+}
+
+/** The defaults of a routine read no columns. */
+const NO_TABLE = { oid: 0, name: "", columns: [] } as unknown as Table;
+
+/** Maps the defaults of a routine, and a body in the standard's syntax. */
+function mapRoutine(
+  routine: Routine,
+  map: (stored: StoredExpression) => StoredExpression,
+  mapQuery: typeof map,
+): Routine {
+  let isChanged = false;
+  const noting = (stored: StoredExpression, change: typeof map): StoredExpression => {
+    const now = change(stored);
+    isChanged ||= now !== stored;
+    return now;
+  };
+  const parameters = routine.parameters.map((it) =>
+    it.default === undefined ? it : { ...it, default: noting(it.default, map) },
+  );
+  if (routine.standardBody === undefined) return isChanged ? { ...routine, parameters } : routine;
+  const { form, searchPath, statements } = routine.standardBody;
+  const parts = statements.map((sql) => noting({ sql, searchPath }, form === "return" ? map : mapQuery));
+  const standardBody = {
+    form,
+    searchPath: parts[0]?.searchPath ?? searchPath,
+    statements: parts.map(({ sql }) => sql),
+  };
+  return isChanged ? { ...routine, parameters, standardBody } : routine;
 }

@@ -100,7 +100,7 @@ function* insertRows(
         const row = completed instanceof Promise ? yield* awaited(completed) : completed;
         if (row !== undefined) rows.push(row);
         taken++;
-        if (isRowByRow || budget.createdBytes >= fullAt) break;
+        if (isRowByRow || execution.statement.hasNestedStatements || budget.createdBytes >= fullAt) break;
       }
       rest = taken < batch.length ? batch.slice(taken) : undefined;
       const written = conflict === undefined ? rows : yield* awaited(conflict(rows, execution));

@@ -10,8 +10,11 @@ import { builtinOfMember, extensionOfMember, extensionViews, visibleExtensions }
 import { partitionTreeOf } from "../catalog/partitions.ts";
 import type { CatalogObject, Table } from "../catalog/relation.ts";
 import { oidOfRole } from "../catalog/roles.ts";
+import { inputTypesOf } from "../catalog/routine.ts";
 import { findSystemRelation, systemRelationOf, withSystemSchema } from "../catalog/system-relations.ts";
+import { signatureOf } from "../definitions/routine-definitions.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
+import { visibleRoutines } from "../query/bind/routine-resolution.ts";
 import { SqlError } from "../sql-error.ts";
 import { schemasOf } from "../state/settings.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
@@ -84,6 +87,16 @@ export class SessionNames implements CatalogNames {
     return schema + name + (hasArguments ? this.#argumentsText(found) : "");
   }
 
+  #routinesNamed(kind: BuiltinKind, name: string, schema: string | undefined): readonly Builtin[] {
+    const catalog = this.#catalog;
+    if (catalog === undefined || kind !== "functions") return [];
+    const routines = visibleRoutines(
+      { catalog, searchPath: this.#path },
+      schema === undefined ? [name] : [schema, name],
+    );
+    return routines.map((routine) => ({ oid: routine.oid, name, detail: inputTypesOf(routine).join(" ") }));
+  }
+
   #membersNamed(kind: BuiltinKind, name: string, schema: string | undefined): readonly Builtin[] {
     const catalog = this.#catalog;
     if (catalog === undefined || kind !== (/^\w/.test(name) ? "functions" : "operators")) return [];
@@ -120,7 +133,7 @@ export class SessionNames implements CatalogNames {
 
   /** 3F000 for a schema that does not exist. */
   #builtinsNamed(kind: BuiltinKind, name: string, schema: string | undefined): readonly Builtin[] {
-    const members = this.#membersNamed(kind, name, schema);
+    const members = [...this.#membersNamed(kind, name, schema), ...this.#routinesNamed(kind, name, schema)];
     if (schema === undefined || schema === "pg_catalog")
       return [...(builtins(kind).byName.get(name) ?? []), ...members];
     if (this.#catalog?.schema(schema) !== undefined || builtins("schemas").byName.has(schema)) return members;
@@ -174,6 +187,11 @@ export class SessionNames implements CatalogNames {
     const catalog = this.#catalog;
     const object = catalog?.objectOf(oid);
     if (kind === "regnamespace") return quotedIfAny(object?.kind === "schema" ? object.name : undefined);
+    if (object?.kind === "routine" && catalog !== undefined && kind.startsWith("regproc")) {
+      if (kind === "regprocedure") return signatureOf({ catalog, searchPath: this.#path }, object);
+      const [first, second] = this.#builtinsNamed("functions", object.name, undefined);
+      return this.#withSchema(object, first?.oid === oid && second === undefined);
+    }
     if (kind === "regtype") {
       if (object?.kind === "view") return this.#ownText("regclass", oid); // its row type
       const type = catalog?.types.byOid(oid);

@@ -103,7 +103,8 @@ export function resolveFunction(
   const conversion = castCall(name, actual, types);
   if (conversion !== undefined) return { type: "scalar", call: conversion };
   const qualified = form.schema === undefined ? name : `${form.schema}.${name}`;
-  const text = `${qualified}(${actual.map((type) => type.sqlName).join(", ")})`;
+  const written = actual.map(({ sqlName }, i) => [form.argumentNames?.[i] ?? [], sqlName].flat().join(" => "));
+  const text = `${qualified}(${written.join(", ")})`;
   if (choice.type === "ambiguous") {
     throw new SqlError("42725", `function ${text} is not unique`, {
       hint: "Could not choose a best candidate function. You might need to add explicit type casts.",

@@ -58,6 +58,8 @@ export interface PlanContext {
   readonly onColumn?: (column: { readonly tableOid: Oid; readonly columnNumber: number }) => void;
   /** Called for each other object of the catalog that a name resolves to, such as a function or an extension. */
   readonly onObject?: (oid: Oid) => void;
+  /** Called for each function call, with its `ResolvedRoutine` unless it is built in. `location` refers to `text`. */
+  readonly onCall?: (text: string, location: number | undefined, resolved: object | undefined) => void;
   /** Called with the resolved value of each quoted literal. */
   readonly onLiteral?: (literal: Literal) => void;
   /** The user, for current_user and related functions. */
@@ -120,6 +122,8 @@ export interface Execution {
   readonly writes?: StatementWrites;
   /** Absent if there are no schema changes. */
   readonly session?: TableLocks;
+  /** Once a function has run SQL, rows are returned one by one, so that it sees what was done with earlier ones. */
+  readonly statement?: { readonly hasNestedStatements: boolean };
   /** Calls user-defined routines. Absent outside a session. */
   readonly routines?: RoutineCalls<Execution>;
   /** The combined limit for sorts, hash tables and materialized results. */

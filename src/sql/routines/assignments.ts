@@ -17,7 +17,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
 import { textType } from "../values/text-types.ts";
-import { convert, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
+import { convert, converted, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
 import { type Evaluate, ExpressionSite, overSlots } from "./expressions.ts";
 import type { Frame, PlanScope } from "./frame.ts";
 import { type Guard, inSource } from "./nested-statements.ts";
@@ -134,7 +134,11 @@ function partStore(typed: TypedBody, variable: Variable, path: SqlText): Store {
     const old = boundVariable(binding, typed, variable, frame, guards);
     if (isDynamicRecord(old.dataType)) throw notAssigned(variable);
     const { dataType: type, typmod } = bindSubscripts(binding, scope, old, steps);
-    const whole = overSlots(binding, withPart(binding, scope, old, steps, slotOf(binding, slot, type, typmod)));
+    const changed = withPart(binding, scope, old, steps, slotOf(binding, slot, type, typmod));
+    const whole = overSlots(
+      binding,
+      converted(binding, changed, { type: old.dataType, typmod: old.typmod }) ?? changed,
+    );
     return { scope: frame.scope, guards, to: { type, typmod }, whole };
   };
   let known: PartPlan | undefined;

@@ -4,6 +4,7 @@
  * An expression without subqueries becomes a closure whose row is the frame's slots. It runs without a statement and,
  * unless a function that it calls has to wait, without a promise. Any other expression runs as a query.
  */
+
 import type { Node } from "@pgsql/types";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
@@ -17,9 +18,10 @@ import type { Expression, Variable } from "../query/bound/bound-tree.ts";
 import { mapChildren, some, variableOf } from "../query/bound/expression.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import { expressionPlanner } from "../query/plan-query.ts";
+import { rowExpression } from "../query/row-expressions.ts";
 import { compileAsync, isAsync } from "../query/run/compile-expression.ts";
 import type { AsyncCompute } from "../query/run/compute.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
+import { SqlError } from "../sql-error.ts";
 import { parseSql, shiftOf } from "../syntax/plpgsql/sql-text.ts";
 import type { SqlText } from "../syntax/plpgsql/tree.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -56,10 +58,10 @@ export function sourceOf(typed: TypedBody, sql: SqlText): StatementSource {
 
 /** Compiles a bound expression whose parameters are the frame's slots. */
 export function overSlots(binding: Binding, bound: Expression): Evaluate {
+  if (some(bound, ({ type }) => type === "subquery")) return withSubqueries(binding, bound);
   const variables: Variable[] = [];
   const unused = binding.variable("", binding.type("bool"));
   const replace = (e: Expression): Expression => {
-    if (e.type === "subquery") throw notSupported("a subquery in this part of a PL/pgSQL statement");
     if (e.type !== "parameter") return mapChildren(e, replace);
     while (variables.length <= e.index) variables.push(unused);
     if (variables[e.index] === unused) variables[e.index] = binding.variable("", e.dataType, e.typmod);
@@ -69,6 +71,24 @@ export function overSlots(binding: Binding, bound: Expression): Evaluate {
   const compute = compileAsync(e, expressionPlanner(binding, variables).layout);
   if (!isAsync(e)) return (frame) => compute(frame.slots, frame.runtime);
   return (frame) => calling(frame, compute);
+}
+
+/** For the subscripts of a target, which are no query of their own. */
+function withSubqueries(binding: Binding, bound: Expression): Evaluate {
+  const { evaluate } = rowExpression(binding, bound, []);
+  function* run(frame: Frame): Coroutine<SqlValue> {
+    const { isReadOnly, caller } = frame.options;
+    if (!isReadOnly) yield* frame.prepareCallers();
+    const { setup } = frame.stack.session.runner;
+    const execution = setup.execution(
+      frame.block,
+      frame.scope.catalog,
+      frame.slots,
+      isReadOnly ? caller?.statement : undefined,
+    );
+    return yield* awaited(evaluate([], execution));
+  }
+  return (frame) => runCoroutine(run(frame));
 }
 
 /** A function may change the settings or the catalog. */

@@ -56,7 +56,7 @@ export class CallStack {
     if (last?.scope.catalog === catalog && last.settings === settings && last.authority === authority)
       return last.scope;
     const known = scopes.get(catalog) ?? new Map<string, PlanScope>();
-    const key = authority.key + JSON.stringify(settings.path);
+    const key = authority.key + JSON.stringify(settings.path) + settings.get("plpgsql.variable_conflict");
     const scope = known.get(key) ?? { catalog, programs: new WeakMap() };
     if (known.size >= SCOPES_MAX) known.clear();
     scopes.set(catalog, known.set(key, scope));

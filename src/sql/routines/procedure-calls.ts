@@ -2,10 +2,12 @@
  * Binds CALL.
  * Source  PostgreSQL 15, the reference page of CALL.
  */
+
 import type { CallStmt, Node } from "@pgsql/types";
 import { isOutput } from "../catalog/routine.ts";
 import { binders } from "../query/bind/binders.ts";
 import type { Binding } from "../query/bind/binding.ts";
+import { checkArgumentNames } from "../query/bind/calls.ts";
 import { coerce } from "../query/bind/coercion.ts";
 import { findFunction } from "../query/bind/resolution.ts";
 import { callText, resolveRoutine } from "../query/bind/routine-resolution.ts";
@@ -33,6 +35,7 @@ export function bindProcedureCall(binding: Binding, { funccall = {} }: CallStmt)
   const { location, args: written = [] } = funccall;
   const names = namesOf(funccall.funcname);
   const nodes = written.map((arg) => as(arg, "NamedArgExpr")?.arg ?? arg);
+  checkArgumentNames(binding, written);
   const scope = new NameScope(undefined);
   scope.clause = "CALL arguments";
   const given = withinSteps(() => nodes.map((node) => binders.expression(binding, scope, node)));

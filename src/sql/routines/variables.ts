@@ -91,7 +91,7 @@ export function variablesAt(
   const snapshot = { slots: frame.slots.map((value) => (value instanceof SqlRecord ? withoutValues(value) : null)) };
   return {
     text,
-    conflicts: typed.body.conflicts,
+    conflicts: typed.body.conflicts ?? (frame.stack.session.settings.get("plpgsql.variable_conflict") as "error"), // or another choice
     find(binding, names, isOptional) {
       const found = findVariable(visible, names, hasFields);
       if (found === undefined || found.rest.length > 1) return undefined;

@@ -90,6 +90,14 @@ const definitions: readonly Definition[] = [
   define("application_name", text, "", "The application name that the client reports.", reported),
   define("bytea_output", choice("hex", "escape"), "hex", "How bytea is written."),
   define("check_function_bodies", boolean, "on"),
+  ...["extra_errors", "extra_warnings"].map((name) => define(`plpgsql.${name}`, { type: "text" }, "none")),
+  define("plpgsql.print_strict_params", { type: "text" }, "off"),
+  define(
+    "plpgsql.variable_conflict",
+    choice("error", "use_variable", "use_column"),
+    "error",
+    "What a name means that is both a variable and a column.",
+  ),
   define("plpgsql.check_asserts", boolean, "on", "Whether ASSERT checks its condition."),
   define("client_encoding", text, "UTF8", "UTF8, or SQL_ASCII for no conversion.", reported),
   define("client_min_messages", choice(...messages), "notice", "Which messages the client gets."),
@@ -177,6 +185,9 @@ function hints(kind: Kind, value: string, names: string): readonly Definition[] 
 /** Settings that can only have their default. */
 const onlyValues: ReadonlyMap<string, readonly string[]> = new Map([
   ["password_encryption", ["scram-sha-256"]],
+  ["plpgsql.print_strict_params", ["off"]],
+  ["plpgsql.extra_errors", ["none"]],
+  ["plpgsql.extra_warnings", ["none"]],
   ["default_tablespace", ["", "pg_default"]],
   ["default_table_access_method", ["heap"]],
 ]);

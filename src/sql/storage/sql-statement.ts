@@ -66,6 +66,8 @@ export class SqlStatement implements StatementWrites {
   /** A promise while the first call is in flight. */
   #snapshot: Snapshot | Promise<Snapshot> | undefined;
   #writes: WriteSet | undefined;
+  /** A function or trigger has run SQL, which sees the rows that this statement has written before. */
+  hasNestedStatements = false;
   /** The transaction's lock position before this statement locked its first row. */
   #lockPosition: number | undefined;
 
@@ -226,6 +228,7 @@ export class SqlStatement implements StatementWrites {
 
   /** Takes the snapshot before a nested statement writes, so that a retry undoes those writes too. */
   markStart(): MaybePromise<void> {
+    this.hasNestedStatements = true;
     const known = andThen(this.timestamp(), () => this.#snapshot);
     return andThen(known, (snapshot) => this.writes.startsAt(snapshot?.written ?? 0));
   }

@@ -89,9 +89,9 @@ export class WriteSet {
     return this.#changes.size >= largeKeys || this.#bytes >= segmentBytes;
   }
 
-  /** True if there are writes that `flush` can send while the statement continues. */
+  /** True if `flush` may have something to send. */
   get hasBuffered(): boolean {
-    return this.#changes.size > 0;
+    return this.#changes.size > 0 || this.#stream !== undefined;
   }
 
   /** Makes `undo` also undo what other statements write from this position on. */

@@ -290,7 +290,5 @@ export const functionPart = (sessionFunctions: () => Iterable<SessionFunction>):
       const parameter = parametersOf(row)[position - 1];
       return parameter && defaultText(call, row, parameter);
     }),
-    // psql and pg_dump call these whether or not there is such an object.
-    systemFunction("pg_get_function_sqlbody(oid) text", () => null),
   ],
 });

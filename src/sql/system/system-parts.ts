@@ -15,6 +15,7 @@ import { objectPart } from "./object-functions.ts";
 import { partitionPart } from "./partition-rows.ts";
 import { privilegePart } from "./privilege-rows.ts";
 import { rolePart } from "./role-rows.ts";
+import { routinePart } from "./routine-rows.ts";
 import { settingPart } from "./setting-rows.ts";
 import { sizePart } from "./size-functions.ts";
 import { standardConstraintPart } from "./standard-constraints.ts";
@@ -44,6 +45,7 @@ export const parts: readonly SystemPart[] = [
   objectPart,
   privilegePart,
   rolePart,
+  routinePart,
   statementPart,
   settingPart,
   sizePart,

@@ -22,7 +22,7 @@ import type { ParsedStatement } from "../syntax/parse-statement.ts";
 /** EXPLAIN, with its options. ANALYZE also runs the statement. */
 export async function explainQuery(
   session: SessionContext,
-  { node, text }: ParsedStatement,
+  { node, text, variables }: ParsedStatement,
   given: BoundParameters,
 ): Promise<readonly string[]> {
   const { setup } = session.runner;
@@ -34,7 +34,12 @@ export async function explainQuery(
     try {
       const catalog = await setup.current(block);
       const [changes, hasParameters] = [changesInWith(text), given.parameters.length > 0];
-      const context = { ...setup.context(block, catalog, given.parameterTypes), changes, hasParameters };
+      const context = {
+        ...setup.context(block, catalog, given.parameterTypes),
+        changes,
+        hasParameters,
+        variables,
+      };
       const execution = setup.execution(block, catalog, given.parameters);
       if ("SelectStmt" in query) {
         ({ statement } = execution);
@@ -54,7 +59,10 @@ export async function explainQuery(
       const operator = changeOperator(plan.description.title, plan.description.source as Operator | undefined);
       const run = async (measured: Execution): Promise<void> => {
         const from = setup.now();
-        const rows = await session.runner.change({ plan }, { ...execution, ...measured, session: execution.session });
+        const rows = await session.runner.change(
+          { plan },
+          { ...execution, ...measured, session: execution.session, statement: execution.statement },
+        );
         const milliseconds = Number(setup.now() - from) / 1_000;
         measured.measures?.set(operator.info, { rows, loops: 1, milliseconds });
       };

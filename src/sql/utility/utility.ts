@@ -135,11 +135,10 @@ async function runOther(
 /** Statements whose parse node name differs from their SQL name. */
 const statementNames: Readonly<Record<string, string>> = {
   CreateEventTrigStmt: "CREATE EVENT TRIGGER",
-  DefineStmt: "CREATE AGGREGATE, COLLATION, OPERATOR or a base type",
   RuleStmt: "CREATE RULE",
 };
 
-/** `CreateFunctionStmt` is CREATE FUNCTION. */
+/** `CreatePublicationStmt` is CREATE PUBLICATION. */
 function nameOfStatement(node: Node): string {
   const tag = tagOf(node);
   return (

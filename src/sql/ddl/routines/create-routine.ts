@@ -2,6 +2,7 @@
  * CREATE and ALTER FUNCTION and PROCEDURE.
  * Source  PostgreSQL 15, their reference pages; src/backend/commands/functioncmds.c for the messages.
  */
+
 import type { AlterFunctionStmt, CreateFunctionStmt, DefElem, Node, VariableSetStmt } from "@pgsql/types";
 import { inputTypesOf, isInput, isOutput, type Routine, unknownLanguage } from "../../catalog/routine.ts";
 import { signatureOf } from "../../definitions/routine-definitions.ts";
@@ -17,6 +18,7 @@ import { extensionWithFunction, memberError } from "../extension-members.ts";
 import { keywordsOf } from "../object-kind.ts";
 import { checkPolymorphism, invalidDefinition, signatureOfStatement } from "./parameters.ts";
 import { findRoutine, routineIn } from "./routine-kind.ts";
+import { preserveCalls } from "./stored-calls.ts";
 import { validateRoutine } from "./validation.ts";
 
 export const defaultAttributes = {
@@ -62,7 +64,9 @@ export function putRoutine(ddl: DdlContext, described: Routine, mayReplace: bool
   if (old !== undefined) checkReplacement(ddl, old, described);
   const { standardBody: _, aggregate: __, ...kept } = old ?? described;
   const routine = { ...kept, ...described, oid: old?.oid ?? ddl.change.newOid(), owner: kept.owner };
+  const before = ddl.change.catalog;
   ddl.change.put(routine);
+  if (old === undefined) preserveCalls(ddl, before, [routine.name]);
   return routine;
 }
 
@@ -127,9 +131,10 @@ function bodyOf(
   if (language !== "sql") throw invalidDefinition("inline SQL function body only valid for language SQL");
   const searchPath = ddl.path;
   const value = as(standard, "ReturnStmt")?.returnval;
-  if (value !== undefined) return { language, source: textOfNode(value), standardBody: { form: "return", searchPath } };
+  if (value !== undefined)
+    return { language, source: "", standardBody: { form: "return", searchPath, statements: [textOfNode(value)] } };
   const statements = as(as(standard, "List")?.items?.[0], "List")?.items ?? [];
-  return { language, source: statements.map(atomicText).join(";\n"), standardBody: { form: "atomic", searchPath } };
+  return { language, source: "", standardBody: { form: "atomic", searchPath, statements: statements.map(atomicText) } };
 }
 
 function atomicText(node: Node): string {

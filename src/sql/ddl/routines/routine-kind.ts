@@ -1,4 +1,5 @@
 /** Functions, procedures and aggregates as a kind of object (`../object-kind.ts`). */
+
 import type { Node, ObjectWithArgs, TypeName } from "@pgsql/types";
 import { inputTypesOf, type Routine } from "../../catalog/routine.ts";
 import { signatureOf } from "../../definitions/routine-definitions.ts";
@@ -13,14 +14,8 @@ import type { SqlType } from "../../values/sql-type.ts";
 import { type DdlContext, isSystemSchema } from "../ddl-context.ts";
 import { expressionDependencies } from "../expression-dependencies.ts";
 import { extensionWithFunction, memberError } from "../extension-members.ts";
-import {
-  type Dependency,
-  dependsOn,
-  keywordsOf,
-  type NamedKind,
-  type ObjectKind,
-  visibleName,
-} from "../object-kind.ts";
+import { type Dependency, dependsOn, keywordsOf, type NamedKind, type ObjectKind } from "../object-kind.ts";
+import { preserveCalls } from "./stored-calls.ts";
 import { planBodyStatement } from "./validation.ts";
 
 export const routineKind: ObjectKind<Routine> & NamedKind<Routine> = {
@@ -102,7 +97,9 @@ function move(ddl: DdlContext, routine: Routine): void {
     const message = `function ${routine.name}(${types.join(", ")}) already exists in schema "${ddl.schemaName(routine.schema)}"`;
     throw new SqlError("42723", message);
   }
+  const before = ddl.change.catalog;
   ddl.change.put(routine);
+  preserveCalls(ddl, before, [before.objectOf(routine.oid)?.name ?? "", routine.name]);
 }
 
 const writtenType = ({ names, arrayBounds }: TypeName): string =>

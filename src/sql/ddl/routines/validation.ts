@@ -7,7 +7,7 @@ import { changesInWith, isChange, planChange } from "../../dml/plan-change.ts";
 import { isPolymorphic } from "../../functions/common-type.ts";
 import { bodyOf, variableTypes } from "../../query/bind/declared-types.ts";
 import { withOutputs } from "../../query/bind/routine-resolution.ts";
-import { slotOf, sqlVariables, statementsOf } from "../../query/bind/routine-variables.ts";
+import { declaredVariables, statementsOf } from "../../query/bind/routine-variables.ts";
 import { planQuery } from "../../query/plan-query.ts";
 import type { PlanContext } from "../../query/query-plan.ts";
 import { resultFormOf } from "../../query/routine-results.ts";
@@ -28,6 +28,8 @@ export async function validateRoutine(ddl: DdlContext, routine: Routine): Promis
   try {
     await (routine.language === "sql" ? validateSql : validatePlpgsql)(ddl, routine);
   } catch (error) {
+    if (routine.standardBody !== undefined && error instanceof SqlError && error.position !== undefined)
+      throw new SqlError(error.sqlState, error.message, { ...error.fields, position: undefined }); // of the stored text
     if (routine.language !== "sql" || !(error instanceof SqlError) || error.position !== undefined)
       throw inStatement(error, routine.source, ddl.text);
     throw error.with({ where: `SQL function "${routine.name}"` });
@@ -107,8 +109,7 @@ export function planBodyStatement(
   statement: ParsedStatement,
 ): readonly ResultColumn[] | undefined {
   const { node, text } = statement;
-  const inputs = routine.parameters.filter(isInput).map(({ type }) => requireType(given.catalog.types, type));
-  const variables = sqlVariables(routine, text, (binding, i) => slotOf(binding, i, inputs[i] as SqlType)); // one for each
+  const variables = declaredVariables(given.catalog.types, routine, text);
   const context = { ...given, variables, searchPath: routine.standardBody?.searchPath ?? given.searchPath };
   if (isChange(node)) return planChange(statement, context).columns;
   if (!("SelectStmt" in node) || node.SelectStmt.intoClause !== undefined) return undefined;

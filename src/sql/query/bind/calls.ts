@@ -7,7 +7,7 @@ import type { FuncCall, GroupingFunc, Node } from "@pgsql/types";
 import type { CallForm } from "../../functions/function-resolution.ts";
 import type { ResolvedAggregate } from "../../functions/resolved-call.ts";
 import { notSupported } from "../../sql-error.ts";
-import { as, namesOf } from "../../syntax/node-tag.ts";
+import { as, namesOf, startOfNode } from "../../syntax/node-tag.ts";
 import type { AggregateCall, Expression, SetFunction, SortKey, WindowCall } from "../bound/bound-tree.ts";
 import { isVolatile, keyOf, locationOfVariable, variableOf, variablesIn, variablesInAll } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
@@ -34,7 +34,7 @@ export function bindCall(binding: Binding, scope: NameScope, node: FuncCall): Ex
   );
   const sorted = node.agg_within_group === true ? orderOf(binding, scope, node.agg_order) : [];
   const all = [...args, ...sorted.map(({ expression }) => expression)];
-  const user = binding.at(location, () => resolveRoutine(binding, names, all, formOf(node)));
+  const user = userRoutineOf(binding, node, all);
   if (user?.call.routine.routineKind === "aggregate") return bindUserAggregate(binding, scope, node, user);
   const routine = user === undefined ? findRoutine(binding, names, all, node) : ({ type: "user", user } as const);
   if (routine.type === "aggregate") checkAggregateForm(binding, node, routine.call);
@@ -80,7 +80,30 @@ export function bindCall(binding: Binding, scope: NameScope, node: FuncCall): Ex
   }
 }
 
-export const formOf = (node: FuncCall): CallForm => ({
+/** undefined: the call is not one of a user-defined routine. */
+export function userRoutineOf(
+  binding: Binding,
+  node: FuncCall,
+  args: readonly Expression[],
+): ResolvedRoutine | undefined {
+  checkArgumentNames(binding, node.args ?? []);
+  const resolved = binding.at(node.location, () => resolveRoutine(binding, namesOf(node.funcname), args, formOf(node)));
+  binding.context.onCall?.(binding.text, node.location, resolved);
+  return resolved;
+}
+
+export function checkArgumentNames(binding: Binding, args: readonly Node[]): void {
+  const names = new Set<string | undefined>();
+  for (const arg of args) {
+    const { name, location } = as(arg, "NamedArgExpr") ?? {};
+    if (name === undefined && names.size > 0)
+      throw binding.error("42601", "positional argument cannot follow named argument", startOfNode(arg));
+    if (names.has(name)) throw binding.error("42601", `argument name "${name}" used more than once`, location);
+    if (name !== undefined) names.add(name);
+  }
+}
+
+const formOf = (node: FuncCall): CallForm => ({
   isVariadic: node.func_variadic === true,
   argumentNames: (node.args ?? []).map((arg) => as(arg, "NamedArgExpr")?.name),
 });

@@ -8,10 +8,9 @@ import { parseTypeName, shifted, TYPE_PREFIX } from "../../syntax/plpgsql/sql-te
 import { positionAt } from "../../syntax/plpgsql/tokens.ts";
 import { type Body, findVariable, type Variable } from "../../syntax/plpgsql/tree.ts";
 import type { CompositeField } from "../../values/record-type.ts";
-import { requireType, type SqlType } from "../../values/sql-type.ts";
+import type { SqlType } from "../../values/sql-type.ts";
 import type { RoutineCall } from "../routine-call.ts";
 import type { Binding } from "./binding.ts";
-import { recordOf } from "./coercion.ts";
 import { fieldsOfType } from "./routine-variables.ts";
 import { findType, typeOf } from "./type-names.ts";
 
@@ -21,17 +20,11 @@ export interface ValueType {
 }
 
 /** The type of the rows of a table, view or composite type. */
-export function rowTypeOf(binding: Binding, names: readonly string[]): SqlType {
+function rowTypeOf(binding: Binding, names: readonly string[]): SqlType {
   const [name = "", schema] = names.toReversed();
   const type = findType(binding, schema, name);
   if (type?.kind === "composite") return type;
-  const relation = binding.catalog.relation(name, schema === undefined ? binding.searchPath : [schema]);
-  if (relation?.kind !== "view") throw new SqlError("42P01", `relation "${names.join(".")}" does not exist`);
-  const { types } = binding.catalog;
-  return recordOf(
-    binding,
-    relation.columns.map((column) => ({ ...column, type: requireType(types, column.type) })),
-  );
+  throw new SqlError("42P01", `relation "${names.join(".")}" does not exist`);
 }
 
 function columnType(binding: Binding, names: readonly string[]): CompositeField {
@@ -59,7 +52,9 @@ export function variableTypes(
       return { type: call.parameterTypes[declared.index] ?? call.resultType, typmod: -1 };
     if (declared.type === "name") {
       try {
-        return binding.within(TYPE_PREFIX + declared.text, binding.searchPath, () => namedType(binding, declared.text));
+        return binding.within(TYPE_PREFIX + declared.text, binding.searchPath, () =>
+          typeOf(binding, parseTypeName(declared.text)),
+        );
       } catch (error) {
         throw shifted(error, positionAt(call.source, declared.offset) - 1 - TYPE_PREFIX.length);
       }
@@ -83,17 +78,6 @@ export function variableTypes(
     }
   }
   return types;
-}
-
-/** A view has no type in the catalog, but a variable can have its rows. */
-function namedType(binding: Binding, text: string): ValueType {
-  const name = parseTypeName(text);
-  const names = namesOf(name.names);
-  const [last = "", schema] = names.toReversed();
-  const relation = binding.catalog.relation(last, schema === undefined ? binding.searchPath : [schema]);
-  const isView =
-    relation?.kind === "view" && name.arrayBounds === undefined && findType(binding, schema, last) === undefined;
-  return isView ? { type: rowTypeOf(binding, names), typmod: -1 } : typeOf(binding, name);
 }
 
 const bodies = new WeakMap<Routine, Body>();

@@ -147,8 +147,9 @@ function conditional<T>(scope: NameScope, work: () => T): T {
 
 function bindName(binding: Binding, scope: NameScope, reference: ColumnRef): Expression {
   const { variables } = binding;
-  if (variables === undefined) return bindColumn(binding, scope, reference);
-  const name = { names: namesOf(reference.fields?.filter((field) => "String" in field)), location: reference.location };
+  if (variables === undefined || reference.fields?.some((field) => "A_Star" in field) === true)
+    return bindColumn(binding, scope, reference);
+  const name = { names: namesOf(reference.fields), location: reference.location };
   return columnOrVariable(binding, variables, name, () => bindColumn(binding, scope, reference));
 }
 

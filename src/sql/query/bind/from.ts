@@ -14,14 +14,13 @@ import { constantOf, locationOfVariable, passThrough, readsAny, variableOf } fro
 import { idsOf, someExpression, variablesOf, visitExpressions } from "../bound/query-node.ts";
 import type { VirtualTable } from "../query-plan.ts";
 import type { Binding } from "./binding.ts";
-import { formOf, setFunction } from "./calls.ts";
+import { setFunction, userRoutineOf } from "./calls.ts";
 import { resolveUnknown, toBoolean, unify } from "./coercion.ts";
 import { columnName } from "./column-names.ts";
 import { operation } from "./operations.ts";
 import { guardReads, isOn, requireOnColumns, type TargetUse, withViewOwner } from "./privileges.ts";
 import { bindRecords, routineInFrom, transitionRows, withFields } from "./record-functions.ts";
 import { findFunction } from "./resolution.ts";
-import { resolveRoutine } from "./routine-resolution.ts";
 import { barrier, readableRows } from "./row-security.ts";
 import { type Clause, NameScope, type ScopeColumn, type ScopeTable } from "./scope.ts";
 
@@ -419,7 +418,7 @@ function userFunction(
   const args = (node.args ?? []).map((arg) =>
     binding.binders.expression(binding, scope, as(arg, "NamedArgExpr")?.arg ?? arg),
   );
-  const resolved = binding.at(node.location, () => resolveRoutine(binding, names, args, formOf(node)));
+  const resolved = userRoutineOf(binding, node, args);
   return resolved && routineInFrom(binding, resolved, outer ?? as(definitions, "List")?.items, node.location);
 }
 

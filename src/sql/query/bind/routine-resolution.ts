@@ -62,7 +62,6 @@ export function resolveRoutine(
 ): ResolvedRoutine | undefined {
   const routines = visibleRoutines(binding, names);
   if (routines.length === 0) return undefined;
-  checkArgumentNames(form.argumentNames ?? []);
   const candidates = new Map<string, Candidate>();
   const keyOf = ({ arguments: declared }: Candidate): string =>
     declared.map((name) => binding.catalog.types.byName(name)?.oid).join();
@@ -103,15 +102,6 @@ export function callText(names: readonly string[], args: readonly Expression[], 
     return name === undefined ? dataType.sqlName : `${name} => ${dataType.sqlName}`;
   });
   return `${names.join(".")}(${types.join(", ")})`;
-}
-
-function checkArgumentNames(names: readonly (string | undefined)[]): void {
-  for (const [i, name] of names.entries()) {
-    if (name === undefined && names[i - 1] !== undefined)
-      throw new SqlError("42601", "positional argument cannot follow named argument");
-    if (name !== undefined && names.indexOf(name) < i)
-      throw new SqlError("42601", `argument name "${name}" used more than once`);
-  }
 }
 
 const inputPositions = ({ parameters }: Routine): readonly number[] =>

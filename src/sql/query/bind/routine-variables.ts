@@ -2,11 +2,11 @@
  * The parameters and variables of a routine, as the SQL in its body sees them.
  * Source  PostgreSQL 15, sections 38.5.1 and 43.11.1 of its documentation.
  */
-import type { Routine } from "../../catalog/routine.ts";
+import { inputTypesOf, type Routine } from "../../catalog/routine.ts";
 import { hasState } from "../../sql-error.ts";
 import { type ParsedStatement, parseStatements } from "../../syntax/parse-statement.ts";
 import type { CompositeField, CompositeType } from "../../values/record-type.ts";
-import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
+import { baseTypeOf, requireType, type SqlType, type SqlTypes } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import type { Binding, RoutineVariables } from "./binding.ts";
 
@@ -68,6 +68,12 @@ export function sqlVariables(
   };
 }
 
+/** The variables of an SQL routine that is not polymorphic, for binding its body outside a call. */
+export function declaredVariables(types: SqlTypes, routine: Routine, text: string): RoutineVariables {
+  const inputs = inputTypesOf(routine);
+  return sqlVariables(routine, text, (binding, i) => slotOf(binding, i, requireType(types, inputs[i] ?? 0)));
+}
+
 /** The variable in a slot, which the statement receives as a parameter. */
 export function slotOf(binding: Binding, index: number, type: SqlType, typmod = -1): Expression {
   binding.usesSession = true;
@@ -82,7 +88,8 @@ const bodies = new WeakMap<object, readonly ParsedStatement[]>();
 export function statementsOf(routine: Pick<Routine, "source" | "standardBody">): readonly ParsedStatement[] {
   let statements = bodies.get(routine);
   if (statements === undefined) {
-    statements = parseStatements((routine.standardBody?.form === "return" ? "SELECT " : "") + routine.source);
+    const { form, statements: texts = [routine.source] } = routine.standardBody ?? {};
+    statements = texts.flatMap((text) => parseStatements(form === "return" ? `SELECT ${text}` : text));
     bodies.set(routine, statements);
   }
   return statements;

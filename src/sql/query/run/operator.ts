@@ -115,6 +115,7 @@ export function start(operator: Operator, execution: Execution): QueryRows {
   const filled = async (first: Batch, maxRows: number): Promise<Batch> => {
     const rows = [...first];
     for (let bytes = 0; rows.length < Math.min(maxRows, batchRows) && bytes < BATCH_BYTES; ) {
+      if (execution.statement?.hasNestedStatements === true) break;
       bytes += bytesOf(rows.at(-1) ?? []);
       const batch = await cursor.next();
       isAtEnd = batch === undefined;

@@ -3,7 +3,7 @@
  * Source  PostgreSQL 15, chapter 43 of its documentation; src/pl/plpgsql/src/pl_gram.y for the messages.
  * Leaves  the embedded SQL to `sql-text.ts`, and types to the first call.
  */
-import { SqlError } from "../../sql-error.ts";
+import { notSupported, SqlError } from "../../sql-error.ts";
 import { tooDeep } from "../parse-statement.ts";
 import { isSqlState, statesOfCondition } from "./conditions.ts";
 import { Reader } from "./reader.ts";
@@ -97,11 +97,12 @@ class Parser extends Reader {
   }
 
   #options(): Body["conflicts"] {
-    let conflicts: Body["conflicts"] = "error";
+    let conflicts: Body["conflicts"];
     while (this.skip("#")) {
       const option = this.expect("variable_conflict", "print_strict_params");
-      if (option === "print_strict_params") this.expect("off");
-      else conflicts = this.expect("error", "use_variable", "use_column") as Body["conflicts"]; // one of these
+      if (option === "print_strict_params" && !this.skip("off")) throw notSupported("#print_strict_params");
+      if (option === "variable_conflict")
+        conflicts = this.expect("error", "use_variable", "use_column") as Body["conflicts"]; // one of these
     }
     return conflicts;
   }

@@ -160,7 +160,8 @@ export interface Body {
   readonly variables: readonly Variable[];
   /** All SQL, for the syntax check. */
   readonly texts: readonly SqlText[];
-  readonly conflicts: "error" | "use_variable" | "use_column";
+  /** undefined: as the setting `plpgsql.variable_conflict` says. */
+  readonly conflicts: "error" | "use_variable" | "use_column" | undefined;
 }
 
 /** With their types. NEW and OLD have the result type. */

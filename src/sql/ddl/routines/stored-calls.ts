@@ -1,0 +1,102 @@
+/**
+ * Keeps the calls in stored SQL on their functions.
+ *
+ * routines/stored-calls-stable. A view, default, check or index calls the same function after that function has been
+ *     renamed or moved, and after another one with its name has been created.
+ *
+ * An index on `f(n)`, with `n integer`, calls `f(bigint)`. After CREATE FUNCTION f(integer) its text would call the new
+ * function, and new entries would not match the old ones. So the text becomes `public.f(n::bigint)`.
+ */
+
+import type { FuncCall, Node } from "@pgsql/types";
+import type { Catalog } from "../../catalog/catalog.ts";
+import { installedExtensions, visibleExtensions } from "../../catalog/extensions.ts";
+import type { StoredExpression, Table } from "../../catalog/relation.ts";
+import type { Routine } from "../../catalog/routine.ts";
+import { typeName } from "../../definitions/sql-names.ts";
+import { functionsNamed } from "../../functions/function-catalog.ts";
+import type { ResolvedRoutine } from "../../query/bind/routine-resolution.ts";
+import type { PlanContext } from "../../query/query-plan.ts";
+import { as, firstTarget, namesOf } from "../../syntax/node-tag.ts";
+import { parseStatements } from "../../syntax/parse-statement.ts";
+import type { DdlContext } from "../ddl-context.ts";
+import { expressionDependencies, queryDependencies } from "../expression-dependencies.ts";
+import { putChanged, rewritten } from "../stored-names.ts";
+
+/** routines/stored-calls-stable. `names`: the old and the new name of the routine that has been put. */
+export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly string[]): void {
+  const isNew = (name: string): boolean => before.routines(name).length + functionsNamed(name).length === 0;
+  if (names.every(isNew) && installedExtensions(before).length === 0) return;
+  const follow = (stored: StoredExpression, table?: Table): StoredExpression => {
+    if (!names.some((name) => stored.sql.includes(name.replaceAll('"', '""')))) return stored;
+    const [old, now] = [before, ddl.change.catalog].map((catalog) => callsIn({ ...ddl.plan, catalog }, stored, table));
+    const isAffected = (call: FuncCall | undefined): call is FuncCall => {
+      if (call === undefined || !names.includes(namesOf(call.funcname).at(-1) ?? "")) return false;
+      const [was, is] = [old, now].map((calls) =>
+        calls?.has(call.location) === true ? (calls.get(call.location)?.call.routine.oid ?? 0) : undefined,
+      );
+      return was !== undefined && was !== is;
+    };
+    return rewritten(stored, table === undefined ? "query" : "expression", (node) => {
+      // A column or a FROM item is named after its function. Parents are visited first.
+      const [target, range] = [as(node, "ResTarget"), as(node, "RangeFunction")];
+      const inner = as(target?.val ?? as(range?.functions?.[0], "List")?.items?.[0], "FuncCall");
+      const oldName = namesOf(inner?.funcname).at(-1) ?? "";
+      if (target !== undefined && isAffected(inner)) target.name ??= oldName;
+      if (range !== undefined && isAffected(inner)) range.alias ??= { aliasname: oldName };
+      const call = as(node, "FuncCall");
+      if (!isAffected(call)) return false;
+      pin(ddl, call, old?.get(call.location), stored.searchPath);
+      return true;
+    });
+  };
+  putChanged(ddl, follow, follow);
+}
+
+const nameNodes = (names: readonly string[]): Node[] => names.map((sval) => ({ String: { sval } }));
+
+/** By location. A built-in function is undefined. */
+function callsIn(
+  context: PlanContext,
+  stored: StoredExpression,
+  table: Table | undefined,
+): ReadonlyMap<number | undefined, ResolvedRoutine | undefined> {
+  const found = new Map<number | undefined, ResolvedRoutine | undefined>();
+  const own = table === undefined ? stored.sql : `SELECT ${stored.sql}`;
+  const onCall: PlanContext["onCall"] = (text, location, resolved) => {
+    if (text === own) found.set(location, resolved as ResolvedRoutine | undefined); // by contract
+  };
+  if (table === undefined) queryDependencies({ ...context, onCall }, stored);
+  else expressionDependencies({ ...context, onCall }, stored, table);
+  return found;
+}
+
+/** Qualifies the name. If the function is overloaded, also casts the arguments to its types. */
+function pin(ddl: DdlContext, call: FuncCall, resolved: ResolvedRoutine | undefined, path: readonly string[]): void {
+  const { catalog } = ddl.change;
+  const name = namesOf(call.funcname).at(-1) ?? "";
+  if (resolved === undefined) {
+    const extension = visibleExtensions(catalog, path).find(({ contents }) => contents.named(name).length > 0);
+    call.funcname = nameNodes([
+      functionsNamed(name).length > 0 ? "pg_catalog" : (extension?.schemaName ?? "pg_catalog"),
+      name,
+    ]);
+    return;
+  }
+  const routine = catalog.objectOf(resolved.call.routine.oid) as Routine; // it was not dropped
+  call.funcname = nameNodes([ddl.schemaName(routine.schema), routine.name]);
+  if (catalog.routines(routine.name).filter(({ schema }) => schema === routine.schema).length === 1) return;
+  call.args = (call.args ?? []).map((node, i) => {
+    const at = resolved.positions[i] ?? 0;
+    const whole = resolved.call.parameterTypes[at];
+    const type = routine.parameters[at]?.mode === "variadic" && call.func_variadic !== true ? whole?.element : whole;
+    const named = as(node, "NamedArgExpr");
+    if (type === undefined || type.kind === "pseudo") return node;
+    const cast = as(
+      firstTarget(parseStatements(`SELECT NULL::${typeName({ catalog, searchPath: [] }, type)}`)[0]?.node),
+      "TypeCast",
+    );
+    const arg: Node = { TypeCast: { ...cast, arg: named?.arg ?? node } };
+    return named === undefined ? arg : { NamedArgExpr: { ...named, arg } };
+  });
+}
