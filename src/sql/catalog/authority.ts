@@ -29,6 +29,8 @@ const nouns: Readonly<Record<string, string>> = {
   domain: "type",
   range: "type",
   multirange: "type",
+  "search-configuration": "text search configuration",
+  "search-dictionary": "text search dictionary",
 };
 
 export function nounOf(object: Owned): string {

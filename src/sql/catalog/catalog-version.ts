@@ -58,6 +58,8 @@ export class CatalogVersion implements Catalog {
     switch (object.kind) {
       case "schema":
       case "extension":
+      case "search-configuration":
+      case "search-dictionary":
         return;
       case "routine":
         return void this.#routines.set(object.name, [...this.routines(object.name), object]);

@@ -11,12 +11,15 @@
  */
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { type Budget, BYTE_WORK, LONG_WORK } from "../budget/budget.ts";
+import { hstoreClass } from "../extensions/hstore-class.ts";
+import { trigramClass } from "../extensions/pg-trgm.ts";
 import { type GinClass, hashOfTerm, TERMS_MAX } from "../functions/gin/gin-class.ts";
 import { jsonbClass, jsonbPathClass } from "../functions/gin/jsonb-classes.ts";
 import { tsvectorClass } from "../functions/gin/tsvector-class.ts";
 import { arrayClass, scalarClass } from "../functions/gin/value-classes.ts";
+import { SqlError } from "../sql-error.ts";
 import { PREFIX_BYTES, putPrefix, storagePrefix } from "../storage/row-keys.ts";
-import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
+import { baseTypeOf, requireType, type SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { sizeOf } from "../values/value-size.ts";
 import { classOfPart } from "./operator-classes.ts";
@@ -27,17 +30,18 @@ const classes: Readonly<Record<string, GinClass>> = {
   jsonb_ops: jsonbClass,
   jsonb_path_ops: jsonbPathClass,
   tsvector_ops: tsvectorClass,
+  gin_trgm_ops: trigramClass,
+  gin_hstore_ops: hstoreClass,
 };
 
-/** For the classes that serve no operator. */
-const noTerms: GinClass = { termsOf: () => [], searches: {} };
-
 export function ginClassOf(part: IndexPart, types: SqlTypes): GinClass {
-  const type: SqlType = requireType(types, part.type);
+  const type = baseTypeOf(requireType(types, part.type));
   const found = classOfPart("gin", part, type);
   if (found?.extension === "btree_gin") return scalarClass(type, types);
   if (found?.type === "anyarray" && type.element !== undefined) return arrayClass(type.element, types);
-  return classes[found?.name ?? ""] ?? noTerms;
+  const own = classes[found?.name ?? ""];
+  if (own === undefined) throw new SqlError("42704", `data type ${type.sqlName} has no operator class for GIN`);
+  return own;
 }
 
 /** In place of the position of a part. */

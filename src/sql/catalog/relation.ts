@@ -7,6 +7,7 @@
  * parsing is fast.
  */
 
+import type { DictionaryDefinition, Mappings } from "../values/text-search/search-objects.ts";
 import type { Acl, DefaultAcl } from "./acl.ts";
 import type { Routine } from "./routine.ts";
 import type { Trigger } from "./trigger.ts";
@@ -15,7 +16,21 @@ import type { Trigger } from "./trigger.ts";
 export type Oid = number;
 
 /** Everything that has a row of its own in the stored catalog. */
-export type CatalogObject = Schema | Table | View | Sequence | UserType | Extension | Routine;
+export type CatalogObject = Schema | Table | View | Sequence | UserType | Extension | Routine | SearchObject;
+
+export type SearchObject = SearchConfiguration | SearchDictionary;
+
+export interface SearchConfiguration extends Pick<Relation, "oid" | "schema" | "name" | "owner" | "comment"> {
+  readonly kind: "search-configuration";
+  readonly mappings: Mappings;
+}
+
+export interface SearchDictionary extends Omit<SearchConfiguration, "kind" | "mappings"> {
+  readonly kind: "search-dictionary";
+  /** As they were given. `definition` is derived from them. */
+  readonly options: StorageParameters;
+  readonly definition: DictionaryDefinition;
+}
 
 /** From CREATE EXTENSION. Its types and functions are not stored (`extensions.ts`). */
 export interface Extension {
@@ -262,11 +277,12 @@ export type AccessMethod = "btree" | "hash" | "gin" | "gist" | "spgist" | "brin"
 export const accessMethodOf = ({ method }: Pick<Index, "method">): AccessMethod => method ?? "btree";
 
 /** Whether the index has one entry per row, ordered by its columns. That includes hash indexes. */
-export const isOrderedIndex = ({ method }: { readonly method?: AccessMethod | undefined }): boolean =>
-  method === undefined || method === "hash";
+export const isOrderedIndex = ({ method, exclusionOperators }: Index): boolean =>
+  (method === undefined || method === "hash") && exclusionOperators === undefined;
 
-/** GiST, SP-GiST, BRIN and vector indexes are only recorded in the catalog. */
-export const hasEntries = (index: Pick<Index, "method">): boolean => isOrderedIndex(index) || index.method === "gin";
+/** GiST, SP-GiST, BRIN and vector indexes are only recorded in the catalog, unless they enforce a constraint. */
+export const hasEntries = (index: Index): boolean =>
+  isOrderedIndex(index) || index.method === "gin" || index.exclusionOperators !== undefined;
 
 export interface Index extends StoredIndex {
   readonly oid: Oid;

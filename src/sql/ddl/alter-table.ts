@@ -21,6 +21,7 @@ import { checkDefault, checkGenerated, defineColumn, withOldDefault } from "./co
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
 import { dropPart } from "./drop-objects.ts";
+import { addExclusion } from "./exclusion-constraints.ts";
 import { checkRetyped } from "./index-methods.ts";
 import { uniqueName } from "./object-names.ts";
 import { alterPartitioned, checkInherited } from "./partitions/alter-partitions.ts";
@@ -437,7 +438,7 @@ async function addConstraintTo(
   work: TableWork,
 ): Promise<Table> {
   if (node === undefined) throw notSupported("an empty constraint");
-  const added = await addConstraint(ddl, table, node);
+  const added = await (node.contype === "CONSTR_EXCLUSION" ? addExclusion : addConstraint)(ddl, table, node);
   if (added.index !== undefined) work.newIndexes.push(added.index);
   else if (added.constraint.isValidated && !("index" in added.constraint)) work.newConstraints.push(added.constraint);
   for (const column of added.table.columns) {

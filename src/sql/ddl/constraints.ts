@@ -35,7 +35,7 @@ export interface ConstraintResult {
   readonly index: Index | undefined;
 }
 
-/** Adds one constraint to a table descriptor. The caller handles the existing rows. */
+/** Adds a constraint other than EXCLUDE to a table descriptor. The caller handles the existing rows. */
 export async function addConstraint(ddl: DdlContext, table: Table, node: ConstraintNode): Promise<ConstraintResult> {
   const given = node.conname;
   if (given !== undefined && table.constraints.some(({ name }) => name === given)) {
@@ -54,8 +54,6 @@ export async function addConstraint(ddl: DdlContext, table: Table, node: Constra
       return addCheck(ddl, table, node);
     case "CONSTR_FOREIGN":
       return await addReference(ddl, table, node);
-    case "CONSTR_EXCLUSION":
-      throw notSupported("EXCLUDE");
     default:
       throw notSupported(`the constraint ${node.contype ?? ""}`);
   }

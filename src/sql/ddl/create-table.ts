@@ -13,6 +13,7 @@ import {
 } from "./column-definitions.ts";
 import { addConstraint, isNameTaken } from "./constraints.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { addExclusion } from "./exclusion-constraints.ts";
 import { LikeTable } from "./like-table.ts";
 import { inheritedColumn, inheritParts } from "./partitions/inherited-parts.ts";
 import { asPartition, checkDefaultPartition } from "./partitions/partition-bound.ts";
@@ -67,7 +68,8 @@ export async function defineTable(ddl: DdlContext, statement: CreateStmt): Promi
   for (const node of distinctKeys(constraints)) ({ table } = await addConstraint(ddl, table, node));
   for (const model of models) table = await model.withRules(table);
   for (const node of constraints.filter((constraint) => !isKey(constraint))) {
-    ({ table } = await addConstraint(ddl, table, { ...node, skip_validation: false }));
+    const add = node.contype === "CONSTR_EXCLUSION" ? addExclusion : addConstraint;
+    ({ table } = await add(ddl, table, { ...node, skip_validation: false }));
   }
   if (parent !== undefined) ({ table } = await inheritParts(ddl, parent, table));
   checkPartitioned(table);

@@ -14,9 +14,10 @@ import {
   operatorClasses,
 } from "../catalog/operator-classes.ts";
 import { type AccessMethod, accessMethodOf, type Index, type IndexPart, isOrderedIndex } from "../catalog/relation.ts";
+import { resolveOperator } from "../functions/function-resolution.ts";
 import { SqlError } from "../sql-error.ts";
 import { namesOf } from "../syntax/node-tag.ts";
-import { requireType, type SqlType } from "../values/sql-type.ts";
+import { baseTypeOf, requireType, type SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { classParameters } from "./storage-options.ts";
 
@@ -110,6 +111,38 @@ export function checkRetyped(ddl: DdlContext, index: Index): void {
     const named = part.operatorClass === undefined ? undefined : classOfPart(method, part, type);
     if (named !== undefined) checkAccepts(named, type);
     else if (!isOrderedIndex(index) || !type.isComparable) defaultClass(ddl, method, type);
+  }
+  checkExclusionOperators(ddl, index);
+}
+
+/** The commutative and immutable operators of a class. */
+function exclusionOperatorsOf({ name, type, extension }: OperatorClass): readonly string[] {
+  if (type.endsWith("range")) return ["=", "&&", "-|-"];
+  if (name === "inet_ops") return ["=", "<>", "&&"];
+  return extension === "btree_gist" ? ["=", "<>"] : type === "text" ? ["="] : [];
+}
+
+export function checkExclusionOperators(ddl: DdlContext, index: Index): void {
+  const { types } = ddl.change.catalog;
+  const method = accessMethodOf(index);
+  for (const [i, name] of (index.exclusionOperators ?? []).entries()) {
+    const part = index.key[i] as IndexPart; // there is an operator for each part
+    const type = baseTypeOf(requireType(types, part.type));
+    const own = classOfPart(method, part, type);
+    const allowed = method === "btree" || method === "hash" || own === undefined ? ["="] : exclusionOperatorsOf(own);
+    if (allowed.includes(name)) continue;
+    const { argumentTypes } = resolveOperator(name, type, type, types);
+    const operands =
+      own?.type.startsWith("any") === true ? [own.type, own.type] : argumentTypes.map(({ sqlName }) => sqlName);
+    const operator = `operator ${name}(${operands.join()})`;
+    if (!["=", "<>", "&&", "-|-", "+", "*"].includes(name))
+      throw new SqlError("42809", `${operator} is not commutative`, {
+        detail: "Only commutative operators can be used in exclusion constraints.",
+      });
+    const family = /^int[248]$/.test(type.name) && own?.extension === undefined ? "integer_ops" : own?.name;
+    throw new SqlError("42809", `${operator} is not a member of operator family "${family}"`, {
+      detail: "The exclusion operator must be related to the index operator class for the constraint.",
+    });
   }
 }
 

@@ -70,13 +70,30 @@ async function newIndex(ddl: DdlContext, statement: IndexStmt, state: Index["sta
   if (table.partitioning !== undefined && statement.concurrent === true)
     throw ddl.error("0A000", `cannot create index on partitioned table "${table.name}" concurrently`);
   const named = statement.idxname;
+  if (named !== undefined && statement.if_not_exists === true && isNameTaken(ddl, table, named))
+    return ddl.skip(true, ddl.error("42P07", `relation "${named}" already exists`));
+  const index = await defineIndex(ddl, table, statement, state);
+  noticeIfUnused(ddl, index);
+  return { table, index };
+}
+
+/** `exclusionOperators`: for the index of an EXCLUDE constraint. */
+export async function defineIndex(
+  ddl: DdlContext,
+  table: Table,
+  statement: IndexStmt,
+  state: Index["state"],
+  exclusionOperators?: readonly string[],
+): Promise<Index> {
+  const named = statement.idxname;
   if (named !== undefined && isNameTaken(ddl, table, named))
-    return ddl.skip(statement.if_not_exists, ddl.error("42P07", `relation "${named}" already exists`));
+    throw ddl.error("42P07", `relation "${named}" already exists`);
+  const hasExclusion = exclusionOperators !== undefined;
   const elements = nodesOf(statement.indexParams, "IndexElem");
   const others = nodesOf(statement.indexIncludingParams, "IndexElem");
   const method = methodOf(ddl, statement.accessMethod);
   const isUnique = statement.unique === true;
-  checkFeatures(method, { isUnique, hasInclude: others.length > 0, hasExclusion: false, elements });
+  checkFeatures(method, { isUnique, hasInclude: others.length > 0, hasExclusion, elements });
   const parts = elements.map((element) => partOf(ddl, table, method, element));
   const included = others.map(({ name }) => {
     if (name === undefined) throw notSupported("an expression in INCLUDE");
@@ -85,9 +102,9 @@ async function newIndex(ddl: DdlContext, statement: IndexStmt, state: Index["sta
   checkTablespace(statement.tableSpace);
   const names = [...elements, ...others].map(({ name, expr }) => name ?? columnNameOf(expr));
   const isTaken = (candidate: string): boolean => isNameTaken(ddl, table, candidate);
-  const index: Index = {
+  return {
     oid: ddl.change.newOid(),
-    name: named ?? uniqueName(table.name, columnNames(distinctNames(names)), "idx", isTaken),
+    name: named ?? uniqueName(table.name, columnNames(distinctNames(names)), hasExclusion ? "excl" : "idx", isTaken),
     storage: await ddl.change.newStorage(),
     key: parts,
     isUnique,
@@ -97,10 +114,9 @@ async function newIndex(ddl: DdlContext, statement: IndexStmt, state: Index["sta
     ...whereOf(ddl, table, statement),
     ...withParameters(method, statement.options),
     ...(method === "btree" ? {} : { method }),
+    ...(hasExclusion ? { exclusionOperators } : {}),
     state,
   };
-  noticeIfUnused(ddl, index);
-  return { table, index };
 }
 
 function partOf(ddl: DdlContext, table: Table, method: AccessMethod, element: IndexElem): IndexPart {

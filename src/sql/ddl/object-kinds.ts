@@ -19,6 +19,7 @@ import {
   viewKind,
 } from "./relation-kinds.ts";
 import { routineKind } from "./routines/routine-kind.ts";
+import { configurationKind, dictionaryKind, unaccentKinds } from "./text-search-kinds.ts";
 import { triggerKind } from "./trigger-kind.ts";
 
 /** For dependencies, DROP … CASCADE and pg_depend. */
@@ -37,6 +38,9 @@ export const objectKinds: readonly ObjectKind[] = [
   triggerKind,
   statisticsKind,
   routineKind,
+  configurationKind,
+  dictionaryKind,
+  ...unaccentKinds,
   // one kind per line
   extensionKind,
   ...extensionMemberKinds,
@@ -53,6 +57,8 @@ export const namedKinds: Readonly<Partial<Record<ObjectType, NamedKind>>> = {
   OBJECT_PROCEDURE: routineKind,
   OBJECT_ROUTINE: routineKind,
   OBJECT_AGGREGATE: routineKind,
+  OBJECT_TSCONFIGURATION: configurationKind,
+  OBJECT_TSDICTIONARY: dictionaryKind,
   // one object type per line
   OBJECT_EXTENSION: extensionKind,
   OBJECT_POLICY: policyKind,

@@ -1,6 +1,8 @@
 /** The kinds of objects (`object-kind.ts`) for schemas, types, relations and the parts of tables. */
 
 import { storageIdsOf } from "../catalog/catalog-store.ts";
+import { findExtension } from "../catalog/extensions.ts";
+import { classOfPart } from "../catalog/operator-classes.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
 import type {
   CatalogObject,
@@ -13,8 +15,10 @@ import type {
   Table,
   View,
 } from "../catalog/relation.ts";
+import { accessMethodOf } from "../catalog/relation.ts";
 import { isUserType } from "../catalog/user-types.ts";
 import type { PlanContext } from "../query/query-plan.ts";
+import { requireType } from "../values/sql-type.ts";
 import { expressionDependencies, queryDependencies } from "./expression-dependencies.ts";
 import { type Dependency, dependsOn, type ObjectKind, visibleName } from "./object-kind.ts";
 
@@ -182,10 +186,14 @@ const ofColumns = (oid: Oid, columns: readonly number[]): readonly Dependency[] 
 const ofParent = ({ inheritedFrom }: { readonly inheritedFrom?: Oid; readonly oid: Oid }): readonly Dependency[] =>
   inheritedFrom === undefined ? [] : [{ oid: inheritedFrom, type: "partition" }];
 
-function indexDependencies(table: Table, { key, included, where }: Index, context: PlanContext): readonly Dependency[] {
+function indexDependencies(table: Table, index: Index, context: PlanContext): readonly Dependency[] {
+  const { key, included, where } = index;
+  const { catalog } = context;
+  const classes = key.map((part) => classOfPart(accessMethodOf(index), part, requireType(catalog.types, part.type)));
   const expressions = [...key.map(({ expression }) => expression), where].filter((it) => it !== undefined);
   return ofPart(table, [
     ...ofColumns(table.oid, [...key.flatMap(({ column }) => column ?? []), ...included]),
+    ...dependsOn(...classes.flatMap((it) => findExtension(catalog, it?.extension ?? "")?.oid ?? [])),
     ...expressions.flatMap((expression) => expressionDependencies(context, expression, table)),
   ]);
 }

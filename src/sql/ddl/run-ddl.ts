@@ -30,6 +30,7 @@ import { alterRoutine, createRoutine } from "./routines/create-routine.ts";
 import { alterSequence, createSequence } from "./sequences.ts";
 import { freezeTimeLiterals } from "./stored-literals.ts";
 import { qualifyShadowed } from "./stored-names.ts";
+import { alterConfiguration, alterDictionary, createConfiguration, createDictionary } from "./text-search.ts";
 import { truncate } from "./truncate.ts";
 import { alterEnum, createComposite, createEnum, createSchema } from "./types.ts";
 import { createView } from "./views.ts";
@@ -42,6 +43,8 @@ type DdlStatements = { readonly [N in Node as keyof N]?: DdlStatement<N[keyof N]
 /** The statements of the form CREATE kind name (option = value, …). */
 const definitions: Partial<Record<ObjectType, DdlStatement<DefineStmt>[1]>> = {
   OBJECT_AGGREGATE: createAggregate,
+  OBJECT_TSCONFIGURATION: createConfiguration,
+  OBJECT_TSDICTIONARY: createDictionary,
 };
 
 function define(ddl: DdlContext, statement: DefineStmt): Promise<string> | string {
@@ -67,6 +70,8 @@ const statements: DdlStatements = {
   AlterStatsStmt: ["ALTER STATISTICS", alterStatistics],
   AlterTableStmt: ["ALTER %", async (ddl, statement) => (await alterTable(ddl, statement)).tag],
   ClusterStmt: ["CLUSTER", cluster],
+  AlterTSConfigurationStmt: ["ALTER TEXT SEARCH CONFIGURATION", alterConfiguration],
+  AlterTSDictionaryStmt: ["ALTER TEXT SEARCH DICTIONARY", alterDictionary],
   CommentStmt: ["COMMENT", comment],
   CompositeTypeStmt: ["CREATE TYPE", createComposite],
   CreateDomainStmt: ["CREATE DOMAIN", createDomain],

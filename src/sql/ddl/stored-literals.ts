@@ -8,6 +8,8 @@ import type { Node } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import { isDomain, mapDomainExpressions } from "../catalog/domains.ts";
 import type { Column, Oid, StoredExpression, Table } from "../catalog/relation.ts";
+import { ownSearchObjects } from "../catalog/text-search.ts";
+import { quoteIdentifier } from "../functions/quote.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { Literal, PlanContext } from "../query/query-plan.ts";
 import { planTableExpression } from "../query/table-expressions.ts";
@@ -78,10 +80,14 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   const context = ddl.plan;
   const { environment } = context;
   const iso = { ...environment, settings: { ...environment.settings, dateStyle: "ISO" as const } };
-  const replace: Replace = ({ type, value }) =>
-    (type.element ?? type).category === "D" || (type.element ?? type).hasStableText === true
-      ? type.textOf(value, iso)
-      : undefined;
+  const replace: Replace = ({ type, value }) => {
+    // The names of text search objects are looked up with the search path of the session.
+    const named =
+      /^reg(config|dictionary)$/.test(type.name) && ownSearchObjects(context.catalog).find(({ oid }) => oid === value);
+    if (typeof named === "object") return [ddl.schemaName(named.schema), named.name].map(quoteIdentifier).join(".");
+    const { category, hasStableText } = type.element ?? type;
+    return category === "D" || hasStableText === true ? type.textOf(value, iso) : undefined;
+  };
   for (const object of [...context.catalog.objects()]) {
     const old = before.objectOf(object.oid);
     if (old === object) continue;

@@ -2,6 +2,9 @@
  * The text of indexes and constraints, as `pg_get_indexdef` and `pg_get_constraintdef` return it.
  * Source  PostgreSQL 15, src/backend/utils/adt/ruleutils.c, for the forms.
  */
+
+import { findExtension } from "../catalog/extensions.ts";
+import { operatorClasses } from "../catalog/operator-classes.ts";
 import {
   accessMethodOf,
   type Constraint,
@@ -41,7 +44,7 @@ const predicateText = (options: DefinitionOptions, table: Table, { where }: Inde
 /** `operators`: those of an exclusion constraint. */
 function indexBody(options: DefinitionOptions, table: Table, index: Index, operators: readonly string[]): string {
   const parts = index.key.map(
-    (part, i) => partText(options, table, part) + (operators[i] === undefined ? "" : ` WITH ${operators[i]}`),
+    (part, i) => partText(options, table, index, part) + (operators[i] === undefined ? "" : ` WITH ${operators[i]}`),
   );
   const nulls = index.nullsAreEqual ? " NULLS NOT DISTINCT" : "";
   const list = parameterList(index.parameters ?? {});
@@ -75,7 +78,7 @@ export function partValue(
   return isNullIf || ["FuncCall", "CoalesceExpr", "MinMaxExpr"].includes(tagOf(node)) ? text : `(${text})`;
 }
 
-function partText(options: DefinitionOptions, table: Table, part: IndexPart): string {
+function partText(options: DefinitionOptions, table: Table, index: Index, part: IndexPart): string {
   const { collation, operatorClass, operatorClassParameters: parameters, isDescending, nullsFirst } = part;
   const inherited = table.columns.find(({ number }) => number === part.column)?.collation;
   let text = partValue(options, table, part);

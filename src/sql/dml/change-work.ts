@@ -117,9 +117,9 @@ export class ChangeWork {
     this.#unique.set(keyName(key), { table, index, values });
   }
 
-  /** No-op for an index that is not deferrable. */
+  /** No-op unless the index is that of a deferrable key or of an EXCLUDE constraint. */
   recordDeferrable(table: Table, index: Index, what: Pick<KeyCheck, "values" | "isNew">): void {
-    if (index.isDeferrable !== true) return;
+    if (index.isDeferrable !== true && index.exclusionOperators === undefined) return;
     const constraint = table.constraints.find((one) => "index" in one && one.index === index.oid);
     if (constraint !== undefined) this.#checks.push({ type: "key", table, index, constraint, ...what });
   }
@@ -141,6 +141,21 @@ export class ChangeWork {
     return new SqlError("23505", `duplicate key value violates unique constraint "${index.name}"`, {
       detail:
         values.length === 0 ? undefined : `Key ${keyText(table, index, values, this.#environment)} already exists.`,
+      ...tableFields(table, this.#environment.types),
+      constraint: index.name,
+    });
+  }
+
+  /** `isNew`: the constraint is being added. */
+  exclusion({ table, index, values }: UniqueEntry, others: readonly SqlValue[], isNew: boolean): SqlError {
+    const [own, other] = [values, others].map((it) => keyText(table, index, it, this.#environment));
+    const start = isNew ? "could not create" : "conflicting key value violates";
+    return new SqlError("23P01", `${start} exclusion constraint "${index.name}"`, {
+      // The other row may be one that the policies hide.
+      detail:
+        table.hasRowSecurity === true
+          ? "Key conflicts with existing key."
+          : `Key ${own} conflicts with ${isNew ? "" : "existing "}key ${other}.`,
       ...tableFields(table, this.#environment.types),
       constraint: index.name,
     });

@@ -37,7 +37,7 @@ export interface ParentCheck extends PendingCheck {
 
 export type ReferenceCheck = ChildCheck | ParentCheck;
 
-/** A deferrable key that has new entries. */
+/** A deferrable key that has new entries, or an EXCLUDE constraint, for which `values` is the key of one entry. */
 export interface KeyCheck extends PendingCheck {
   readonly type: "key";
   readonly index: Index;

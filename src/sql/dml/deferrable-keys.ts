@@ -23,6 +23,7 @@ import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { StoredRow } from "../storage/statement-reads.ts";
 import { type ChangeWork, columnValues, couldNotCreate } from "./change-work.ts";
 import { chunksOf, type KeyCheck } from "./constraint-check.ts";
+import { checkExclusions, isExclusion } from "./exclusion-checks.ts";
 import { TableWriter } from "./table-writer.ts";
 
 export interface KeyContext {
@@ -38,9 +39,17 @@ export interface KeyContext {
 
 type ValuesCheck = KeyCheck & { readonly values: Uint8Array };
 
-/** Fails with 23505. Waits for transactions that add or remove the same values. */
+/** Fails with 23505, or with 23P01 for an EXCLUDE constraint. Waits for transactions that add or remove the same values. */
 export async function checkKeys(checks: readonly KeyCheck[], context: KeyContext): Promise<void> {
-  for await (const chunk of chunksOf(checks, context.plan.catalog.types)) await checkChunk(chunk, context);
+  for await (const chunk of chunksOf(checks, context.plan.catalog.types)) {
+    const keys = chunk.filter(({ index }) => !isExclusion(index));
+    if (keys.length > 0) await checkChunk(keys, context);
+    if (keys.length < chunk.length)
+      await checkExclusions(
+        chunk.filter(({ index }) => isExclusion(index)),
+        context,
+      );
+  }
 }
 
 async function checkChunk(checks: readonly KeyCheck[], context: KeyContext): Promise<void> {
@@ -63,7 +72,8 @@ async function checkChunk(checks: readonly KeyCheck[], context: KeyContext): Pro
 }
 
 /** For deferred keys: never waits, and returns the checks that have to be repeated later. */
-export async function tryChecks(checks: readonly KeyCheck[], context: KeyContext): Promise<readonly KeyCheck[]> {
+export async function tryChecks(all: readonly KeyCheck[], context: KeyContext): Promise<readonly KeyCheck[]> {
+  const checks = all.filter(({ index }) => !isExclusion(index));
   const withValues = checks.filter(hasValues);
   const keys = withValues.map(({ values }) => values);
   const statement = context.statement(true);
@@ -75,7 +85,7 @@ export async function tryChecks(checks: readonly KeyCheck[], context: KeyContext
   for (const check of checks) {
     if (check.values === undefined && (await firstDuplicate(check, context)) === undefined) done.add(check);
   }
-  return checks.filter((check) => !done.has(check));
+  return all.filter((check) => !done.has(check));
 }
 
 const hasValues = (check: KeyCheck): check is ValuesCheck => check.values !== undefined;

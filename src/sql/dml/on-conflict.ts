@@ -22,7 +22,8 @@ import type { SqlRow } from "../values/sql-row.ts";
 import { AffectedRows, affectedTwice } from "./affected-rows.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 import { tableFields } from "./change-work.ts";
-import { flushWrites } from "./large-writes.ts";
+import { isExclusion, wouldConflict } from "./exclusion-checks.ts";
+import { flushWrites, sendWrites } from "./large-writes.ts";
 import { checkNotNested } from "./nested-changes.ts";
 import { assignedKeys, assignments } from "./plan-update.ts";
 import { isKey, type TableEntry, type TableWriter } from "./table-writer.ts";
@@ -54,11 +55,14 @@ export function planConflict(
         const site = found instanceof Promise ? await found : found;
         const entries = await arbiterEntries(row, site, execution);
         if (entries === "own" || (await findConflict(entries, site.writer.table, execution)) !== undefined) continue;
+        if (site.arbiters.some(isExclusion) && (await isExcluded(row, site, execution))) continue;
         written.push([...row, 0, await writer.insert(row, execution)]);
       }
       return written;
     };
   }
+  if (arbiters.some(isExclusion))
+    throw new SqlError("42809", "ON CONFLICT DO UPDATE not supported with exclusion constraints");
   const update = change.conflict(clause, relation, table);
   const assign = withPolicyCheck(change.policyCheck(table, "update"), assignments(writer, update.assigned, context));
   const strength = assignedKeys(writer, update.assigned).length > 0 ? "update" : "no-key-update";
@@ -139,7 +143,11 @@ async function arbiterEntries(
   { arbiters, writer, toLeaf }: ConflictSite,
   execution: ChangeExecution,
 ): Promise<readonly TableEntry[] | "own"> {
-  const deferrable = arbiters.find(({ isDeferrable }) => isDeferrable === true);
+  const isDeferrable = (index: Index): boolean =>
+    isExclusion(index)
+      ? writer.table.constraints.some((it) => "index" in it && it.index === index.oid && it.isDeferrable)
+      : index.isDeferrable === true;
+  const deferrable = arbiters.find(isDeferrable);
   if (deferrable !== undefined) {
     const message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
     throw new SqlError("55000", message, {
@@ -150,6 +158,20 @@ async function arbiterEntries(
   const entries = await writer.allEntries(toLeaf(row), execution, EMPTY_BYTES); // only their keys are used
   const matching = entries.filter(({ index, isUnique }) => isUnique && arbiters.some(({ oid }) => oid === index.oid));
   return matching.some(({ key }) => execution.work.hasInserted(key)) ? "own" : matching;
+}
+
+/** Whether an EXCLUDE constraint among the arbiters rejects the row. Its groups stay locked (exclusion/no-conflict). */
+async function isExcluded(
+  row: SqlRow,
+  { arbiters, writer, toLeaf }: ConflictSite,
+  execution: ChangeExecution,
+): Promise<boolean> {
+  await sendWrites(execution);
+  for (const entry of await writer.allEntries(toLeaf(row), execution, EMPTY_BYTES)) {
+    const isArbiter = isExclusion(entry.index) && arbiters.some(({ oid }) => oid === entry.index.oid);
+    if (isArbiter && (await wouldConflict(entry.index, entry, execution))) return true;
+  }
+  return false;
 }
 
 /** Returns the first entry that exists, with its row's key. undefined: none exists, and all are locked. */
@@ -206,7 +228,7 @@ function arbitersOf(
   table: Table,
   inferred: (infer: InferClause, indexes: readonly Index[]) => readonly Index[],
 ): readonly Index[] {
-  const unique = table.indexes.filter((index) => isKey(index) && index.state !== "delete-only");
+  const unique = table.indexes.filter((index) => (isKey(index) || isExclusion(index)) && index.state !== "delete-only");
   if (infer === undefined) {
     if (action !== "ONCONFLICT_UPDATE") return unique;
     throw new SqlError("42601", "ON CONFLICT DO UPDATE requires inference specification or constraint name", {
@@ -225,7 +247,7 @@ function arbitersOf(
   }
   const found = inferred(
     infer,
-    unique.filter(({ state, isIncomplete }) => state === "public" && isIncomplete !== true),
+    unique.filter(isKey).filter(({ state, isIncomplete }) => state === "public" && isIncomplete !== true),
   );
   if (found.length > 0) return found;
   throw new SqlError("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification");

@@ -20,12 +20,11 @@ import type { TableWriter } from "./table-writer.ts";
 const NUMBERS = 256;
 
 /** Whether the entries of an index consist of columns only. */
-export const isPackable = ({ key, where, included, state, method }: Index): boolean =>
-  isOrderedIndex({ method }) &&
-  where === undefined &&
-  included.length === 0 &&
-  state === "public" &&
-  key.every(({ column }) => column !== undefined);
+export function isPackable(index: Index): boolean {
+  const { key, where, included, state } = index;
+  const isPlain = where === undefined && included.length === 0 && key.every(({ column }) => column !== undefined);
+  return isPlain && state === "public" && isOrderedIndex(index);
+}
 
 /** Encodes the keys of one storage into a reused buffer. */
 class KeyEncoder {

@@ -15,8 +15,16 @@
 import { equalBytes } from "../../base/bytes.ts";
 import { keyName } from "../../txn/key-name.ts";
 import { BATCH_BYTES } from "../budget/budget.ts";
+import { ExclusionLayout } from "../catalog/exclusion-entries.ts";
 import { GIN_VALUE, ginEncoder } from "../catalog/gin-entries.ts";
-import { type Column, type Constraint, hasEntries, type Index, type Table } from "../catalog/relation.ts";
+import {
+  type Column,
+  type Constraint,
+  hasEntries,
+  type Index,
+  isOrderedIndex,
+  type Table,
+} from "../catalog/relation.ts";
 import { type EncodedEntry, indexEntry, numberedRowKey, rowKey, valuesOfEntry } from "../catalog/table-entries.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
@@ -51,6 +59,7 @@ interface IndexWriter {
   readonly included: readonly number[];
   readonly includedColumns: readonly StoredColumn[];
   readonly gin: ReturnType<typeof ginEncoder> | undefined;
+  readonly exclusion: ExclusionLayout | undefined;
 }
 
 interface PlannedCheck {
@@ -82,7 +91,8 @@ export class TableWriter {
   readonly #indexes: readonly IndexWriter[];
   /** True if the entries of some index need expression evaluation. */
   readonly #hasExpressions: boolean;
-  readonly #hasGin: boolean;
+  /** True if some index does not have exactly one ordered entry for each row. */
+  readonly #hasOtherForms: boolean;
   /** The positions of the columns in any index or foreign key. */
   readonly #usedPositions: readonly number[];
   readonly #checks: readonly PlannedCheck[];
@@ -129,8 +139,9 @@ export class TableWriter {
           .toSorted((a, b) => a - b)
           .map((number) => this.storedColumns[positionOf(number)] as StoredColumn),
         gin: index.method === "gin" ? ginEncoder(index, this.#types) : undefined,
+        exclusion: index.exclusionOperators && new ExclusionLayout(index, this.#types),
       }));
-    this.#hasGin = this.#indexes.some(({ gin }) => gin !== undefined);
+    this.#hasOtherForms = this.#indexes.some(({ index }) => !isOrderedIndex(index));
     this.#hasExpressions = this.#indexes.some(
       ({ parts, where }) => where !== undefined || parts.some(({ expression }) => expression !== undefined),
     );
@@ -408,7 +419,7 @@ export class TableWriter {
     const { writes, work } = execution;
     // Splitting a value into terms is expensive.
     const indexes =
-      this.#hasGin && newKey === key
+      this.#hasOtherForms && newKey === key
         ? this.#indexes.filter((writer) => writer.gin === undefined || !this.#isUnchanged(writer, before, after))
         : this.#indexes;
     const old = new Map(
@@ -420,9 +431,10 @@ export class TableWriter {
       old.delete(identity);
       if (previous !== undefined && equalBytes(previous.key, entry.key)) {
         if (equalBytes(previous.value, entry.value)) continue;
+        this.#recordExclusion(entry, execution);
         if (!mayBeShared(previous) || (yield* awaited(this.#owns(previous, execution)))) {
           // Foreign keys and upserts lock key entries without holding the row lock.
-          if (!writes.update(entry.key, entry.value, "no-key-update", isKey(entry.index)))
+          if (!writes.update(entry.key, entry.value, "no-key-update", isKey(entry.index) || isWaitedFor(entry.index)))
             throw work.duplicateOf(entry.key);
         } else if (!equalBytes(key, newKey)) this.#insertEntry(entry, execution); // index/moved-row
         continue;
@@ -501,12 +513,17 @@ export class TableWriter {
 
   #insertEntry(entry: TableEntry, execution: ChangeExecution): void {
     const { index, key, value, values } = entry;
+    this.#recordExclusion(entry, execution);
     if (index.isDeferrable === true && (index.nullsAreEqual || !values.includes(null)))
       execution.work.recordDeferrable(this.table, index, { values: valuesOfEntry(key, value) });
     if (!entry.isUnique) return execution.writes.add(entry.key, entry.value); // its key includes the row's key
     if (execution.statement.writes.stream === undefined)
       execution.work.recordUnique(entry.key, this.table, entry.index, entry.values);
     if (!execution.writes.insert(entry.key, entry.value)) throw execution.work.duplicateOf(entry.key);
+  }
+
+  #recordExclusion({ index, key }: TableEntry, { work }: ChangeExecution): void {
+    if (index.exclusionOperators !== undefined) work.recordDeferrable(this.table, index, { values: key });
   }
 
   *#removeEntries(entries: Iterable<TableEntry>, execution: ChangeExecution): Coroutine<void> {
@@ -518,7 +535,7 @@ export class TableWriter {
 
   /** Returns a promise only while the index is being backfilled. */
   #removeEntry(entry: TableEntry, execution: ChangeExecution): Promise<void> | undefined {
-    const remove = (): void => execution.writes.remove(entry.key, entry.isUnique || entry.index.isDeferrable === true);
+    const remove = (): void => execution.writes.remove(entry.key, entry.isUnique || isWaitedFor(entry.index));
     if (mayBeShared(entry)) return this.#owns(entry, execution).then((isOwn) => (isOwn ? remove() : undefined));
     remove();
     return undefined;
@@ -548,7 +565,7 @@ export class TableWriter {
     indexes: readonly IndexWriter[] = this.#indexes,
   ): MaybePromise<readonly TableEntry[]> {
     if (indexes.length === 0) return NO_ENTRIES;
-    if (this.#hasExpressions || this.#hasGin)
+    if (this.#hasExpressions || this.#hasOtherForms)
       return runCoroutine(this.#evaluateEntries(values, key, execution, indexes));
     return indexes.map((writer) => {
       const columns = writer.parts.map(({ position }) => values[position] ?? null);
@@ -564,14 +581,18 @@ export class TableWriter {
   ): Coroutine<readonly TableEntry[]> {
     const entries: TableEntry[] = [];
     for (const writer of indexes) {
-      const { index, parts, where, gin } = writer;
+      const { index, parts, where, gin, exclusion } = writer;
       if (where !== undefined && (yield* awaited(where.evaluate(values, execution))) !== true) continue;
       const columns: SqlValue[] = [];
       for (const { position, expression } of parts) {
         const value = expression === undefined ? (values[position] ?? null) : expression.evaluate(values, execution);
         columns.push(value instanceof Promise ? yield* awaited(value) : value);
       }
-      if (gin === undefined) entries.push(this.#entry(writer, columns, values, key));
+      if (exclusion !== undefined) {
+        for (const value of columns) checkIncludedSize(value);
+        const entry = exclusion.entryOf(columns, key);
+        if (entry !== undefined) entries.push({ ...entry, index, values: columns });
+      } else if (gin === undefined) entries.push(this.#entry(writer, columns, values, key));
       for (const term of gin?.(columns, key, execution.environment.budget) ?? [])
         entries.push({ key: term, value: GIN_VALUE, isUnique: false, index, values: columns });
     }
@@ -606,6 +627,10 @@ function checkIncludedSize(value: SqlValue | undefined): void {
 }
 
 const NO_ENTRIES: readonly TableEntry[] = [];
+
+/** A check that finds a conflicting entry of such an index waits for the entry's lock. */
+const isWaitedFor = ({ isDeferrable, exclusionOperators }: Index): boolean =>
+  isDeferrable === true || exclusionOperators !== undefined;
 
 /** Pairs the old and the new entries of an updated row. */
 const identityOf = ({ index, key }: TableEntry): number | string => (index.method === "gin" ? keyName(key) : index.oid);

@@ -8,10 +8,11 @@ import type { Catalog } from "../catalog/catalog.ts";
 import { FIRST_OID } from "../catalog/catalog-store.ts";
 import { builtinOfMember, extensionOfMember, extensionViews, visibleExtensions } from "../catalog/extensions.ts";
 import { partitionTreeOf } from "../catalog/partitions.ts";
-import type { CatalogObject, Table } from "../catalog/relation.ts";
+import type { CatalogObject, SearchObject, Table } from "../catalog/relation.ts";
 import { oidOfRole } from "../catalog/roles.ts";
 import { inputTypesOf } from "../catalog/routine.ts";
 import { findSystemRelation, systemRelationOf, withSystemSchema } from "../catalog/system-relations.ts";
+import { findSearchObject, ownSearchObjects, searchObjectOf } from "../catalog/text-search.ts";
 import { signatureOf } from "../definitions/routine-definitions.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { visibleRoutines } from "../query/bind/routine-resolution.ts";
@@ -109,13 +110,23 @@ export class SessionNames implements CatalogNames {
     return this.#catalog === undefined ? [] : partitionTreeOf(this.#catalog, oid);
   }
 
+  searchObjectOf(oid: number): SearchObject | undefined {
+    return this.#catalog && searchObjectOf(this.#catalog, oid);
+  }
+
+  #searchOid(kind: "regconfig" | "regdictionary", name: string, schema?: string): number | undefined {
+    const own = kind === "regconfig" ? "search-configuration" : "search-dictionary";
+    return this.#catalog && findSearchObject(this.#catalog, own, { name, schema }, this.#path)?.oid;
+  }
+
   oidOf(kind: NamedKind, text: string): number | undefined {
     if (kind === "regtype") return this.#typeOid(text);
     if (kind === "regprocedure" || kind === "regoperator") return this.#signatureOid(listOf[kind], text);
     const { name, schema } = qualified(text);
     if (schema !== undefined && (kind === "regrole" || kind === "regnamespace")) throw invalidName();
     if (kind === "regrole") return this.#roles().includes(name) ? oidOfRole(name) : undefined;
-    const own = kind === "regnamespace" ? this.#catalog?.schema(name)?.oid : undefined;
+    const search = kind === "regconfig" || kind === "regdictionary" ? this.#searchOid(kind, name, schema) : undefined;
+    const own = kind === "regnamespace" ? this.#catalog?.schema(name)?.oid : search;
     const relation = kind === "regclass" ? this.#relationOid(name, schema) : undefined;
     if ((own ?? relation) !== undefined) return own ?? relation;
     const [first, second] = this.#builtinsNamed(listOf[kind], name, schema);
@@ -201,6 +212,10 @@ export class SessionNames implements CatalogNames {
       const first = this.#path.find((each) => catalog?.types.byName(name, each) !== undefined);
       const names = first === schema ? [name] : [schema, name];
       return names.map(quoteIdentifier).join(".") + (element === undefined ? "" : "[]");
+    }
+    if (kind === "regconfig" || kind === "regdictionary") {
+      const found = catalog && ownSearchObjects(catalog).find((it) => it.oid === oid);
+      return found && this.#withSchema(found, this.#searchOid(kind, found.name) === oid);
     }
     if (kind !== "regclass") return undefined;
     if (object?.kind === "composite") return this.#ownText("regtype", oid);

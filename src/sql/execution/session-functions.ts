@@ -8,12 +8,14 @@ import type { Privilege } from "../catalog/acl.ts";
 import type { Sequence } from "../catalog/relation.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import { searchPathIn } from "../catalog/temporary-objects.ts";
+import { similarityThreshold } from "../extensions/pg-trgm.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { andThen } from "../maybe-promise.ts";
 import type { Execution, SessionFunction } from "../query/query-plan.ts";
 import type { Sequences } from "../services/sequence-values.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import { serverVersion } from "../state/settings.ts";
+import { float4Type } from "../values/number-types.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { builtinTypes } from "../values/type-registry.ts";
@@ -249,6 +251,13 @@ const all: readonly SessionFunction[] = [
   {
     ...define("crypt(text,text)", "text", (execution, text, salt) => crypt(execution, textOf(text), textOf(salt))),
     extension: "pgcrypto",
+  },
+  {
+    ...define("set_limit(float4)", "float4", (execution, limit) => {
+      setSetting(execution, similarityThreshold.name, float4Type.textOf(limit, execution.environment), false);
+      return limit;
+    }),
+    extension: "pg_trgm",
   },
   ...advisoryFunctions(),
   define("pg_advisory_unlock_all()", "void", ({ owner }) => {

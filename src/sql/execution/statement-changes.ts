@@ -157,6 +157,11 @@ export class StatementChanges implements ChangeSession {
     return await this.#inner.runInside(sql, parameters, types, block, catalog);
   }
 
+  latestStatement(): ReturnType<ChangeSession["latestStatement"]> {
+    const { block } = this.#scope;
+    return block.transaction.statement(block.level !== "read-committed");
+  }
+
   get runLatest(): ChangeSession["runLatest"] {
     const { block, catalog } = this.#scope;
     if (block.level !== "repeatable-read") return undefined;

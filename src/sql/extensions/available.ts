@@ -1,9 +1,12 @@
 /** The extensions that CREATE EXTENSION accepts. The next free range of OIDs follows the last entry's. */
+import { btreeGist } from "./btree-gist.ts";
 import { citext } from "./citext.ts";
 import { type AvailableExtension, EXTENSION_OIDS } from "./define-extension.ts";
 import { hstore } from "./hstore.ts";
+import { pgTrgm, trigramSettings } from "./pg-trgm.ts";
 import { pgcrypto } from "./pgcrypto.ts";
 import { statementView } from "./statement-view.ts";
+import { unaccent } from "./unaccent.ts";
 import { uuidOssp } from "./uuid-ossp.ts";
 import { vector, vectorSettings } from "./vector.ts";
 
@@ -58,6 +61,29 @@ export const availableExtensions: readonly AvailableExtension[] = [
     firstOid: range(6),
     isTrusted: false,
     build: statementView,
+  },
+  {
+    name: "pg_trgm",
+    version: "1.6",
+    comment: "text similarity measurement and index searching based on trigrams",
+    firstOid: range(7),
+    settings: trigramSettings,
+    build: pgTrgm,
+  },
+  {
+    name: "unaccent",
+    version: "1.1",
+    comment: "text search dictionary that removes accents",
+    firstOid: range(8),
+    build: unaccent,
+  },
+  { name: "btree_gin", version: "1.3", comment: "support for indexing common datatypes in GIN", firstOid: range(9) },
+  {
+    name: "btree_gist",
+    version: "1.7",
+    comment: "support for indexing common datatypes in GiST",
+    firstOid: range(10),
+    build: btreeGist,
   },
 ];
 

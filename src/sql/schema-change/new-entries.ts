@@ -56,7 +56,9 @@ export class NewEntries {
     const { statement, work } = this.#execution;
     for (const key of removed) statement.remove(key);
     for (const { index, key, value, values } of added) {
-      if (index.isDeferrable === true && (index.nullsAreEqual || !values.includes(null)))
+      if (index.exclusionOperators !== undefined)
+        work.recordDeferrable(this.#writer.table, index, { values: key, isNew: true });
+      else if (index.isDeferrable === true && (index.nullsAreEqual || !values.includes(null)))
         work.recordDeferrable(this.#writer.table, index, { values: valuesOfEntry(key, value), isNew: true });
     }
     await this.add(added);

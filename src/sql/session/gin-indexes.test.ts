@@ -72,6 +72,12 @@ class Generator {
     return `${this.pick("", "", "", "!")}(${this.#query(depth - 1)} ${this.pick("&", "|", "<->")} ${this.#query(depth - 1)})`;
   }
 
+  #pattern(): string {
+    const characters = Array.from(this.word()).slice(-9);
+    const at = this.below(characters.length);
+    return characters.toSpliced(at, this.below(3), this.pick("", "%", "_", ".", "x?", "|", " ")).join("");
+  }
+
   #predicate(): string {
     const [operator, json] = [this.pick("@>", "@>", "&&", "<@", "="), this.pick("doc", "doc", "(doc -> 'a')")];
     return this.pick(
@@ -80,6 +86,7 @@ class Generator {
       `${json} @> ${this.json()}`,
       `${this.json()} <@ doc`,
       `${TEXT} @@ to_tsquery('simple', '${this.#query(2)}')`,
+      `words[1] ${this.pick("like", "ilike", "~", "%", "%>", "=")} '${this.#pattern()}'`,
       `doc ? '${this.pick("a", "b", this.word())}'`,
       `doc ${this.pick("?|", "?&")} ${this.words()}`,
       `doc @> any (array[${this.json()}, null, ${this.json()}]::jsonb[])`,
@@ -94,7 +101,7 @@ class Generator {
 
 const INDEXES = [
   "on t using gin (numbers, words, doc)",
-  "on t using gin (doc jsonb_path_ops)",
+  "on t using gin (doc jsonb_path_ops, (words[1]) gin_trgm_ops)",
   `on t using gin ((doc -> 'a'), ${TEXT})`,
   "on t using gin (words) where id % 2 = 0",
 ];
@@ -119,7 +126,10 @@ async function compareSearches(seed: number, { rows, key, path, options }: Varia
   let ids = 0;
   const insert = (count: number): string =>
     `insert into t values ${Array.from({ length: count }, () => random.row(ids++)).join()}`;
-  await run(session, `create table t (id int ${key}, numbers int[], words text[], doc jsonb)`);
+  await run(
+    session,
+    `create extension pg_trgm; create table t (id int ${key}, numbers int[], words text[], doc jsonb)`,
+  );
   await run(session, insert(rows));
   for (const index of INDEXES) await run(session, `create index ${random.pick("", "concurrently")} ${index}`);
   const changes = [

@@ -23,6 +23,7 @@ import { standardRelationPart } from "./standard-relations.ts";
 import { statementPart } from "./statement-rows.ts";
 import { statisticsPart } from "./statistics-rows.ts";
 import type { SystemPart } from "./system-part.ts";
+import { textSearchPart } from "./text-search-rows.ts";
 import { triggerPart } from "./trigger-rows.ts";
 import { typePart } from "./type-rows.ts";
 import { viewPart } from "./view-rows.ts";
@@ -52,6 +53,7 @@ export const parts: readonly SystemPart[] = [
   standardConstraintPart,
   standardRelationPart,
   statisticsPart,
+  textSearchPart,
   triggerPart,
   typePart,
   updatabilityPart,

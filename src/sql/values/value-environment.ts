@@ -1,6 +1,7 @@
 /** The context that the text format of some values depends on: time, settings and catalog names. */
 import type { TimeZones } from "../../ports/time-zones.ts";
 import type { Budget } from "../budget/budget.ts";
+import type { DictionaryDefinition, Mappings } from "./text-search/search-objects.ts";
 
 export interface ValueEnvironment {
   /** Microseconds since 2000-01-01 00:00 UTC, as a timestamptz. `now()` is the start of the transaction. */
@@ -59,6 +60,10 @@ export interface CatalogNames {
   oidOf(kind: NamedKind, text: string): number | undefined;
   /** The members of the partition tree of a table or index. Each precedes its partitions. */
   partitionTree?(oid: number): readonly PartitionMember[];
+  /** A text search configuration or dictionary that is not built in. */
+  searchObjectOf?(
+    oid: number,
+  ): { readonly mappings?: Mappings; readonly definition?: DictionaryDefinition } | undefined;
 }
 
 export interface PartitionMember {

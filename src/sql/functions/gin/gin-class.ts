@@ -12,7 +12,8 @@ import type { SqlValue } from "../../values/sql-value.ts";
 /** An empty `and` holds for every row, and an empty `or` for none. A term contains no U+0000. */
 export type TermQuery =
   | { readonly type: "term" | "prefix"; readonly term: string }
-  | { readonly type: "and" | "or"; readonly args: readonly TermQuery[] };
+  /** `least`: how many arguments of an `or` have to hold. Default: 1. */
+  | { readonly type: "and" | "or"; readonly args: readonly TermQuery[]; readonly least?: number };
 
 export const allOf = (args: readonly TermQuery[]): TermQuery => ({ type: "and", args });
 export const anyOf = (args: readonly TermQuery[]): TermQuery => ({ type: "or", args });

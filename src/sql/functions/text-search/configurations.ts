@@ -15,6 +15,7 @@ import {
   type Mappings,
 } from "../../values/text-search/search-objects.ts";
 import { lowerCase } from "../letter-case.ts";
+import { withoutAccents } from "./accents.ts";
 import type { Token } from "./tokens.ts";
 
 export interface Dictionary {
@@ -48,9 +49,15 @@ function lexizerOf(environment: SqlEnvironment, definition: DictionaryDefinition
   };
 }
 
+function unaccented(token: string): string | undefined {
+  const plain = withoutAccents(token);
+  return plain === token ? undefined : plain;
+}
+
 export function dictionaryOf(environment: SqlEnvironment, oid: number): Dictionary {
-  const definition = builtinDictionary(oid);
+  const definition = builtinDictionary(oid) ?? environment.names.searchObjectOf?.(oid)?.definition;
   if (definition === undefined) throw new SqlError("42704", `text search dictionary with OID ${oid} does not exist`);
+  if (definition.template === "unaccent") return { oid, isFilter: true, lexize: unaccented };
   return { oid, isFilter: false, lexize: lexizerOf(environment, definition) };
 }
 
@@ -61,7 +68,7 @@ export class Configuration {
   readonly #dictionaries = new Map<string, readonly Dictionary[]>();
 
   constructor(environment: SqlEnvironment, oid: number) {
-    const mappings = builtinConfiguration(oid);
+    const mappings = builtinConfiguration(oid) ?? environment.names.searchObjectOf?.(oid)?.mappings;
     if (mappings === undefined) throw new SqlError("42704", `text search configuration with OID ${oid} does not exist`);
     this.#environment = environment;
     this.#mappings = mappings;

@@ -4,13 +4,7 @@
  * A plan serves all parameter values, and a new table has no statistics, so the defaults favor an index. A wrongly
  * chosen index is a few times slower than a full scan. A wrongly chosen full scan gets slower as the table grows.
  */
-import {
-  type ColumnStatistics,
-  hasEntries,
-  isOrderedIndex,
-  type Table,
-  type TableStatistics,
-} from "../../catalog/relation.ts";
+import { type ColumnStatistics, isOrderedIndex, type Table, type TableStatistics } from "../../catalog/relation.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import { SqlArray, type SqlValue } from "../../values/sql-value.ts";
@@ -73,7 +67,10 @@ export const tableRows = (table: Table, tables: Tables): number =>
 export function isKeyColumn({ tableOid, columnNumber }: Variable, tables: Pick<Tables, "tableOf">): boolean {
   const indexes = tables.tableOf(tableOid)?.indexes ?? [];
   spend(indexes.length);
-  return indexes.some((index) => hasEntries(index) && index.key.some(({ column }) => column === columnNumber));
+  return indexes.some(
+    (index) =>
+      (isOrderedIndex(index) || index.method === "gin") && index.key.some(({ column }) => column === columnNumber),
+  );
 }
 
 /** The column that an operand references, ignoring binary-compatible casts. */
@@ -106,8 +103,7 @@ function columnIn(e: Expression, tables: Tables): Column | undefined {
 
 const leadingIndexes = ({ table, variable }: Column): Table["indexes"] =>
   table.indexes.filter(
-    ({ key, where, method }) =>
-      key[0]?.column === variable.columnNumber && where === undefined && isOrderedIndex({ method }),
+    (index) => index.key[0]?.column === variable.columnNumber && index.where === undefined && isOrderedIndex(index),
   );
 
 function distinctValues(column: Column, tables: Tables): number | undefined {

@@ -86,7 +86,7 @@ class Search {
           if (list === undefined) return undefined;
           lists.push(list);
         }
-        return union(lists, this.#runtime);
+        return union(lists, this.#runtime, "least" in query ? query.least : 1);
       }
     }
   }

@@ -217,7 +217,8 @@ export function intersection(lists: readonly Postings[]): Postings {
   };
 }
 
-export function union(lists: readonly Postings[], runtime: Runtime): Postings {
+/** The rows that are in at least `least` of the lists. */
+export function union(lists: readonly Postings[], runtime: Runtime, least = 1): Postings {
   const present = (): readonly Postings[] => lists.filter((list) => !(list instanceof TermList && list.isEmpty));
   return {
     async filter(rows) {
@@ -236,13 +237,15 @@ export function union(lists: readonly Postings[], runtime: Runtime): Postings {
       const pages: Page[] = [];
       let last: string | undefined;
       for (const list of all) {
-        const page = await list.page(from, Math.max(SAMPLE_ROWS, Math.ceil(size / all.length)));
+        const page = await list.page(from, Math.max(SAMPLE_ROWS, Math.ceil((size * least) / all.length)));
         if (page.last !== undefined && (last === undefined || page.last < last)) last = page.last;
         pages.push(page);
         await runtime.spend(1);
       }
-      const rows = pages.flatMap((page) => page.rows.filter((row) => last === undefined || row <= last));
-      return { rows: [...new Set(rows)].sort(), last };
+      const counts = new Map<string, number>();
+      for (const page of pages)
+        for (const row of page.rows) if (last === undefined || row <= last) counts.set(row, (counts.get(row) ?? 0) + 1);
+      return { rows: [...counts.keys()].filter((row) => (counts.get(row) ?? 0) >= least).sort(), last };
     },
   };
 }

@@ -1,0 +1,94 @@
+/**
+ * How the index of an EXCLUDE constraint is stored. It has one entry for each row that could conflict with another.
+ *
+ *     prefix | the parts compared with = | a range compared with && | the columns of the row's key
+ *
+ * The value has all parts. Only rows of one group, whose `=` parts are equal, can conflict. The range is in the key if
+ * it is the only other part.
+ */
+import { concatBytes } from "../../base/bytes.ts";
+import { resolveOperator } from "../functions/function-resolution.ts";
+import type { Evaluate } from "../functions/resolved-call.ts";
+import { columnsOf, storagePrefix } from "../storage/row-keys.ts";
+import { encodeKey } from "../values/key-codec.ts";
+import { Range } from "../values/range.ts";
+import { encodeRow, RowReader, type StoredColumn } from "../values/row-codec.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
+import { baseTypeOf, requireType, type SqlTypes } from "../values/sql-type.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import type { Index } from "./relation.ts";
+import type { EncodedEntry } from "./table-entries.ts";
+
+export interface ExclusionEntry {
+  readonly key: Uint8Array;
+  readonly values: readonly SqlValue[];
+}
+
+export class ExclusionLayout {
+  /** The entries of a group are sorted by their ranges. */
+  readonly isSorted: boolean;
+  readonly #storage: number;
+  readonly #types: SqlTypes;
+  readonly #columns: readonly StoredColumn[];
+  /** The positions of the `=` parts, and the others with their operators. */
+  readonly #equal: readonly number[];
+  readonly #others: readonly { readonly position: number; readonly holds: Evaluate }[];
+  readonly #reader: RowReader;
+
+  constructor({ key, storage, exclusionOperators: operators = [] }: Index, types: SqlTypes) {
+    this.#storage = storage;
+    this.#types = types;
+    this.#columns = key.map(({ type }, i) => ({
+      id: i + 1,
+      type: baseTypeOf(requireType(types, type)),
+      missing: null,
+    }));
+    this.#equal = operators.flatMap((name, position) => (name === "=" ? position : []));
+    this.#others = this.#columns.flatMap(({ type }, position) => {
+      const name = operators[position] ?? "=";
+      return name === "=" ? [] : { position, holds: resolveOperator(name, type, type, types).evaluate };
+    });
+    const only = this.#others.length === 1 ? (this.#others[0]?.position ?? -1) : -1;
+    this.isSorted = operators[only] === "&&" && this.#columns[only]?.type.kind === "range";
+    this.#reader = new RowReader(this.#columns, types);
+  }
+
+  #keyOf(positions: readonly number[], values: readonly SqlValue[]): Uint8Array {
+    const columns = positions.map((at) => ({
+      type: (this.#columns[at] as StoredColumn).type, // in bounds
+      isDescending: false,
+      areNullsFirst: false,
+    }));
+    return encodeKey(
+      positions.map((at) => values[at] ?? null),
+      columns,
+      this.#types,
+      storagePrefix(this.#storage),
+    );
+  }
+
+  /** The key prefix of the entries in the group of these values. No entry has exactly this key. */
+  groupOf(values: readonly SqlValue[]): Uint8Array {
+    return this.#keyOf(this.#equal, values);
+  }
+
+  /** undefined: the row conflicts with no other. */
+  entryOf(values: readonly SqlValue[], row: Uint8Array): EncodedEntry | undefined {
+    const sorted = this.isSorted ? this.#others.map(({ position }) => position) : [];
+    const isEmpty = (value: SqlValue | undefined): boolean => value instanceof Range && value.isEmpty;
+    if (values.includes(null) || sorted.some((at) => isEmpty(values[at]))) return undefined;
+    const key = concatBytes([this.#keyOf([...this.#equal, ...sorted], values), columnsOf(row)]);
+    return { key, value: encodeRow(values, this.#columns, this.#types), isUnique: false };
+  }
+
+  decode(key: Uint8Array, value: Uint8Array): ExclusionEntry {
+    return { key, values: this.#reader.open(value).values() };
+  }
+
+  /** For two entries of one group. */
+  conflict(a: ExclusionEntry, b: ExclusionEntry, environment: SqlEnvironment): boolean {
+    return this.#others.every(
+      ({ position: at, holds }) => holds(environment, a.values[at] ?? null, b.values[at] ?? null) === true,
+    );
+  }
+}

@@ -1,0 +1,155 @@
+/**
+ * pg_trgm: the similarity of texts, and `gin_trgm_ops` for LIKE, regular expressions and similarity.
+ * Source  PostgreSQL 15, appendix F.35.
+ */
+import { fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
+import { type FunctionDefinition, fn, operator, stable } from "../functions/define-function.ts";
+import {
+  allTerms,
+  anyOf,
+  EVERY_ROW,
+  type GinClass,
+  type Search,
+  type TermQuery,
+  termQuery,
+} from "../functions/gin/gin-class.ts";
+import { lowerCase } from "../functions/letter-case.ts";
+import { withWork } from "../functions/text-search/value-functions.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
+import { SqlArray } from "../values/sql-value.ts";
+import { legacyCrc } from "../values/text-search/lexeme-text.ts";
+import { declared, type ExtensionContents, type ExtensionSetting, settingOf } from "./define-extension.ts";
+import { similarity, slidingTrigrams, trigramsOf, WORD, wordSimilarity } from "./trigrams.ts";
+
+const threshold = (name: string, value: string, operators: string): ExtensionSetting => ({
+  name: `pg_trgm.${name}_threshold`,
+  value,
+  description: `The least similarity for ${operators}.`,
+  kind: { type: "real", min: 0, max: 1 },
+});
+
+export const similarityThreshold: ExtensionSetting = threshold("similarity", "0.3", "%");
+const wordThreshold = threshold("word_similarity", "0.6", "<% and %>");
+const strictThreshold = threshold("strict_word_similarity", "0.5", "<<% and %>>");
+
+export const trigramSettings: readonly ExtensionSetting[] = [similarityThreshold, wordThreshold, strictThreshold];
+
+const valueOf = (environment: SqlEnvironment, setting: ExtensionSetting): number =>
+  Number(settingOf(environment, setting));
+
+/** As in PostgreSQL, a trigram outside ASCII is shown as three bytes of its checksum, and bytes sort as signed. */
+function shownTrigrams(text: string): SqlArray {
+  const packed = Array.from(trigramsOf(text), (trigram) => {
+    const bytes = utf8(trigram);
+    const crc = bytes.length === 3 ? undefined : legacyCrc(bytes);
+    return crc === undefined ? bytes : Uint8Array.of(crc, crc >> 8, crc >> 16);
+  });
+  const order = (bytes: Uint8Array): number => bytes.reduce((sum, byte) => 256 * sum + (byte ^ 0x80), 0);
+  const textOf = (bytes: Uint8Array): string =>
+    bytes.every((byte) => /[A-Za-z\d ]/.test(String.fromCharCode(byte))) ? fromUtf8(bytes) : `0x${hexOf(bytes)}`;
+  return new SqlArray([...new Set(packed.sort((a, b) => order(a) - order(b)).map(textOf))]);
+}
+
+type Measure = (environment: SqlEnvironment, a: string, b: string) => number;
+
+const byWords =
+  (isStrict: boolean): Measure =>
+  (environment, pattern, text) =>
+    withWork(environment, 10 * text.length ** 2, () => wordSimilarity(pattern, text, isStrict));
+
+/** `symbols`: the predicate and the distance, and then their commutators. */
+function measureFunctions(
+  name: string,
+  setting: ExtensionSetting,
+  symbols: string,
+  measure: Measure,
+): readonly FunctionDefinition[] {
+  const [predicate = "", distance = "", commutedPredicate, commutedDistance = ""] = symbols.split(" ");
+  const operators = (test: string, apart: string, of: Measure): readonly FunctionDefinition[] => [
+    operator(
+      `text ${test} text bool`,
+      (environment, a: string, b: string) => of(environment, a, b) >= valueOf(environment, setting),
+      stable,
+    ),
+    operator(`text ${apart} text float4`, (environment, a: string, b: string) =>
+      Math.fround(1 - of(environment, a, b)),
+    ),
+  ];
+  return [
+    fn(`${name}(text, text) float4`, measure),
+    ...operators(predicate, distance, measure),
+    ...(commutedPredicate === undefined
+      ? []
+      : operators(commutedPredicate, commutedDistance, (environment, a, b) => measure(environment, b, a))),
+  ];
+}
+
+export const pgTrgm = (): ExtensionContents => ({
+  functions: [
+    ...measureFunctions("similarity", similarityThreshold, "% <->", (_, a, b) => similarity(a, b)),
+    ...measureFunctions("word_similarity", wordThreshold, "<% <<-> %> <->>", byWords(false)),
+    ...measureFunctions("strict_word_similarity", strictThreshold, "<<% <<<-> %>> <->>>", byWords(true)),
+    fn("show_trgm(text) text[]", (_, text: string) => shownTrigrams(text)),
+    fn("show_limit() float4", (environment) => Math.fround(valueOf(environment, similarityThreshold)), stable),
+    declared("set_limit(float4) float4"),
+  ],
+});
+
+/** A longer text counts as having too many terms. */
+const INDEXED_LENGTH_MAX = 100_000;
+/** A longer pattern is not searched for. */
+const PATTERN_LENGTH_MAX = 1_000;
+
+/** Stands for unknown characters in a pattern. No text contains it. */
+const GAP = "\0";
+
+/** The trigrams of every text that matches a pattern of literal characters and gaps. */
+function requiredTrigrams(pattern: string): TermQuery {
+  const text = lowerCase(pattern);
+  return allTerms(
+    Array.from(text.matchAll(WORD)).flatMap(({ 0: word, index }) =>
+      slidingTrigrams(`${text[index - 1] === GAP ? "" : "  "}${word}${text[index + word.length] === GAP ? "" : " "}`),
+    ),
+  );
+}
+
+const like: Search = (pattern: string) =>
+  pattern.length > PATTERN_LENGTH_MAX
+    ? EVERY_ROW
+    : requiredTrigrams(pattern.replaceAll(/\\(.)|[%_]/gsu, (_, escaped?: string) => escaped ?? GAP));
+
+/** Only for alternatives of literal characters, `.`, anchors and the quantifiers `*`, `+` and `?`. */
+const regex =
+  (ignoresCase: boolean): Search =>
+  (pattern: string) => {
+    if (pattern.length > PATTERN_LENGTH_MAX || /[\\([{]|^\*/.test(pattern)) return EVERY_ROW;
+    // Outside ASCII, a letter may match one with another lower case.
+    const unknown = ignoresCase ? /.[*?]+|[.^$+]\??|[^\0-~]/gsu : /.[*?]+|[.^$+]\??/gsu;
+    return anyOf(
+      pattern.split("|").map((branch) => requiredTrigrams(`${GAP}${branch.replaceAll(unknown, GAP)}${GAP}`)),
+    );
+  };
+
+/** A similarity is at most the share of the operand's trigrams that the text has. */
+const similar =
+  (setting: ExtensionSetting): Search =>
+  (text: string, environment) => {
+    const least = valueOf(environment, setting);
+    if (least <= 0 || text.length > PATTERN_LENGTH_MAX) return EVERY_ROW;
+    const args = Array.from(trigramsOf(text), termQuery);
+    return { type: "or", args, least: Math.ceil(least * args.length * (1 - 1e-6)) };
+  };
+
+export const trigramClass: GinClass = {
+  termsOf: (text: string) => (text.length > INDEXED_LENGTH_MAX ? undefined : [...trigramsOf(text)]),
+  searches: {
+    "~~ text": like,
+    "~~* text": like,
+    "~ text": regex(false),
+    "~* text": regex(true),
+    "= text": (text: string) => (text.length > PATTERN_LENGTH_MAX ? EVERY_ROW : allTerms(trigramsOf(text))),
+    "% text": similar(similarityThreshold),
+    "%> text": similar(wordThreshold),
+    "%>> text": similar(strictThreshold),
+  },
+};
