@@ -60,6 +60,7 @@ export class CatalogVersion implements Catalog {
       case "extension":
       case "search-configuration":
       case "search-dictionary":
+      case "collation":
         return;
       case "routine":
         return void this.#routines.set(object.name, [...this.routines(object.name), object]);

@@ -22,10 +22,10 @@ export function defaultOf(catalog: Catalog, column: Column): StoredExpression | 
 
 /** A table whose only column is VALUE, so that the code for a table's expressions also serves those of a domain. */
 export function valueTable({ schema, name, owner, domain }: Domain): Table & { readonly columns: readonly [Column] } {
-  const { base: type, typmod, collation } = domain;
+  const { base: type, typmod } = domain;
   return {
     ...{ oid: 0, kind: "table", schema, name, owner, rowType: 0, rowArrayType: 0, columnNumberNext: 2 },
-    columns: [{ number: 1, name: "value", type, typmod, collation, isNotNull: false }],
+    columns: [{ number: 1, name: "value", type, typmod, isNotNull: false }],
     rows: { storage: 0, key: [] },
     indexes: [],
     constraints: [],

@@ -16,7 +16,16 @@ import type { Trigger } from "./trigger.ts";
 export type Oid = number;
 
 /** Everything that has a row of its own in the stored catalog. */
-export type CatalogObject = Schema | Table | View | Sequence | UserType | Extension | Routine | SearchObject;
+export type CatalogObject =
+  | Schema
+  | Table
+  | View
+  | Sequence
+  | UserType
+  | Extension
+  | Routine
+  | SearchObject
+  | UserCollation;
 
 export type SearchObject = SearchConfiguration | SearchDictionary;
 
@@ -30,6 +39,21 @@ export interface SearchDictionary extends Omit<SearchConfiguration, "kind" | "ma
   /** As they were given. `definition` is derived from them. */
   readonly options: StorageParameters;
   readonly definition: DictionaryDefinition;
+}
+
+/** The name of a built-in collation, or the OID of a `UserCollation`. */
+export type CollationId = string | Oid;
+
+/** From CREATE COLLATION. The C library's locales are only C and POSIX. */
+export interface UserCollation {
+  readonly oid: Oid;
+  readonly kind: "collation";
+  readonly schema: Oid;
+  readonly name: string;
+  readonly owner: string;
+  readonly provider: "icu" | "libc";
+  readonly locale: string;
+  readonly comment?: string;
 }
 
 /** From CREATE EXTENSION. Its types and functions are not stored (`extensions.ts`). */
@@ -66,14 +90,14 @@ export interface UserType {
   /** Set for an enum. */
   readonly labels?: readonly { readonly label: string; readonly order: number }[];
   /** Set for a composite type. */
-  readonly fields?: readonly { readonly name: string; readonly type: Oid; readonly typmod: number }[];
+  readonly fields?: readonly Pick<Column, "name" | "type" | "typmod" | "collation">[];
   /** Set for a domain. */
   readonly domain?: DomainDefinition;
   /** Set for a range type. `difference`: the function SUBTYPE_DIFF, which is only recorded. */
   readonly range?: {
     readonly subtype: Oid;
     readonly multirange: Oid;
-    readonly collation?: string | undefined;
+    readonly collation?: CollationId | undefined;
     readonly difference?: Oid | undefined;
   };
   /** Set for a multirange type. */
@@ -85,7 +109,7 @@ export interface DomainDefinition {
   /** May be a domain too. */
   readonly base: Oid;
   readonly typmod: number;
-  readonly collation?: string | undefined;
+  readonly collation?: CollationId | undefined;
   readonly isNotNull: boolean;
   readonly default?: StoredExpression | undefined;
   readonly checks: readonly DomainCheck[];
@@ -233,8 +257,8 @@ export interface Column {
   readonly sequence?: Oid;
   readonly comment?: string;
   readonly acl?: Acl | undefined;
-  /** A name for the only text collation that Althing has. */
-  readonly collation?: string | undefined;
+  /** Absent: that of its type. */
+  readonly collation?: CollationId | undefined;
   /** SET STORAGE and SET STATISTICS. Only recorded in the catalog. */
   readonly storageMode?: string | undefined;
   readonly statisticsTarget?: number;
@@ -264,8 +288,8 @@ export interface IndexPart {
   readonly type: Oid;
   readonly isDescending: boolean;
   readonly nullsFirst: boolean;
-  /** Only recorded in the catalog: all accepted values give the same order. */
-  readonly collation?: string | undefined;
+  /** Only recorded in the catalog (collation/keys-are-bytewise). */
+  readonly collation?: CollationId | undefined;
   /** undefined: the default class of the type for the index's access method. */
   readonly operatorClass?: string | undefined;
   /** `gist_trgm_ops (siglen = 32)`. Only recorded in the catalog. */
@@ -350,7 +374,10 @@ export type ReferenceAction = "no-action" | "restrict" | "cascade" | "set-null" 
 export interface View extends Relation, Pick<Table, "rowType" | "rowArrayType"> {
   readonly kind: "view";
   readonly query: StoredExpression;
-  readonly columns: readonly Pick<Column, "number" | "name" | "type" | "typmod" | "default" | "comment" | "acl">[];
+  readonly columns: readonly Pick<
+    Column,
+    "number" | "name" | "type" | "typmod" | "collation" | "default" | "comment" | "acl"
+  >[];
   readonly triggers?: readonly Trigger[];
   /** Relations that it reads: they cannot be dropped before it. */
   readonly reads: readonly Oid[];

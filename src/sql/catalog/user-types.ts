@@ -1,10 +1,12 @@
 /** Builds the types that a catalog's objects define, each after the types that it is made of. */
+
 import { assert } from "../../base/assert.ts";
 import { domainType } from "../values/domain-type.ts";
 import { RangeAlgebra } from "../values/range.ts";
 import { rangeTypesOf, type TypeIdentity } from "../values/range-types.ts";
 import { requireType } from "../values/sql-type.ts";
 import type { TypeRegistry } from "../values/type-registry.ts";
+import { withDeclaredCollation } from "./collations.ts";
 import type { CatalogObject, Oid, UserType } from "./relation.ts";
 
 type Definition = Omit<UserType, "kind">;
@@ -22,6 +24,7 @@ const partsOf = ({ fields = [], domain, range }: Definition): readonly Oid[] =>
   domain === undefined ? (range === undefined ? fields.map(({ type }) => type) : [range.subtype]) : [domain.base];
 
 export function addUserTypes(types: TypeRegistry, objects: ReadonlyMap<Oid, CatalogObject>): void {
+  const catalog = { objectOf: (oid: Oid) => objects.get(oid) };
   const identityOf = ({ oid, arrayOid, name, schema }: Definition): TypeIdentity => {
     return { oid, arrayOid, name, schema: objects.get(schema)?.name ?? "public" };
   };
@@ -31,11 +34,21 @@ export function addUserTypes(types: TypeRegistry, objects: ReadonlyMap<Oid, Cata
     const multirange = objects.get(range?.multirange ?? 0);
     if (labels !== undefined) types.addEnum({ ...identity, labels });
     else if (domain !== undefined)
-      types.addBaseType(domainType(identity, requireType(types, domain.base), domain.typmod));
+      types.addBaseType(
+        withDeclaredCollation(
+          catalog,
+          domainType(identity, requireType(types, domain.base), domain.typmod),
+          domain.collation,
+        ),
+      );
     else if (range === undefined)
       types.addComposite({
         ...identity,
-        fields: fields.map(({ name, type, typmod }) => ({ name, type: requireType(types, type), typmod })),
+        fields: fields.map(({ name, type, typmod, collation }) => ({
+          name,
+          type: withDeclaredCollation(catalog, requireType(types, type), collation),
+          typmod,
+        })),
       });
     else {
       // DROP removes the two types one after the other.

@@ -1,4 +1,5 @@
 /** ALTER TYPE … ADD, DROP and ALTER ATTRIBUTE. */
+
 import type { AlterTableCmd, AlterTableStmt, RangeVar } from "@pgsql/types";
 import type { UserType } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
@@ -6,6 +7,7 @@ import { as, nodesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { objectsWithin } from "./dependency-graph.ts";
 import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
+import { collationOf } from "./storage-options.ts";
 
 function compositeOf(ddl: DdlContext, range: RangeVar | undefined): UserType {
   const type = ddl.findType(range);
@@ -36,14 +38,13 @@ function alter(ddl: DdlContext, type: UserType, command: AlterTableCmd): Fields 
   }
   checkRowTypeUnused(ddl, type, { isNullAdded: isAdded });
   if (definition === undefined) return fields.filter((field) => field.name !== name);
-  if (definition.collClause !== undefined) throw notSupported("COLLATE in a composite type");
   const { type: own, typmod } = ddl.type(definition.typeName);
   if ((own.element ?? own).kind === "pseudo")
     throw ddl.error("42P16", `column "${name}" has pseudo-type ${own.sqlName}`);
   if (containsRow(ddl, own.oid, type)) {
     throw ddl.error("42P16", `composite type ${type.name} cannot be made a member of itself`);
   }
-  const field = { name, type: own.oid, typmod };
+  const field = { name, type: own.oid, typmod, collation: collationOf(ddl, definition.collClause?.collname, own) };
   return isAdded ? [...fields, field] : fields.map((it) => (it.name === name ? field : it));
 }
 

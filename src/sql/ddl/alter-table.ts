@@ -334,7 +334,12 @@ function changeType(
   }
   checkNoTriggerUses(ddl, table, column.number);
   const { type, typmod } = ddl.type(definition?.typeName);
-  if (type.oid === column.type && typmod === column.typmod && definition?.raw_default === undefined)
+  if (
+    type.oid === column.type &&
+    typmod === column.typmod &&
+    definition?.raw_default === undefined &&
+    collation === old?.collation
+  )
     return withColumn(table, column);
   checkRowTypeUnused(ddl, table);
   const quoted = quotedName(name);

@@ -1,6 +1,6 @@
 /** The attributes of composite types, as a kind of object (`object-kind.ts`). */
-import type { Oid, UserType } from "../catalog/relation.ts";
-import { type ObjectKind, visibleName } from "./object-kind.ts";
+import type { CollationId, Oid, UserType } from "../catalog/relation.ts";
+import { dependsOnCollation, type ObjectKind, visibleName } from "./object-kind.ts";
 import { checkRowTypeUnused } from "./row-type-uses.ts";
 
 interface Attribute {
@@ -10,16 +10,17 @@ interface Attribute {
   readonly holder: UserType;
   readonly name: string;
   readonly type: Oid;
+  readonly collation?: CollationId | undefined;
 }
 
 export const attributeKind: ObjectKind<Attribute> = {
   catalog: "pg_class",
   within: (holder) =>
     holder.kind === "composite"
-      ? (holder.fields ?? []).map(({ name, type }, i) => ({ oid: holder.oid, column: i + 1, holder, name, type }))
+      ? (holder.fields ?? []).map((field, i) => ({ ...field, oid: holder.oid, column: i + 1, holder }))
       : [],
   describe: ({ holder, name }, context) => `column ${name} of composite type ${visibleName(context, holder)}`,
-  dependencies: ({ type }) => [{ oid: type }],
+  dependencies: ({ type, collation }) => [{ oid: type }, ...dependsOnCollation(collation)],
   remove(ddl, { oid, name }, dropped) {
     const type = ddl.change.catalog.objectOf(oid);
     if (type?.kind !== "composite") return;

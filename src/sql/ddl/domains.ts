@@ -116,8 +116,13 @@ async function validate(ddl: DdlContext, type: Domain, check?: DomainCheck): Pro
       });
     const common = { oid: 0, name: "", isDeferrable: false, isInitiallyDeferred: false, isValidated: true };
     const constraints = expression === undefined ? [] : [{ ...common, type: "check" as const, expression }];
+    const collation = requireType(ddl.change.catalog.types, type.domain.base).collationUse?.collation.id ?? "default";
+    const columns = table.columns.map((it) => (it === column ? { ...it, collation } : it)); // that of VALUE
     try {
-      await ddl.rows.checkRows(table, { notNull: check === undefined ? [column.number] : [], constraints });
+      await ddl.rows.checkRows(
+        { ...table, columns },
+        { notNull: check === undefined ? [column.number] : [], constraints },
+      );
     } catch (error) {
       if (!hasState(error, "23502", "23514") || error.fields.dataType !== undefined) throw error;
       const what = check === undefined ? "null values" : "values that violate the new constraint";

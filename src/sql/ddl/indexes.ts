@@ -9,7 +9,7 @@ import type { TableIndex } from "../catalog/catalog.ts";
 import type { AccessMethod, Index, IndexPart, Oid, Table } from "../catalog/relation.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { notSupported } from "../sql-error.ts";
-import { nodesOf } from "../syntax/node-tag.ts";
+import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { requireType } from "../values/sql-type.ts";
 import { columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
@@ -120,6 +120,13 @@ export async function defineIndex(
 }
 
 function partOf(ddl: DdlContext, table: Table, method: AccessMethod, element: IndexElem): IndexPart {
+  const { arg, collname = [] } = as(element.expr, "CollateClause") ?? {};
+  if (arg !== undefined) {
+    const [name, qualified] = namesOf(as(arg, "ColumnRef")?.fields);
+    const value = name === undefined || qualified !== undefined ? { expr: arg } : { name };
+    const { expr: _, ...options } = element;
+    return partOf(ddl, table, method, { collation: collname, ...options, ...value });
+  }
   const part = valueOfPart(ddl, table, element);
   const type = requireType(ddl.change.catalog.types, part.type);
   const isDescending = element.ordering === "SORTBY_DESC";

@@ -5,7 +5,7 @@
  * Dependencies are not stored. They are derived from the descriptors, so they cannot disagree with them.
  */
 import type { Node } from "@pgsql/types";
-import type { CatalogObject, Oid, Table } from "../catalog/relation.ts";
+import type { CatalogObject, CollationId, Oid, Table } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { SqlError } from "../sql-error.ts";
@@ -27,6 +27,9 @@ export interface Dependency extends ObjectAddress {
 }
 
 export const dependsOn = (...oids: readonly Oid[]): readonly Dependency[] => oids.map((oid) => ({ oid }));
+
+export const dependsOnCollation = (id: CollationId | undefined): readonly Dependency[] =>
+  typeof id === "number" ? [{ oid: id }] : [];
 
 /** A kind of object in the dependency graph: a `CatalogObject`, or a part of one. */
 export interface ObjectKind<T extends ObjectAddress = ObjectAddress> {

@@ -1,6 +1,7 @@
 /** The registry of object kinds (`object-kind.ts`). A feature adds a line to each table. */
 
 import type { ObjectType } from "@pgsql/types";
+import { collationKind } from "./collations.ts";
 import { attributeKind } from "./composite-attributes.ts";
 import { domainCheckKind, domainKind } from "./domain-kinds.ts";
 import { statisticsKind } from "./extended-statistics.ts";
@@ -31,6 +32,7 @@ export const objectKinds: readonly ObjectKind[] = [
   typeKind,
   attributeKind,
   domainCheckKind,
+  collationKind,
   columnKind,
   defaultKind,
   indexKind,
@@ -51,6 +53,7 @@ export const objectKinds: readonly ObjectKind[] = [
 export const namedKinds: Readonly<Partial<Record<ObjectType, NamedKind>>> = {
   OBJECT_STATISTIC_EXT: statisticsKind,
   OBJECT_TRIGGER: triggerKind,
+  OBJECT_COLLATION: collationKind,
   OBJECT_DOMAIN: domainKind,
   OBJECT_DOMCONSTRAINT: domainCheckKind,
   OBJECT_FUNCTION: routineKind,

@@ -1,11 +1,14 @@
 /** CREATE TYPE … AS RANGE. The constructors are derived from the type (`query/bind/resolution.ts`), and not stored. */
+
 import type { CreateRangeStmt, Node } from "@pgsql/types";
 import { builtins } from "../catalog/builtin-names.ts";
+import { withDeclaredCollation } from "../catalog/collations.ts";
 import { defaultClassOf } from "../catalog/operator-classes.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { inputTypesOf } from "../catalog/routine.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
+import { hasIcuOrder } from "../values/collation.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { collationOf } from "./storage-options.ts";
@@ -52,6 +55,8 @@ export function createRange(ddl: DdlContext, { typeName, params }: CreateRangeSt
     throw notSupported("a range type with an operator class other than the default");
   if (options.has("canonical")) throw notSupported("a range type with a canonical function");
   const collation = collationOf(ddl, nameNodes(options.get("collation")), subtype);
+  if (hasIcuOrder(withDeclaredCollation(ddl.change.catalog, subtype, collation)))
+    throw notSupported("a range type with an ICU collation");
   const difference = options.has("subtype_diff")
     ? differenceFunction(ddl, namesFor("subtype_diff"), subtype)
     : undefined;

@@ -20,7 +20,7 @@ import { isUserType } from "../catalog/user-types.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { requireType } from "../values/sql-type.ts";
 import { expressionDependencies, queryDependencies } from "./expression-dependencies.ts";
-import { type Dependency, dependsOn, type ObjectKind, visibleName } from "./object-kind.ts";
+import { type Dependency, dependsOn, dependsOnCollation, type ObjectKind, visibleName } from "./object-kind.ts";
 
 export function relationNoun(relation: Table | View | Sequence): string {
   return relation.kind === "table" && relation.materialized !== undefined ? "materialized view" : relation.kind;
@@ -121,10 +121,12 @@ function definitionDependencies(oid: Oid, context: PlanContext): readonly Depend
   if (!isUserType(type)) return [];
   const { domain, range, rangeType } = type;
   if (rangeType !== undefined) return [{ oid: rangeType, type: "internal" }];
-  if (range !== undefined) return dependsOn(range.subtype, range.difference ?? range.subtype);
+  if (range !== undefined)
+    return [...dependsOn(range.subtype, range.difference ?? range.subtype), ...dependsOnCollation(range.collation)];
   if (domain === undefined) return [];
   return [
     { oid: domain.base },
+    ...dependsOnCollation(domain.collation),
     ...(domain.default === undefined ? [] : expressionDependencies(context, domain.default)),
   ];
 }
@@ -133,7 +135,7 @@ interface ColumnObject<T extends CatalogObject = Table> {
   readonly oid: Oid;
   readonly column: number;
   readonly holder: T;
-  readonly definition: Pick<Column, "name" | "type" | "default" | "generated">;
+  readonly definition: Pick<Column, "name" | "type" | "default" | "generated" | "collation">;
 }
 
 const columnsOf = <T extends Table | View>(holder: T): readonly ColumnObject<T>[] =>
@@ -146,8 +148,9 @@ export const columnKind: ObjectKind<ColumnObject> = {
   catalog: "pg_class",
   within: (holder) => (holder.kind === "table" && holder.materialized === undefined ? columnsOf(holder) : []),
   describe: describeColumn,
-  dependencies: ({ holder, definition: { type, generated } }, context) => [
+  dependencies: ({ holder, definition: { type, generated, collation } }, context) => [
     { oid: type },
+    ...dependsOnCollation(collation),
     ...(generated === undefined ? [] : expressionDependencies(context, generated, holder)),
   ],
   without: (table, { column }) => ({ ...table, columns: table.columns.filter(({ number }) => number !== column) }),
@@ -195,6 +198,7 @@ function indexDependencies(table: Table, index: Index, context: PlanContext): re
     ...ofColumns(table.oid, [...key.flatMap(({ column }) => column ?? []), ...included]),
     ...dependsOn(...classes.flatMap((it) => findExtension(catalog, it?.extension ?? "")?.oid ?? [])),
     ...expressions.flatMap((expression) => expressionDependencies(context, expression, table)),
+    ...key.flatMap(({ collation }) => dependsOnCollation(collation)),
   ]);
 }
 

@@ -4,6 +4,7 @@ import type { DefineStmt, Node, ObjectType } from "@pgsql/types";
 import { notSupported } from "../sql-error.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
 import { alterTable } from "./alter-table.ts";
+import { createCollation } from "./collations.ts";
 import { createTable } from "./create-table.ts";
 import { createTrigger } from "./create-trigger.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -45,6 +46,7 @@ const definitions: Partial<Record<ObjectType, DdlStatement<DefineStmt>[1]>> = {
   OBJECT_AGGREGATE: createAggregate,
   OBJECT_TSCONFIGURATION: createConfiguration,
   OBJECT_TSDICTIONARY: createDictionary,
+  OBJECT_COLLATION: createCollation,
 };
 
 function define(ddl: DdlContext, statement: DefineStmt): Promise<string> | string {

@@ -1,5 +1,5 @@
 /**
- * PostgreSQL's physical storage options: storage parameters, tablespaces, collations.
+ * PostgreSQL's physical storage options: storage parameters and tablespaces.
  * Source  PostgreSQL 15, src/backend/access/common/reloptions.c, for names, ranges and messages.
  *
  * None of them affects how Althing stores rows. Each is either rejected, or validated and recorded in the catalog so
@@ -9,8 +9,9 @@
 
 import type { AlterTableCmd, Node } from "@pgsql/types";
 import type { OperatorClass } from "../catalog/operator-classes.ts";
-import type { AccessMethod, Column, StorageParameters, Table } from "../catalog/relation.ts";
+import type { AccessMethod, CollationId, Column, StorageParameters, Table } from "../catalog/relation.ts";
 import { referencesOf } from "../dml/change-work.ts";
+import { collationFor } from "../query/bind/collations.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { optionText } from "../syntax/option-value.ts";
@@ -165,20 +166,16 @@ export function checkAccessMethod(name: string | undefined): void {
   if (name !== undefined && name !== "heap") throw new SqlError("42704", `access method "${name}" does not exist`);
 }
 
-/** Text compares bytewise, which PostgreSQL calls "C". `default` means the same. */
+/** Undefined: there is no clause, or it names the default collation of a type that has no other. */
 export function collationOf(
   ddl: DdlContext,
   names: readonly Node[] | undefined,
   type: SqlType,
   location?: number,
-): string | undefined {
-  const name = namesOf(names).at(-1);
-  if (name === undefined) return undefined;
-  if (!["default", "C", "POSIX", "ucs_basic"].includes(name))
-    throw ddl.error("42704", `collation "${name}" for encoding "UTF8" does not exist`, location);
-  if ((type.element ?? type).category !== "S")
-    throw ddl.error("42804", `collations are not supported by type ${type.sqlName}`, location);
-  return name === "default" ? undefined : name;
+): CollationId | undefined {
+  if (names === undefined) return undefined;
+  const id = collationFor(ddl.binding(), namesOf(names), type, location);
+  return id === "default" && type.collationUse === undefined ? undefined : id;
 }
 
 /** SET STATISTICS, SET STORAGE, and the options of a column. */

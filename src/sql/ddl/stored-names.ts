@@ -2,6 +2,7 @@
 
 import type { Node, RangeVar } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
+import { findCollation } from "../catalog/collations.ts";
 import { isDomain, mapDomainExpressions } from "../catalog/domains.ts";
 import type { CatalogObject, Column, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { type IndexPart } from "../catalog/relation.ts";
@@ -218,6 +219,13 @@ export function propagateRenames(
         if (fields.length < 2 || nameOf(fields.at(-2)) !== oldName) return false;
         column.fields = fields.slice(-1);
         return true;
+      }
+      const collate = as(node, "CollateClause");
+      if (collate !== undefined) {
+        const names = namesOf(collate.collname);
+        const now = nowOf((catalog, where) => catalog.objectOf(Number(findCollation(catalog, names, where))), path);
+        if (now !== undefined) collate.collname = now.map((sval) => ({ String: { sval } }));
+        return now !== undefined;
       }
       const type = typeNameIn(node);
       if (followMoves(moves, node, type?.names)) return true;

@@ -1,9 +1,11 @@
 /** CREATE TYPE and ALTER TYPE for enums and composite types; CREATE SCHEMA. */
+
 import type { AlterEnumStmt, CompositeTypeStmt, CreateEnumStmt, CreateSchemaStmt } from "@pgsql/types";
 import type { UserType } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { type DdlContext, isSystemSchema } from "./ddl-context.ts";
+import { collationOf } from "./storage-options.ts";
 import { propagateLabelRename } from "./stored-literals.ts";
 
 /** PostgreSQL's limit for names. */
@@ -82,9 +84,9 @@ export function createComposite(ddl: DdlContext, { typevar, coldeflist }: Compos
   const names =
     typevar?.schemaname === undefined ? [typevar?.relname ?? ""] : [typevar.schemaname, typevar.relname ?? ""];
   const fields = nodesOf(coldeflist, "ColumnDef").map((definition) => {
-    if (definition.collClause !== undefined) throw notSupported("COLLATE in a composite type");
     const { type, typmod } = ddl.type(definition.typeName);
-    return { name: definition.colname ?? "", type: type.oid, typmod };
+    const collation = collationOf(ddl, definition.collClause?.collname, type);
+    return { name: definition.colname ?? "", type: type.oid, typmod, collation };
   });
   ddl.change.put({ ...newType(ddl, names), kind: "composite", fields });
   return "CREATE TYPE";

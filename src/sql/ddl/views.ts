@@ -39,6 +39,7 @@ export function createView(ddl: DdlContext, statement: ViewStmt): string {
     name: names[i] ?? column.name,
     type: column.type.name === "unknown" ? 25 : column.type.oid,
     typmod: column.typmod,
+    collation: column.type.collationUse?.collation.id,
   }));
   for (const [i, column] of columns.entries()) {
     if (columns.findIndex((other) => other.name === column.name) !== i) {

@@ -3,7 +3,9 @@
  * Source  PostgreSQL 15, src/backend/utils/adt/ruleutils.c, get_rule_expr(), for the forms and for the places that show
  *         implicit casts.
  */
+
 import type { A_Expr, CaseExpr, ColumnRef, Node, SubLink, TypeCast } from "@pgsql/types";
+import { findCollation } from "../catalog/collations.ts";
 import { findCast } from "../functions/casts.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { typeOf } from "../query/bind/type-names.ts";
@@ -13,7 +15,7 @@ import { as, type NodeOf, type NodeTag, nameOf, namesOf, nodesOf, tagOf, visit }
 import type { SqlType } from "../values/sql-type.ts";
 import { callTerm } from "./call-terms.ts";
 import type { Printer } from "./printer.ts";
-import { qualifiedName, stringLiteral, typeName } from "./sql-names.ts";
+import { collationName, stringLiteral, typeName } from "./sql-names.ts";
 import type { Parent, Term } from "./term.ts";
 
 export function termOf(p: Printer, node: Node, showsCast: boolean): Term {
@@ -56,8 +58,8 @@ const terms: { readonly [T in NodeTag]?: (p: Printer, fields: NodeOf<T>, node: N
   NullTest: (p, { arg, nulltesttype = "IS_NULL" }) => test(p, p.term(arg), nulltesttype.replaceAll("_", " ")),
   BooleanTest: (p, { arg, booltesttype = "IS_TRUE" }) => test(p, p.term(arg, false), booltesttype.replaceAll("_", " ")),
   CollateClause: (p, { arg, collname }) => {
-    const names = namesOf(collname).filter((name) => name !== "pg_catalog");
-    return { ...test(p, p.term(arg), `COLLATE ${qualifiedName(names)}`), shape: "other" };
+    const id = findCollation(p.plan.catalog, namesOf(collname), p.binding.searchPath) ?? "default";
+    return { ...test(p, p.term(arg), `COLLATE ${collationName(p.plan, id)}`), shape: "other" };
   },
   SQLValueFunction: (p, { op = "SVFOP_CURRENT_DATE", typmod = 0 }) => {
     const name = op.slice("SVFOP_".length);

@@ -2,19 +2,18 @@
 
 import { ancestorsOf, parentOf, partitionMapOf } from "../catalog/partitions.ts";
 import type { RangeDatum, Table } from "../catalog/relation.ts";
-import { quoteIdentifier } from "../functions/quote.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { expressionText } from "./expression-text.ts";
 import type { DefinitionOptions } from "./printer.ts";
-import { stringLiteral, typeName } from "./sql-names.ts";
+import { collationName, stringLiteral, typeName } from "./sql-names.ts";
 import { partValue } from "./table-definitions.ts";
 
 export function partitionKeyText(options: DefinitionOptions, table: Table): string | undefined {
   const { partitioning } = table;
   const parts = partitioning?.key.map((part) => {
     const { collation, operatorClass } = part;
-    const collate = collation === undefined ? "" : ` COLLATE ${quoteIdentifier(collation)}`;
+    const collate = collation === undefined ? "" : ` COLLATE ${collationName(options.plan, collation)}`;
     return partValue(options, table, part) + collate + (operatorClass === undefined ? "" : ` ${operatorClass}`);
   });
   return partitioning && `${partitioning.strategy.toUpperCase()} (${parts?.join(", ") ?? ""})`;

@@ -1,7 +1,9 @@
 /** The names of objects in SQL text: qualified with their schema, unless the current search path finds them. */
+
+import { findCollation } from "../catalog/collations.ts";
 import { extensionOfMember, extensionViews, installedExtensions, SYSTEM_SCHEMA } from "../catalog/extensions.ts";
 import { operatorClasses } from "../catalog/operator-classes.ts";
-import type { Oid } from "../catalog/relation.ts";
+import type { CollationId, Oid } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -80,4 +82,11 @@ export function functionName(context: NameContext, name: string, objects: readon
 export function operatorName(context: NameContext, name: string, objects: readonly Oid[]): string {
   const schema = hiddenSchemaOf(context, name, objects);
   return schema === undefined ? name : `OPERATOR(${quoteIdentifier(schema)}.${name})`;
+}
+
+export function collationName(context: NameContext, id: CollationId): string {
+  const object = typeof id === "number" ? context.catalog.objectOf(id) : undefined;
+  if (object?.kind !== "collation") return quoteIdentifier(String(id));
+  const isVisible = findCollation(context.catalog, [object.name], context.searchPath) === id;
+  return isVisible ? quoteIdentifier(object.name) : fullName(context, object);
 }

@@ -3,8 +3,6 @@
  * Source  PostgreSQL 15, src/backend/utils/adt/ruleutils.c, for the forms.
  */
 
-import { findExtension } from "../catalog/extensions.ts";
-import { operatorClasses } from "../catalog/operator-classes.ts";
 import {
   accessMethodOf,
   type Constraint,
@@ -20,7 +18,7 @@ import { parseStored } from "../query/bind/stored-expressions.ts";
 import { tagOf } from "../syntax/node-tag.ts";
 import { expressionText } from "./expression-text.ts";
 import type { DefinitionOptions } from "./printer.ts";
-import { fullName, operatorClassName, relationName, stringLiteral } from "./sql-names.ts";
+import { collationName, fullName, operatorClassName, relationName, stringLiteral } from "./sql-names.ts";
 
 const BOOL = 16;
 
@@ -44,7 +42,7 @@ const predicateText = (options: DefinitionOptions, table: Table, { where }: Inde
 /** `operators`: those of an exclusion constraint. */
 function indexBody(options: DefinitionOptions, table: Table, index: Index, operators: readonly string[]): string {
   const parts = index.key.map(
-    (part, i) => partText(options, table, index, part) + (operators[i] === undefined ? "" : ` WITH ${operators[i]}`),
+    (part, i) => partText(options, table, part) + (operators[i] === undefined ? "" : ` WITH ${operators[i]}`),
   );
   const nulls = index.nullsAreEqual ? " NULLS NOT DISTINCT" : "";
   const list = parameterList(index.parameters ?? {});
@@ -78,11 +76,11 @@ export function partValue(
   return isNullIf || ["FuncCall", "CoalesceExpr", "MinMaxExpr"].includes(tagOf(node)) ? text : `(${text})`;
 }
 
-function partText(options: DefinitionOptions, table: Table, index: Index, part: IndexPart): string {
+function partText(options: DefinitionOptions, table: Table, part: IndexPart): string {
   const { collation, operatorClass, operatorClassParameters: parameters, isDescending, nullsFirst } = part;
   const inherited = table.columns.find(({ number }) => number === part.column)?.collation;
   let text = partValue(options, table, part);
-  if (collation !== undefined && collation !== inherited) text += ` COLLATE ${quoteIdentifier(collation)}`;
+  if (collation !== undefined && collation !== inherited) text += ` COLLATE ${collationName(options.plan, collation)}`;
   if (operatorClass !== undefined) text += ` ${operatorClassName(options.plan, operatorClass)}`;
   if (parameters !== undefined) text += ` (${parameterList(parameters)})`;
   if (isDescending) text += " DESC";

@@ -1,7 +1,9 @@
 /** count, sum, avg, min, max and related aggregates. States can be merged, so each tablet aggregates its rows. */
+
 import { SqlError } from "../sql-error.ts";
 import type { Numeric } from "../values/numeric.ts";
 import { addNumeric, divideNumeric, numericOf } from "../values/numeric-arithmetic.ts";
+import type { SqlType } from "../values/sql-type.ts";
 import type { Interval, SqlValue } from "../values/sql-value.ts";
 import { checkedBigint } from "./casts.ts";
 import { type AggregateBody, aggregate, type FunctionDefinition, lax } from "./define-function.ts";
@@ -95,19 +97,20 @@ const counting: AggregateBody = {
 const smaller = folding((a, b) => ((b as number) < (a as number) ? b : a));
 const greater = folding((a, b) => ((b as number) > (a as number) ? b : a));
 
-/** min and max by the type's `compare`. */
-export function extremesOf(type: string): readonly FunctionDefinition[] {
+/** max (1) or min (−1) by the type's `compare`. */
+export function extremeOf(type: SqlType, sign: 1 | -1): AggregateBody {
   // Among equal values such as 1.0 and 1.00, PostgreSQL returns the last, except for padded strings.
-  const prefersLast = type !== "bpchar";
-  const extreme = (name: string, sign: 1 | -1): FunctionDefinition =>
-    aggregate(`${name}(${type}) ${type}`, ({ typeOf }) =>
-      folding((a, b) => {
-        const order = sign * typeOf(0).compare(b, a);
-        return order > 0 || (order === 0 && prefersLast) ? b : a;
-      }),
-    );
-  return [extreme("min", -1), extreme("max", 1)];
+  const prefersLast = type.name !== "bpchar";
+  return folding((a, b) => {
+    const order = sign * type.compare(b, a);
+    return order > 0 || (order === 0 && prefersLast) ? b : a;
+  });
 }
+
+export const extremesOf = (type: string): readonly FunctionDefinition[] => [
+  aggregate(`min(${type}) ${type}`, ({ typeOf }) => extremeOf(typeOf(0), -1)),
+  aggregate(`max(${type}) ${type}`, ({ typeOf }) => extremeOf(typeOf(0), 1)),
+];
 
 const extremes: readonly FunctionDefinition[] = [
   ..."int2 int4 int8 oid date time timestamp timestamptz"

@@ -27,7 +27,7 @@ const mixed: Comparisons = {
   "<>": (_, a: number, b: bigint) => differs(a, b),
 };
 
-const byOrder = (compare: (environment: SqlEnvironment, a: SqlValue, b: SqlValue) => number): Comparisons => ({
+export const byOrder = (compare: (environment: SqlEnvironment, a: SqlValue, b: SqlValue) => number): Comparisons => ({
   "=": (environment, a, b) => compare(environment, a, b) === 0,
   "<>": (environment, a, b) => compare(environment, a, b) !== 0,
   "<": (environment, a, b) => compare(environment, a, b) < 0,

@@ -1,6 +1,8 @@
 /** Functions that inspect types and values: pg_typeof, enum_range, num_nulls. */
+
 import { SqlError } from "../sql-error.ts";
 import { asciiLower } from "../values/ascii.ts";
+import { isCollatable } from "../values/collation.ts";
 import type { EnumType } from "../values/enum-type.ts";
 import type { Numeric } from "../values/numeric.ts";
 import { truncateNumeric } from "../values/numeric-arithmetic.ts";
@@ -9,6 +11,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { type EnumValue, SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { type FunctionDefinition, fn, generic, lax, laxStable, stable } from "./define-function.ts";
+import { quoteIdentifier } from "./quote.ts";
 
 /** The enum values between two bounds. A NULL bound is open. */
 function rangeOf(type: SqlType, from: SqlValue, to: SqlValue): SqlArray {
@@ -106,6 +109,19 @@ export const typeFunctions: readonly FunctionDefinition[] = [
     ({ typeOf }) =>
       () =>
         typeOf(0).oid,
+    laxStable,
+  ),
+  generic(
+    "pg_collation_for(any) text",
+    ({ typeOf }) =>
+      () => {
+        const type = typeOf(0);
+        if (!isCollatable(type)) throw new SqlError("42804", `collations are not supported by type ${type.sqlName}`);
+        const { collation, other } = type.collationUse ?? {};
+        return other === undefined
+          ? quoteIdentifier(collation?.name ?? (type.name === "name" ? "C" : "default"))
+          : null;
+      },
     laxStable,
   ),
   fn(

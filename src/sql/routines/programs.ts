@@ -32,7 +32,7 @@ export function programOf(frame: Frame, call: RoutineCall, compileCall: CompileC
     routine.language === "sql" ? new SqlProgram(call) : plpgsqlProgram(frame, call, undefined, compileCall);
   // Each call has its own column definition list.
   const isShared = resultType.name !== "record" || routine.parameters.some(isOutput);
-  const key = parameterTypes.map(({ oid }) => oid).join();
+  const key = parameterTypes.map(({ oid, collationUse }) => `${oid} ${collationUse?.collation.id ?? ""}`).join();
   return cached(frame, call, "", () => (isShared ? cached(frame, routine, key, compile) : compile()));
 }
 

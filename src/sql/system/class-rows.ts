@@ -1,8 +1,9 @@
 /** `pg_class`, `pg_attribute`, `pg_attrdef`, `pg_sequence` and `pg_rewrite`. */
 
-import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import { oidOfCollation } from "../catalog/collations.ts";
 import { partitionsOf } from "../catalog/partitions.ts";
+import type { CollationId } from "../catalog/relation.ts";
 import {
   accessMethodOf,
   type Column,
@@ -145,9 +146,10 @@ const SEQUENCE_COLUMNS = [
 const STORAGE_MODES: Readonly<Record<string, string>> = { plain: "p", external: "e", extended: "x", main: "m" };
 
 /** The collation of a column or of a part of an index. 0 if the type has none. */
-export function collationOid(type: SqlType, name: string | undefined): Oid {
+export function collationOid(type: SqlType, id: CollationId | undefined): Oid {
   const { collation } = layoutOf(type);
-  return collation === 0 || name === undefined ? collation : (builtins("collations").byName.get(name)?.[0]?.oid ?? 0);
+  const own = id ?? type.collationUse?.collation.id;
+  return collation === 0 || own === undefined ? collation : oidOfCollation(own);
 }
 
 export function attributeRow(relation: Oid, column: Attribute, type: SqlType): SystemRow {

@@ -1,6 +1,8 @@
 /** `pg_index` and `pg_constraint`. */
+
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
+import type { CollationId } from "../catalog/relation.ts";
 import {
   accessMethodOf,
   type Constraint,
@@ -30,7 +32,7 @@ function indexRow(catalog: Catalog, table: Table, index: Index): SystemRow {
   const { key, included } = index;
   const constraint = table.constraints.find((it) => "index" in it && it.index === index.oid);
   const expressions = key.flatMap(({ expression }) => expression ?? []);
-  const collationOf = (column: number | undefined): string | undefined =>
+  const collationOf = (column: number | undefined): CollationId | undefined =>
     table.columns.find(({ number }) => number === column)?.collation;
   return {
     indexrelid: index.oid,

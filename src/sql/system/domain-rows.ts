@@ -1,4 +1,5 @@
 /** Domains and range types in `pg_type`, `pg_constraint`, `pg_range` and `information_schema`. */
+
 import type { Catalog } from "../catalog/catalog.ts";
 import { type Domain, isDomain } from "../catalog/domains.ts";
 import { defaultClassOf } from "../catalog/operator-classes.ts";
@@ -12,7 +13,10 @@ import { collationOid } from "./class-rows.ts";
 import { definitionOptions } from "./definition-functions.ts";
 import { descriptionRows } from "./description-rows.ts";
 import { nodeTree } from "./node-tree.ts";
-import type { CatalogRows, SystemPart, SystemRow } from "./system-part.ts";
+import { DEFAULT_COLLATION } from "./object-ids.ts";
+import { databaseName, numberIn, schemaName } from "./row-values.ts";
+import { dataTypeColumns } from "./standard-types.ts";
+import type { CatalogRows, SystemPart, SystemRow, ViewInput } from "./system-part.ts";
 import { layoutOf, objectsOf, typeRows } from "./type-rows.ts";
 
 const BTREE = 403;
@@ -52,6 +56,7 @@ function checkRow({ oid, schema, domain }: Domain, check: DomainCheck): SystemRo
     ...{ confupdtype: " ", confdeltype: " ", confmatchtype: " ", convalidated: check.isValidated },
     conbin: nodeTree({ expressions: [check.expression], value: domain.base }),
     definition: definition(false),
+    clause: (execution) => definition(false)(execution).slice("CHECK ".length),
     prettyDefinition: definition(true),
   };
 }
@@ -74,8 +79,54 @@ function* userRangeRows(catalog: Catalog, rows: CatalogRows): Iterable<SystemRow
   }
 }
 
+function domainNames(rows: CatalogRows, type: SystemRow | undefined): SystemRow {
+  return {
+    domain_catalog: databaseName,
+    domain_schema: schemaName(rows, type?.["typnamespace"]),
+    domain_name: type?.["typname"],
+  };
+}
+
+const standardDomains = (input: ViewInput): readonly SystemRow[] =>
+  input
+    .of("pg_type")
+    .filter(({ typtype }) => typtype === "d")
+    .map((type) => {
+      const id = numberIn(type, "typcollation");
+      const collation = id === DEFAULT_COLLATION ? undefined : input.first("pg_collation", "oid", id);
+      return {
+        ...domainNames(input, type),
+        ...dataTypeColumns(input, numberIn(type, "typbasetype"), numberIn(type, "typtypmod")),
+        collation_catalog: collation && databaseName,
+        collation_schema: collation && schemaName(input, collation["collnamespace"]),
+        collation_name: collation?.["collname"],
+        domain_default: type["typdefault"],
+        dtd_identifier: "1",
+      };
+    });
+
+const standardChecks = (input: ViewInput): readonly SystemRow[] =>
+  input
+    .of("pg_constraint")
+    .filter((row) => numberIn(row, "contypid") !== 0)
+    .map((row) => ({
+      ...domainNames(input, input.first("pg_type", "oid", row["contypid"])),
+      constraint_catalog: databaseName,
+      constraint_schema: schemaName(input, row["connamespace"]),
+      constraint_name: row["conname"],
+      check_clause: row["clause"],
+      is_deferrable: "NO",
+      initially_deferred: "NO",
+    }));
+
 export const domainPart: SystemPart = {
   builtinRows: { pg_range: () => allBuiltinTypes().flatMap((type) => rangeRows(type)) },
+  views: {
+    "information_schema.domains": standardDomains,
+    "information_schema.domain_udt_usage": standardDomains,
+    "information_schema.domain_constraints": standardChecks,
+    "information_schema.check_constraints": standardChecks,
+  },
   rows: {
     pg_type: userTypeRows,
     pg_range: userRangeRows,

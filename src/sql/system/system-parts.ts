@@ -4,6 +4,7 @@ import { accessMethodPart } from "./access-method-rows.ts";
 import { activityPart } from "./activity-rows.ts";
 import { classPart } from "./class-rows.ts";
 import { clusterPart } from "./cluster-rows.ts";
+import { collationPart } from "./collation-rows.ts";
 import { constraintPart } from "./constraint-rows.ts";
 import { definitionPart } from "./definition-functions.ts";
 import { dependencyPart } from "./dependency-rows.ts";
@@ -35,6 +36,7 @@ export const parts: readonly SystemPart[] = [
   activityPart,
   classPart,
   clusterPart,
+  collationPart,
   constraintPart,
   definitionPart,
   dependencyPart,

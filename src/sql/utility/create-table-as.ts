@@ -1,6 +1,6 @@
 /** CREATE TABLE … AS, and SELECT … INTO. */
 
-import type { CreateStmt, CreateTableAsStmt, Node, RangeVar, SelectStmt, TypeName } from "@pgsql/types";
+import type { ColumnDef, CreateStmt, CreateTableAsStmt, Node, RangeVar, SelectStmt, TypeName } from "@pgsql/types";
 import type { Relation } from "../catalog/relation.ts";
 import { defineTable } from "../ddl/create-table.ts";
 import type { DdlContext } from "../ddl/ddl-context.ts";
@@ -75,7 +75,12 @@ async function targetOf(
   const table: CreateStmt = {
     relation: rel,
     tableElts: columns.map((column, i) => ({
-      ColumnDef: { colname: names[i] ?? column.name, typeName: typeNameOf(column), is_local: true },
+      ColumnDef: {
+        colname: names[i] ?? column.name,
+        typeName: typeNameOf(column),
+        is_local: true,
+        ...collateClauseOf(column, names[i]),
+      },
     })),
     oncommit: into?.onCommit ?? "ONCOMMIT_NOOP",
     options: into?.options ?? [],
@@ -125,6 +130,19 @@ function withSchemaOf(
   };
   planQuery(select, text, { ...ddl.plan, parameterTypes, changes: changesInWith(text), onRelation });
   return select;
+}
+
+function collateClauseOf({ name, type }: ResultColumn, alias: string = name): Pick<ColumnDef, "collClause"> {
+  const { collation, other } = type.collationUse ?? {};
+  if (other !== undefined) {
+    throw new SqlError("42P22", `no collation was derived for column "${alias}" with collatable type ${type.sqlName}`, {
+      hint: "Use the COLLATE clause to set the collation explicitly.",
+    });
+  }
+  if (collation === undefined) return {};
+  return {
+    collClause: { collname: [collation.schema ?? "pg_catalog", collation.name].map((sval) => ({ String: { sval } })) },
+  };
 }
 
 function typeNameOf({ type, typmod }: ResultColumn): TypeName {

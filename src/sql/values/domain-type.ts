@@ -19,6 +19,7 @@ export function domainType(identity: TypeIdentity, parent: SqlType, parentTypmod
     sqlName: name,
     isPreferred: false,
     casts: undefined,
+    uncollated: undefined,
     parse: (text, _typmod, environment) => base.parse(text, baseTypmod, environment),
     readBinary: (bytes, _typmod, environment) => base.readBinary(bytes, baseTypmod, environment),
     coerce: (value) => value,

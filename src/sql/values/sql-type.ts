@@ -57,6 +57,28 @@ export interface TypeCast {
   convert?(environment: ValueEnvironment, value: SqlValue, typmod: number, isExplicit: boolean): SqlValue;
 }
 
+export interface Collation {
+  /** The name of a built-in collation, or the OID of another. */
+  readonly id: string | number;
+  readonly name: string;
+  /** Absent for a built-in collation. */
+  readonly schema?: string | undefined;
+  /** Absent: strings are ordered by their bytes. */
+  readonly icu?: {
+    readonly compare: (a: string, b: string) => number;
+    readonly lower: (text: string) => string;
+    readonly upper: (text: string) => string;
+  };
+}
+
+/** The collation of an expression, and how it was derived. */
+export interface CollationUse {
+  readonly collation: Collation;
+  /** "conflict": two inputs have different implicit collations, `collation` and `other`. */
+  readonly strength: "explicit" | "implicit" | "conflict";
+  readonly other?: Collation;
+}
+
 export type MapKey = boolean | number | bigint | string;
 
 export interface SqlType {
@@ -83,6 +105,9 @@ export interface SqlType {
   /** For a domain: the type at the bottom of its chain of base types, and the typmod that the chain gives it. */
   readonly base?: SqlType | undefined;
   readonly baseTypmod?: number | undefined;
+  /** For a variant of a type with a collation (`collation.ts`): that collation, and the type itself. */
+  readonly collationUse?: CollationUse | undefined;
+  readonly uncollated?: SqlType | undefined;
   /** Present exactly for the representation "custom". */
   readonly codec?: ValueCodec | undefined;
   /** Casts from or to this type, in addition to those in `functions/casts.ts`. */

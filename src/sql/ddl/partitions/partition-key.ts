@@ -2,11 +2,14 @@
  * PARTITION BY.
  * Source  PostgreSQL 15, ComputePartitionAttrs() and DefineIndex(), for the rules and the messages.
  */
+
 import type { PartitionElem, PartitionSpec } from "@pgsql/types";
+import { withDeclaredCollation } from "../../catalog/collations.ts";
 import { namesOfColumns, type Partitioning, type Table } from "../../catalog/relation.ts";
 import { planStoredExpression } from "../../query/table-expressions.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, nodesOf } from "../../syntax/node-tag.ts";
+import { hasIcuOrder } from "../../values/collation.ts";
 import { hasPartitionHash } from "../../values/partition-hash.ts";
 import { requireType } from "../../values/sql-type.ts";
 import { isSystemColumn } from "../column-definitions.ts";
@@ -44,9 +47,13 @@ function partOf(ddl: DdlContext, table: Table, strategy: Partitioning["strategy"
   if (strategy === "hash" && !hasPartitionHash(type))
     throw notSupported(`hash partitioning by the type ${type.sqlName}`);
   const collation = collationOf(ddl, element.collation, type);
-  const effective = collation ?? table.columns.find(({ number }) => number === part.column)?.collation ?? "C";
-  if (strategy === "range" && !/^(C|POSIX|ucs_basic)$/.test(effective))
-    throw notSupported(`range partitioning with the collation "${effective}"`);
+  const declared = collation ?? table.columns.find(({ number }) => number === part.column)?.collation;
+  const collated =
+    declared === undefined && part.expression !== undefined
+      ? planStoredExpression(ddl.plan, table, part.expression, { clause: "index expressions" }).type
+      : withDeclaredCollation(ddl.change.catalog, type, declared);
+  if (strategy === "range" && hasIcuOrder(collated))
+    throw notSupported(`range partitioning with the collation "${collated.collationUse?.collation.name}"`);
   return { ...part, collation, operatorClass };
 }
 

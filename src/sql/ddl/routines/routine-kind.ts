@@ -14,7 +14,14 @@ import type { SqlType } from "../../values/sql-type.ts";
 import { type DdlContext, isSystemSchema } from "../ddl-context.ts";
 import { expressionDependencies } from "../expression-dependencies.ts";
 import { extensionWithFunction, memberError } from "../extension-members.ts";
-import { type Dependency, dependsOn, keywordsOf, type NamedKind, type ObjectKind } from "../object-kind.ts";
+import {
+  type Dependency,
+  dependsOn,
+  keywordsOf,
+  type NamedKind,
+  type ObjectKind,
+  visibleName,
+} from "../object-kind.ts";
 import { preserveCalls } from "./stored-calls.ts";
 import { planBodyStatement } from "./validation.ts";
 

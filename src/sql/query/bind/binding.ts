@@ -17,6 +17,7 @@ import type { Catalog } from "../../catalog/catalog.ts";
 import type { Oid, Table, View } from "../../catalog/relation.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { positionOf } from "../../syntax/parse-statement.ts";
+import { collatedType } from "../../values/collation.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
 import { variablesIn } from "../bound/expression.ts";
@@ -75,6 +76,8 @@ export class Binding {
   readonly reads: Set<Oid> = new Set();
   isWriting = false;
   usesSession = false;
+  /** Some type has a collation, so results must derive theirs (`collations.ts`). */
+  hasCollations = false;
   resolvesNames = false;
   /** The statement has a locking clause such as FOR UPDATE, or a data-modifying CTE. */
   locksRows = false;
@@ -195,6 +198,11 @@ export class Binding {
   variable(name: string, type: SqlType, typmod = -1, origin?: Partial<Variable>): Variable {
     spend(5);
     const { tableName, tableOid = 0, columnNumber = 0 } = origin ?? {};
+    const use = type.collationUse;
+    // COLLATE in a subquery is implicit for the query that reads its column.
+    if (use?.strength === "explicit")
+      return this.variable(name, collatedType(type, { ...use, strength: "implicit" }), typmod, origin);
+    if (use !== undefined) this.hasCollations = true;
     return { id: this.#variables++, name, type, typmod, tableName, tableOid, columnNumber };
   }
 

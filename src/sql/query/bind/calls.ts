@@ -8,11 +8,13 @@ import type { CallForm } from "../../functions/function-resolution.ts";
 import type { ResolvedAggregate } from "../../functions/resolved-call.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as, namesOf, startOfNode } from "../../syntax/node-tag.ts";
+import { collatedType, isCollatable } from "../../values/collation.ts";
 import type { AggregateCall, Expression, SetFunction, SortKey, WindowCall } from "../bound/bound-tree.ts";
 import { isVolatile, keyOf, locationOfVariable, variableOf, variablesIn, variablesInAll } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { bindCondition, coerce, recordOf, resolveUnknown } from "./coercion.ts";
+import { collatedAggregate, mergedCollation, withCollation } from "./collations.ts";
 import { callOf, convertArguments } from "./operations.ts";
 import { type FoundRoutine, findFunction } from "./resolution.ts";
 import { routineExpression, routineSet } from "./routine-calls.ts";
@@ -24,7 +26,6 @@ import { aggregateOf } from "./user-aggregates.ts";
 import { windowOf } from "./windows.ts";
 
 export function bindCall(binding: Binding, scope: NameScope, node: FuncCall): Expression {
-  const { location } = node;
   const names = namesOf(node.funcname);
   const name = names.at(-1) ?? "";
   if (node.agg_within_group === true && /^((dense_|percent_)?rank|cume_dist)$/.test(name))
@@ -33,6 +34,20 @@ export function bindCall(binding: Binding, scope: NameScope, node: FuncCall): Ex
     binding.binders.expression(binding, scope, as(arg, "NamedArgExpr")?.arg ?? arg),
   );
   const sorted = node.agg_within_group === true ? orderOf(binding, scope, node.agg_order) : [];
+  const all = [...args, ...sorted.map(({ expression }) => expression)];
+  return withCollation(bindRoutine(binding, scope, node, args, sorted), mergedCollation(binding, all));
+}
+
+function bindRoutine(
+  binding: Binding,
+  scope: NameScope,
+  node: FuncCall,
+  args: readonly Expression[],
+  sorted: readonly SortKey[],
+): Expression {
+  const { location } = node;
+  const names = namesOf(node.funcname);
+  const name = names.at(-1) ?? "";
   const all = [...args, ...sorted.map(({ expression }) => expression)];
   const user = userRoutineOf(binding, node, all);
   if (user?.call.routine.routineKind === "aggregate") return bindUserAggregate(binding, scope, node, user);
@@ -178,6 +193,7 @@ function findRoutine(
   const name = names.at(-1) ?? "";
   return binding.at(node.location, () => {
     const found = findFunction(binding, names, args, formOf(node));
+    if (found.type === "aggregate") return { ...found, call: collatedAggregate(binding, found.call, args) };
     if (found.type !== "missing") return found;
     const type = args.length === 1 ? findType(binding, names.length > 1 ? names.at(-2) : undefined, name) : undefined;
     const expression = type && first && coerce(binding, first, type, { context: "explicit" });
@@ -363,7 +379,9 @@ export function setFunction(
   const resultType = fields.length > 1 ? recordOf(binding, fields) : call.resultType;
   const variables = asValue
     ? [binding.variable(call.name, resultType)]
-    : call.columns.map((column) => binding.variable(column.name, column.type));
+    : call.columns.map(({ name, type }) =>
+        binding.variable(name, isCollatable(type) ? collatedType(type, mergedCollation(binding, args)) : type),
+      );
   return { call, args: converted, variables, columns: call.columns };
 }
 

@@ -18,6 +18,7 @@ import type { Expression } from "../bound/bound-tree.ts";
 import { startOf, variableOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
+import { mergedCollation, withCollation } from "./collations.ts";
 import { withDomainChecks, withPartChecks } from "./domain-checks.ts";
 import type { Clause, NameScope } from "./scope.ts";
 
@@ -28,7 +29,9 @@ type CoerceOptions = { readonly typmod?: number; readonly context?: CastContext 
 /** Coerces the expression to this type. Returns undefined if there is no such cast. */
 export function coerce(binding: Binding, e: Expression, to: SqlType, options?: CoerceOptions): Expression | undefined {
   const isNew = e.dataType.oid !== to.oid && involvesDomain(to);
-  const coerced = (isNew ? convertChecked : convert)(binding, e, to, options);
+  const converted = (isNew ? convertChecked : convert)(binding, e, to, options);
+  const coerced =
+    converted && withCollation(converted, to.base?.collationUse === undefined ? e.dataType.collationUse : undefined);
   if (isNew && isUnknown(e) && to.base !== undefined) return coerced; // the literal has the base type
   if (coerced !== undefined && coerced.dataType.oid !== e.dataType.oid) binding.trace?.coercions.set(e, coerced);
   return coerced;
@@ -221,9 +224,11 @@ export function commonType(binding: Binding, expressions: readonly Expression[],
 
 export function unify(binding: Binding, expressions: readonly Expression[], construct: string): readonly Expression[] {
   const type = commonType(binding, expressions, construct);
+  const collation = mergedCollation(binding, expressions);
   return expressions.map((e) => {
     const coerced = coerce(binding, e, type);
-    if (coerced !== undefined) return type.name === "record" ? { ...coerced, dataType: type } : coerced;
+    if (coerced !== undefined)
+      return type.name === "record" ? { ...coerced, dataType: type } : withCollation(coerced, collation);
     throw notConvertible(binding, e, type, construct);
   });
 }

@@ -43,7 +43,9 @@ export const asBaseType = (e: Expression): Expression =>
 function violation(binding: Binding, { domain }: Domain, check: StoredExpression, value: Expression): Expression {
   const text = `SELECT ${check.sql}`;
   const node = firstTarget(parseStatements(text)[0]?.node) as Node; // DDL has stored an expression
-  const expression = relabeled(value, requireType(binding.catalog.types, domain.base), domain.typmod);
+  // As in PostgreSQL 15, VALUE has the collation of the base type, not that of the domain.
+  const dataType = requireType(binding.catalog.types, domain.base);
+  const expression = { ...relabeled(value, dataType, domain.typmod), dataType };
   const scope = new NameScope(undefined);
   scope.tables = [{ name: undefined, columns: [{ name: "value", expression }], hasPlainColumns: true }];
   scope.clause = "check constraints";

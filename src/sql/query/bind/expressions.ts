@@ -23,6 +23,7 @@ import { hasLocks } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { bindCall, bindGrouping, namedCall } from "./calls.ts";
 import { coerce, coerceTo, commonTypmod, recordOf, resolveUnknown, toBoolean, unify } from "./coercion.ts";
+import { bindCollate, collatedExtreme, mergedCollation, withCollation } from "./collations.ts";
 import { checkedInput, isPopulating } from "./domain-checks.ts";
 import { findColumn, findQualified, findTable, missingColumn, missingTable } from "./names.ts";
 import { bindOperation, compareRows, operation } from "./operations.ts";
@@ -34,7 +35,9 @@ import { typeOf } from "./type-names.ts";
 export function bindExpression(binding: Binding, scope: NameScope, node: Node): Expression {
   const bind = (): Expression => bindNode(binding, scope, node);
   const { trace } = binding;
-  return trace === undefined ? binding.nested(bind) : trace.expression(node, () => binding.nested(bind));
+  const e = trace === undefined ? binding.nested(bind) : trace.expression(node, () => binding.nested(bind));
+  if (e.dataType.collationUse !== undefined) binding.hasCollations = true; // of a field, a domain or an outer column
+  return e;
 }
 
 function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
@@ -87,7 +90,13 @@ function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
   if ("MinMaxExpr" in node) {
     const isGreatest = node.MinMaxExpr.op !== "IS_LEAST";
     const args = unify(binding, (node.MinMaxExpr.args ?? []).map(bind), isGreatest ? "GREATEST" : "LEAST");
-    return { type: "min-max", isGreatest, args, dataType: typeOfFirst(args), typmod: commonTypmod(args) };
+    return collatedExtreme(binding, {
+      type: "min-max",
+      isGreatest,
+      args,
+      dataType: typeOfFirst(args),
+      typmod: commonTypmod(args),
+    });
   }
   if ("A_ArrayExpr" in node) return bindArray(binding, scope, node.A_ArrayExpr, undefined);
   if ("A_Indirection" in node) {
@@ -99,15 +108,8 @@ function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
     return { type: "row", args, dataType: binding.type("record"), typmod: -1, location: node.RowExpr.location };
   }
   if ("SQLValueFunction" in node) return bindValueFunction(binding, scope, node.SQLValueFunction);
-  if ("CollateClause" in node) {
-    const { collname, arg, location } = node.CollateClause;
-    const name = nameOf(collname?.at(-1));
-    if (!["default", "C", "POSIX", "ucs_basic"].includes(name))
-      throw binding.error("42704", `collation "${name}" for encoding "UTF8" does not exist`, location);
-    const e = resolveUnknown(binding, bind(arg as Node));
-    if (e.dataType.category === "S") return e;
-    throw binding.error("42804", `collations are not supported by type ${e.dataType.sqlName}`, location);
-  }
+  if ("CollateClause" in node)
+    return bindCollate(binding, resolveUnknown(binding, bind(node.CollateClause.arg as Node)), node.CollateClause);
   if ("GroupingFunc" in node) return bindGrouping(binding, scope, node.GroupingFunc);
   if ("SetToDefault" in node) {
     throw binding.error("42601", "DEFAULT is not allowed in this context", node.SetToDefault.location);
@@ -321,7 +323,10 @@ function bindArray(
   if (dataType === undefined) {
     throw binding.error("42704", `could not find array type for data type ${itemType.sqlName}`, location);
   }
-  return { type: "array", args, isNested, dataType, typmod: -1, location };
+  return withCollation(
+    { type: "array", args, isNested, dataType, typmod: -1, location },
+    mergedCollation(binding, args),
+  );
 }
 
 function bindCase(binding: Binding, scope: NameScope, { arg, args = [], defresult, location }: CaseExpr): Expression {
@@ -398,7 +403,7 @@ function bindSubquery(binding: Binding, scope: NameScope, sublink: SubLink): Exp
     if (array === undefined) {
       throw binding.error("42704", `could not find array type for data type ${first.type.sqlName}`, location);
     }
-    return subquery("array", node, array);
+    return withCollation(subquery("array", node, array), first.type.collationUse);
   }
   if (lefts.length < columns.length) throw binding.error("42601", "subquery has too many columns", location);
   if (lefts.length > columns.length) throw binding.error("42601", "subquery has too few columns", location);

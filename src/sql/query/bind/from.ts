@@ -4,6 +4,7 @@
  */
 
 import type { Alias, JoinExpr, Node, RangeFunction, RangeSubselect, RangeVar } from "@pgsql/types";
+import { withDeclaredCollation } from "../../catalog/collations.ts";
 import type { Relation, Table, View } from "../../catalog/relation.ts";
 import { withSystemSchema } from "../../catalog/system-relations.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
@@ -194,11 +195,16 @@ export function scanOf(binding: Binding, table: Table, alias: string): QueryNode
   const columns = table.columns.map((column) => {
     const type = binding.catalog.types.byOid(column.type);
     if (type === undefined) throw new SqlError("XX000", `cache lookup failed for type ${column.type}`);
-    return binding.variable(column.name, type, column.typmod, {
-      tableName: alias,
-      tableOid: table.oid,
-      columnNumber: column.number,
-    });
+    return binding.variable(
+      column.name,
+      withDeclaredCollation(binding.catalog, type, column.collation),
+      column.typmod,
+      {
+        tableName: alias,
+        tableOid: table.oid,
+        columnNumber: column.number,
+      },
+    );
   });
   const identity = { key: binding.variable("key", bytea), stored: binding.variable("stored", bytea) };
   return { type: "scan", table, alias, columns, identity };

@@ -2,6 +2,7 @@
  * Binds operators and operator-like syntax: IN, BETWEEN, LIKE, IS DISTINCT FROM, NULLIF, ANY, ALL and row comparisons.
  * Source  PostgreSQL 15, src/backend/parser/parse_expr.c and parse_oper.c.
  */
+
 import type { A_Expr, Node } from "@pgsql/types";
 import { commonType } from "../../functions/common-type.ts";
 import type { ResolvedCall } from "../../functions/resolved-call.ts";
@@ -14,6 +15,7 @@ import type { Expression } from "../bound/bound-tree.ts";
 import { constantOf, isVolatile, variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, isUnknown, resolveUnknown } from "./coercion.ts";
+import { collatedCall, mergedCollation, withCollation } from "./collations.ts";
 import { findOperator, qualifiedOperator } from "./resolution.ts";
 import type { NameScope } from "./scope.ts";
 
@@ -127,6 +129,17 @@ export function callOf(
   args: readonly Expression[],
   location: number | undefined,
 ): Expression {
+  if (!binding.hasCollations) return foldedCall(binding, call, args, location);
+  const e = foldedCall(binding, collatedCall(binding, call, args), args, location);
+  return withCollation(e, mergedCollation(binding, args));
+}
+
+function foldedCall(
+  binding: Binding,
+  call: ResolvedCall,
+  args: readonly Expression[],
+  location: number | undefined,
+): Expression {
   const bound = convertArguments(binding, call, args, location);
   const e: Expression = { type: "call", call, args: bound, dataType: call.resultType, typmod: -1, location };
   if (call.volatility !== "immutable" || !bound.every((arg) => arg.type === "constant")) return e;
@@ -217,7 +230,16 @@ function quantified(
       : coerce(binding, array, binding.catalog.types.byOid(itemTo.arrayOid) ?? array.dataType);
   if (items === undefined) throw notSupported(`this comparison with an array of ${element.sqlName}`);
   const operands = { left: coerce(binding, left, to) ?? left, array: items };
-  return { type: "quantified", isAll, ...operands, call, dataType: binding.type("bool"), typmod: -1, location };
+  const collated = collatedCall(binding, call, [left, array]);
+  return {
+    type: "quantified",
+    isAll,
+    ...operands,
+    call: collated,
+    dataType: binding.type("bool"),
+    typmod: -1,
+    location,
+  };
 }
 
 /** x IN (a, b, …): one array comparison if all items are constants or parameters, otherwise one comparison per item. */

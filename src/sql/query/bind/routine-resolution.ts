@@ -3,6 +3,7 @@
  * arguments: named ones are reordered, variadic ones become an array, and defaults are added.
  * Source  PostgreSQL 15, sections 10.3 and 38.5 of its documentation.
  */
+
 import { isInput, isOutput, RECORD_TYPE, type Routine, type RoutineParameter } from "../../catalog/routine.ts";
 import { chooseCandidate, type OverloadCandidate } from "../../functions/choose-candidate.ts";
 import { actualType, isPolymorphic, matchGenerics } from "../../functions/common-type.ts";
@@ -17,6 +18,7 @@ import { spend } from "../bound/planning-steps.ts";
 import type { RoutineCall } from "../routine-call.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, recordOf } from "./coercion.ts";
+import { mergedCollation, parameterType } from "./collations.ts";
 import { builtinCandidates } from "./resolution.ts";
 import { NameScope } from "./scope.ts";
 
@@ -157,7 +159,8 @@ function arranged(binding: Binding, match: Match, args: readonly Expression[]): 
     isPolymorphic(type.name) ? actualType(type.name, generics, types) : type;
   const given = (at: number): readonly Expression[] =>
     all.filter((_, i) => (positions[i] ?? omitted[i - args.length]) === at);
-  const parameterTypes = declared.map(resolve);
+  const collation = mergedCollation(binding, args);
+  const parameterTypes = declared.map((type) => parameterType(resolve(type), collation));
   const converted = inputPositions(routine).map((at): Expression => {
     const dataType = parameterTypes[at] as SqlType; // one for each parameter
     const isArray = isSpread && routine.parameters[at]?.mode === "variadic";

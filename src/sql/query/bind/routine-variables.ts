@@ -5,6 +5,7 @@
 import { inputTypesOf, type Routine } from "../../catalog/routine.ts";
 import { hasState } from "../../sql-error.ts";
 import { type ParsedStatement, parseStatements } from "../../syntax/parse-statement.ts";
+import { collatedType } from "../../values/collation.ts";
 import type { CompositeField, CompositeType } from "../../values/record-type.ts";
 import { baseTypeOf, requireType, type SqlType, type SqlTypes } from "../../values/sql-type.ts";
 import type { Expression } from "../bound/bound-tree.ts";
@@ -78,7 +79,8 @@ export function declaredVariables(types: SqlTypes, routine: Routine, text: strin
 export function slotOf(binding: Binding, index: number, type: SqlType, typmod = -1): Expression {
   binding.usesSession = true;
   // DDL in a running routine replaces the catalog, and with it the objects of its types.
-  const dataType = type.kind === "pseudo" ? type : (binding.catalog.types.byOid(type.oid) ?? type);
+  const current = type.kind === "pseudo" ? type : (binding.catalog.types.byOid(type.oid) ?? type);
+  const dataType = type.collationUse === undefined ? current : collatedType(current, type.collationUse);
   return { type: "parameter", index, dataType, typmod };
 }
 

@@ -2,6 +2,7 @@
  * UNION, INTERSECT, EXCEPT.
  * Source  PostgreSQL 15, src/backend/parser/analyze.c, transformSetOperationStmt().
  */
+
 import type { SelectStmt } from "@pgsql/types";
 import { notSupported } from "../../sql-error.ts";
 import { as, startOfNode } from "../../syntax/node-tag.ts";
@@ -10,6 +11,7 @@ import type { Computed, Expression, QueryNode, SetColumn, SortKey, Variable } fr
 import { passThrough, startOf, variableOf } from "../bound/expression.ts";
 import type { Binding, BoundQuery } from "./binding.ts";
 import { coerce, commonType, commonTypmod, isUnknown, notConvertible } from "./coercion.ts";
+import { mergedCollation, withCollation } from "./collations.ts";
 import { atPosition, bareName } from "./select-positions.ts";
 import { checkSortable, sortKey } from "./sort-keys.ts";
 
@@ -86,8 +88,10 @@ export function matchColumns(
   const columns = types.map((type, i) => {
     const sides = { left: lefts.columns[i] as Variable, right: rights.columns[i] as Variable };
     const pair = [variableOf(sides.left), variableOf(sides.right)] as const;
-    if (isCompared) checkSortable(binding, pair[0], "equality");
-    return { variable: binding.variable(sides.left.name, type, commonTypmod(pair)), ...sides };
+    const collation = mergedCollation(binding, [...pair, a[i] as Expression, b[i] as Expression]);
+    const { dataType } = withCollation({ ...pair[0], dataType: type }, collation);
+    if (isCompared) checkSortable(binding, { ...pair[0], dataType }, "equality");
+    return { variable: binding.variable(sides.left.name, dataType, commonTypmod(pair)), ...sides };
   });
   return { left: lefts.node, right: rights.node, columns };
 }
@@ -98,7 +102,9 @@ export function expressionsOf({ node, columns }: BoundQuery): readonly Expressio
     const output =
       node.type === "project" ? node.outputs.find((other) => other.variable.id === variable.id) : undefined;
     if (output !== undefined && isUnknown(output.expression)) return output.expression;
-    return variableOf(variable, output && startOf(output.expression));
+    const dataType =
+      output?.expression.dataType.collationUse === undefined ? variable.type : output.expression.dataType;
+    return { ...variableOf(variable, output && startOf(output.expression)), dataType };
   });
 }
 

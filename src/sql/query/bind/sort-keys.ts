@@ -5,6 +5,7 @@ import { nameOf } from "../../syntax/node-tag.ts";
 import type { Expression, SortKey } from "../bound/bound-tree.ts";
 import { keyOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
+import { checkDeterminate } from "./collations.ts";
 
 export function sortKey(binding: Binding, sort: SortBy, expression: Expression): SortKey {
   checkSortable(binding, expression, "ordering");
@@ -24,6 +25,7 @@ export const keyOfSort = ({ expression, isDescending, nullsFirst }: SortKey): st
   `${keyOf(expression)}${isDescending}${nullsFirst}`;
 
 export function checkSortable(binding: Binding, e: Expression, what: "ordering" | "equality"): void {
+  checkDeterminate(binding, e, what === "ordering");
   if (e.dataType.isComparable && e.dataType.element?.isComparable !== false) return;
   throw binding.error(
     "42883",

@@ -1,4 +1,5 @@
 /** Helpers that traverse and build expressions. */
+import { hasIcuOrder } from "../../values/collation.ts";
 import { exactKeyOf } from "../../values/exact-key.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -287,7 +288,7 @@ function textOfKey(e: Expression): string {
     case "cast":
     case "apply-typmod":
     case "relabel":
-      return `${e.type}:${e.dataType.oid}:${e.typmod}(${children()})`;
+      return `${e.type}:${e.dataType.oid}:${e.typmod}${hasIcuOrder(e.dataType) ? e.dataType.collationUse?.collation.id : ""}(${children()})`;
     case "is-null":
     case "distinct":
       return `${e.type}:${e.isNegated}(${children()})`;

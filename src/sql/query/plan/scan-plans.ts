@@ -6,6 +6,7 @@
 import { type Index, isOrderedIndex, type StoredIndex, type Table } from "../../catalog/relation.ts";
 import type { MaybePromise } from "../../maybe-promise.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
+import { hasIcuOrder } from "../../values/collation.ts";
 import { decodeConstant, type StoredColumn } from "../../values/row-codec.ts";
 import type { Expression, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
 import { conjunction, hasSideEffects, isVolatile, keyOf, mayFail, some, variableOf } from "../bound/expression.ts";
@@ -400,6 +401,7 @@ function directionOf(
     // all columns of a unique index are used, so no ties remain
     if (part === undefined) return hasNoTies && index.key.length > 0 ? (direction ?? "forward") : undefined;
     if (columns[at]?.key !== key) return undefined;
+    if (hasIcuOrder(expression.dataType)) return undefined; // collation/keys-are-bytewise
     const isSame = part.isDescending === isDescending && part.nullsFirst === nullsFirst;
     const isOpposite = part.isDescending !== isDescending && part.nullsFirst !== nullsFirst;
     const next = isSame ? "forward" : isOpposite ? "reversed" : undefined;

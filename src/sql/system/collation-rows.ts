@@ -1,0 +1,33 @@
+/** The ICU collations and the user-defined collations in `pg_collation`. */
+import { icuCollations, localeOfName, userCollations } from "../catalog/collations.ts";
+import type { UserCollation } from "../catalog/relation.ts";
+import { oidOfRole } from "../catalog/roles.ts";
+import { PG_CATALOG } from "../catalog/system-relations.ts";
+import { descriptionRows } from "./description-rows.ts";
+import { BOOTSTRAP_USER } from "./object-ids.ts";
+import type { SystemPart, SystemRow } from "./system-part.ts";
+
+const UTF8 = 6;
+
+const localeColumns = ({ provider, locale }: Pick<UserCollation, "provider" | "locale">): SystemRow =>
+  provider === "icu"
+    ? { collisdeterministic: true, collprovider: "i", collencoding: -1, colliculocale: locale }
+    : { collisdeterministic: true, collprovider: "c", collencoding: UTF8, collcollate: locale, collctype: locale };
+
+export const collationPart: SystemPart = {
+  builtinRows: {
+    pg_collation: () =>
+      Array.from(icuCollations(), ([collname, oid]) => ({
+        ...{ oid, collname, collnamespace: PG_CATALOG, collowner: BOOTSTRAP_USER },
+        ...localeColumns({ provider: "icu", locale: localeOfName(collname) }),
+      })),
+  },
+  rows: {
+    pg_collation: (catalog) =>
+      userCollations(catalog).map((it) => ({
+        ...{ oid: it.oid, collname: it.name, collnamespace: it.schema, collowner: oidOfRole(it.owner) },
+        ...localeColumns(it),
+      })),
+    pg_description: (catalog) => userCollations(catalog).flatMap((it) => descriptionRows("pg_collation", it)),
+  },
+};
