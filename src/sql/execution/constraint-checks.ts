@@ -72,10 +72,17 @@ export class ConstraintChecks {
     await this.#check(immediate, block, work);
   }
 
-  /** Makes a statement a referential action of the one whose checks are running. */
-  markAction(work: ChangeWork): void {
+  /**
+   * Makes a statement a referential action of the one whose checks are running. Call the result before a retry: the
+   * effects of its BEFORE STATEMENT triggers have been undone, so they have to fire again.
+   */
+  markAction(work: ChangeWork): () => void {
     work.isAction = true;
     if (this.#cause !== undefined) work.firedBefore = this.#cause.firedBefore ??= new Set();
+    const count = work.firedBefore?.size ?? 0;
+    return () => {
+      for (const key of [...(work.firedBefore ?? [])].slice(count)) work.firedBefore?.delete(key);
+    };
   }
 
   /** A deferred trigger may defer more work. */

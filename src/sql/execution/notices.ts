@@ -18,10 +18,10 @@ export function warn(
 const levels = ["debug", "log", "notice", "warning", "error", "info"];
 
 /** Sends a notice unless `client_min_messages` suppresses it. */
-export function sendNotice({ listener, settings }: SessionContext, notice: SqlNotice): void {
+export function sendNotice({ runner, settings }: SessionContext, notice: SqlNotice): void {
   const minLevel = settings.get("client_min_messages");
   const rankOf = (level: string): number => levels.findIndex((it) => level.toLowerCase().startsWith(it));
-  if (rankOf(notice.severity) >= rankOf(minLevel)) listener.notice(notice);
+  if (rankOf(notice.severity) >= rankOf(minLevel)) runner.notices.send(notice);
 }
 
 /** Logs a bug. The statement's writes have not left its session, so it fails alone and the node keeps running. */

@@ -37,6 +37,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
+import type { HeldNotices } from "./held-notices.ts";
 import type { PlanCache } from "./plan-cache.ts";
 import type { PlannedStatement } from "./planned-statement.ts";
 import type { RowNumbers } from "./row-numbers.ts";
@@ -189,6 +190,7 @@ export interface SessionRoutines extends RoutineCalls<SessionExecution> {
 /** Statement execution, for statements that contain other statements. */
 export interface StatementServices {
   readonly routines: SessionRoutines;
+  readonly notices: HeldNotices;
   /** Runs a planned statement of a routine once. If it fails and may be retried, it has left nothing but locks. */
   runPlanned(
     planned: PlannedStatement,

@@ -85,6 +85,7 @@ function guarded(
       const handler = handlers.find(({ conditions }) => conditions.some((it) => matches(it, error.sqlState)));
       if (handler === undefined) throw error;
       session.check();
+      session.budget.checkTimeout(); // routines/loops-yield: a handler must not outlast the timeout
       frame.refresh();
       return yield* handle(frame, handler.body, { error, place });
     }

@@ -186,6 +186,7 @@ export class StatementSite {
     block.isUsed = true;
     let catalog = runner.setup.knownCatalog(block) ?? frame.scope.catalog;
     for (const attempts = new Attempts(); ; ) {
+      const mark = runner.notices.hold(this.source.statement.node);
       try {
         const planned = yield* this.#plannedWithCurrent(frame, catalog);
         const isQuery = planned.type === "query" && !planned.plan.isWriting;
@@ -198,8 +199,11 @@ export class StatementSite {
       } catch (error) {
         if (!isRetryable(error, block, false) || !attempts.allowsAnother(error, runner.setup.knownCatalog(block)))
           throw afterWrites(error);
+        runner.notices.discard(mark);
         if (error instanceof CatalogOutdated) catalog = yield* awaited(runner.setup.current(block));
         stack.session.check();
+      } finally {
+        runner.notices.release(mark);
       }
     }
   }

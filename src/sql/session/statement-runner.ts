@@ -24,6 +24,7 @@ import type { StatementChange } from "../dml/plan-change.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { ConstraintChecks } from "../execution/constraint-checks.ts";
+import { HeldNotices } from "../execution/held-notices.ts";
 import { undoNestedEffects } from "../execution/nested-effects.ts";
 import { DescribedPlan, PlanCache } from "../execution/plan-cache.ts";
 import {
@@ -78,6 +79,7 @@ export class StatementRunner implements StatementServices {
   readonly constraints: ConstraintChecks;
   readonly session: SessionContext;
   readonly routines: RoutineRunner;
+  readonly notices: HeldNotices;
   readonly #plans: StatementPlans;
   readonly #templates: TemplatePlans;
   readonly #direct: DirectReads;
@@ -86,6 +88,7 @@ export class StatementRunner implements StatementServices {
 
   constructor(session: SessionContext) {
     this.session = session;
+    this.notices = new HeldNotices(session);
     this.routines = new RoutineRunner(session);
     this.setup = new StatementSetup(session, this);
     this.#plans = new StatementPlans(session);
@@ -175,6 +178,7 @@ export class StatementRunner implements StatementServices {
       const block = session.begin();
       block.isUsed = true;
       let run: StatementRun | undefined;
+      const mark = this.notices.hold(statement.node);
       try {
         run = isPlannable(statement.node)
           ? yield* this.#runOnce(statement, options, block, isSingleStatement)
@@ -189,10 +193,13 @@ export class StatementRunner implements StatementServices {
           !isRetryable(error, block, isSingleStatement)
         )
           throw afterWrites(error);
+        this.notices.discard(mark);
         if (error instanceof CatalogOutdated) yield* awaited(this.setup.current(block));
         else if (!(error instanceof RowChanged)) session.rollBack();
         this.#followerReads.catchUp(); // a stale snapshot may be older than the catalog
         session.check();
+      } finally {
+        this.notices.release(mark);
       }
     }
   }
@@ -511,8 +518,9 @@ export class StatementRunner implements StatementServices {
       const planned = planStatement(statement, 0, context, this.session.services.plans);
       const latest = isLatest ? block.transaction.statement(isLatest) : undefined;
       const execution = this.setup.execution(block, catalog, parameters, latest);
-      this.constraints.markAction(execution.work);
+      const forgetTriggers = this.constraints.markAction(execution.work);
       const rows = new BufferedRows(execution);
+      const mark = this.notices.hold(statement.node);
       try {
         if (planned.type === "change") return (await runCoroutine(this.#change(planned.plan, execution))).rows.rows;
         assert(planned.type === "query", "an inner statement reads or changes rows");
@@ -523,6 +531,10 @@ export class StatementRunner implements StatementServices {
         if (!attempts.allowsAnother(error, this.setup.knownCatalog(block))) throw afterWrites(error);
         if (error instanceof CatalogOutdated) catalog = await this.setup.current(block);
         else if (!(error instanceof RowChanged) || (block.level !== "read-committed" && !isLatest)) throw error;
+        this.notices.discard(mark);
+        forgetTriggers();
+      } finally {
+        this.notices.release(mark);
       }
     }
   }

@@ -1,0 +1,99 @@
+/** A statement that the engine retries has the effects of its functions and triggers once. */
+import { describe, expect, test } from "vitest";
+import { MemoryServer, withBatchesOf } from "../session/testing/memory-server.ts";
+
+const SCHEMA = `
+  create table parent (id int primary key); insert into parent values (1);
+  create table t (id int primary key, n int, parent int references parent on update cascade);
+  insert into t values (1, 0, 1), (2, 0, 1);
+  create table log (what text); create sequence calls;
+  create function note() returns trigger language plpgsql as $$
+    declare what text := concat_ws(' ', tg_when, old.id, old.n);
+    begin
+      perform nextval('calls');
+      insert into log values (what); perform pg_notify('changes', what); raise notice '%', what;
+      perform set_config('my.count', (current_setting('my.count')::int + 1)::text, false);
+      return new;
+    end $$;
+  create trigger a before update on t execute function note();
+  create trigger b before update on t for each row execute function note();
+  create trigger c after update on t for each row execute function note()`;
+
+const ONCE = ["BEFORE", "BEFORE 1 0", "BEFORE 2 10", "AFTER 1 0", "AFTER 2 10"];
+
+/** `other` has changed row 2, and has not committed yet. */
+async function setUp() {
+  const server = new MemoryServer();
+  const [other, client] = [await server.connect(), await server.connect(server.newServer(2, withBatchesOf(1)))];
+  expect(await other.run(SCHEMA)).not.toContainEqual(expect.stringMatching(/^\w{5} /));
+  await client.run("listen changes; set my.count = 0");
+  await other.run("set session_replication_role = replica; begin; update t set n = 10 where id = 2");
+  const messages = (): readonly string[] => client.received.notices.map(({ message }) => message);
+  const expectOnce = async (): Promise<void> => {
+    await server.cluster.pass(500);
+    expect(messages()).toEqual(ONCE);
+    expect(await client.run("select what from log order by what; show my.count")).toEqual([
+      ONCE.toSorted().join("\n"),
+      "5",
+    ]);
+    expect(client.received.notifications.map(({ payload }) => payload)).toEqual(ONCE);
+    // Sequences are not transactional, so this shows that there was a retry.
+    expect(await client.run(`select currval('calls') > ${ONCE.length}`)).toEqual(["t"]);
+  };
+  return { server, other, client, messages, expectOnce };
+}
+
+describe("routines/effects-once, routines/notices-once", () => {
+  test.each([
+    "update t set n = n + 1",
+    "begin; update t set n = n + 1; commit",
+    "with u as (update t set n = n + 1 returning n) select count(*) from u",
+    "merge into t using generate_series(1, 2) k on id = k when matched then update set n = n + 1",
+    "do $$ begin update t set n = n + 1; end $$",
+    "do $$ begin update t set n = n + 1; exception when others then null; end $$",
+    "update parent set id = 2",
+  ])("after a concurrent update: %s", async (sql) => {
+    const { server, other, client, expectOnce } = await setUp();
+    const running = client.start(sql);
+    await server.cluster.pass(50);
+    await other.run("commit");
+    expect(await server.until(running)).not.toContainEqual(expect.stringMatching(/^\d\w{4} /));
+    await expectOnce();
+  });
+
+  test("after a serialization failure, which repeats the whole transaction", async () => {
+    const { other, client, expectOnce } = await setUp();
+    await other.run(`commit; create sequence attempts; create function fail() returns trigger language plpgsql as $$
+      begin if nextval('attempts') < 3 then raise serialization_failure; end if; return null; end $$;
+      create trigger d after update on t execute function fail()`);
+    expect(await client.run("update t set n = n + 1")).toEqual(["UPDATE 2"]);
+    await expectOnce();
+  });
+
+  test("a statement that fails sends its notices before the error", async () => {
+    const { client, messages } = await setUp();
+    expect(await client.run("update t set parent = 7 where id = 1")).toEqual([expect.stringMatching(/^23503/)]);
+    expect(messages()).toEqual(["BEFORE", "BEFORE 1 0"]);
+  });
+
+  test("a DO block sends its notices while it runs", async () => {
+    const { server, other, client, messages } = await setUp();
+    const running = client.start("do $$ begin raise notice 'first'; update t set n = 1; end $$");
+    await server.cluster.pass(50);
+    expect(messages()).toEqual(["first"]);
+    await other.run("commit");
+    expect(await server.until(running)).toEqual(["DO"]);
+  });
+});
+
+test("routines/snapshots: only a volatile function sees what is committed while its caller runs", async () => {
+  const { server, other, client } = await setUp();
+  for (const kind of ["stable", "volatile"]) {
+    await client.run(`create function sum_${kind}() returns int ${kind} language plpgsql as $$
+      begin perform pg_sleep(0.1); return (select sum(n) from t); end $$`);
+  }
+  const running = client.start("select sum_stable(), sum_volatile(), sum_stable() from parent");
+  await server.cluster.pass(50);
+  await other.run("commit");
+  expect(await server.until(running)).toEqual(["0|10|0"]);
+});
