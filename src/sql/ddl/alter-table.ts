@@ -28,6 +28,7 @@ import { alterPartitioned, checkInherited } from "./partitions/alter-partitions.
 import { attachOrDetach } from "./partitions/attach.ts";
 import { alterRowSecurity } from "./privileges/policies.ts";
 import { alterTag } from "./rename.ts";
+import { checkNoBodyUses } from "./routines/standard-bodies.ts";
 import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
@@ -333,6 +334,7 @@ function changeType(
     }
   }
   checkNoTriggerUses(ddl, table, column.number);
+  checkNoBodyUses(ddl, table, column.number);
   const { type, typmod } = ddl.type(definition?.typeName);
   if (
     type.oid === column.type &&

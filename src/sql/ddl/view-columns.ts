@@ -5,12 +5,15 @@
  * Source  set_relation_column_names() in src/backend/utils/adt/ruleutils.c of PostgreSQL 15, which prints views with
  *         such lists.
  */
+
 import type { Node, RangeVar } from "@pgsql/types";
+import type { Catalog } from "../catalog/catalog.ts";
 import { type Column, definitionOf, type Table, type View, withQuery } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
-import { as, namesOf, visit } from "../syntax/node-tag.ts";
+import { as, firstTarget, namesOf, visit } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { type BodyText, possibleReaders, readBody } from "./routines/standard-bodies.ts";
 import { readView } from "./stored-names.ts";
 
 type Columns = readonly Pick<Column, "number" | "name">[];
@@ -36,6 +39,7 @@ export function putWithViews(ddl: DdlContext, relation: Table | View): void {
   if (old === undefined || old.kind === "sequence") return;
   const shapeOf = (columns: Columns): string => JSON.stringify(columns.map(({ number, name }) => [number, name]));
   if (shapeOf(old.columns) === shapeOf(relation.columns)) return;
+  adaptRoutines(ddl, catalog, old, relation);
   const readers: Pick<View, "name" | "query">[] = [];
   for (const object of catalog.objects()) {
     const view = definitionOf(object);
@@ -55,6 +59,26 @@ export function putWithViews(ddl: DdlContext, relation: Table | View): void {
   throw notSupported(`this change of the columns of ${relation.name} under the view ${broken.name}`).with({
     hint: "Nothing was changed. Drop the view, and recreate it afterwards.",
   });
+}
+
+/** The same for bodies in the standard's syntax. The target of a change has no alias list, so it may fail with 0A000. */
+function adaptRoutines(ddl: DdlContext, before: Catalog, old: Table | View, relation: Table | View): void {
+  const meaningOf = (texts: readonly BodyText[]): string =>
+    JSON.stringify(texts.map(({ isValid, dependencies }) => isValid && dependencies));
+  for (const routine of possibleReaders(ddl, old.name)) {
+    const [texts, body] = [readBody({ ...ddl.plan, catalog: before }, routine), routine.standardBody];
+    if (body === undefined || texts.some(({ isValid }) => !isValid)) continue;
+    const statements = texts.map(({ node, ranges }) => {
+      for (const [range, oid] of ranges) if (oid === old.oid) keepNames(node, range, old.columns, relation.columns);
+      return textOfNode(body.form === "return" ? (firstTarget(node) ?? node) : node);
+    });
+    const adapted = { ...routine, standardBody: { ...body, statements } };
+    if (statements.some((sql, i) => sql !== body.statements[i])) ddl.change.put(adapted);
+    if (meaningOf(readBody(ddl.plan, adapted)) === meaningOf(texts)) continue;
+    throw notSupported(`this change of the columns of ${relation.name} under the routine ${routine.name}`).with({
+      hint: "Nothing was changed. Drop the routine, and recreate it afterwards.",
+    });
+  }
 }
 
 /** Gives `range` the alias list that it needs for the columns `after`. Returns false if it already has that list. */

@@ -125,6 +125,7 @@ export class ChangeBinding {
   table(range: RangeVar): Table {
     const { schemaname, relname = "", location, relpersistence } = range;
     const relation = findRelation(this.binding, schemaname, relname, location);
+    this.binding.context.onRelation?.(range, relation.oid);
     if ("materialized" in relation && relpersistence !== REFRESHED)
       throw this.binding.error("42809", `cannot change materialized view "${relname}"`);
     if (relation.kind === "table") return relation as Table;
@@ -177,6 +178,8 @@ export class ChangeBinding {
   /** Fails with 42501. `columns`: those of the result of `table` that the statement assigns. */
   requireWrite(table: Table, privilege: "a" | "w" | "d", columns: readonly Pick<Column, "number">[]): void {
     const written = table.columns.filter((column) => columns.some(({ number }) => number === column.number));
+    for (const { number } of this.#view === undefined ? written : [])
+      this.binding.context.onColumn?.({ tableOid: table.oid, columnNumber: number });
     if (this.#view === undefined) requireOnColumns(this.binding.authority, table, privilege, written);
     else
       requireThroughViews(

@@ -190,8 +190,10 @@ export const basePositions = (target: BoundTarget): readonly number[] =>
   (target.tables[0]?.columns ?? []).map(({ expression }) => basePosition(target, expression));
 
 /** The error for assigning a computed column. It names the view that computes it. */
-export function computedColumn(target: BoundTarget, position: number, operation: RowOperation): SqlError {
-  const e = target.tables[0]?.columns[position]?.expression;
+export const computedColumn = (target: BoundTarget, position: number, operation: RowOperation): SqlError =>
+  notAssignable(target, target.tables[0]?.columns[position]?.expression, operation);
+
+function notAssignable(target: BoundTarget, e: Expression | undefined, operation: RowOperation): SqlError {
   const { view, columns = [] } = target.levels.find((level) => level.columns.some((it) => it.expression === e)) ?? {};
   const name = view?.columns[columns.findIndex(({ expression }) => expression === e)]?.name ?? "";
   return new SqlError("0A000", `cannot ${verbs[operation][0]} column "${name}" of view "${view?.name ?? ""}"`, {
@@ -219,7 +221,10 @@ export function tableOfTarget(target: BoundTarget, operation: RowOperation): Tab
   const defaults = new Map<number, Column["default"]>();
   for (const { view, columns } of operation === "UPDATE" ? target.levels.slice(-1) : target.levels) {
     for (const [i, { default: own }] of view.columns.entries()) {
-      if (own !== undefined || operation === "UPDATE") defaults.set(basePosition(target, columns[i]?.expression), own);
+      const e = columns[i]?.expression;
+      const position = basePosition(target, e);
+      if (own !== undefined && position < 0 && operation === "INSERT") throw notAssignable(target, e, operation);
+      if (own !== undefined || operation === "UPDATE") defaults.set(position, own);
     }
   }
   if (defaults.size === 0) return table;

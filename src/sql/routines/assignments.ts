@@ -14,7 +14,7 @@ import { PATH_PREFIX, parsePath } from "../syntax/plpgsql/sql-text.ts";
 import type { SqlText, Target, Variable } from "../syntax/plpgsql/tree.ts";
 import type { CompositeField } from "../values/record-type.ts";
 import type { SqlRow } from "../values/sql-row.ts";
-import type { SqlType } from "../values/sql-type.ts";
+import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
 import { textType } from "../values/text-types.ts";
 import { convert, converted, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
@@ -46,13 +46,36 @@ function putVariable({ slot, name, isNotNull }: Variable): Put {
   };
 }
 
+function withField(
+  before: SqlValue | undefined,
+  fields: readonly CompositeField[],
+  index: number,
+  value: SqlValue,
+): SqlRecord {
+  const values = before instanceof SqlRecord ? before.fields.slice() : fields.map((): SqlValue => null);
+  values[index] = value;
+  return before instanceof SqlRecord
+    ? new SqlRecord(values, before.typeOids, before.names)
+    : recordWith(fields, values);
+}
+
 function putField({ slot }: Variable, fields: readonly CompositeField[], index: number): Put {
   return ({ slots }, value) => {
-    const before = slots[slot];
-    const values = before instanceof SqlRecord ? before.fields.slice() : fields.map((): SqlValue => null);
-    values[index] = value;
-    slots[slot] =
-      before instanceof SqlRecord ? new SqlRecord(values, before.typeOids, before.names) : recordWith(fields, values);
+    slots[slot] = withField(slots[slot], fields, index, value);
+  };
+}
+
+/** domain/checked-on-entry: the variable keeps its value if the changed row violates the domain. */
+function domainFieldStore(typed: TypedBody, variable: Variable, field: string): Store {
+  const { type } = typeOfVariable(typed, variable);
+  const [storeRow, fields = []] = [compileStore(typed, { variable }), fieldsOfType(type)];
+  const index = fields.findIndex(({ name }) => name === field);
+  return (frame, value, from) => {
+    const to = fields[index];
+    if (to === undefined) throw noField(variable, field);
+    return andThen(convert(frame.execution, value, from, to), (it) =>
+      storeRow(frame, withField(frame.slots[variable.slot], fields, index, it), baseTypeOf(type)),
+    );
   };
 }
 
@@ -64,6 +87,7 @@ function staticTarget(
   const whole = typeOfVariable(typed, variable);
   if (path !== undefined) return undefined;
   if (field === undefined) return { to: whole, put: putVariable(variable) };
+  if (whole.type.kind === "domain") return undefined;
   const fields = fieldsOfType(whole.type) ?? [];
   const index = fields.findIndex(({ name }) => name === field);
   const to = fields[index];
@@ -81,7 +105,9 @@ export function compileStore(typed: TypedBody, target: Target): Store {
       return result instanceof Promise ? result.then((it) => put(frame, it)) : put(frame, result);
     };
   }
-  const isDynamic = isDynamicRecord(typeOfVariable(typed, variable).type);
+  const { type } = typeOfVariable(typed, variable);
+  if (type.kind === "domain") return domainFieldStore(typed, variable, field);
+  const isDynamic = isDynamicRecord(type);
   return (frame, value, from) => {
     const record = frame.slots[variable.slot];
     if (!(record instanceof SqlRecord)) throw isDynamic ? notAssigned(variable) : noField(variable, field);
@@ -167,12 +193,15 @@ export function compileRowStore(typed: TypedBody, targets: readonly Target[]): R
   const [first] = targets;
   const whole = first?.field === undefined && first?.path === undefined ? first?.variable : undefined;
   const type = whole && typeOfVariable(typed, whole).type;
-  if (whole !== undefined && type !== undefined && isRow(type) && targets.length === 1) {
+  if (whole !== undefined && type?.representation === "record" && targets.length === 1) {
     const [put, fields] = [putVariable(whole), fieldsOfType(type)];
+    const store = isRow(type) ? put : compileStore(typed, { variable: whole });
     if (fields === undefined)
       return (frame, columns, row) => put(frame, recordWith(columns, row ?? columns.map(() => null)));
     return (frame, columns, row) =>
-      andThen(recordFrom(frame.execution, row ?? [], shapeOf(columns).oids, fields), (it) => put(frame, it));
+      andThen(recordFrom(frame.execution, row ?? [], shapeOf(columns).oids, fields), (it) =>
+        store(frame, it, baseTypeOf(type)),
+      );
   }
   const stores = targets.map((target, at) => ({ store: compileStore(typed, target), at }));
   return (frame, columns, row) =>

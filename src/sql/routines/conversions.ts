@@ -20,7 +20,7 @@ import { Runtime } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
 import type { CompositeField } from "../values/record-type.ts";
 import type { SqlRow } from "../values/sql-row.ts";
-import { requireType, type SqlType } from "../values/sql-type.ts";
+import { baseTypeOf, requireType, type SqlType } from "../values/sql-type.ts";
 import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
 
 export const isRow = (type: SqlType): boolean => type.representation === "record" && type.kind !== "domain";
@@ -28,6 +28,8 @@ export const isRow = (type: SqlType): boolean => type.representation === "record
 /** The conversion as part of an expression. undefined: it needs the value, because it is that of a row. */
 export function converted(binding: Binding, e: Expression, { type, typmod }: ValueType): Expression | undefined {
   if (isRow(type)) return e.dataType.oid === type.oid && type.oid !== RECORD_TYPE ? e : undefined;
+  if (type.representation === "record" && e.dataType.oid !== type.oid && e.dataType.oid !== baseTypeOf(type).oid)
+    return undefined;
   const text = binding.type("text");
   const isUntyped = e.dataType.name === "unknown" && e.type !== "constant";
   const source: Expression = isUntyped ? { type: "relabel", argument: e, dataType: text, typmod: -1 } : e;
@@ -71,6 +73,9 @@ export function convert(
   const { type, typmod } = to;
   if (isRow(type)) return value === null ? null : convertToRow(execution, value, from, type);
   if (from.oid === type.oid && typmod < 0) return value;
+  const base = baseTypeOf(type);
+  if (isRow(base) && from.oid !== base.oid)
+    return andThen(convert(execution, value, from, { type: base, typmod }), (row) => convert(execution, row, base, to));
   const { catalog, owner, block } = execution;
   const known = conversions.get(catalog) ?? new Map<string, AsyncCompute>();
   const key = `${from.oid} ${type.oid} ${typmod}`;

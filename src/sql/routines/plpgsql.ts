@@ -215,7 +215,7 @@ export class PlpgsqlProgram implements Program {
         ? "returned record type does not match expected record type"
         : "wrong record type supplied in RETURN NEXT";
     const asResult = (frame: Frame, value: SqlValue): MaybePromise<SqlValue> => {
-      if (value === null) return null;
+      if (value === null) return isLast || fields === undefined ? null : recordFrom(frame.execution, [], [], fields);
       if (!(value instanceof SqlRecord))
         throw new SqlError("42804", "cannot return non-composite value from function returning composite type");
       if (fields === undefined || value.typeOids === oids) return value;

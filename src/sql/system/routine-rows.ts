@@ -1,4 +1,5 @@
 /** The user-defined rows of `pg_proc` and `pg_aggregate`, their definitions, and their views in `information_schema`. */
+
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid } from "../catalog/relation.ts";
@@ -10,6 +11,7 @@ import { fullName, stringLiteral } from "../definitions/sql-names.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { SqlError } from "../sql-error.ts";
 import { schemasOf } from "../state/settings.ts";
+import { aclCell } from "./acl-text.ts";
 import { LANGUAGES } from "./cluster-rows.ts";
 import { definitionOptions } from "./definition-functions.ts";
 import { descriptionRows } from "./description-rows.ts";
@@ -57,6 +59,7 @@ function procRow(catalog: Catalog, routine: Routine): SystemRow {
     proargdefaults: defaults.length === 0 ? undefined : nodeTree({ expressions: defaults }),
     prosrc: routine.source,
     prosqlbody: standardBody && nodeTree({ text: standardBody.statements.join("; ") }),
+    proacl: aclCell(routine.acl),
     proconfig: settings.length === 0 ? undefined : settings.map(([name, value]) => `${name}=${value}`),
   };
 }

@@ -9,6 +9,8 @@ import { signatureOf } from "../../definitions/routine-definitions.ts";
 import { isChange } from "../../dml/plan-change.ts";
 import { isPolymorphic } from "../../functions/common-type.ts";
 import { quoteIdentifier } from "../../functions/quote.ts";
+import { statementsOf } from "../../query/bind/routine-variables.ts";
+import type { StarColumn } from "../../query/query-plan.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { textOfNode } from "../../syntax/deparse.ts";
 import { as, nameOf, namesOf, nodesOf } from "../../syntax/node-tag.ts";
@@ -16,10 +18,11 @@ import { requireType } from "../../values/sql-type.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { extensionWithFunction, memberError } from "../extension-members.ts";
 import { keywordsOf } from "../object-kind.ts";
+import { withoutStars } from "../views.ts";
 import { checkPolymorphism, invalidDefinition, signatureOfStatement } from "./parameters.ts";
 import { findRoutine, routineIn } from "./routine-kind.ts";
 import { preserveCalls } from "./stored-calls.ts";
-import { validateRoutine } from "./validation.ts";
+import { planBodyStatement, validateRoutine } from "./validation.ts";
 
 export const defaultAttributes = {
   volatility: "volatile",
@@ -49,8 +52,22 @@ export async function createRoutine(ddl: DdlContext, statement: CreateFunctionSt
   const rows = signature.returnsSet ? 1000 : 0;
   const identity = { oid: 0, kind: "routine", schema: schema.oid, name, owner: ddl.user } as const;
   const described = withOptions(ddl, { ...identity, ...defaultAttributes, rows, ...signature, ...body }, options);
-  await validateRoutine(ddl, putRoutine(ddl, described, statement.replace === true));
+  const routine = putRoutine(ddl, described, statement.replace === true);
+  await validateRoutine(ddl, routine);
+  expandStars(ddl, routine);
   return `CREATE ${signature.routineKind.toUpperCase()}`;
+}
+
+/** As in a view, `*` in BEGIN ATOMIC does not include the columns that are added later. */
+function expandStars(ddl: DdlContext, routine: Routine): void {
+  const body = routine.standardBody;
+  if (body?.form !== "atomic" || !body.statements.some((sql) => sql.includes("*"))) return;
+  const statements = statementsOf(routine).map((statement) => {
+    const stars = new Map<object, readonly StarColumn[]>();
+    planBodyStatement({ ...ddl.plan, onStar: (star, found) => void stars.set(star, found) }, routine, statement);
+    return textOfNode(withoutStars(statement.node, stars));
+  });
+  ddl.change.put({ ...routine, standardBody: { ...body, statements } });
 }
 
 /** Stores a new routine, or with OR REPLACE a new definition of an existing one. */

@@ -6,24 +6,15 @@ import { signatureOf } from "../../definitions/routine-definitions.ts";
 import { kindOfFunction } from "../../functions/function-resolution.ts";
 import { signatureType } from "../../query/bind/declared-types.ts";
 import { visibleRoutines } from "../../query/bind/routine-resolution.ts";
-import { statementsOf } from "../../query/bind/routine-variables.ts";
-import type { PlanContext } from "../../query/query-plan.ts";
 import { hasState, SqlError } from "../../sql-error.ts";
 import { as, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { type DdlContext, isSystemSchema } from "../ddl-context.ts";
 import { expressionDependencies } from "../expression-dependencies.ts";
 import { extensionWithFunction, memberError } from "../extension-members.ts";
-import {
-  type Dependency,
-  dependsOn,
-  keywordsOf,
-  type NamedKind,
-  type ObjectKind,
-  visibleName,
-} from "../object-kind.ts";
+import { dependsOn, keywordsOf, type NamedKind, type ObjectKind, visibleName } from "../object-kind.ts";
+import { bodyDependencies } from "./standard-bodies.ts";
 import { preserveCalls } from "./stored-calls.ts";
-import { planBodyStatement } from "./validation.ts";
 
 export const routineKind: ObjectKind<Routine> & NamedKind<Routine> = {
   catalog: "pg_proc",
@@ -37,7 +28,7 @@ export const routineKind: ObjectKind<Routine> & NamedKind<Routine> = {
     ...dependsOn(
       ...[routine.aggregate?.transition.oid, routine.aggregate?.final?.oid].filter((oid) => oid !== undefined),
     ),
-    ...bodyDependencies(routine, context),
+    ...bodyDependencies(context, routine),
   ],
   find(ddl, name, { objectType, command, isOptional }) {
     const found = findRoutine(ddl, as(name, "ObjectWithArgs") ?? {}, objectType, isOptional);
@@ -67,27 +58,6 @@ function checkNoMember(ddl: DdlContext, object: ObjectWithArgs, isDrop: boolean)
   if (extension === undefined) return;
   const name = visibleName(ddl.plan, { ...extension.object, name: names.at(-1) ?? "" });
   throw memberError(extension, `function ${name}(${types.map(({ sqlName }) => sqlName).join()})`, isDrop);
-}
-
-/** As in PostgreSQL, only a body in the standard's syntax depends on what it uses. */
-function bodyDependencies(routine: Routine, context: PlanContext): readonly Dependency[] {
-  if (routine.standardBody === undefined) return [];
-  const found: Dependency[] = [];
-  const add = (oid: number, column?: number): void => {
-    if (oid !== 0 && oid !== routine.oid) found.push({ oid, column });
-  };
-  const tracking: PlanContext = {
-    ...context,
-    onRelation: (_, oid) => add(oid),
-    onColumn: ({ tableOid, columnNumber }) => add(tableOid, columnNumber > 0 ? columnNumber : undefined),
-    onObject: (oid) => add(oid),
-  };
-  try {
-    for (const statement of statementsOf(routine)) planBodyStatement(tracking, routine, statement);
-  } catch (error) {
-    if (!(error instanceof SqlError) || error.sqlState.startsWith("57")) throw error;
-  }
-  return found;
 }
 
 /** The routine with the same schema, name and input types. */
@@ -145,7 +115,8 @@ export function findRoutine(
   if (types instanceof SqlError) return types;
   const list =
     noun === "aggregate" && types.length === 0 && !isOptional ? "*" : types.map(({ sqlName }) => sqlName).join(", ");
-  const found = withTypes(visible, types, noun !== "function" && hasNoModes(object.objfuncargs));
+  const [found, other] = withTypes(visible, types, noun !== "function" && hasNoModes(object.objfuncargs));
+  if (other !== undefined) throw new SqlError("42725", `${noun} name "${written}" is not unique`);
   if (
     found === undefined &&
     visible.length === 0 &&
@@ -173,13 +144,13 @@ function withTypes(
   routines: readonly Routine[],
   types: readonly SqlType[],
   mayListOutputs: boolean,
-): Routine | undefined {
+): readonly Routine[] {
   const key = types.map(({ oid }) => oid).join();
   const listsAll = (it: Routine): boolean =>
     it.routineKind === "procedure" && it.parameters.map(({ type }) => type).join() === key;
-  return (
-    routines.find((it) => inputTypesOf(it).join() === key) ?? (mayListOutputs ? routines.find(listsAll) : undefined)
-  );
+  const byInputs = routines.find((it) => inputTypesOf(it).join() === key);
+  const byAll = mayListOutputs ? routines.find((it) => listsAll(it) && inputTypesOf(it).join() !== key) : undefined;
+  return [byInputs, byAll].filter((it) => it !== undefined);
 }
 
 function typesOf(ddl: DdlContext, names: readonly TypeName[]): readonly SqlType[] | SqlError {

@@ -1,0 +1,92 @@
+/** Binds a body in the standard's syntax (BEGIN ATOMIC or RETURN), to find the objects and columns that it uses. */
+import type { Node, RangeVar } from "@pgsql/types";
+import type { Oid } from "../../catalog/relation.ts";
+import type { Routine } from "../../catalog/routine.ts";
+import { signatureOf } from "../../definitions/routine-definitions.ts";
+import type { PlanContext } from "../../query/query-plan.ts";
+import { SqlError } from "../../sql-error.ts";
+import { as, visit } from "../../syntax/node-tag.ts";
+import { type ParsedStatement, parseStatements } from "../../syntax/parse-statement.ts";
+import type { DdlContext } from "../ddl-context.ts";
+import type { Dependency } from "../object-kind.ts";
+import { objectsIn } from "../stored-names.ts";
+import { planBodyStatement } from "./validation.ts";
+
+export interface BodyText {
+  /** Freshly parsed and not shared. For RETURN, a SELECT of its expression. */
+  readonly node: Node;
+  /** The relations in FROM and USING, which may have an alias list. */
+  readonly ranges: readonly (readonly [RangeVar, Oid])[];
+  readonly dependencies: readonly Dependency[];
+  /** False if it could be bound only in part. */
+  readonly isValid: boolean;
+}
+
+/** One element for each statement. Empty for a body in quotes, which as in PostgreSQL depends on nothing. */
+export function readBody(context: PlanContext, routine: Routine): readonly BodyText[] {
+  const { form, statements = [] } = routine.standardBody ?? {};
+  return statements
+    .flatMap((sql) => parseStatements(form === "return" ? `SELECT ${sql}` : sql))
+    .map((statement) => readStatement(context, routine, statement));
+}
+
+function readStatement(context: PlanContext, routine: Routine, statement: ParsedStatement): BodyText {
+  const { catalog } = context;
+  const { node, text } = statement;
+  const named = new Map<object, Oid>();
+  const found = new Map<string, Dependency>();
+  // The binder also reports what the views, defaults and checks of the named relations use.
+  const add = (oid: Oid, column?: number): void => {
+    const object = catalog.objectOf(oid);
+    const needsName = object?.kind === "routine" || (column === undefined && catalog.relationOf(oid) !== undefined);
+    if (oid === 0 || oid === routine.oid || (needsName && !text.includes(object?.name.replaceAll('"', '""') ?? "")))
+      return;
+    found.set(`${oid}.${column ?? 0}`, { oid, column });
+  };
+  const tracking: PlanContext = {
+    ...context,
+    authority: undefined,
+    onRelation(range, oid) {
+      named.set(range, oid);
+      add(oid);
+    },
+    onColumn: ({ tableOid, columnNumber }) => add(tableOid, columnNumber > 0 ? columnNumber : undefined),
+    onObject: (oid) => add(oid),
+  };
+  let isValid = true;
+  try {
+    planBodyStatement(tracking, routine, statement);
+  } catch (error) {
+    if (!(error instanceof SqlError) || error.sqlState.startsWith("57")) throw error;
+    isValid = false;
+  }
+  const searchPath = routine.standardBody?.searchPath ?? [];
+  if (text.includes("val(")) for (const oid of objectsIn(catalog, { sql: text, searchPath }, "query")) add(oid);
+  const ranges: (readonly [RangeVar, Oid])[] = [];
+  visit(node, (inner) => {
+    const range = as(inner, "RangeVar");
+    const oid = range && named.get(range);
+    if (range !== undefined && oid !== undefined) ranges.push([range, oid]);
+  });
+  return { node, ranges, dependencies: [...found.values()], isValid };
+}
+
+export const bodyDependencies = (context: PlanContext, routine: Routine): readonly Dependency[] =>
+  readBody(context, routine).flatMap(({ dependencies }) => dependencies);
+
+/** The routines whose bodies may use the relation with this name. */
+export const possibleReaders = (ddl: DdlContext, name: string): readonly Routine[] =>
+  [...ddl.change.catalog.objects()]
+    .filter((object) => object.kind === "routine")
+    .filter(({ standardBody }) => standardBody?.statements.some((sql) => sql.includes(name.replaceAll('"', '""'))));
+
+/** Fails with 0A000, for a change of the column's type. */
+export function checkNoBodyUses(ddl: DdlContext, table: { oid: Oid; name: string }, column: number): void {
+  const user = possibleReaders(ddl, table.name).find((routine) =>
+    bodyDependencies(ddl.plan, routine).some((it) => it.oid === table.oid && it.column === column),
+  );
+  if (user === undefined) return;
+  throw ddl.error("0A000", "cannot alter type of a column used by a function or procedure").with({
+    detail: `function ${signatureOf(ddl.plan, user)} depends on the column`,
+  });
+}
