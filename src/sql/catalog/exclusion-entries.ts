@@ -4,7 +4,7 @@
  *     prefix | the parts compared with = | a range compared with && | the columns of the row's key
  *
  * The value has all parts. Only rows of one group, whose `=` parts are equal, can conflict. The range is in the key if
- * it is the only other part.
+ * it is the only other part. A network counts as the range of its addresses.
  */
 import { concatBytes } from "../../base/bytes.ts";
 import { resolveOperator } from "../functions/function-resolution.ts";
@@ -27,7 +27,7 @@ export interface ExclusionEntry {
 export class ExclusionLayout {
   /** The entries of a group are sorted by their ranges. */
   readonly isSorted: boolean;
-  readonly #storage: number;
+  readonly storage: number;
   readonly #types: SqlTypes;
   readonly #columns: readonly StoredColumn[];
   /** The positions of the `=` parts, and the others with their operators. */
@@ -36,7 +36,7 @@ export class ExclusionLayout {
   readonly #reader: RowReader;
 
   constructor({ key, storage, exclusionOperators: operators = [] }: Index, types: SqlTypes) {
-    this.#storage = storage;
+    this.storage = storage;
     this.#types = types;
     this.#columns = key.map(({ type }, i) => ({
       id: i + 1,
@@ -49,7 +49,8 @@ export class ExclusionLayout {
       return name === "=" ? [] : { position, holds: resolveOperator(name, type, type, types).evaluate };
     });
     const only = this.#others.length === 1 ? (this.#others[0]?.position ?? -1) : -1;
-    this.isSorted = operators[only] === "&&" && this.#columns[only]?.type.kind === "range";
+    const { kind, name = "" } = this.#columns[only]?.type ?? {};
+    this.isSorted = operators[only] === "&&" && (kind === "range" || (kind === "base" && /^(inet|cidr)$/.test(name)));
     this.#reader = new RowReader(this.#columns, types);
   }
 
@@ -63,7 +64,7 @@ export class ExclusionLayout {
       positions.map((at) => values[at] ?? null),
       columns,
       this.#types,
-      storagePrefix(this.#storage),
+      storagePrefix(this.storage),
     );
   }
 

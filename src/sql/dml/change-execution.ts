@@ -35,8 +35,8 @@ export interface ChangeSession extends TableLocks {
   spend(rows: number): Promise<void> | undefined;
   /** Counts the rows that a statement has changed, and by how many the table has grown, for automatic ANALYZE. */
   countChanges(table: Table, changed: number, grown: number): void;
-  /** Starts a statement that sees the writes sent so far, and also commits after the snapshot of the transaction. */
-  latestStatement(): SqlStatement;
+  /** Starts a statement that sees the writes sent so far. `isLatest`: also commits after the transaction's snapshot. */
+  newStatement(isLatest: boolean): SqlStatement;
   /** Runs another statement in the same transaction, which sees this one's changes. Used for referential actions. */
   run(sql: string, parameters: readonly SqlValue[], types: readonly number[]): Promise<readonly SqlRow[]>;
   /**

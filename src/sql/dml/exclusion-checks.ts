@@ -1,5 +1,5 @@
 /**
- * Enforces EXCLUDE constraints on the entries of `catalog/exclusion-entries.ts`.
+ * Enforces EXCLUDE constraints on the entries of `catalog/exclusion-entries.ts` (ADR 129).
  * Source  PostgreSQL 15, check_exclusion_or_unique_constraint() in src/backend/executor/execIndexing.c, for what waits
  *         and for the messages.
  *
@@ -17,6 +17,7 @@ import { keyName } from "../../txn/key-name.ts";
 import { type ExclusionEntry, ExclusionLayout } from "../catalog/exclusion-entries.ts";
 import type { Index } from "../catalog/relation.ts";
 import type { PlanContext } from "../query/query-plan.ts";
+import { concurrentUpdate } from "../sql-error.ts";
 import { tableRange } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { StoredRow } from "../storage/statement-reads.ts";
@@ -184,10 +185,29 @@ async function checkIndex(checks: readonly [KeyCheck, ...KeyCheck[]], context: E
     ).values(),
   ];
   const stored = await context.statement(true).get(keys);
-  await check(
-    keys.flatMap((key, i): StoredRow[] => (stored[i] === undefined ? [] : [[key, stored[i]]])),
-    true,
-  );
+  const added = keys.flatMap((key, i): StoredRow[] => (stored[i] === undefined ? [] : [[key, stored[i]]]));
+  const removed = layout.isSorted ? keys.filter((_, i) => stored[i] === undefined) : [];
+  await check([...added, ...(await successorsOf(removed, layout, context))], true);
+}
+
+/** The next entry in the group of each key. A trigger may have added it, and compared it only with the removed one. */
+async function successorsOf(
+  keys: readonly Uint8Array[],
+  layout: ExclusionLayout,
+  context: ExclusionContext,
+): Promise<readonly StoredRow[]> {
+  const found: StoredRow[] = [];
+  const { to } = tableRange(layout.storage);
+  for (let at = 0; at < keys.length; at += BATCH_ENTRIES) {
+    const ranges = keys.slice(at, at + BATCH_ENTRIES).map((from) => ({ from, to }));
+    const next = await firstOfEach(context.statement(true), ranges, false);
+    for (const [i, { from }] of ranges.entries()) {
+      const row = next[i];
+      if (row !== undefined && compareBytes(layout.groupOf(layout.decode(...row).values), from) < 0) found.push(row);
+    }
+    await context.pause();
+  }
+  return found;
 }
 
 export const isExclusion = ({ exclusionOperators }: Index): boolean => exclusionOperators !== undefined;
@@ -204,9 +224,14 @@ export async function wouldConflict(index: Index, entry: ExclusionEntry, executi
     layout: new ExclusionLayout(index, environment.types),
     environment,
     counts: () => true,
-    statement: () => session.latestStatement(),
+    statement: () => session.newStatement(true),
     pause: () => session.spend(1),
   };
   await lockGroups(search, [entry]);
-  return (await findConflict(search, [entry], false)) !== undefined;
+  const found = await findConflict(search, [entry], false);
+  if (found === undefined) return false;
+  // A transaction with a fixed snapshot must not skip a row because of one that it cannot see.
+  const [visible] = await session.newStatement(false).get([found.other[0]]);
+  if (visible === undefined) throw concurrentUpdate();
+  return true;
 }

@@ -157,9 +157,9 @@ export class StatementChanges implements ChangeSession {
     return await this.#inner.runInside(sql, parameters, types, block, catalog);
   }
 
-  latestStatement(): ReturnType<ChangeSession["latestStatement"]> {
+  newStatement(isLatest: boolean): ReturnType<ChangeSession["newStatement"]> {
     const { block } = this.#scope;
-    return block.transaction.statement(block.level !== "read-committed");
+    return block.transaction.statement(isLatest && block.level !== "read-committed");
   }
 
   get runLatest(): ChangeSession["runLatest"] {
