@@ -1,5 +1,6 @@
 /** Resolves the declared types of PL/pgSQL variables and of parameters, including %TYPE and %ROWTYPE. */
 import type { TypeName } from "@pgsql/types";
+import { withDeclaredCollation } from "../../catalog/collations.ts";
 import { isOutput, RECORD_TYPE, type Routine, TRIGGER_TYPE, VOID_TYPE } from "../../catalog/routine.ts";
 import { SqlError } from "../../sql-error.ts";
 import { namesOf } from "../../syntax/node-tag.ts";
@@ -7,10 +8,12 @@ import { compilationContext, parseBody } from "../../syntax/plpgsql/parse-body.t
 import { parseTypeName, shifted, TYPE_PREFIX } from "../../syntax/plpgsql/sql-text.ts";
 import { positionAt } from "../../syntax/plpgsql/tokens.ts";
 import { type Body, findVariable, type Variable } from "../../syntax/plpgsql/tree.ts";
+import { hasIcuOrder } from "../../values/collation.ts";
 import type { CompositeField } from "../../values/record-type.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { RoutineCall } from "../routine-call.ts";
 import type { Binding } from "./binding.ts";
+import { collationFor, parameterType } from "./collations.ts";
 import { fieldsOfType } from "./routine-variables.ts";
 import { findType, typeOf } from "./type-names.ts";
 
@@ -65,13 +68,19 @@ export function variableTypes(
     if (declared.names.length > 1) return columnType(binding, declared.names);
     throw new SqlError("42601", `invalid type name "${declared.names.join(".")}%TYPE"`);
   };
+  // Without its own collation, a variable has that of the call's arguments.
+  const ofCall = call.parameterTypes.find(hasIcuOrder)?.collationUse;
+  const collated = ({ collation }: Variable, type: SqlType): SqlType =>
+    collation === undefined
+      ? parameterType(type, ofCall)
+      : withDeclaredCollation(binding.catalog, type, collationFor(binding, collation, type));
   for (const variable of variables) {
     try {
       const resolved = resolve(variable);
       const { kind, oid, sqlName } = resolved.type;
       if (variable.type.type === "name" && kind === "pseudo" && oid !== RECORD_TYPE)
         throw new SqlError("0A000", `variable "${variable.name}" has pseudo-type ${sqlName}`);
-      types.push(resolved);
+      types.push({ ...resolved, type: collated(variable, resolved.type) });
     } catch (error) {
       if (!(error instanceof SqlError) || error.position !== undefined) throw error;
       throw error.with({ where: compilationContext(call.name, variable.line) });

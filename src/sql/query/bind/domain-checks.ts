@@ -45,7 +45,10 @@ function violation(binding: Binding, { domain }: Domain, check: StoredExpression
   const node = firstTarget(parseStatements(text)[0]?.node) as Node; // DDL has stored an expression
   // As in PostgreSQL 15, VALUE has the collation of the base type, not that of the domain.
   const dataType = requireType(binding.catalog.types, domain.base);
-  const expression = { ...relabeled(value, dataType, domain.typmod), dataType };
+  const expression: Expression =
+    value.dataType.collationUse === undefined
+      ? relabeled(value, dataType, domain.typmod)
+      : { type: "relabel", argument: value, dataType, typmod: domain.typmod };
   const scope = new NameScope(undefined);
   scope.tables = [{ name: undefined, columns: [{ name: "value", expression }], hasPlainColumns: true }];
   scope.clause = "check constraints";

@@ -5,6 +5,7 @@
 import type { CommonTableExpr, Node, SelectStmt, WithClause } from "@pgsql/types";
 import { notSupported, type SqlError } from "../../sql-error.ts";
 import { as, namesOf } from "../../syntax/node-tag.ts";
+import { hasIcuOrder } from "../../values/collation.ts";
 import type { Cte, QueryNode, Variable, WithChange } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding, BoundQuery } from "./binding.ts";
@@ -138,6 +139,16 @@ function bindRecursive(binding: Binding, scope: NameScope, node: CommonTableExpr
     const at = expressionsOf(start)[changed]?.location;
     throw binding.error("42804", `recursive query "${name}" column ${changed + 1} has ${types}`, at, {
       hint: "Cast the output of the non-recursive term to the correct type.",
+    });
+  }
+  for (const [i, { type }] of columns.entries()) {
+    const types = [start.columns[i]?.type ?? type, type];
+    const [before, after] = types.map(({ collationUse }) => collationUse?.collation.name ?? "default");
+    if (before === after || !types.some(hasIcuOrder)) continue;
+    const collations = `collation "${before}" in non-recursive term but collation "${after}" overall`;
+    const at = expressionsOf(start)[i]?.location;
+    throw binding.error("42P21", `recursive query "${name}" column ${i + 1} has ${collations}`, at, {
+      hint: "Use the COLLATE clause to set the collation of the non-recursive term.",
     });
   }
   return {

@@ -1,5 +1,5 @@
 /** The parts of the PL/pgSQL parser below statements: scopes, declarations, targets and embedded SQL. */
-import { notSupported, type SqlError } from "../../sql-error.ts";
+import { type SqlError } from "../../sql-error.ts";
 import { isName, isOneOf, type Token, Tokens } from "./tokens.ts";
 import {
   type DeclaredType,
@@ -163,15 +163,14 @@ export class Reader extends Tokens {
   #variable({ value: name, line }: Token): Variable {
     const isConstant = this.skip("constant");
     const type = this.#type(";", "collate", "not", "=", ":=", "default");
-    if (this.skip("collate") && !["default", "C", "POSIX", "ucs_basic"].includes(this.names().at(-1) ?? ""))
-      throw notSupported("a variable with a collation");
+    const collation = this.skip("collate") ? this.names() : undefined;
     const not = this.peek();
     const isNotNull = this.skip("not");
     if (isNotNull) this.expect("null");
     const initial = this.skip("=", ":=", "default") ? this.expression(";") : undefined;
     if (isNotNull && initial === undefined)
       throw this.error("22004", `variable "${name}" must have a default value, since it's declared NOT NULL`, not);
-    return this.declare({ name, type, isConstant, isNotNull, default: initial }, line);
+    return this.declare({ name, type, collation, isConstant, isNotNull, default: initial }, line);
   }
 
   #type(...ends: readonly string[]): DeclaredType {

@@ -8,6 +8,7 @@ export interface Variable {
   readonly slot: number;
   readonly line: number;
   readonly type: DeclaredType;
+  readonly collation?: readonly string[] | undefined;
   readonly isConstant?: boolean;
   readonly isNotNull?: boolean;
   readonly default?: SqlText | undefined;

@@ -1,0 +1,71 @@
+/**
+ * An ICU collation gives the same results on every execution path (collation/never-ignored). The reference is a table
+ * of integers whose order is that of the strings, and which differs from the order of their bytes.
+ */
+import { expect, it } from "vitest";
+import type { SqlServerOptions } from "../contract/sql-server-options.ts";
+import type { ExecutionPath } from "./testing/execution-paths.ts";
+import { eightTablets, MemoryServer, withBatchesOf } from "./testing/memory-server.ts";
+
+const SETUP = `
+  create collation numbers (provider = icu, locale = 'en-u-kn');
+  create domain number_text as text collate numbers;
+  create table reference (id int primary key, v int);
+  insert into reference select i, nullif(i * 37 % 150, 7) from generate_series(1, 200) i;
+  create table plain (id int primary key, v text collate numbers);
+  create table indexed (id int, v varchar(9) collate numbers, unique (v, id));
+  create table of_domain (id int primary key, v number_text);
+  create index on of_domain (v desc);
+  create table parted (id int, v text collate numbers) partition by list (v);
+  create table listed partition of parted for values in ('9', '100', '30');
+  create table others partition of parted default;
+  create table bytewise (id int, v text) partition by range (v);
+  create table low partition of bytewise for values from (minvalue) to ('5');
+  create table high partition of bytewise default;
+  create index on bytewise (v);
+  create view relabeled as select id, v collate numbers as v from bytewise;
+  ${["plain", "indexed", "of_domain", "parted", "bytewise"].map((name) => `insert into ${name} table reference`).join(";")}`;
+
+const QUERIES = [
+  "select id from $t where v < '25' order by id",
+  "select count(*), min(v), max(v) from $t where v between '9' and '110'",
+  "select count(*) from $t where not (v >= '25') or v > all ('{99,120}')",
+  "select count(*) from $t where (v, id) > ('98', 0)",
+  "select min(v) from $t where v > '8'",
+  "select max(v) from $t",
+  "select id % 3, min(v), max(v) from $t group by 1 order by 1",
+  "select v, id from $t order by v, id",
+  "select v from $t order by v desc limit 5 offset 1",
+  "select v from $t where v in ('9', '100', '30') order by v",
+  "select distinct v from $t order by v limit 12",
+  "select distinct on (v) v, id from $t order by v, id",
+  "select v, count(*) from $t group by v having v < '12' order by v",
+  "select array_agg(distinct v), array_agg(v order by v desc) from $t",
+  "select percentile_disc(0.5) within group (order by v), mode() within group (order by v) from $t where id < 20",
+  "select rank() over (order by v), max(v) over (order by id rows 3 preceding) from $t order by id",
+  "select greatest(v, '50'), least(v, '50') from $t order by id",
+  "select count(*) from $t a join $t b on a.v < b.v where a.id < 9",
+  "select (select min(b.v) from $t b where b.v > a.v) from $t a where id < 9 order by id",
+  "select v from $t union select '1000' order by 1",
+  "with w as materialized (select v from $t) select max(v) from w",
+  "select array[v] from $t where array[v] < '{20}' order by 1",
+];
+
+const variants: Readonly<Record<string, readonly [string, ExecutionPath, Partial<SqlServerOptions>?]>> = {
+  "in generated loops": ["set althing.generated_loops = on", "short"],
+  "in query threads, with statistics": ["analyze", "threads"],
+  "in small batches, with temporary files": ["set work_mem = 64", "general", withBatchesOf(7)],
+};
+
+it.each(Object.entries(variants))("%s", async (_, [prepare, path, options]) => {
+  const server = new MemoryServer(eightTablets);
+  const session = await server.connect(server.newServer(2, options, path));
+  expect((await session.run(SETUP)).at(-1)).toBe("INSERT 0 200");
+  await session.run(prepare);
+  for (const query of QUERIES) {
+    const expected = await session.rows(query.replaceAll("$t", "reference"));
+    expect(expected, query).toBeInstanceOf(Array);
+    for (const table of ["plain", "indexed", "of_domain", "parted", "relabeled"])
+      expect.soft(await session.rows(query.replaceAll("$t", table)), `${table}: ${query}`).toEqual(expected);
+  }
+});
