@@ -11,11 +11,11 @@ const TRANSLITERATIONS = [
   "ae:æ b:ƀƃɓ c:ƈȼ d:ðđƌɖɗ e:ɇɛ f:ƒ g:ǥɠ h:ħ hv:ƕ i:ıɨ j:ȷɉ k:ƙ l:ŀłƚ n:ŋƞɲ 'n:ŉ o:ø oe:œ oi:ƣ p:ƥ q:ĸ r:ɍ ss:ß",
   "t:ŧƫƭʈ th:þ u:ʉ v:ʋ y:ƴɏ z:ƶȥ",
   "!:¡ ?:¿ (C):© (R):® (P):℗ +/-:± *:×⁎ /:÷∕ <<:«≪《 >>:»≫》 <:‹˂〈 >:›˃〉 -:\u00ad‐‑‒–—―− ||:‖∥ |:∣ ^:˄ˆ ~:˜",
-  `':‘’‛′ʹʻʼʽˈ ":“”‟″ʺ ,:‚、 ,,:„ .:。 [:⁅〔 ]:⁆〕 °C:℃ °F:℉ Rs:₹ TL:₺`,
+  `':‘’‛′ʹʻʼʽˈ ":“”‟″ʺ ,:‚、 ,,:„ .:。 [:⁅〔 ]:⁆〕 °C:℃ °F:℉ Rs:₹ TL:₺ +:˖ -:˗`,
 ].join(" ");
 
 /** Those whose compatibility decomposition is used: fractions, digraphs, numerals, ligatures, full-width forms. */
-const COMPATIBLE = /[¼-¾Ĳ-ǳ․-…‼⁄⁇-⁉℀-℟℡-ℨℬ-↉⑴-⒵ﬀ-ﬆ！-～]/;
+const COMPATIBLE = /[¼-¾Ĳ-ǳ․-…‼⁄⁇-⁉℀-℟℡℣-ℨℬ-↉⑴-⒵⩴-⩶ﬀ-ﬆ︐-︲︵-﹈﹐-﹫！-～]/;
 
 /** Combining accents are removed. */
 const COMBINING = /[\u0300-\u0362\u20dd-\u20e0\u20e2-\u20e4]/;
