@@ -66,6 +66,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     { name: "network addresses", sql: "select '10.0.0.1'::inet", cockroachdb: yes },
     { name: "ranges", sql: "select '[1,5)'::int4range", cockroachdb: no },
     { name: "domains", sql: "create domain positive as int check (value > 0)", cockroachdb: no },
+    { name: "ICU collations", sql: `select 'a' < 'B' collate "en-x-icu"` },
     { name: "text search", sql: "select to_tsvector('a cat') @@ to_tsquery('cat')", cockroachdb: yes },
   ],
   Queries: [
@@ -245,6 +246,10 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
       name: "GIN indexes",
       sql: "create index on people using gin (to_tsvector('simple', name))",
       cockroachdb: yes,
+    },
+    {
+      name: "EXCLUDE constraints",
+      sql: "create table bookings (during int4range, exclude using gist (during with &&))",
     },
     { name: "temporary tables, views and sequences", sql: "create temporary table x (id serial) on commit drop" },
     {
