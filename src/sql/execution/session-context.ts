@@ -125,7 +125,7 @@ export interface SessionContext {
 
   preparedStatement(name: string): Prepared;
   /** 25P02 if the transaction has failed and the statement does not end it. */
-  checkNotFailed(statement: ParsedStatement): void;
+  checkNotFailed(statement: ParsedStatement | undefined): void;
   /** Throws 57014 after a cancel request or a timeout. Called periodically during long work. */
   check(): void;
   /** Waits for another process. The signal aborts at a cancel request, at the timeout, and when the session closes. */

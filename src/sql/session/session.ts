@@ -1,10 +1,10 @@
 /**
  * One session. It executes its client's calls sequentially.
  * Owns    the transaction block, prepared statements, portals, settings.
- * Leaves  running a statement to `statement-runner.ts`, utility statements to `utility.ts`, and simple queries to
- *         `simple-queries.ts`.
- * Source  section 55.2 of PostgreSQL's documentation (message flow); exec_simple_query(), exec_bind_message() and
- *         related functions in src/backend/tcop/postgres.c, for the order of checks and the messages.
+ * Leaves  running a statement to `statement-runner.ts`, utility statements to `utility.ts`, simple queries to
+ *         `simple-queries.ts`, and the checks of Parse and Bind to `extended-query.ts`.
+ * Source  section 55.2 of PostgreSQL's documentation (message flow); exec_simple_query() and related functions in
+ *         src/backend/tcop/postgres.c, for the order of checks and the messages.
  */
 
 import { isCoreError } from "../../base/errors.ts";
@@ -33,24 +33,20 @@ import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { AdvisoryLocks } from "../services/advisory-locks.ts";
 import { SqlError, transactionFailed } from "../sql-error.ts";
 import type { Cursor } from "../state/cursor.ts";
-import { inMemoryRows, Portal, type Prepared, type RowGuard, type StatementRun } from "../state/portal.ts";
+import type { Portal, Prepared, RowGuard, StatementRun } from "../state/portal.ts";
 import { reportedSettings, SessionSettings } from "../state/settings.ts";
 import { endsFailure, type TransactionBlock } from "../state/transaction-block.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import { storageError } from "../storage/storage-errors.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
-import { PreparedStatements, portalBytes, refreshParameters, storePrepared } from "../utility/prepared-statements.ts";
-import { describe, resultColumnsOf, runUtility } from "../utility/utility.ts";
-import { isLongRow } from "../values/long-output.ts";
+import { PreparedStatements, refreshParameters, storePrepared } from "../utility/prepared-statements.ts";
+import { runUtility } from "../utility/utility.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { parseText } from "./parse-text.ts";
+import { bindPortal, isChargedPortal, portalColumns, prepareStatement, resumePortal } from "./extended-query.ts";
 import { SimpleQueries } from "./simple-queries.ts";
 import { type DirectStatement, StatementRunner } from "./statement-runner.ts";
-
-/** The unnamed portal is charged only if its parameters are larger. Each of them counts as at least 64 bytes. */
-const FREE_PARAMETER_BYTES = 64 * 1024;
 
 /** The state of a guarded call: its timeout, and the planning step count at its start. */
 interface Watch {
@@ -353,17 +349,7 @@ export class Session implements SqlSession, SessionContext {
     parameterTypes: readonly number[],
     usesCachedCatalog = false,
   ): Promise<StatementDescription> {
-    return await this.#call(async () => {
-      if (name === "") this.prepared.delete(""); // if Parse fails, Bind must not find the previous statement
-      const statements = await parseText(this, text, name === "");
-      const { count } = statements;
-      if (count > 1) throw new SqlError("42601", "cannot insert multiple commands into a prepared statement");
-      const statement = count === 0 ? undefined : statements.at(0);
-      this.checkNotFailed(statement);
-      const description = await describe(this, statement, parameterTypes, usesCachedCatalog);
-      storePrepared(this, { name, text, statement, parameterTypes, description });
-      return description;
-    });
+    return await this.#call(() => prepareStatement(this, { name, text, parameterTypes }, usesCachedCatalog));
   }
 
   prepareCached(text: string, parameterTypes: readonly number[]): StatementDescription | undefined {
@@ -399,28 +385,9 @@ export class Session implements SqlSession, SessionContext {
     formats?: readonly number[],
   ): Promise<void> | undefined {
     const before = this.portals.get(portal);
-    // Decoding the parameters has already counted the long ones, unless it has paused.
-    const isCharged =
-      portal !== "" || this.budget.stepBytes + 64 * parameters.length > FREE_PARAMETER_BYTES || isLongRow(parameters);
-    this.#callSync(() => {
-      const prepared = this.preparedStatement(statement);
-      const { length } = prepared.description.parameterTypes;
-      if (parameters.length !== length) {
-        const message = `bind message supplies ${parameters.length} parameters, but prepared statement "${statement}" requires ${length}`;
-        throw new SqlError("08P01", message);
-      }
-      if (prepared.statement === undefined && this.#block?.isFailed === true) throw transactionFailed();
-      this.checkNotFailed(prepared.statement);
-      if (portal !== "" && this.portals.has(portal)) throw new SqlError("42P03", `cursor "${portal}" already exists`);
-      const bound = Portal.bound(portal, prepared, parameters);
-      if (formats !== undefined) bound.formats = formats;
-      if (isCharged) {
-        const bytes = portalBytes(bound, prepared);
-        this.budget.hold(bytes);
-        bound.onClose = () => this.budget.release(bytes);
-      }
-      this.portals.set(portal, bound);
-    });
+    const message = { portal, statement, parameters, formats };
+    const isCharged = isChargedPortal(this, message);
+    this.#callSync(() => bindPortal(this, message, isCharged));
     return before === undefined || before.isDone ? undefined : Promise.resolve(this.#call(() => before.close()));
   }
 
@@ -429,14 +396,7 @@ export class Session implements SqlSession, SessionContext {
   }
 
   describePortal(name: string): readonly ResultColumn[] | undefined {
-    return this.#callSync(() => {
-      const { isStarted, prepared, columns } = this.portal(name);
-      const node = isStarted ? undefined : prepared?.statement?.node;
-      // The columns of FETCH and EXECUTE depend on what their name refers to now.
-      return node !== undefined && ("FetchStmt" in node || "ExecuteStmt" in node)
-        ? resultColumnsOf(this, node)
-        : columns;
-    });
+    return this.#callSync(() => portalColumns(this, this.portal(name)));
   }
 
   portal(name: string): Portal {
@@ -455,7 +415,7 @@ export class Session implements SqlSession, SessionContext {
     let result: SqlResult;
     try {
       let portal = this.portal(name);
-      if (portal.isStarted) portal = yield* awaited(this.#resume(portal, rowsMax));
+      if (portal.isStarted) portal = yield* awaited(resumePortal(this, portal, rowsMax));
       else {
         const { prepared, parameters } = portal;
         if (prepared?.statement === undefined) return { type: "empty" };
@@ -486,17 +446,6 @@ export class Session implements SqlSession, SessionContext {
     this.#isRunning = result.type !== "rows" || result.all === undefined;
     this.#idleTimer?.cancel();
     return result;
-  }
-
-  /** Execute for a portal that has run before, or for a cursor, which keeps its own position. */
-  async #resume(portal: Portal, rowsMax: number): Promise<Portal> {
-    if (portal.prepared === undefined && this.#block?.isFailed === true) throw transactionFailed();
-    this.checkNotFailed(portal.prepared?.statement);
-    portal.checkResumable();
-    const cursor = this.cursors.get(portal.name);
-    if (cursor === undefined) return portal;
-    const rows = inMemoryRows(await cursor.fetch("forward", rowsMax === 0 ? Number.POSITIVE_INFINITY : rowsMax));
-    return new Portal("", { type: "rows", columns: cursor.columns, rows, tag: "SELECT" }, { isHeld: false });
   }
 
   async closeStatement(name: string): Promise<void> {
