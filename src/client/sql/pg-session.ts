@@ -29,11 +29,12 @@ export interface PgSessionOptions {
 }
 
 /** An ErrorResponse or NoticeResponse, as `pg` parses it. */
-type ServerMessage = Omit<SqlErrorFields, "position"> & {
+type ServerMessage = Omit<SqlErrorFields, "position" | "internalPosition"> & {
   readonly severity?: string | undefined;
   readonly code?: string | undefined;
   readonly message?: string | undefined;
   readonly position?: string | undefined;
+  readonly internalPosition?: string | undefined;
 };
 
 /** Members of `pg` that its type declarations omit. */
@@ -215,7 +216,9 @@ function addStartupParameter(client: Driver, name: string, value: string): void 
 function sqlErrorOf(error: ServerMessage): SqlError {
   const { code = "XX000", message = "", detail, hint, where, schema, table, column, dataType, constraint } = error;
   const position = error.position === undefined ? undefined : Number(error.position);
-  const fields = { detail, hint, position, where, schema, table, column, dataType, constraint };
+  const internalPosition = error.internalPosition === undefined ? undefined : Number(error.internalPosition);
+  const internal = { internalQuery: error.internalQuery, internalPosition };
+  const fields = { detail, hint, position, ...internal, where, schema, table, column, dataType, constraint };
   return new SqlError(code, message, Object.fromEntries(Object.entries(fields).filter(([, v]) => v !== undefined)));
 }
 

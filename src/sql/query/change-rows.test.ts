@@ -60,7 +60,7 @@ describe("ChangeBinding", () => {
     expect(await database.memory.get([key])).toEqual([stored]);
     expect(first.slice(2, 4)).toEqual([1, "a"]);
     expect(first[update.assignedAt]).toMatchObject({ coefficient: 20n, scale: 1 });
-    expect(update.returning?.columns.map(({ name }) => name)).toEqual(["id", "name", "other", "?column?"]);
+    expect(update.returning?.columns?.map(({ name }) => name)).toEqual(["id", "name", "other", "?column?"]);
     expect((await update.returning?.evaluate(first, execution()))?.slice(0, 3)).toEqual([1, "a", "one"]);
   });
 
