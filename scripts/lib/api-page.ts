@@ -5,7 +5,7 @@
  * TypeScript 7 marks this API as unstable; `package.json` pins the version.
  */
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import {
   API,
   type Checker,
@@ -124,7 +124,7 @@ const hasTypeName = (symbol: TsSymbol | undefined): boolean =>
   ((symbol?.flags ?? 0) & (SymbolFlags.Class | SymbolFlags.Interface | SymbolFlags.TypeAlias)) !== 0;
 
 const isOurs = (symbol: TsSymbol | undefined): boolean =>
-  symbol?.declarations.some(({ path }) => !path.slice(root.length).includes("node_modules/")) === true;
+  symbol?.declarations.some(({ path }) => !relative(root, path).includes("node_modules")) === true;
 
 /** Compares by code units, so the page does not depend on the locale. */
 const compare = (a: string, b: string): number => (a < b ? -1 : Number(a > b));

@@ -5,7 +5,7 @@
  *
  * TypeScript 7 marks this API as unstable; `package.json` pins the version.
  */
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import {
   API,
   type Checker,
@@ -114,4 +114,4 @@ class Walk {
 }
 
 const isOurs = (symbol: TsSymbol | undefined): boolean =>
-  symbol?.declarations.some(({ path }) => !path.slice(root.length).includes("node_modules/")) === true;
+  symbol?.declarations.some(({ path }) => !relative(root, path).includes("node_modules")) === true;
