@@ -40,7 +40,9 @@ export const largeStatementMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "sql-session/safe-retry",
     test: largeWrites,
-    edits: [{ file: "src/sql/storage/write-set.ts", find: "this.#start = written;", replace: "" }],
+    edits: [
+      { file: "src/sql/storage/write-set.ts", find: "this.#start = written;\n    return at;", replace: "return at;" },
+    ],
     why: "a retried statement finds the rows of its first attempt",
   },
   {

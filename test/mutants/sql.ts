@@ -259,7 +259,7 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/catalog/catalog-change.ts",
-        find: "await this.#lock(this.statement, key);",
+        find: "await this.#requireLock()(this.statement, key);",
         replace: "await this.statement.get([key]);",
       },
     ],
