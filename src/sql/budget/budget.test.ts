@@ -41,6 +41,8 @@ describe("sql-budget/time-slice, sql-budget/step-timeout: a statement pauses bet
       `SELECT rank() OVER (ORDER BY ${slow("g")}) FROM ${series}`,
       `SELECT lag(${slow("g")}) OVER () FROM ${series}`,
       `SELECT string_to_table(${slow("g")}, ',') FROM ${series}`,
+      // jsonpath/charged
+      `SELECT jsonb_path_exists(('['||repeat('[', 30)||g||repeat(']', 31))::jsonb, 'strict $.**.**.** ? (@ == 0)') FROM ${series}`,
       `SELECT g FROM ${series} WHERE ${slow("g")} IN (SELECT s FROM t)`,
       `SELECT g FROM t WHERE s = ANY (SELECT ${slow("g")} FROM ${series})`,
       `SELECT g FROM ${series} WHERE -g = ANY (array_fill(g, ARRAY[200000]))`,
