@@ -1,6 +1,6 @@
 /**
- * The tables and views of `pg_catalog` and `information_schema`, with the OIDs and columns of PostgreSQL 15. The list is
- * parsed on first use. `system/` computes their rows.
+ * The tables and views of `pg_catalog` and `information_schema`, with the OIDs and columns of PostgreSQL 15. The list
+ * is parsed on first use. `system/` computes their rows.
  */
 import type { Oid } from "./relation.ts";
 import { informationSchema, pgCatalog } from "./system-list.ts";

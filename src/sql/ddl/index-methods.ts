@@ -1,6 +1,7 @@
 /**
  * Validates the access method of an index and the operator classes of its parts.
- * Source  PostgreSQL 15, DefineIndex() and ResolveOpClass() in src/backend/commands/indexcmds.c, for rules and messages.
+ * Source  PostgreSQL 15, DefineIndex() and ResolveOpClass() in src/backend/commands/indexcmds.c, for rules and
+ *         messages.
  */
 import type { IndexElem } from "@pgsql/types";
 import { findExtension, visibleExtensions } from "../catalog/extensions.ts";

@@ -14,7 +14,7 @@ import { type DdlContext, nameOfRange } from "./ddl-context.ts";
 import { columnNameOf, columnNames, distinctNames, uniqueName } from "./object-names.ts";
 import { rewritten } from "./stored-names.ts";
 
-/** Bits of TableLikeOption in parsenodes.h. Column compression does not exist, and extended statistics are not copied. */
+/** Bits of TableLikeOption in parsenodes.h. There is no column compression; extended statistics are not copied. */
 const bits = { comments: 1, constraints: 4, defaults: 8, generated: 16, identity: 32, indexes: 64, storage: 256 };
 
 export class LikeTable {

@@ -36,7 +36,7 @@ import { truncate } from "./truncate.ts";
 import { alterEnum, createComposite, createEnum, createSchema } from "./types.ts";
 import { createView } from "./views.ts";
 
-/** The name of a statement in error messages, with `%` for the kind of object, and the function that returns its tag. */
+/** The name of a statement in error messages, with `%` for the kind of object, and a function for its tag. */
 type DdlStatement<T> = readonly [name: string, run: (ddl: DdlContext, statement: T) => Promise<string> | string];
 
 type DdlStatements = { readonly [N in Node as keyof N]?: DdlStatement<N[keyof N]> };

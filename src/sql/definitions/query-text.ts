@@ -229,7 +229,7 @@ const lockKeywords: Readonly<Record<string, string>> = {
   LCS_FORUPDATE: " FOR UPDATE",
 };
 
-/** The FROM items of one query. Each gets a name that no enclosing query uses, so that all references are unambiguous. */
+/** The FROM items of one query. Each gets a name that no enclosing query uses, so references are unambiguous. */
 class FromClause {
   readonly #p: Printer;
   readonly #items: readonly Node[];

@@ -184,7 +184,7 @@ export class ChangeWork {
     return this.#referencesTo(table).length > 0;
   }
 
-  /** `movedTo`: the row continues in another partition. For foreign keys to the partitioned table, that is an update. */
+  /** `movedTo`: the row moves to another partition. For foreign keys to the partitioned table, that is an update. */
   recordDelete(table: Table, values: SqlRow, movedTo?: SqlRow): void {
     for (const { child, reference } of this.#referencesTo(table)) {
       const from = columnValues(table, reference.parentColumns, values);

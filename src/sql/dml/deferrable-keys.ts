@@ -39,7 +39,7 @@ export interface KeyContext {
 
 type ValuesCheck = KeyCheck & { readonly values: Uint8Array };
 
-/** Fails with 23505, or with 23P01 for an EXCLUDE constraint. Waits for transactions that add or remove the same values. */
+/** Fails with 23505, or with 23P01 for EXCLUDE. Waits for transactions that add or remove the same values. */
 export async function checkKeys(checks: readonly KeyCheck[], context: KeyContext): Promise<void> {
   for await (const chunk of chunksOf(checks, context.plan.catalog.types)) {
     const keys = chunk.filter(({ index }) => !isExclusion(index));

@@ -116,7 +116,9 @@ export class TriggerEvents {
     }
   }
 
-  /** Leaves the statement-level triggers of an operation to `next` if that continues it, as a cascade in one table does. */
+  /**
+   * Leaves the statement-level triggers of an operation to `next` if that continues it, as a cascade in one table does.
+   */
   postponeTo(next: TriggerEvents): void {
     for (const [key, own] of this.#statements) {
       const later = next.#statements.get(key);

@@ -3,7 +3,8 @@
  * Source  PostgreSQL 15, CheckTableNotInUse() in src/backend/commands/tablecmds.c, for the message.
  *
  * trigger/table-unchanged. A table keeps its columns, indexes and constraints while a statement changes it or fires its
- *     triggers. That statement would otherwise write rows without their entries in a new index, or into dropped storage.
+ *     triggers. That statement would otherwise write rows without their entries in a new index, or into dropped
+ *     storage.
  */
 import type { Catalog } from "../catalog/catalog.ts";
 import { descendantsOf } from "../catalog/partitions.ts";

@@ -24,7 +24,8 @@ export const isStructured = (type: SqlType): boolean =>
 
 /** The JSON text of a value whose type has a cast to json, such as hstore. */
 const castToJson = (value: SqlValue, { casts }: SqlType, environment: SqlEnvironment): string | undefined =>
-  casts?.find(({ to }) => to === jsonType.oid)?.convert?.(environment, value, -1, true) as string | undefined; // json is text
+  // A json value is a string.
+  casts?.find(({ to }) => to === jsonType.oid)?.convert?.(environment, value, -1, true) as string | undefined;
 
 /** The text of a value that becomes a JSON string. Undefined for values that have another JSON form. */
 function stringOf(value: SqlValue, type: SqlType, environment: SqlEnvironment): string | undefined {

@@ -12,7 +12,9 @@ import { rowExpression } from "./row-expressions.ts";
 /** Fails with 42501. The row has the columns of the table. */
 export type PolicyCheck = (row: SqlRow, execution: Execution) => MaybePromise<void>;
 
-/** `new`: a row that is written. `conflict` and `merge`: the stored row that ON CONFLICT or MERGE is about to change. */
+/**
+ * `new`: a row that is written. `conflict` and `merge`: the stored row that ON CONFLICT or MERGE is about to change.
+ */
 export type CheckedRow = "new" | "conflict" | "merge";
 
 /** Undefined: no policy restricts the role. */

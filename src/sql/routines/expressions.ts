@@ -148,7 +148,9 @@ export class ExpressionSite {
     );
   }
 
-  /** `nextval` or a stable function has found that the catalog has changed. A stable routine leaves that to its caller. */
+  /**
+   * `nextval` or a stable function has found that the catalog has changed. A stable routine leaves that to its caller.
+   */
   async #retry<T>(frame: Frame, error: unknown, again: () => MaybePromise<T>): Promise<T> {
     if (!(error instanceof CatalogOutdated) || frame.options.isReadOnly) throw error;
     const { session } = frame.stack;

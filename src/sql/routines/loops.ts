@@ -138,7 +138,8 @@ export function compileLoop(typed: TypedBody, kind: LoopKind, loop: Loop): Step 
     }
     case "cursor": {
       const assignArguments = compileArguments(typed, kind.cursor, kind.args);
-      const commandOf = compileCommand(typed, { type: "static", sql: kind.cursor.cursor?.query as SqlText }); // it is bound
+      // The cursor is bound, so it has a query.
+      const commandOf = compileCommand(typed, { type: "static", sql: kind.cursor.cursor?.query as SqlText });
       return overRows(typed, [{ variable: kind.record }], loop, function* (frame) {
         yield* assignArguments(frame);
         return yield* openQuery(frame, commandOf);

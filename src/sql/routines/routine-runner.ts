@@ -383,7 +383,8 @@ function planCall(typed: TypedBody, sql: SqlText, source: StatementSource, frame
     source.statement.text,
     binders,
   );
-  const bound = bindProcedureCall(binding, as(source.statement.node, "CallStmt") as CallStmt); // the parser has seen CALL
+  // The parser has seen CALL.
+  const bound = bindProcedureCall(binding, as(source.statement.node, "CallStmt") as CallStmt);
   const parameters = bound.call.routine.parameters.filter(isOutput);
   const stores = bound.outputs.map((node, i) => {
     const target = targetOf(sql, node);

@@ -91,7 +91,8 @@ export function variablesAt(
   const snapshot = { slots: frame.slots.map((value) => (value instanceof SqlRecord ? withoutValues(value) : null)) };
   return {
     text,
-    conflicts: typed.body.conflicts ?? (frame.stack.session.settings.get("plpgsql.variable_conflict") as "error"), // or another choice
+    // The setting accepts only the values of this field.
+    conflicts: typed.body.conflicts ?? (frame.stack.session.settings.get("plpgsql.variable_conflict") as "error"),
     find(binding, names, isOptional) {
       const found = findVariable(visible, names, hasFields);
       if (found === undefined || found.rest.length > 1) return undefined;

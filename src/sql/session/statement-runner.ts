@@ -501,7 +501,9 @@ export class StatementRunner implements StatementServices {
     return await this.runInside(sql, [], [], block, await this.setup.catalog(block));
   }
 
-  /** Runs a nested statement of the engine, without privileges or policies. It sees the outer statement's writes so far. */
+  /**
+   * Runs a nested statement of the engine, without privileges or policies. It sees the outer statement's writes so far.
+   */
   async runInside(
     sql: string,
     parameters: readonly SqlValue[],

@@ -1,4 +1,6 @@
-/** Which operations a view accepts: `pg_relation_is_updatable`, `pg_column_is_updatable`, and for `information_schema`. */
+/**
+ * Which operations a view accepts: `pg_relation_is_updatable`, `pg_column_is_updatable`, and for `information_schema`.
+ */
 import type { Oid } from "../catalog/relation.ts";
 import type { RowOperation } from "../catalog/trigger.ts";
 import type { SessionExecution } from "../execution/session-context.ts";

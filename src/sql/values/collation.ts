@@ -1,5 +1,6 @@
 /**
- * Collations. An expression with a collation has a variant of its type, whose `compare` follows that collation (ADR 127).
+ * Collations. An expression with a collation has a variant of its type, whose `compare` follows that collation (ADR
+ * 127).
  * Source  PostgreSQL 15, section 24.2 of its documentation; Unicode Technical Standard 35, part 5, for the options.
  *
  * collation/deterministic. Strings are equal only if their bytes are; ICU decides only the order of unequal strings. So
@@ -84,7 +85,8 @@ export function icuCollation(id: Collation["id"], name: string, locale: string):
     const order = collator.compare(a, b);
     return order === 0 ? compareText(a, b) : order; // collation/deterministic
   };
-  const language = /^(tr|az|lt|el)\b/i.exec(locale.replace("_", "-"))?.[0] ?? "en"; // these have their own case mappings
+  // these have their own case mappings
+  const language = /^(tr|az|lt|el)\b/i.exec(locale.replace("_", "-"))?.[0] ?? "en";
   const lower = (text: string): string => text.toLocaleLowerCase(language);
   const upper = (text: string): string => text.toLocaleUpperCase(language);
   return { id, name, icu: { compare, lower, upper } };

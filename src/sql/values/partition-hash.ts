@@ -1,5 +1,6 @@
 /**
- * The hash of a partition key. It equals PostgreSQL's, because a dump loads each row into the partition that it came from.
+ * The hash of a partition key. It equals PostgreSQL's, because a dump loads each row into the partition that it came
+ * from.
  * Source  Jenkins 2006, lookup3, with PostgreSQL's initial state, 64-bit seed and rules for each type.
  */
 import { utf8 } from "../../base/bytes.ts";

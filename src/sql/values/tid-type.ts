@@ -1,7 +1,7 @@
 /**
  * `tid`, the type of `ctid`. A value is the key of a row, so it stays the same until the primary key changes. Its text
- * has PostgreSQL's form `(a,b)`: the key as one number, and its length. A block and an offset in PostgreSQL's ranges are
- * also a value, of no row: a zero byte, with which no key begins, and PostgreSQL's six bytes.
+ * has PostgreSQL's form `(a,b)`: the key as one number, and its length. A block and an offset in PostgreSQL's ranges
+ * are also a value, of no row: a zero byte, with which no key begins, and PostgreSQL's six bytes.
  */
 import { concatBytes, hexOf } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";

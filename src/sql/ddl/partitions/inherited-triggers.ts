@@ -35,7 +35,7 @@ interface Original {
   readonly before: Catalog;
 }
 
-/** An existing copy stays as it is unless the original has changed, because it may have been disabled by itself. */
+/** An existing copy is kept unless the original has changed, because it may have been disabled separately. */
 function copyOf({ change }: DdlContext, { model, parent, before }: Original, table: Table): Trigger {
   const known = table.triggers?.find(({ inheritedFrom }) => inheritedFrom === model.oid);
   const previous = before.tableOf(parent.oid)?.triggers?.find(({ oid }) => oid === model.oid);

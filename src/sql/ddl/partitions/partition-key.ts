@@ -88,7 +88,7 @@ export const keyColumnsOf = (ddl: DdlContext, table: Table): readonly number[] =
       : planStoredExpression(ddl.plan, table, expression, { clause: "partition key expressions" }).columns,
   );
 
-/** Each partition enforces a key by itself, so equal keys have to be in the same partition. */
+/** Each partition enforces a key separately, so equal keys have to be in the same partition. */
 export function checkPartitioned(table: Table): void {
   const { partitioning, name } = table;
   if (partitioning === undefined) return;

@@ -1,6 +1,7 @@
 /**
  * GRANT and REVOKE of membership in roles.
- * Source  PostgreSQL 15, section 22.3 of its documentation, for the rules; src/backend/commands/user.c for the messages.
+ * Source  PostgreSQL 15, section 22.3 of its documentation, for the rules; src/backend/commands/user.c for the
+ *         messages.
  */
 import type { GrantRoleStmt, RoleSpec } from "@pgsql/types";
 import type { SqlRole } from "../../../access/sql-roles.ts";

@@ -1,5 +1,6 @@
 /**
- * Text search dictionaries and configurations: the built-in ones, with PostgreSQL's OIDs, and how any of them is applied.
+ * Text search dictionaries and configurations: the built-in ones, with PostgreSQL's OIDs, and how any of them is
+ * applied.
  * Source  PostgreSQL's documentation, "Dictionaries".
  */
 import type { Language } from "../../../ports/kernels.ts";

@@ -1,7 +1,7 @@
 /**
  * Evaluates a tsquery against a document.
- * Source  PostgreSQL's documentation, "Basic Text Matching"; PostgreSQL 15, src/backend/utils/adt/tsvector_op.c, for the
- *         meaning of operators inside a phrase.
+ * Source  PostgreSQL's documentation, "Basic Text Matching"; PostgreSQL 15, src/backend/utils/adt/tsvector_op.c, for
+ *         the meaning of operators inside a phrase.
  */
 import type { Connection, Operand, QueryNode, TsQuery } from "../../values/text-search/query-tree.ts";
 import { type Occurrence, positionOf, type TsVector, weightOf } from "../../values/text-search/tsvector.ts";

@@ -1,6 +1,7 @@
 /**
  * `ts_rank` and `ts_rank_cd`.
- * Source  Clarke, Cormack & Tudhope 2000 (cover density); PostgreSQL 15, src/backend/utils/adt/tsrank.c, for the formulas.
+ * Source  Clarke, Cormack & Tudhope 2000 (cover density); PostgreSQL 15, src/backend/utils/adt/tsrank.c, for the
+ *         formulas.
  *
  * `ts_rank` rounds to single precision wherever PostgreSQL does, so that the results are identical.
  */

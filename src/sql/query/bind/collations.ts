@@ -2,8 +2,9 @@
  * Derives the collation of expressions, and applies it to the operations that order strings.
  * Source  PostgreSQL 15, section 24.2.2 of its documentation.
  *
- * collation/never-ignored. An operation that orders strings follows their collation or fails. A call that follows an ICU
- *     collation has its own name and no origin, so no index, tablet or generated loop takes it for the bytewise one.
+ * collation/never-ignored. An operation that orders strings follows their collation or fails. A call that follows an
+ *     ICU collation has its own name and no origin, so no index, tablet or generated loop takes it for the bytewise
+ *     one.
  */
 import type { CollateClause } from "@pgsql/types";
 import { collationById, findCollation } from "../../catalog/collations.ts";

@@ -35,8 +35,8 @@ export function requireOnColumns(
 }
 
 /**
- * privileges/guarded-columns. `columns` has a variable's id or an expression for each column, and may have more that
- * need the privilege on the whole relation.
+ * `columns` has a variable's id or an expression for each column, and may have more that need the privilege on the
+ * whole relation (privileges/guarded-columns).
  */
 export function guardReads(
   binding: Binding,

@@ -72,7 +72,8 @@ export function policyConditions(
   const dataType = binding.type("bool");
   const args = bound.filter(({ isPermissive }) => isPermissive).map(({ condition }) => condition);
   const [first, second] = args;
-  if (first === undefined) return [{ name: undefined, condition: constantOf(false, dataType) }]; // row-security/default-deny
+  // row-security/default-deny
+  if (first === undefined) return [{ name: undefined, condition: constantOf(false, dataType) }];
   const any: Expression = second === undefined ? first : { type: "or", args, dataType, typmod: -1 };
   return [{ name: undefined, condition: any }, ...bound.filter(({ isPermissive }) => !isPermissive)];
 }

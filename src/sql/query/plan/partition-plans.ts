@@ -69,7 +69,8 @@ function planPartitions(
   if (!isGrouped && plans.some(hasStates))
     plans = leaves.map((leaf) => planLeaf(planner, node, leaf, pushed, { ...each, grouping: undefined }));
   const variables = isGrouped ? [...own, states] : own;
-  const inputs = new Map(leaves.map((leaf, i) => [leaf, planner.ordered((plans[i] as Planned).operator, variables)])); // one for each
+  // `plans` has one element for each leaf.
+  const inputs = new Map(leaves.map((leaf, i) => [leaf, planner.ordered((plans[i] as Planned).operator, variables)]));
   const chosen = (runtime: Runtime): readonly Operator[] => choose(runtime).flatMap((leaf) => inputs.get(leaf) ?? []);
   const all = [...inputs.values()];
   const isOrdered = above === undefined && plans.every((plan) => plan.isOrdered);
