@@ -16,18 +16,25 @@ import {
   type SqlRole,
   type SqlRoleStore,
 } from "./sql-roles.ts";
-import type { StoredUsers } from "./stored-users.ts";
+import type { StoredRoles } from "./stored-roles.ts";
 import { accessKeyRow, encodeUser, ROLE_PREFIX, USER_PREFIX, type UserRecord, userRow } from "./user-rows.ts";
 
+/** The part of `StoredUsers` that this view reads. */
+interface UserRecords {
+  readonly roles: StoredRoles;
+  record(name: string): UserRecord | undefined;
+  refresh(): Promise<void>;
+}
+
 export class StoredSqlRoles implements SqlRoleStore {
-  readonly #users: Pick<StoredUsers, "record" | "roles" | "refresh">;
+  readonly #users: UserRecords;
   readonly #directory: Directory;
   readonly #random: Random;
   readonly #roles = new WeakMap<UserRecord, SqlRole>();
   /** `entries`: those of users and cluster roles at the directory version `seen`. */
   #state = { seen: -1, version: 0, entries: [] as readonly DirectoryEntry[] };
 
-  constructor(users: Pick<StoredUsers, "record" | "roles" | "refresh">, directory: Directory, random: Random) {
+  constructor(users: UserRecords, directory: Directory, random: Random) {
     this.#users = users;
     this.#directory = directory;
     this.#random = random;

@@ -256,7 +256,7 @@ export class MessageWriter {
 
   /** Exactly one row: clients rely on the message boundary. */
   copyData(line: string | Uint8Array): void {
-    if (typeof line !== "string") return void this.#begin("d").#raw(line).#end();
+    if (typeof line !== "string") return this.#begin("d").#raw(line).#end();
     this.#begin("d").#reserve(bytesMaxOf(line));
     this.#length += this.#write(line, this.#length);
     this.#end();

@@ -135,7 +135,7 @@ export class PartitionMap {
     this.#columns = this.keyTypes.map(ascending);
     for (const table of children) this.#add(table, table.partitionOf?.bound ?? { type: "default" });
     this.#ranges.sort((a, b) => compareBytes(a.from, b.from));
-    this.#hashed.sort((a, b) => Number(a.modulus - b.modulus) || Number(a.remainder - b.remainder));
+    this.#hashed.sort((a, b) => Number(a.modulus === b.modulus ? a.remainder - b.remainder : a.modulus - b.modulus));
     this.fallback = children.find(({ partitionOf }) => partitionOf?.bound.type === "default");
     const ordered = [...this.#ranges, ...this.#hashed].map(({ table }) => table);
     this.all = [...new Set([...ordered, ...this.#listed.values(), ...children])];

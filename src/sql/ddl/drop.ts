@@ -12,7 +12,7 @@ import { relationNoun } from "./relation-kinds.ts";
 
 export async function drop(ddl: DdlContext, statement: DropStmt): Promise<string> {
   const { removeType, objects = [], behavior, missing_ok: isOptional = false } = statement;
-  const find = removeType && finders[removeType];
+  const find = removeType === undefined ? undefined : finders[removeType];
   const addresses = objects.flatMap((object) => {
     if (find === undefined) return findNamed(ddl, removeType, { object, missing_ok: isOptional }, "drop")?.object ?? [];
     const found = find(ddl, object, keywordsOf(removeType).toLowerCase());

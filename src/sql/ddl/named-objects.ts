@@ -39,7 +39,7 @@ export function findNamed(
   fields: NameFields,
   command: NameUse["command"],
 ): { readonly kind: NamedKind; readonly object: ObjectAddress } | undefined {
-  const kind = objectType && namedKinds[objectType];
+  const kind = objectType === undefined ? undefined : namedKinds[objectType];
   if (objectType === undefined || kind === undefined) {
     throw notSupported(`${command === "comment" ? "COMMENT ON" : command.toUpperCase()} ${keywordsOf(objectType)}`);
   }

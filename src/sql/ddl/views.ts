@@ -82,7 +82,8 @@ function checkOptionOf({ withCheckOption = "NO_CHECK_OPTION" }: ViewStmt): reado
 }
 
 export function checkCheckOption(ddl: DdlContext, view: View): void {
-  const hint = view.parameters?.["check_option"] && whyNotUpdatable(ddl.binding(), view);
+  if (view.parameters?.["check_option"] === undefined) return;
+  const hint = whyNotUpdatable(ddl.binding(), view);
   if (hint === undefined) return;
   throw ddl.error("0A000", "WITH CHECK OPTION is supported only on automatically updatable views").with({ hint });
 }

@@ -100,7 +100,7 @@ function literal(p: Printer, node: Node, type: SqlType | undefined, typmod = -1)
   const { oid, name, schema } = e.dataType;
   const text = e.dataType.textOf(e.value, p.plan.environment);
   if (schema === "pg_catalog" && oid === type?.oid) {
-    if (name === "bool") return word(p, String(e.value));
+    if (name === "bool") return word(p, String(e.value === true));
     if (name === "int4" && !text.startsWith("-")) return word(p, text);
     if (name === "numeric" && /^\d+\./.test(text)) return word(p, typmod < 0 ? text : text + label);
   }

@@ -136,7 +136,7 @@ export function whyNotUpdatable(binding: Binding, view: View): string | undefine
       const targets = bindTargets(binding, scope, select.targetList ?? []);
       return reasonOfCalls(scope) ?? reasonOfColumns(scope, targets);
     });
-  return reason && `${reason} are not automatically updatable.`;
+  return reason === undefined ? undefined : `${reason} are not automatically updatable.`;
 }
 
 function reasonOfColumns({ tables }: NameScope, targets: readonly ScopeColumn[]): string | undefined {

@@ -16,6 +16,7 @@ import type { CompositeField } from "../values/record-type.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
+import { characterCount } from "../values/text-order.ts";
 import { textType } from "../values/text-types.ts";
 import { convert, converted, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
 import { type Evaluate, ExpressionSite, overSlots } from "./expressions.ts";
@@ -173,7 +174,7 @@ function partStore(typed: TypedBody, variable: Variable, path: SqlText): Store {
       if (known?.scope !== frame.scope || !known.guards.every((holds) => holds(frame)))
         known = withinSteps(() => prepare(frame));
     } catch (error) {
-      const shift = [...variable.name].length - PATH_PREFIX.length;
+      const shift = characterCount(variable.name) - PATH_PREFIX.length;
       throw inSource(error, { shown: variable.name + path.text, shift, context: undefined });
     }
     const { to, whole } = known;

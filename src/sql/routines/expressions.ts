@@ -26,6 +26,7 @@ import { parseSql, shiftOf } from "../syntax/plpgsql/sql-text.ts";
 import type { SqlText } from "../syntax/plpgsql/tree.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import { characterCount } from "../values/text-order.ts";
 import { convert, converted } from "./conversions.ts";
 import type { Frame, PlanScope } from "./frame.ts";
 import { type Guard, inSource, StatementSite, type StatementSource, whileUnchanged } from "./nested-statements.ts";
@@ -42,7 +43,7 @@ export function sourceOf(typed: TypedBody, sql: SqlText): StatementSource {
   const { lead, text, form } = sql;
   const shown = (lead ?? "") + text;
   const what = lead === undefined ? `SQL ${form}` : "PL/pgSQL assignment";
-  const shift = shiftOf(sql) + [...(lead ?? "")].length;
+  const shift = shiftOf(sql) + characterCount(lead ?? "");
   const source = { shown, shift, context: `${what} "${shown}"` };
   try {
     const statement = parseSql(sql);

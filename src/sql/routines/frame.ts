@@ -185,7 +185,8 @@ export class Frame {
 
   /** routines/caller-first, for the callers of this frame and of those below it. */
   *prepareCallers(): Coroutine<void> {
-    for (let frame: Frame | undefined = this; frame !== undefined && !frame.#hasPreparedCaller; frame = frame.parent) {
+    for (const frame of framesFrom(this)) {
+      if (frame.#hasPreparedCaller) return;
       frame.#hasPreparedCaller = true;
       const { caller } = frame.options;
       if (caller !== undefined && caller.isExpression !== true) yield* awaited(beforeNestedStatement(caller));
@@ -217,10 +218,15 @@ export class Frame {
   /** The context of this frame and those below it, innermost first. */
   callStack(): string {
     const lines: (string | undefined)[] = [];
-    for (let frame: Frame | undefined = this; frame !== undefined; frame = frame.parent)
+    for (const frame of framesFrom(this))
       lines.push(frame === this ? undefined : frame.statementContext, frame.program?.context(frame));
     return lines.filter((line) => line !== undefined).join("\n");
   }
+}
+
+/** The frame and those below it, innermost first. */
+function* framesFrom(top: Frame): Generator<Frame> {
+  for (let frame: Frame | undefined = top; frame !== undefined; frame = frame.parent) yield frame;
 }
 
 /** Adds a line to the CONTEXT of an SQL error. */

@@ -73,7 +73,10 @@ function raise(
   const { session } = frame.stack;
   sendNotice(session, { severity, sqlState, message, detail, hint, where: frame.callStack() });
   session.budget.spend(NOTICE_WORK + 4 * message.length);
-  return session.listener.flush?.()?.then(() => void session.check());
+  return session.listener.flush?.()?.then(() => {
+    session.check();
+    return undefined;
+  });
 }
 
 const fieldNames = ["detail", "hint", "column", "constraint", "datatype", "table", "schema"];

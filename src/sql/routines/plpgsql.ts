@@ -189,12 +189,15 @@ export class PlpgsqlProgram implements Program {
     if (sql === undefined)
       return isLast
         ? () => RETURN
-        : (frame) => void frame.emit(this.#typed.outputs.length > 0 ? this.#outputs(frame) : "");
+        : (frame) => {
+            frame.emit(this.#typed.outputs.length > 0 ? this.#outputs(frame) : "");
+            return undefined;
+          };
     const evaluate = this.#result(sql, isLast);
     const deliver = (frame: Frame, value: SqlValue): Jump | undefined => {
-      if (!isLast) return void frame.emit(value);
-      frame.result = value;
-      return RETURN;
+      if (isLast) frame.result = value;
+      else frame.emit(value);
+      return isLast ? RETURN : undefined;
     };
     return (frame) => {
       const value = evaluate(frame);

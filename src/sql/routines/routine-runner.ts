@@ -358,8 +358,10 @@ function compileCall(typed: TypedBody, sql: SqlText): Step {
     if (frame.block !== stack.session.block) throw notSupported("CALL during an online schema change");
     frame.statementContext = from.context;
     try {
-      if ("DoStmt" in node)
-        return void (yield* awaited(runInline(stack, node.DoStmt, text, options.mayEndTransaction)));
+      if ("DoStmt" in node) {
+        yield* awaited(runInline(stack, node.DoStmt, text, options.mayEndTransaction));
+        return undefined;
+      }
       if (known?.scope !== frame.scope || !known.guards.every((holds) => holds(frame)))
         known = planCall(typed, sql, from, frame);
       const { bound, args, stores } = known;
@@ -373,7 +375,11 @@ function compileCall(typed: TypedBody, sql: SqlText): Step {
       frame.statementContext = undefined;
     }
   }
-  return (frame) => andThen(runCoroutine(run(frame, (source ??= sourceOf(typed, sql)))), () => void frame.refresh());
+  return (frame) =>
+    andThen(runCoroutine(run(frame, (source ??= sourceOf(typed, sql)))), () => {
+      frame.refresh();
+      return undefined;
+    });
 }
 
 function planCall(typed: TypedBody, sql: SqlText, source: StatementSource, frame: Frame): CallPlan {

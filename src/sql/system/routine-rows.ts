@@ -1,4 +1,4 @@
-/** The user-defined rows of `pg_proc` and `pg_aggregate`, their definitions, and their views in `information_schema`. */
+/** User-defined rows of `pg_proc` and `pg_aggregate`, their definitions, and their views in `information_schema`. */
 
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";

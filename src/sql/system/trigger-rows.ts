@@ -103,11 +103,11 @@ function triggerText(options: DefinitionOptions, placed: PlacedTrigger): string 
     referenced && `FROM ${relationName(plan, referenced)}`,
     constraint && (constraint.isDeferrable ? "DEFERRABLE" : "NOT DEFERRABLE"),
     constraint && (constraint.isInitiallyDeferred ? "INITIALLY DEFERRED" : "INITIALLY IMMEDIATE"),
-    (oldTable ?? newTable) && "REFERENCING",
-    oldTable && `OLD TABLE AS ${quoteIdentifier(oldTable)}`,
-    newTable && `NEW TABLE AS ${quoteIdentifier(newTable)}`,
+    (oldTable ?? newTable) === undefined ? undefined : "REFERENCING",
+    oldTable === undefined ? undefined : `OLD TABLE AS ${quoteIdentifier(oldTable)}`,
+    newTable === undefined ? undefined : `NEW TABLE AS ${quoteIdentifier(newTable)}`,
     `FOR EACH ${trigger.level}`,
-    condition && `WHEN (${condition})`,
+    condition === undefined ? undefined : `WHEN (${condition})`,
     actionText(options, trigger),
   ]
     .filter((part) => part !== undefined)

@@ -39,7 +39,7 @@ function usesIn(holder: Holder, role: string, describe: () => string): readonly 
     for (const { name, acl } of isRelation(holder) ? holder.columns : [])
       if (isIn(acl, role)) uses.push(`privileges for column ${name} of ${describe()}`);
   }
-  for (const { name, roles } of ("policies" in holder && holder.policies) || [])
+  for (const { name, roles } of ("policies" in holder ? holder.policies : undefined) ?? [])
     if (roles.includes(role)) uses.push(`target of policy ${name} on ${describe()}`);
   for (const entry of defaultsOf(holder)) {
     if (entry.role !== role && !isIn(entry.acl, role)) continue;

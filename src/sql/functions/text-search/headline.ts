@@ -178,7 +178,7 @@ class Headline {
   #showFragments(): boolean {
     const pieces = [...this.#covers()].flatMap((cover) => [...this.#pieces(cover)]);
     const shown: Span[] = [];
-    for (const piece of pieces.sort((a, b) => b.hits - a.hits || a.words - b.words)) {
+    for (const piece of pieces.sort((a, b) => (a.hits === b.hits ? a.words - b.words : b.hits - a.hits))) {
       if (shown.length >= this.#options.maxFragments) break;
       if (shown.some(({ first, last }) => piece.first <= last && piece.last >= first)) continue;
       const span = this.#widened(piece);

@@ -34,7 +34,7 @@ interface Collected {
 export function aggregateOf(
   binding: Binding,
   { call, args }: ResolvedRoutine,
-): { readonly collect: ResolvedAggregate; finish(collected: Expression): Expression } {
+): { readonly collect: ResolvedAggregate; readonly finish: (collected: Expression) => Expression } {
   const { routine, resultType } = call;
   const parts = routine.aggregate as AggregateParts; // it is an aggregate
   const argumentTypes = args.map(({ dataType }) => dataType);

@@ -72,7 +72,7 @@ function storedBytes({ lexemes, occurrences }: TsVector): number {
 /** Of several occurrences at one position, the one with the highest weight remains. */
 function normalized(all: readonly Occurrence[]): readonly Occurrence[] {
   if (all.length < 2) return all;
-  const sorted = all.toSorted((a, b) => positionOf(a) - positionOf(b) || b - a);
+  const sorted = all.toSorted((a, b) => (positionOf(a) === positionOf(b) ? b - a : positionOf(a) - positionOf(b)));
   return sorted
     .filter((it, i) => i === 0 || positionOf(it) !== positionOf(sorted[i - 1] ?? 0))
     .slice(0, OCCURRENCES_MAX);
