@@ -114,6 +114,17 @@ test("a job reads SQL tables, all in one snapshot, whatever happens to them mean
     expect(await rowsOf(await storage.list("table:visits"))).toEqual([]);
     await expect(storage.list("table:shop.orders")).rejects.toMatchObject({ code: "NOT_FOUND" });
     await expect(storage.list("table:seen")).rejects.toThrow("it is a view");
+
+    await node.sql.exec(`create table parts (a int, b text) partition by list (a);
+      create table one partition of parts for values in (1);
+      create table two (b text, a int);
+      alter table parts attach partition two for values in (2);
+      insert into parts values (1, 'x'), (2, 'y');
+      create materialized view totals as select count(*) as n from parts with no data`);
+    expect(JSON.stringify(await rowsOf(await storage.list("table:parts")))).toBe('[{"a":1,"b":"x"},{"a":2,"b":"y"}]');
+    await expect(storage.list("table:totals")).rejects.toThrow("has not been populated");
+    await sql`refresh materialized view totals`;
+    expect(await rowsOf(await storage.list("table:totals"))).toEqual([{ n: 2 }]);
   } finally {
     storage.close();
     await node.close();

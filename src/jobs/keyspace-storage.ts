@@ -56,7 +56,13 @@ export class KeyspaceStorage implements JobStorage {
   /** `path`: a key prefix as JSON, such as `["user"]`, or `table:orders`. Each tablet is one file; one snapshot. */
   async list(path: string, like?: StoredFile): Promise<readonly StoredFile[]> {
     const snapshot = like === undefined ? await this.#newHold(path) : partIn(like.version).snapshot;
-    const requested = (await this.#sourceOf(path, snapshot)).range;
+    const files: StoredFile[] = [];
+    for (const range of (await this.#sourceOf(path, snapshot)).ranges)
+      files.push(...(await this.#filesIn(path, snapshot, range)));
+    return files;
+  }
+
+  async #filesIn(path: string, snapshot: HeldSnapshot, requested: KeyRange): Promise<readonly StoredFile[]> {
     const { from, to = from } = requested; // both kinds of input are bounded
     // Tablets that split meanwhile are read through the same ranges.
     const request = { from: { stored: toBase64(from) }, to: { stored: toBase64(to) }, at: snapshot.at };
@@ -164,7 +170,7 @@ export class KeyspaceStorage implements JobStorage {
     }
     const prefix = keyPrefix(path);
     return {
-      range: encodeSpan("scan", prefix.length === 0 ? {} : { prefix }, service.limits.keyBytesMax),
+      ranges: [encodeSpan("scan", prefix.length === 0 ? {} : { prefix }, service.limits.keyBytesMax)],
       lineOf: (value, key) =>
         JSON.stringify({ key: decodeKey(key), value: decodeValue("scan", jsonValues, value) }, plain),
     };
@@ -189,7 +195,7 @@ export class KeyspaceStorage implements JobStorage {
 }
 
 interface RowSource {
-  readonly range: KeyRange;
+  readonly ranges: readonly KeyRange[];
   readonly lineOf: (value: Uint8Array, key: Uint8Array) => string | Promise<string>;
 }
 

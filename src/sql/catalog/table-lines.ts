@@ -12,22 +12,25 @@ import { Budget } from "../budget/budget.ts";
 import { toJsonText } from "../functions/to-json.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { RowLoader } from "../storage/large-values.ts";
-import { tableRange } from "../storage/row-keys.ts";
+import { storageOfKey, tableRange } from "../storage/row-keys.ts";
 import type { StoredValues } from "../storage/statement-reads.ts";
-import { decodeConstant } from "../values/row-codec.ts";
+import { decodeConstant, type StoredColumn } from "../values/row-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import type { SqlType } from "../values/sql-type.ts";
+import type { SqlType, SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
 import { catalogIn } from "./catalog-store.ts";
+import { descendantsOf } from "./partitions.ts";
+import type { Table } from "./relation.ts";
 
 export interface TableLines {
-  readonly range: KeyRange;
+  /** The table, and then its partitions. A partitioned table has no rows, but its policies decide the access. */
+  readonly ranges: readonly KeyRange[];
   /**
    * Formats a stored row as `row_to_json` does in UTC, except that numeric values and bigints beyond 2^53 are strings,
    * because JavaScript would round them. Returns a promise for a row with large values.
    */
-  readonly lineOf: (stored: Uint8Array) => MaybePromise<string>;
+  readonly lineOf: (stored: Uint8Array, key: Uint8Array) => MaybePromise<string>;
 }
 
 export interface TablePorts extends Pick<SqlEnvironment, "timeZones" | "random" | "kernels"> {
@@ -52,13 +55,13 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
       "REQUEST_INVALID",
       `Cannot read ${name}: it is a ${table.kind}; CREATE TABLE … AS copies it into a table`,
     );
+  if (table.materialized?.isPopulated === false)
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot read ${name}: the materialized view has not been populated; run REFRESH MATERIALIZED VIEW`,
+    );
   const { types } = catalog;
-  const columns = table.columns.map((column) => {
-    const type = types.byOid(column.type) as SqlType; // a type cannot be dropped before its columns
-    const missing = column.missing === undefined ? null : decodeConstant(column.missing, type, types);
-    return { id: column.number, type, missing, prefix: `${JSON.stringify(column.name)}:` };
-  });
-  const loader = new RowLoader(columns, types);
+  const tables = [table, ...descendantsOf(catalog, table)];
   const environment: SqlEnvironment = {
     ...ports,
     types,
@@ -78,13 +81,50 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
     return chunks;
   };
   const source = { reads: { get }, environment };
+  const formatters = new Map<number, Formatter>();
+  const formatterOf = (storage: number): Formatter => {
+    const stored = tables.find(({ rows }) => rows.storage === storage) ?? table;
+    const formatter = newFormatter(columnsOf(table, stored, types), source);
+    formatters.set(storage, formatter);
+    return formatter;
+  };
+  return {
+    ranges: tables.map(({ rows }) => tableRange(rows.storage)),
+    lineOf: (stored, key) => (formatters.get(storageOfKey(key)) ?? formatterOf(storageOfKey(key)))(stored),
+  };
+}
+
+type Formatter = (stored: Uint8Array) => MaybePromise<string>;
+
+interface LineColumn extends StoredColumn {
+  readonly prefix: string;
+  /** Its position in the line. */
+  readonly position: number;
+}
+
+/** A partition may have the columns of its parent in another order. */
+function columnsOf(named: Table, stored: Table, types: SqlTypes): readonly LineColumn[] {
+  return stored.columns.map((column) => {
+    const type = types.byOid(column.type) as SqlType; // a type cannot be dropped before its columns
+    const missing = column.missing === undefined ? null : decodeConstant(column.missing, type, types);
+    const position = named.columns.findIndex(({ name }) => name === column.name);
+    return { id: column.number, type, missing, prefix: `${JSON.stringify(column.name)}:`, position };
+  });
+}
+
+function newFormatter(
+  columns: readonly LineColumn[],
+  source: Parameters<RowLoader["values"]>[1] & { readonly environment: SqlEnvironment },
+): Formatter {
+  const { environment } = source;
+  const loader = new RowLoader(columns, environment.types);
   const format = (values: readonly SqlValue[]): string => {
-    const members = columns.map(
-      ({ prefix, type }, i) => prefix + exact(toJsonText(values[i] ?? null, type, environment), type),
-    );
+    const members = new Array<string>(columns.length);
+    for (const [i, { prefix, type, position }] of columns.entries())
+      members[position] = prefix + exact(toJsonText(values[i] ?? null, type, environment), type);
     return `{${members.join(",").replaceAll(/[\n\r]/g, " ")}}`; // a json value keeps its original line breaks
   };
-  return { range: tableRange(table.rows.storage), lineOf: (stored) => andThen(loader.values(stored, source), format) };
+  return (stored) => andThen(loader.values(stored, source), format);
 }
 
 function exact(json: string, type: SqlType): string {

@@ -275,9 +275,12 @@ test("table-lines/one-snapshot: jobs read the values", async () => {
   const { server, a, begin } = await open();
   await a.run(TABLE);
   const reads = begin().statement();
-  const { range, lineOf } = await server.until(tableLines({ ...testEnvironment(), scan: (it) => reads.scan(it) }, "t"));
+  const { ranges, lineOf } = await server.until(
+    tableLines({ ...testEnvironment(), scan: (it) => reads.scan(it) }, "t"),
+  );
   await a.run("delete from t");
-  const [row] = (await server.until(reads.scan(range).next())) ?? [];
-  const line = await server.until(lineOf(row?.[1] ?? new Uint8Array()));
+  const [row] = (await server.until(reads.scan(ranges[0] ?? { from: new Uint8Array(), to: undefined }).next())) ?? [];
+  const [key = new Uint8Array(), stored = key] = row ?? [];
+  const line = await server.until(lineOf(stored, key));
   expect(JSON.parse(line)).toEqual({ id: 1, n: 0, s: `${"é".repeat(20)}1`, b: "\\x000102030405060708" });
 });
