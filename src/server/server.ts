@@ -312,6 +312,7 @@ function dataServices(
       kernels: ports.kernels,
       timeZones: nodeTimeZones,
       node: Number(node.group.nodeId),
+      cluster: node.config.cluster,
       isRemoved: (id) => node.isRemoved(id),
       firstDatabase: { name: "althing", owner: "althing" },
       observer,

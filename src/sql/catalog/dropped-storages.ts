@@ -4,8 +4,9 @@
  * dropped-storage/listed. The transaction that gives up a storage also lists it as garbage. The entry is removed only
  *     after every tablet has cleared the storage's range and that of its chunks (clear-range/after-horizon).
  * dropped-storage/owned. The transaction that creates a temporary storage lists it with its session. The entry becomes
- *     garbage when the session's own node no longer has that session, or when that node has left the cluster. No
- *     timeout decides it, because a session that is only cut off would then find its tables empty.
+ *     garbage when the session's own node no longer has that session, when that node has left the cluster, or when a
+ *     backup has brought the entry to another cluster. No timeout decides it, because a session that is only cut off
+ *     would then find its tables empty.
  */
 
 import type { KeyRange } from "../../keyspace/key-range.ts";
@@ -67,9 +68,10 @@ export class StorageCleaner {
     try {
       for await (const page of listing.statement().scan(databaseRange(garbageDatabase))) {
         for (const [key, value] of page) {
-          const { node, session } = value.length === 0 ? NO_OWNER : decodeCatalogValue<Partial<StorageOwner>>(value);
+          const owner = value.length === 0 ? NO_OWNER : decodeCatalogValue<Partial<StorageOwner>>(value);
+          const { cluster, node, session } = owner;
           if (node === undefined || session === undefined) keys.push(key);
-          else if (this.#hasEnded({ node, session })) abandoned.push(key);
+          else if (this.#hasEnded({ cluster, node, session })) abandoned.push(key);
         }
       }
     } finally {

@@ -114,6 +114,8 @@ export class TemporarySchema {
 
 /** The session that uses a temporary storage (dropped-storage/owned). `session` is random, and never reused. */
 export interface StorageOwner {
+  /** The name of the cluster. */
+  readonly cluster?: string | undefined;
   readonly node: number;
   readonly session: string;
 }

@@ -31,6 +31,8 @@ export interface SqlServerOptions {
   readonly tasks?: TaskRegistry | undefined;
   /** The node id, from 1. Encoded in session ids, so that any node can tell which node owns a session. */
   readonly node: number;
+  /** The name of the cluster. The temporary tables of another one come from a backup, and are garbage. */
+  readonly cluster?: string;
   /** Whether a node has been removed from the cluster permanently. Its temporary tables are then garbage. */
   readonly isRemoved?: (node: number) => boolean;
   /** Created at the first start of a cluster, together with `postgres`. */

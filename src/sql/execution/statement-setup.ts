@@ -74,8 +74,8 @@ export class StatementSetup {
     this.#session = session;
     this.#inner = inner;
     this.header = new CatalogHeaderRow(session.database.oid, session.services.leases);
-    const { node, random } = session.services;
-    this.temporary = new TemporarySchema(() => ({ node, session: newSessionId(random) }));
+    const { cluster, node, random } = session.services;
+    this.temporary = new TemporarySchema(() => ({ cluster, node, session: newSessionId(random) }));
   }
 
   now(): bigint {

@@ -67,7 +67,7 @@ export class LocalSqlServer implements SqlServer {
       cleanDroppedStorages(options, transactions, (owner) =>
         owner.node === options.node
           ? ![...sessions()].some(({ runner }) => runner.setup.temporary.owns(owner))
-          : options.isRemoved?.(owner.node) === true,
+          : owner.cluster !== options.cluster || options.isRemoved?.(owner.node) === true,
       ),
       withdrawAbandoned(options, transactions, store),
     ];

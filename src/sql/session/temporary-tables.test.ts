@@ -37,20 +37,35 @@ test("temporary/no-dangling: a temporary table disappears with a type that anoth
   ]);
 });
 
+/** The storages that are still listed after the cleaners have run. */
+async function listedIn(server: MemoryServer): Promise<number> {
+  const { cluster } = server;
+  for (let round = 0; round < 3; round++) {
+    cluster.link.collectGarbage();
+    await cluster.pass(21_000);
+  }
+  const transaction = new SqlTransaction(cluster.gateway, { level: "read-committed", lockTimeoutMs: 0 });
+  const page = await server.until(transaction.statement().scan(databaseRange(garbageDatabase)).next());
+  transaction.rollBack();
+  return page?.length ?? 0;
+}
+
+test.each([
+  ["its node has restarted", 2, {}],
+  ["a backup is restored", 3, { cluster: "restored" }],
+])("dropped-storage/owned: rows of a session that never closed are removed once %s", async (_, node, options) => {
+  const server = new MemoryServer();
+  const session = await server.connect(server.newServer(2));
+  await session.run("create temp table t as select 1");
+  expect(await listedIn(server)).toBe(1);
+  server.newServer(node, options);
+  expect(await listedIn(server)).toBe(0);
+});
+
 test("dropped-storage/owned: rows are removed when their session ends or its node is removed, not before", async () => {
   const removed = new Set<number>();
   const server = new MemoryServer([], { isRemoved: (node) => removed.has(node) });
-  const { cluster } = server;
-  const listed = async (): Promise<number> => {
-    for (let round = 0; round < 3; round++) {
-      cluster.link.collectGarbage();
-      await cluster.pass(21_000);
-    }
-    const transaction = new SqlTransaction(cluster.gateway, { level: "read-committed", lockTimeoutMs: 0 });
-    const page = await server.until(transaction.statement().scan(databaseRange(garbageDatabase)).next());
-    transaction.rollBack();
-    return page?.length ?? 0;
-  };
+  const listed = (): Promise<number> => listedIn(server);
   const [own, remote] = [await server.connect(), await server.connect(server.newServer(2))];
   for (const session of [own, remote]) await session.run("create temp table t as select 1");
   expect(await listed()).toBe(2);
