@@ -44,6 +44,8 @@ export function alterIndex(ddl: DdlContext, statement: AlterTableStmt): boolean 
   let { index } = found;
   for (const command of nodesOf(statement.cmds, "AlterTableCmd")) {
     if (command.subtype === "AT_AttachPartition") {
+      if (statement.objtype !== "OBJECT_INDEX")
+        throw new SqlError("42P17", `"${index.name}" is not a partitioned table`);
       attachIndex(ddl, found, as(command.def, "PartitionCmd")?.name);
       return true;
     }

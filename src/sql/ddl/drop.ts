@@ -1,5 +1,6 @@
 /** DROP: finds the named objects. `drop-objects.ts` drops them with their dependents. */
 import type { DropStmt, Node, ObjectType, RangeVar } from "@pgsql/types";
+import { isTemporary } from "../catalog/relation.ts";
 import { findType } from "../query/bind/type-names.ts";
 import { SqlError } from "../sql-error.ts";
 import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
@@ -13,6 +14,7 @@ import { relationNoun } from "./relation-kinds.ts";
 export async function drop(ddl: DdlContext, statement: DropStmt): Promise<string> {
   const { removeType, objects = [], behavior, missing_ok: isOptional = false } = statement;
   const find = removeType === undefined ? undefined : finders[removeType];
+  if (statement.concurrent === true) checkConcurrent(ddl, statement);
   const addresses = objects.flatMap((object) => {
     if (find === undefined) return findNamed(ddl, removeType, { object, missing_ok: isOptional }, "drop")?.object ?? [];
     const found = find(ddl, object, keywordsOf(removeType).toLowerCase());
@@ -20,6 +22,15 @@ export async function drop(ddl: DdlContext, statement: DropStmt): Promise<string
   });
   await dropObjects(ddl, addresses, { isCascade: behavior === "DROP_CASCADE" });
   return `DROP ${keywordsOf(removeType)}`;
+}
+
+function checkConcurrent(ddl: DdlContext, { objects = [], behavior }: DropStmt): void {
+  if (objects.length > 1)
+    throw new SqlError("0A000", "DROP INDEX CONCURRENTLY does not support dropping multiple objects");
+  if (behavior === "DROP_CASCADE") throw new SqlError("0A000", "DROP INDEX CONCURRENTLY does not support CASCADE");
+  const found = ddl.findIndex(rangeOf(objects[0]));
+  if (found?.table.partitioning !== undefined && !isTemporary(found.table))
+    throw new SqlError("0A000", `cannot drop partitioned index "${found.index.name}" concurrently`);
 }
 
 /** A list of names: `schema.table`. */

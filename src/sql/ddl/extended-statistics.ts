@@ -44,6 +44,29 @@ export function createStatistics(ddl: DdlContext, statement: CreateStatsStmt): s
   return "CREATE STATISTICS";
 }
 
+/** For LIKE … INCLUDING STATISTICS: adds an object like `old` on the columns with these names. */
+export function withStatisticsLike(
+  ddl: DdlContext,
+  table: Table,
+  old: Pick<ExtendedStatistics, "kinds" | "comment">,
+  names: readonly string[],
+): Table {
+  const { extendedStatistics: own = [], schema } = table;
+  const isTaken = (name: string): boolean =>
+    named(ddl, schema, name) !== undefined || own.some((it) => it.name === name);
+  const added = {
+    oid: ddl.change.newOid(),
+    table: table.oid,
+    schema,
+    name: uniqueName(table.name, names.join("_"), "stat", isTaken),
+    owner: ddl.user,
+    columns: table.columns.filter(({ name }) => names.includes(name)).map(({ number }) => number),
+    kinds: old.kinds,
+    ...(old.comment === undefined ? {} : { comment: old.comment }),
+  };
+  return { ...table, extendedStatistics: [...own, added] };
+}
+
 function columnsOf(ddl: DdlContext, table: Table, elements: readonly Node[] | undefined): readonly number[] {
   const numbers = nodesOf(elements, "StatsElem").map(({ name }) => {
     if (name === undefined) throw notSupported("statistics on an expression");

@@ -11,16 +11,28 @@ import { as, firstTarget } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
 import { isNameTaken } from "./constraints.ts";
 import { type DdlContext, nameOfRange } from "./ddl-context.ts";
+import { withStatisticsLike } from "./extended-statistics.ts";
 import { columnNameOf, columnNames, distinctNames, uniqueName } from "./object-names.ts";
 import { rewritten } from "./stored-names.ts";
 
-/** Bits of TableLikeOption in parsenodes.h. There is no column compression; extended statistics are not copied. */
-const bits = { comments: 1, constraints: 4, defaults: 8, generated: 16, identity: 32, indexes: 64, storage: 256 };
+/** Bits of TableLikeOption in parsenodes.h. Column compression does not exist. */
+const bits = {
+  comments: 1,
+  constraints: 4,
+  defaults: 8,
+  generated: 16,
+  identity: 32,
+  indexes: 64,
+  statistics: 128,
+  storage: 256,
+};
+
+type Source = Pick<Table, "columns" | "constraints" | "indexes" | "extendedStatistics">;
 
 export class LikeTable {
   readonly #ddl: DdlContext;
   readonly #options: number;
-  readonly #source: Pick<Table, "columns" | "constraints" | "indexes">;
+  readonly #source: Source;
 
   constructor(ddl: DdlContext, { relation, options = 0 }: TableLikeClause) {
     this.#ddl = ddl;
@@ -79,14 +91,18 @@ export class LikeTable {
     return { column: { ...column, identity, sequence: sequence.oid }, sequence };
   }
 
-  /** Copies checks and indexes. Checks keep their names, and indexes get default names. */
+  /** Copies checks, indexes and statistics objects. Checks keep their names, and the others get default names. */
   async withRules(table: Table): Promise<Table> {
-    const { constraints, indexes } = this.#source;
+    const { constraints, indexes, extendedStatistics = [] } = this.#source;
     let changed = table;
     for (const check of constraints)
       if (check.type === "check" && this.#includes("constraints")) changed = this.#withCheck(changed, check);
     for (const index of indexes)
       if (index.state === "public" && this.#includes("indexes")) changed = await this.#withIndex(changed, index);
+    for (const old of this.#includes("statistics") ? extendedStatistics : []) {
+      const names = this.columns.filter(({ number }) => old.columns.includes(number)).map(({ name }) => name);
+      changed = withStatisticsLike(this.#ddl, changed, this.#withComment(old), names);
+    }
     return changed;
   }
 
@@ -147,10 +163,7 @@ export const withoutComment = <T extends { readonly comment?: string }>({ commen
 export const standalone = <T extends { readonly inheritedFrom?: number }>({ inheritedFrom: _, ...rest }: T): T =>
   rest as T;
 
-function sourceOf(
-  ddl: DdlContext,
-  range: TableLikeClause["relation"],
-): Pick<Table, "columns" | "constraints" | "indexes"> {
+function sourceOf(ddl: DdlContext, range: TableLikeClause["relation"]): Source {
   const found = ddl.find(range);
   if (found?.kind === "table") return found;
   if (found?.kind === "sequence")

@@ -1,4 +1,5 @@
 /** Object kinds for the named parts of a table or view, such as triggers and policies: `name ON table`. */
+import { parentOf } from "../catalog/partitions.ts";
 import type { CatalogObject, Oid, Table, View } from "../catalog/relation.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
@@ -9,6 +10,8 @@ import { type Dependency, type NamedKind, type ObjectKind, visibleName } from ".
 interface Part {
   readonly oid: Oid;
   readonly name: string;
+  /** The part of the parent that a partition has copied. */
+  readonly inheritedFrom?: Oid | undefined;
 }
 
 export interface TablePartOptions<T extends Part> {
@@ -74,6 +77,12 @@ export function tablePartKind<T extends Part>(
     put: replace,
     async rename(ddl, part, name) {
       const relation = relationOf(part, ddl.plan);
+      if (relation?.kind === "table" && part.inheritedFrom !== undefined) {
+        const parent = parentOf(ddl.change.catalog, relation)?.name ?? "";
+        throw new SqlError("XX000", `cannot rename ${noun} "${part.name}" on table "${relation.name}"`, {
+          hint: `Rename the ${noun} on the partitioned table "${parent}" instead.`,
+        });
+      }
       if (relation !== undefined && within(relation).some((it) => it.name === name && it.oid !== part.oid)) {
         const where = noun === "trigger" ? "relation" : "table";
         throw ddl.error("42710", `${noun} "${name}" for ${where} "${relation.name}" already exists`);

@@ -84,7 +84,7 @@ export function planConflict(
       const before = site.fromLeaf(found.before);
       affected.found(key);
       if ((await execution.work.changedRows?.has(key)) === true) throw affectedTwice();
-      const values = await update.evaluate([...before, ...row], execution);
+      const values = await update.evaluate([...before, ...row, key], execution);
       if (values === undefined) continue; // rejected by WHERE
       const after = await assign(before, values, execution);
       if (after === undefined) continue;

@@ -1,5 +1,6 @@
 /** Functions that inspect types and values: pg_typeof, enum_range, num_nulls. */
 
+import { ByteWriter } from "../../base/bytes.ts";
 import { SqlError } from "../sql-error.ts";
 import { asciiLower } from "../values/ascii.ts";
 import { isCollatable } from "../values/collation.ts";
@@ -8,10 +9,19 @@ import type { Numeric } from "../values/numeric.ts";
 import { truncateNumeric } from "../values/numeric-arithmetic.ts";
 import { numericText } from "../values/numeric-text.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import type { SqlType } from "../values/sql-type.ts";
+import type { SqlType, SqlTypes } from "../values/sql-type.ts";
 import { type EnumValue, SqlArray, type SqlValue } from "../values/sql-value.ts";
+import { writeStored } from "../values/stored-value.ts";
 import { type FunctionDefinition, fn, generic, lax, laxStable, stable } from "./define-function.ts";
 import { quoteIdentifier } from "./quote.ts";
+
+/** PostgreSQL's size for a type of fixed length. Otherwise the stored bytes, and its header of four bytes. */
+function columnSize(value: SqlValue, type: SqlType, types: SqlTypes): number {
+  if (type.length > 0) return type.length;
+  const out = new ByteWriter(64);
+  writeStored(out, value, type, types);
+  return out.length + 4;
+}
 
 /** The enum values between two bounds. A NULL bound is open. */
 function rangeOf(type: SqlType, from: SqlValue, to: SqlValue): SqlArray {
@@ -159,6 +169,13 @@ export const typeFunctions: readonly FunctionDefinition[] = [
       (_, from, to) =>
         rangeOf(typeOf(0), from, to),
     laxStable,
+  ),
+  generic(
+    "pg_column_size(any) int4",
+    ({ typeOf }) =>
+      ({ types }, value) =>
+        columnSize(value, typeOf(0), types),
+    stable,
   ),
   fn("pg_size_pretty(int8) text", (_, bytes: bigint) => prettySize(bytes)),
   fn("pg_size_pretty(numeric) text", (_, size: Numeric) => {

@@ -30,6 +30,7 @@ import { barrier, type PolicyCommand, visibleRows } from "./bind/row-security.ts
 import { NameScope, type ScopeTable } from "./bind/scope.ts";
 import { bindQuery } from "./bind/select.ts";
 import { bindStored } from "./bind/stored-expressions.ts";
+import { mayNameSystemColumn } from "./bind/system-columns.ts";
 import { bindWith, referencesName } from "./bind/with.ts";
 import type { Computed, Expression, QueryNode, Variable } from "./bound/bound-tree.ts";
 import { conjunctsOf, constantOf, keyOf, passThrough, some, variableOf, variablesInAll } from "./bound/expression.ts";
@@ -177,6 +178,7 @@ export class ChangeBinding {
 
   /** Fails with 42501. `columns`: those of the result of `table` that the statement assigns. */
   requireWrite(table: Table, privilege: "a" | "w" | "d", columns: readonly Pick<Column, "number">[]): void {
+    if (table.materialized !== undefined) return; // only REFRESH writes it, which requires ownership instead
     const written = table.columns.filter((column) => columns.some(({ number }) => number === column.number));
     for (const { number } of this.#view === undefined ? written : [])
       this.binding.context.onColumn?.({ tableOid: table.oid, columnNumber: number });
@@ -258,8 +260,9 @@ export class ChangeBinding {
     const { identity, input } = this.#targetRows(target, unread);
     let node: QueryNode = others === undefined ? input : join("inner", input, others, undefined);
     if (condition !== undefined) node = { type: "filter", input: node, condition };
+    const needsKeys = otherTables.length > 0 && mayNameSystemColumn(returning ?? []);
     const presences = otherTables.flatMap(({ isNullable, presence }) =>
-      isNullable === true && returning !== undefined ? (presence ?? []) : [],
+      needsKeys || (isNullable === true && returning !== undefined) ? (presence ?? []) : [],
     );
     const joinedColumns = [...columnsOf(otherTables), ...new Set(presences)];
     const row = [identity.key, identity.stored, ...target.variables, ...joinedColumns];
@@ -453,14 +456,14 @@ export class ChangeBinding {
     return { query: { type: "project", input: query.node, outputs }, variables };
   }
 
-  /** ON CONFLICT … DO UPDATE SET … WHERE … */
+  /** ON CONFLICT … DO UPDATE SET … WHERE …, over the stored row, the proposed row and the key of the stored row. */
   conflict({ targetList = [], whereClause }: OnConflictClause, relation: RangeVar, table: Table): ConflictUpdate {
     const { binding } = this;
     const { scope, row } = this.#rowScope(relation, true);
     binding.updatedTables.push(table.oid);
     const before = this.scope.tables;
     this.scope.tables = scope.tables;
-    const update = this.rowUpdate(table, targetList, row, whereClause);
+    const update = this.rowUpdate(table, targetList, [...row, this.#keyOf(scope)], whereClause);
     this.scope.tables = before;
     this.#use.isRead = true; // the arbiter index reads it
     const check = this.policyCheck(table, "update", "conflict");
@@ -538,8 +541,12 @@ export class ChangeBinding {
     const xmax = binding.variable("xmax", binding.type("xid"));
     const expression = variableOf(xmax);
     scope.tables = scope.tables.map((table) => ({ ...table, systemColumns: [{ name: "xmax", expression }] }));
-    const all = [...row, xmax, scope.tables[0]?.presence ?? binding.variable("key", binding.type("bytea"))];
+    const all = [...row, xmax, this.#keyOf(scope)];
     return withCheckOptions(binding, target, all, list && returningRows(binding, scope, list, all));
+  }
+
+  #keyOf({ tables }: NameScope): Variable {
+    return tables[0]?.presence ?? this.binding.variable("key", this.binding.type("bytea"));
   }
 
   #rowScope(
@@ -553,7 +560,8 @@ export class ChangeBinding {
     const excluded = hasExcluded
       ? bindTarget(binding, { ...relation, alias: { aliasname: "excluded" } }, "INSERT")
       : undefined;
-    scope.tables = [...target.tables, ...(excluded?.tables ?? [])];
+    // The proposed row has no key yet, and so no system columns.
+    scope.tables = [...target.tables, ...(excluded?.tables ?? []).map((it) => ({ ...it, presence: undefined }))];
     return { scope, row: [...target.variables, ...(excluded?.variables ?? [])], target };
   }
 }

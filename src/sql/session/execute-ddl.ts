@@ -103,6 +103,14 @@ function ignoreLockNeeded(error: unknown): undefined {
   if (!(error instanceof CatalogLockNeeded)) throw error;
 }
 
+/** The name of a statement with CONCURRENTLY, which a transaction block does not allow. */
+export function concurrentName(node: Node): string | undefined {
+  if (as(node, "IndexStmt")?.concurrent === true) return "CREATE INDEX CONCURRENTLY";
+  if (as(node, "DropStmt")?.concurrent === true) return "DROP INDEX CONCURRENTLY";
+  const command = as(as(node, "AlterTableStmt")?.cmds?.[0], "AlterTableCmd");
+  return as(command?.def, "PartitionCmd")?.concurrent === true ? "ALTER TABLE ... DETACH CONCURRENTLY" : undefined;
+}
+
 /** The table that ALTER TABLE or CREATE INDEX names, according to the cached catalog. */
 export function alteredRelation(setup: StatementSetup, block: TransactionBlock, node: Node): Relation | undefined {
   const range = (as(node, "AlterTableStmt") ?? as(node, "IndexStmt"))?.relation;

@@ -56,7 +56,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { BufferedRows } from "./buffered-rows.ts";
 import { DirectReads } from "./direct-reads.ts";
-import { alteredRelation, executeDdl } from "./execute-ddl.ts";
+import { alteredRelation, concurrentName, executeDdl } from "./execute-ddl.ts";
 import { executeTruncate } from "./execute-truncate.ts";
 import { runFrom, withFirst } from "./first-rows.ts";
 import { FollowerReads } from "./follower-reads.ts";
@@ -147,10 +147,10 @@ export class StatementRunner implements StatementServices {
     const isSingleStatement = options.mayCommit && session.begin().isUntouched;
     const altered = alteredRelation(this.setup, session.begin(), node);
     const isShared = altered === undefined || !isTemporary(altered);
-    if ("IndexStmt" in node && node.IndexStmt.concurrent === true) {
-      checkOutsideBlock(session, "CREATE INDEX CONCURRENTLY");
-      if (isShared) return createIndexOnline(session, statement, node.IndexStmt).then((tag) => ({ type: "done", tag }));
-    }
+    const concurrent = concurrentName(node);
+    if (concurrent !== undefined) checkOutsideBlock(session, concurrent);
+    if ("IndexStmt" in node && concurrent !== undefined && isShared)
+      return createIndexOnline(session, statement, node.IndexStmt).then((tag) => ({ type: "done", tag }));
     if (
       isSingleStatement &&
       isShared &&

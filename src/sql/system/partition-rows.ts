@@ -1,6 +1,6 @@
 /** Partitions and materialized views in the system catalog. */
 import type { Catalog } from "../catalog/catalog.ts";
-import { ancestorsOf, partitionMapOf } from "../catalog/partitions.ts";
+import { partitionMapOf, partitionTreeOf } from "../catalog/partitions.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { partitionConstraintText, partitionKeyText } from "../definitions/partition-definitions.ts";
 import { requireType } from "../values/sql-type.ts";
@@ -61,8 +61,10 @@ export const partitionPart: SystemPart = {
       return table && partitionConstraintText(definitionOptions(execution), table);
     }),
     systemFunction("pg_partition_root(regclass) regclass", ({ catalog }, oid: Oid) => {
-      const table = catalog.tableOf(oid);
-      return table && (ancestorsOf(catalog, table).at(-1) ?? (table.partitioning && table))?.oid;
+      const members = new Map(partitionTreeOf(catalog, oid).map((member) => [member.oid, member]));
+      let root = members.get(oid);
+      while (root?.parent !== undefined) root = members.get(root.parent);
+      return root?.oid;
     }),
   ],
 };

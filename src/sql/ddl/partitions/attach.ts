@@ -4,10 +4,13 @@
  */
 import type { AlterTableCmd, PartitionCmd } from "@pgsql/types";
 import { ancestorsOf, descendantsOf, leavesOf, partitionsOf } from "../../catalog/partitions.ts";
-import type { Table } from "../../catalog/relation.ts";
+import type { Constraint, Table } from "../../catalog/relation.ts";
+import { partitionConstraintText } from "../../definitions/partition-definitions.ts";
 import { referencesOf } from "../../dml/change-work.ts";
 import { hasState, SqlError } from "../../sql-error.ts";
-import { as } from "../../syntax/node-tag.ts";
+import { as, firstTarget } from "../../syntax/node-tag.ts";
+import { parseStatements } from "../../syntax/parse-statement.ts";
+import { addConstraint } from "../constraints.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { standalone } from "../like-table.ts";
 import { changeRows, noWork } from "../table-changes.ts";
@@ -30,7 +33,8 @@ export async function attachOrDetach(
   if (command?.subtype === "AT_AttachPartition") await attach(ddl, parent, child, partition);
   else if (child.partitionOf?.parent !== parent.oid)
     throw new SqlError("42P01", `relation "${child.name}" is not a partition of relation "${parent.name}"`);
-  else if (command?.subtype === "AT_DetachPartition") await detach(ddl, parent, child);
+  else if (command?.subtype === "AT_DetachPartition")
+    await detach(ddl, parent, partition.concurrent === true ? await withBoundCheck(ddl, parent, child) : child);
   else
     throw new SqlError("55000", `cannot complete detaching partition "${child.name}"`, {
       detail: "There's no pending concurrent detach.",
@@ -86,6 +90,28 @@ async function inherit(ddl: DdlContext, parent: Table, child: Table, known: Tabl
   const { table, indexes, constraints } = await inheritParts(ddl, parent, child, known);
   await changeRows(ddl, child, table, { ...noWork(), newIndexes: [...indexes], newConstraints: [...constraints] });
   for (const below of partitionsOf(ddl.change.catalog, table)) await inherit(ddl, table, below, child);
+}
+
+/** DETACH … CONCURRENTLY leaves the partition constraint behind as a check, which the rows already satisfy. */
+async function withBoundCheck(ddl: DdlContext, parent: Table, child: Table): Promise<Table> {
+  if (partitionsOf(ddl.change.catalog, parent).some(({ partitionOf }) => partitionOf?.bound.type === "default"))
+    throw new SqlError("55000", "cannot detach partitions concurrently when a default partition exists");
+  const text = partitionConstraintText({ plan: ddl.plan, isPretty: false }, child);
+  const isHashed = [child, ...ancestorsOf(ddl.change.catalog, child)].some(
+    (it) => it.partitionOf?.bound.type === "hash",
+  );
+  if (text === undefined || isHashed) return child;
+  const condition = firstTarget(parseStatements(`select ${text}`)[0]?.node);
+  if (condition === undefined) return child;
+  const { table, constraint } = await addConstraint(ddl, child, {
+    contype: "CONSTR_CHECK",
+    raw_expr: condition,
+    is_enforced: true,
+  });
+  const textOf = (it: Constraint): string => (it.type === "check" ? it.expression.sql : "");
+  if (child.constraints.some((it) => textOf(it) === textOf(constraint))) return child;
+  for (const below of partitionsOf(ddl.change.catalog, table)) await inherit(ddl, table, below, child);
+  return table;
 }
 
 async function detach(ddl: DdlContext, parent: Table, { partitionOf: _, ...child }: Table): Promise<void> {

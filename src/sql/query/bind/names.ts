@@ -97,7 +97,7 @@ export function missingColumn(
   name: string,
   location: number | undefined,
 ): SqlError {
-  if (systemColumns.has(name) && scope.tables.some(({ relation }) => relation !== undefined))
+  if (systemColumns.has(name) && table !== "excluded" && scope.tables.some(({ relation }) => relation !== undefined))
     return binding.error("0A000", `the system column ${name} is not supported`, location);
   const message = table === undefined ? `column "${name}" does not exist` : `column ${table}.${name} does not exist`;
   return binding.error("42703", message, location, { hint: hintFor(scope, table, name) });

@@ -7,6 +7,9 @@ import { variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import type { ScopeColumn, ScopeTable } from "./scope.ts";
 
+/** Whether a part of a parse tree may name one. */
+export const mayNameSystemColumn = (tree: unknown): boolean => /"sval":"(ctid|tableoid)"/.test(JSON.stringify(tree));
+
 /** Returns the column, if the name is that of a system column and the item is a table. */
 export function systemColumnsNamed(binding: Binding, table: ScopeTable, name: string): readonly ScopeColumn[] {
   const { relation, presence: key } = table;
