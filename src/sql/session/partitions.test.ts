@@ -1,6 +1,6 @@
 /** Partitioned tables: pruning, locks and large statements. `test/sql/statements/partitions.slt` has the rest. */
 import { expect, test } from "vitest";
-import { MemoryServer } from "./testing/memory-server.ts";
+import { eagerLeases, eightTablets, MemoryServer, type TestSession } from "./testing/memory-server.ts";
 
 const TABLES = `create table t (id int primary key, n int) partition by range (id);
   create table low partition of t for values from (0) to (1000);
@@ -65,3 +65,46 @@ test("large statements route, move and aggregate rows, and name a duplicate", as
     '23505 duplicate key value violates unique constraint "high_pkey"',
   ]);
 });
+
+test.each([
+  ["checks", {}],
+  ["leases", eagerLeases],
+])(
+  "partition/row-in-bounds: ATTACH and DETACH lose and misplace no row of writers with catalog %s",
+  async (_, options) => {
+    const server = new MemoryServer(eightTablets, options);
+    const admin = await server.connect();
+    await admin.run(`create table t (k int, id int) partition by list (k);
+    create table one partition of t for values in (1);
+    create table two partition of t for values in (2);
+    create table rest partition of t default;
+    create materialized view total as select count(*) as n from t;
+    create unique index on total (n)`);
+    let inserted = 0;
+    const write = async (session: TestSession, first: number): Promise<void> => {
+      for (let id = first; id < first + 20; id++) {
+        expect(await session.start(`insert into t values (${1 + (id % 3)}, ${id})`)).toEqual(["INSERT 0 1"]);
+        inserted++;
+        expect((await session.start(`update t set k = 1 + k % 3 where id = ${id}`)).join()).toMatch(/^UPDATE [01]$/);
+      }
+    };
+    const alter = async (): Promise<void> => {
+      for (let round = 0; round < 5; round++) {
+        expect(await admin.start("alter table t detach partition two")).toEqual(["ALTER TABLE"]);
+        const attached = await admin.start(`begin; lock table rest;
+        with moved as (delete from rest where k = 2 returning *) insert into two table moved;
+        alter table t attach partition two for values in (2); commit`);
+        expect(attached.at(-1)).toBe("COMMIT");
+        const refreshed = await admin.start(`refresh materialized view ${round % 2 === 0 ? "concurrently" : ""} total`);
+        expect(refreshed).toEqual(["REFRESH MATERIALIZED VIEW"]);
+      }
+    };
+    const writers = [await server.connect(), await server.connect(server.newServer(2, options))];
+    await server.until(Promise.all([alter(), ...writers.map((session, i) => write(session, 100 * i))]));
+    await admin.run("refresh materialized view concurrently total");
+    const misplaced = "tableoid <> (array['one', 'two', 'rest']::regclass[])[k]";
+    expect(
+      await admin.run(`select count(distinct id), count(*) filter (where ${misplaced}), (table total) from t`),
+    ).toEqual([`${inserted}|0|${inserted}`]);
+  },
+);
