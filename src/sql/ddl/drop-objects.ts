@@ -19,6 +19,8 @@ export interface DropOptions {
 
 /** The number of dependents that a message lists. */
 const REPORTED_MAX = 100;
+/** sql-budget/time-slice: the estimated work to find the dependencies of one object. */
+const OBJECT_WORK = 50_000;
 
 export async function dropObjects(
   ddl: DdlContext,
@@ -49,11 +51,12 @@ async function findDropped(
   altered: Table | undefined,
 ): Promise<readonly GraphObject[]> {
   const { plan, execution } = ddl;
+  const { budget } = execution.environment;
   const graph = new DependencyGraph();
   for (const holder of plan.catalog.objects()) {
     graph.add(objectsWithin(holder.oid === altered?.oid ? altered : holder, plan));
-    const pause = execution.pause?.();
-    if (pause !== undefined) await pause;
+    budget.spend(OBJECT_WORK);
+    if (budget.isDue) await execution.pause?.();
   }
   const named = addresses.flatMap((address) => graph.find(address) ?? []);
   const describe = ({ kind, object }: GraphObject): string => kind.describe(object, plan);

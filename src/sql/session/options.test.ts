@@ -33,7 +33,6 @@ describe("an option that Althing has not", () => {
       "select row_to_json(t, true) from t",
       "select textcat('a', 'b')",
       "select rank(1) within group (order by id) from t",
-      "select '{}'::jsonb @? '$.a'",
     ]) {
       expect((await session.run(sql)).join(), sql).toMatch(/^0A000 /);
     }

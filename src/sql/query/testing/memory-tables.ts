@@ -167,6 +167,7 @@ export class MemoryTables implements StatementReads {
     const schema = { oid: 2200, kind: "schema", name: "public", owner: "test" } as const;
     const relationOf = (oid: number): Table | View | undefined =>
       [...relations.values()].find((relation) => relation.oid === oid);
+    const tables = (): readonly Table[] => [...relations.values()].filter((relation) => relation.kind === "table");
     return {
       version: 1,
       types: builtinTypes,
@@ -178,9 +179,10 @@ export class MemoryTables implements StatementReads {
       objectOf: relationOf,
       objects: () => relations.values(),
       userType: () => undefined,
-      relations: () => relations.values(),
-      schemas: () => [schema],
-    } as unknown as Catalog; // while the contract changes
+      routines: () => [],
+      tableOf: (oid: number) => tables().find((table) => table.oid === oid),
+      tables,
+    };
   }
 
   #table({ name, columns, primaryKey, indexes = [], rows }: TableDefinition, oid: number): Table {
