@@ -57,7 +57,7 @@ test("a large statement that is prepared has turns for other work around its pla
   };
   pauses = 0;
   await prepare();
-  expect(pauses).toBe(3);
+  expect(pauses).toBe(2);
   await run();
   await prepare();
   await (await server.connect()).run("ALTER TABLE t ALTER b SET DEFAULT 'new'");

@@ -107,7 +107,7 @@ export class StatementRunner implements StatementServices {
     this.session.roles.requireClass("read", this.session.database.name);
     const block = this.session.begin();
     const { plans, pause } = this.session.services;
-    // Yield to the event loop between decoding a large parse tree, scanning it, planning it and running it.
+    // Yield to the event loop between decoding a large parse tree, planning it and running it.
     const isLarge = !plans.mayCache(statement.text);
     // The client caches the described types, so they must reflect changes that other nodes have committed.
     const catalog = await (usesCachedCatalog ? this.setup.catalog(block) : this.setup.current(block));
