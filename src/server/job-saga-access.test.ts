@@ -210,6 +210,19 @@ describe("rows as input", () => {
     expect(await read(own, orders)).toBe('{"s":"é"}\n');
   });
 
+  test("table-access/no-policies the policies of a partitioned table protect its partitions", async () => {
+    const owner = await node.connectSql("owner", "shop");
+    await owner.query(
+      "create table parted (a int) partition by list (a); create table part partition of parted default",
+    );
+    await owner.query("insert into parted values (1); alter table parted enable row level security");
+    await owner.query("alter role anna nobypassrls");
+    const own = storageOf(anna);
+    const rows = own.list("table:shop.public.part").then((parts) => read(own, parts));
+    await expect(rows).rejects.toMatchObject(DENIED);
+    await owner.query("alter role anna bypassrls");
+  });
+
   test("a scan of stored rows at a future timestamp is rejected, and does not end the node", async () => {
     const stored = (last: number) => ({ stored: Buffer.of(0x60, 0x7f, 0, 0, 0, last).toString("base64") });
     const reader = await node.addUser("early", "read database:althing");

@@ -74,6 +74,26 @@ describe("a role from CREATE ROLE", () => {
     ]);
   });
 
+  test("session-roles/removal-last: a failed commit leaves the users as they were", async () => {
+    await node.addUser("survivor", "connect,read database:althing");
+    const before = node.users.user("survivor");
+    const [first, second] = [await node.connectSql("root"), await node.connectSql("root")];
+    await admin.query("create table skew (id int primary key, n int); insert into skew values (1, 0), (2, 0)");
+    for (const client of [first, second]) await client.query("begin isolation level serializable; table skew");
+    await first.query("update skew set n = 1 where id = 1");
+    await second.query("update skew set n = 1 where id = 2; drop role survivor; create role stillborn");
+    expect([await run(first, "commit"), await run(second, "commit")]).toEqual(["", "40001"]);
+    expect([node.users.user("survivor"), node.users.user("stillborn")]).toEqual([before, undefined]);
+  });
+
+  test("is not selected in a session that has selected an earlier role of its name", async () => {
+    const client = await newRole("waiting");
+    await admin.query("create role reused role waiting");
+    await client.query("set role reused");
+    await admin.query("drop role reused; create role reused; grant select on t to reused");
+    expect(await run(client, "table t")).toBe("42501");
+  });
+
   test("logs in only with LOGIN, a valid password, CONNECT and a free connection", async () => {
     await newRole("limited", "connection limit 1");
     expect(await logIn("limited")).toBe("53300");
@@ -136,9 +156,50 @@ describe("a user with permissions of the cluster", () => {
     expect(await run(await node.connectSql("anna"), "table t")).toBe("42501");
   });
 
+  test("session-roles/owners-code: does not become an administrator through an index on that user's table", async () => {
+    const client = await node.connectSql((await node.addUser("builder", "all database:althing")).name);
+    const body = "begin if current_user <> ''builder'' then raise ''as %'', current_user; end if; return 1; end";
+    await client.query(`create function as_builder(int) returns int language plpgsql immutable as '${body}'`);
+    expect(await run(client, "create index built on t (as_builder(id)); drop index built")).toBe("");
+  });
+
   test("cannot obtain write with ddl and GRANT", async () => {
     const client = await node.connectSql((await node.addUser("dba", "connect,read,ddl database:althing")).name);
     expect(await run(client, "grant insert on t to dba")).toBe("42501");
+  });
+});
+
+describe("rows that a policy hides", () => {
+  beforeAll(async () => {
+    await admin.query(`
+      create table notes (id int primary key, author text, topic text);
+      insert into notes select i, 'other', case when i < 1990 then 'merger' else i::text end from generate_series(1, 2000) i;
+      insert into notes values (0, 'curious', 'own');
+      create index on notes (topic);
+      alter table notes enable row level security;
+      create policy own on notes using (author = current_user);
+      grant select on notes to public;
+      analyze notes`);
+  });
+
+  test("explain/no-hidden-counts, barrier/no-sampled-values: do not show in plans or statistics", async () => {
+    const client = await newRole("curious");
+    const plan = async (user: pg.Client, options: string, topic: string): Promise<string> =>
+      (await run(user, `explain (${options}) select * from notes where topic = '${topic}'`)).replaceAll(topic, "");
+    for (const options of ["costs", "analyze, timing off"]) {
+      expect(await plan(client, options, "merger")).toBe(await plan(client, options, "absent"));
+      expect(await plan(admin, options, "merger")).not.toBe(await plan(admin, options, "absent"));
+    }
+    expect(await plan(client, "analyze, format json", "merger")).not.toMatch(/Rows|Cost|Loops/);
+    expect(await run(client, "select count(*) from pg_stats where tablename = 'notes'")).toBe("0");
+  });
+
+  test("do not show in COPY or in the console, also with the permission read", async () => {
+    const copier = await node.addUser("copier", "connect,read database:althing");
+    const { json } = await node.post(copier, "console/sql", { text: "select count(*) from notes; table pg_authid" });
+    expect(json).toMatchObject({ results: [{ rows: [["0"]] }], failure: { sqlState: "42501" } });
+    const client = await node.connectSql(copier.name);
+    expect((await client.query("copy notes to stdout")).rowCount).toBe(0);
   });
 });
 

@@ -56,12 +56,14 @@ export class RangeOwners {
     if (database === undefined) return "no-permission";
     if (reader.role === undefined) return "allowed";
     // An older snapshot does not escape a policy that has been enabled since.
-    const table =
-      (await this.#currentTables(database.oid, scans.current)).get(storage) ??
-      (await tablesIn(database.oid, scans.snapshot)).get(storage);
+    const current = await this.#currentTables(database.oid, scans.current);
+    const tables = current.has(storage) ? current : await tablesIn(database.oid, scans.snapshot);
     const roles = new RoleCatalog(reader.role.roles, undefined, undefined);
     const authority = new Authority({ roles, database, appliesPolicies: true }, reader.role.name);
-    return table !== undefined && authority.isSubjectToPolicies(table) ? "row-security" : "allowed";
+    // The rows of a partitioned table are scanned in its partitions.
+    for (let table = tables.get(storage); table !== undefined; table = parentOf(table, tables))
+      if (authority.isSubjectToPolicies(table)) return "row-security";
+    return "allowed";
   }
 
   async #owner(
@@ -92,6 +94,9 @@ export class RangeOwners {
     return tables;
   }
 }
+
+const parentOf = ({ partitionOf }: Table, tables: ReadonlyMap<number, Table>): Table | undefined =>
+  partitionOf && [...tables.values()].find(({ oid }) => oid === partitionOf.parent);
 
 async function tablesIn(database: Oid, scan: Scan): Promise<ReadonlyMap<number, Table>> {
   const objects = [...(await objectsIn(scan(databaseRange(database)))).values()];

@@ -49,6 +49,10 @@ export const plainRole = (name: string): SqlRole => ({
   canLogin: false,
 });
 
+/** Whether the role has an attribute whose effect is not limited to one database. */
+export const reachesBeyondDatabase = (role: SqlRole): boolean =>
+  role.isSuperuser || role.isAdmin || role.canCreateRole || role.canCreateDatabase;
+
 /** The role of a name that a guest or the node itself has chosen. */
 const implicitSuperuser = (name: string): SqlRole => ({
   ...plainRole(name),

@@ -106,7 +106,7 @@ const conflict = (ddl: DdlContext, what: string, table: string, column: string, 
 
 function nextValueOf(ddl: DdlContext, sequence: Sequence): StoredExpression {
   const text = relationText(ddl.schemaName(sequence.schema), sequence.name);
-  return { sql: `nextval('${text.replaceAll("'", "''")}'::regclass)`, searchPath: ddl.path };
+  return { sql: `nextval('${text.replaceAll("'", "''")}'::regclass)`, searchPath: [] };
 }
 
 export function readConstraints(ddl: DdlContext, table: string, name: string, nodes: readonly Node[]): Draft {

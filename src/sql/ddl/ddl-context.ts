@@ -5,6 +5,7 @@ import type { Authority } from "../catalog/authority.ts";
 import type { TableIndex } from "../catalog/catalog.ts";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
 import type {
+  CatalogObject,
   Constraint,
   Index,
   Oid,
@@ -15,7 +16,7 @@ import type {
   UserType,
   View,
 } from "../catalog/relation.ts";
-import { TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_OID } from "../catalog/relation.ts";
+import { isTemporary, TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_OID } from "../catalog/relation.ts";
 import { explicitPath, searchPathIn } from "../catalog/temporary-objects.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
@@ -137,7 +138,22 @@ export class DdlContext {
 
   /** The form in which the catalog stores an expression or a query. */
   stored(node: Node): StoredExpression {
-    return { sql: textOfNode(node), searchPath: this.path };
+    const sql = textOfNode(node);
+    return { sql, searchPath: this.storedPath(sql) };
+  }
+
+  /**
+   * The search path to store with this SQL. It omits the schemas that another role could supply later: those that do
+   * not exist, and `pg_temp` unless the SQL may name a temporary object.
+   */
+  storedPath(sql: string): readonly string[] {
+    const { catalog } = this.change;
+    const isNamed = (object: CatalogObject): boolean =>
+      object.kind !== "schema" && isTemporary(object) && sql.includes(object.name.replaceAll('"', '""'));
+    return this.path.filter((name) => {
+      if (catalog.schema(name) === undefined) return name !== TEMPORARY_SCHEMA && isSystemSchema(name);
+      return name !== TEMPORARY_SCHEMA || [...catalog.objects()].some(isNamed);
+    });
   }
 
   /** IF EXISTS and IF NOT EXISTS: throws the error, or with `isOptional` sends it as a notice. */

@@ -89,7 +89,7 @@ export async function createSequence(ddl: DdlContext, statement: CreateSeqStmt):
     ddl.skip(isOptional, ddl.error("42P07", `relation "${plain}" already exists`));
     return "CREATE SEQUENCE";
   }
-  const ownedBy = ownerOf(ddl, options);
+  const ownedBy = ownerOf(ddl, options, ddl.user);
   ddl.change.put({
     oid: ddl.change.newOid(),
     kind: "sequence",
@@ -113,7 +113,7 @@ export async function alterSequence(ddl: DdlContext, statement: AlterSeqStmt): P
   }
   if (found.kind !== "sequence") throw ddl.error("42809", `"${found.name}" is not a sequence`, name?.location);
   const changed = await alteredSequence(ddl, found, options);
-  const ownedBy = ownerOf(ddl, options);
+  const ownedBy = ownerOf(ddl, options, found.owner);
   const columns = ddl.change.catalog.tableOf(found.ownedBy?.table ?? 0)?.columns ?? [];
   const isIdentity = columns.some((it) => it.identity !== undefined && it.sequence === found.oid);
   if (ownedBy !== undefined && isIdentity) throw ddl.error("0A000", "cannot change ownership of identity sequence");
@@ -146,7 +146,7 @@ export async function alteredSequence(
 }
 
 /** Resolves OWNED BY. Returns undefined if the statement has no such clause. */
-function ownerOf(ddl: DdlContext, options: readonly Node[]): Sequence["ownedBy"] | "none" {
+function ownerOf(ddl: DdlContext, options: readonly Node[], owner: string): Sequence["ownedBy"] | "none" {
   const option = optionNamed(options, "owned_by");
   const names = namesOf(as(option?.arg, "List")?.items);
   if (names.length === 0) return undefined;
@@ -156,6 +156,8 @@ function ownerOf(ddl: DdlContext, options: readonly Node[]): Sequence["ownedBy"]
   }
   const [column, relname, schemaname] = names.toReversed();
   const table = ddl.table({ relname: relname ?? "", ...(schemaname === undefined ? {} : { schemaname }) });
+  if (table.owner !== owner && !ddl.authority.ownsAll)
+    throw ddl.error("55000", "sequence must have same owner as table it is linked to");
   const found = table.columns.find(({ name }) => name === column);
   if (found === undefined)
     throw ddl.error("42703", `column "${column ?? ""}" of relation "${table.name}" does not exist`);

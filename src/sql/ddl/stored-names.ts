@@ -277,8 +277,16 @@ export function propagateRenames(
     return rewritten(isSame ? stored : { ...stored, searchPath }, kind, change(stored, table));
   };
   putChanged(ddl, follow, follow);
+  putChangedPolicies(ddl, follow);
+}
+
+/** Stores each table in whose policies an expression has changed. */
+export function putChangedPolicies(
+  ddl: DdlContext,
+  map: (expression: StoredExpression, table: Table) => StoredExpression,
+): void {
   for (const table of ddl.change.catalog.tables()) {
-    const followed = (it: StoredExpression | undefined) => it && follow(it, table);
+    const followed = (it: StoredExpression | undefined) => it && map(it, table);
     const policies = table.policies?.map((it) => ({ ...it, using: followed(it.using), check: followed(it.check) }));
     if (policies !== undefined && JSON.stringify(policies) !== JSON.stringify(table.policies))
       ddl.change.put({ ...table, policies });

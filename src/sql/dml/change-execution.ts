@@ -35,6 +35,10 @@ export interface ChangeSession extends TableLocks {
   spend(rows: number): Promise<void> | undefined;
   /** Counts the rows that a statement has changed, and by how many the table has grown, for automatic ANALYZE. */
   countChanges(table: Table, changed: number, grown: number): void;
+  /** Runs a referential action as the table's owner, whose privileges its BEFORE triggers then have. */
+  runAsOwner<T>(table: Table, work: () => Promise<T>): Promise<T>;
+  /** Evaluates the table's index expressions for existing rows (session-roles/owners-code). */
+  runRestricted<T>(table: Table, work: () => Promise<T>): Promise<T>;
   /** Starts a statement that sees the writes sent so far. `isLatest`: also commits after the transaction's snapshot. */
   newStatement(isLatest: boolean): SqlStatement;
   /** Runs another statement in the same transaction, which sees this one's changes. Used for referential actions. */

@@ -3,12 +3,13 @@ import { defaultOf } from "../catalog/domains.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
+import { hasState, SqlError } from "../sql-error.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeExecution } from "./change-execution.ts";
 
 export class ColumnDefaults {
   readonly #table: Table;
-  readonly #expressions: readonly (TableExpression | undefined)[];
+  readonly #expressions: readonly (Pick<TableExpression, "evaluate"> | undefined)[];
 
   /** `positions`: the columns whose defaults are needed. Default: all. */
   constructor(context: PlanContext, table: Table, positions?: readonly number[]) {
@@ -19,7 +20,12 @@ export class ColumnDefaults {
       const stored = defaultOf(context.catalog, column);
       if (stored === undefined || type === undefined) return undefined;
       const target = { name: column.name, type, typmod: column.typmod };
-      return planStoredExpression(context, table, stored, { clause: "DEFAULT expressions", column: target });
+      try {
+        return planStoredExpression(context, table, stored, { clause: "DEFAULT expressions", column: target });
+      } catch (error) {
+        if (!hasState(error, "42501")) throw error;
+        return { evaluate: () => Promise.reject(new SqlError("42501", error.message)) }; // only if the default is used
+      }
     });
   }
 

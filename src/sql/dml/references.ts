@@ -69,7 +69,10 @@ export async function checkReferences(checks: readonly ReferenceCheck[], context
   const size = context.session.batchSizes.parents;
   const batches =
     parents.size === 0 ? [] : parentBatches([...inOrder(parents.values(), blockerOf, context)], size, blockerOf);
-  for (const batch of batches) await checkParents(batch, context);
+  for (const batch of batches) {
+    const run = (): Promise<void> => checkParents(batch, context);
+    await (batch[0] === undefined ? run() : context.session.runAsOwner(batch[0].child, run));
+  }
   for (let at = 0; at < children.length; at += size) await checkChildren(children.slice(at, at + size), context);
 }
 

@@ -51,7 +51,7 @@ export function planTriggerCondition(
   { sql, searchPath }: NonNullable<Trigger["condition"]>,
 ): RowExpression {
   const { node, text } = parseStored(sql);
-  const binding = new Binding({ ...context, searchPath, parameterTypes: [] }, text, binders);
+  const binding = new Binding({ ...context, searchPath, parameterTypes: [], isStored: true }, text, binders);
   const { condition, variables } = bindTriggerCondition(binding, relation, node);
   return rowExpression(binding, condition, variables);
 }

@@ -9,6 +9,7 @@ import { type TriggerFunction, triggerFunction } from "../dml/trigger-functions.
 import type { PlanContext } from "../query/query-plan.ts";
 import type { TransitionTable } from "../query/routine-call.ts";
 import type { SessionExecution } from "./session-context.ts";
+import { restricted } from "./statement-permissions.ts";
 
 export interface FiringContext {
   /** Each call returns a new statement, whose catalog has been verified. */
@@ -44,7 +45,7 @@ export async function fireEvents(events: readonly TriggerEvent[], context: Firin
 
 function withoutDeferred(
   events: readonly TriggerEvent[],
-  { block, environment }: SessionExecution,
+  { block, environment, owner }: SessionExecution,
   { isDeferred }: FiringContext,
 ): readonly TriggerEvent[] {
   const deferred: TriggerEvent[] = [];
@@ -56,6 +57,7 @@ function withoutDeferred(
     return { ...event, firing: { ...firing, triggers: firing.triggers.filter((it) => !isLater(it)) } };
   });
   if (deferred.length === 0) return events;
+  if (owner.roles.isRestricted) throw restricted("fire deferred trigger"); // session-roles/owners-code
   const earlier = block.state.deferredEvents;
   const bytes = deferred.reduce((sum, event) => sum + bytesOfEvent(event), earlier?.bytes ?? 0);
   environment.budget.checkCapacity(bytes);

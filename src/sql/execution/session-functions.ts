@@ -117,8 +117,11 @@ function currentValue(execution: SessionExecution, oid: SqlValue): SqlValue {
   throw new SqlError("55000", `currval of sequence "${sequence.name}" is not yet defined in this session`);
 }
 
-function lastValue({ owner }: SessionExecution): SqlValue {
+function lastValue(execution: SessionExecution): SqlValue {
+  const { owner, catalog } = execution;
   const value = owner.sequenceValues.get(owner.lastSequence);
+  const sequence = catalog.relationOf(owner.lastSequence);
+  if (value !== undefined && sequence?.kind === "sequence") checkSequence(execution, sequence, "U", "r");
   if (value !== undefined) return value;
   throw new SqlError("55000", "lastval is not yet defined in this session");
 }
@@ -141,7 +144,8 @@ function setSetting({ owner }: SessionExecution, name: SqlValue, value: SqlValue
 
 /** Returns the schemas of the search path that exist. */
 function schemas({ owner, catalog }: SessionExecution, hasSystem: boolean): readonly string[] {
-  const found = owner.settings.path.filter((name) => name === "pg_catalog" || catalog.schema(name) !== undefined);
+  const path = owner.roles.authority.usablePath(catalog, owner.settings.path);
+  const found = path.filter((name) => name === "pg_catalog" || catalog.schema(name) !== undefined);
   if (!hasSystem) return found;
   return searchPathIn(catalog, found.includes("pg_catalog") ? found : ["pg_catalog", ...found]);
 }

@@ -4,13 +4,18 @@
  *
  * session-roles/checked-change. The session user and the current user are settings, so that they roll back with a
  *     transaction. Every assignment of these settings is checked here, whichever statement or function makes it.
+ * session-roles/owners-code. An index build and a refresh of a materialized view run the owner's functions as the owner,
+ *     and these can leave nothing in the session that would later run as its user. Otherwise an "immutable" function
+ *     that grants SUPERUSER to its author would succeed when an administrator restores or rebuilds the index.
+ * session-roles/removal-last. A transaction removes roles only after it has committed, so a failed commit never costs a
+ *     user its permissions, keys or tokens.
  */
 
-import type { RoleChange, SqlRoleStore } from "../../access/sql-roles.ts";
+import { isSameRole, type RoleChange, type SqlRoleStore } from "../../access/sql-roles.ts";
 import { isCoreError } from "../../base/errors.ts";
 import { Authority } from "../catalog/authority.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
-import { BOOTSTRAP_ROLE, plainRole, RoleCatalog, type RoleDraft } from "../catalog/roles.ts";
+import { BOOTSTRAP_ROLE, plainRole, RoleCatalog, type RoleDraft, reachesBeyondDatabase } from "../catalog/roles.ts";
 import type { SqlAction, SqlPermissions } from "../contract/sql-session.ts";
 import type { RoleClient } from "../ddl/privileges/role-changes.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
@@ -20,7 +25,7 @@ import type { TransactionBlock } from "../state/transaction-block.ts";
 
 interface RoleSession {
   readonly database: SqlDatabase;
-  readonly settings: SessionSettings;
+  settings: SessionSettings;
   readonly block: TransactionBlock | undefined;
   readonly permissions: SqlPermissions | undefined;
   readonly runner: { readonly routines: { readonly isRunning: boolean } };
@@ -34,6 +39,9 @@ export class SessionRoles implements RoleRules, RoleClient {
   readonly #implicitUser: string | undefined;
   /** The owner of the running SECURITY DEFINER function. */
   #definer: string | undefined;
+  #isRestricted = false;
+  /** The serials of the roles that SET ROLE and SET SESSION AUTHORIZATION have selected. */
+  readonly #assumed = new Map<string, number>();
   #catalog: RoleCatalog | undefined;
   /** The last authorities of `#catalog`, by user. */
   readonly #authorities = new Map<string, Authority>();
@@ -79,7 +87,10 @@ export class SessionRoles implements RoleRules, RoleClient {
     const { database } = this.#session;
     const known = this.#authorities.get(user);
     if (known?.scope.appliesPolicies === appliesPolicies && known.scope.database === database) return known;
-    const authority = new Authority({ roles, database, appliesPolicies }, user);
+    const [assumed = 0, { serial = assumed } = {}] = [this.#assumed.get(user), roles.role(user)];
+    // A later role with the same name is another role.
+    const isReplaced = assumed !== 0 && assumed !== serial && user === this.#session.settings.user;
+    const authority = new Authority({ roles, database, appliesPolicies }, isReplaced ? DROPPED_ROLE : user);
     if (this.#authorities.size >= AUTHORITIES_MAX) this.#authorities.clear();
     this.#authorities.set(user, authority);
     return authority;
@@ -102,6 +113,36 @@ export class SessionRoles implements RoleRules, RoleClient {
     } finally {
       if (!(result instanceof Promise)) restore();
     }
+  }
+
+  /** The user as which a statement runs the triggers and expressions of a table with this owner. */
+  #standInFor(owner: string): string {
+    const { authority, user } = this;
+    const role = this.catalog.role(owner);
+    if (role === undefined) return user === this.#implicitUser ? user : owner; // all guests are superusers
+    // With the permission `ddl` the user could have written that code, and must not get the owner's attributes.
+    return authority.ownsAll && reachesBeyondDatabase(role) && !authority.isMemberOf(owner) ? user : owner;
+  }
+
+  /** Runs a referential action on a table with this owner. */
+  runAsOwner<T>(owner: string, work: () => MaybePromise<T>): MaybePromise<T> {
+    return owner === this.user ? work() : this.runAs(this.#standInFor(owner), work);
+  }
+
+  /** session-roles/owners-code. Changes of settings end with `work`. */
+  async runRestricted<T>(owner: string, work: () => MaybePromise<T>): Promise<T> {
+    const [wasRestricted, { settings }] = [this.#isRestricted, this.#session];
+    this.#isRestricted = true;
+    try {
+      return await this.runAs(this.#standInFor(owner), work);
+    } finally {
+      this.#isRestricted = wasRestricted;
+      if (this.#session.settings !== settings) this.#session.settings = settings;
+    }
+  }
+
+  get isRestricted(): boolean {
+    return this.#isRestricted;
   }
 
   /**
@@ -166,18 +207,20 @@ export class SessionRoles implements RoleRules, RoleClient {
   }
 
   /**
-   * Publishes a transaction's changes of roles, and then commits it. Roles and tables are in different stores, so the
-   * changes are undone if the commit certainly fails. Fails with 40001 if another client has changed one of the roles.
+   * Commits a transaction with its changes of roles, which are in another store. New and altered roles are published
+   * first, and are undone if the commit certainly fails. Fails with 40001 if another client has changed one of the roles.
    */
   async commitWith({ changes }: RoleDraft, commit: () => MaybePromise<void>): Promise<void> {
     const all = [...changes.values()];
-    if (!(await this.#apply(all)))
+    const early = all.filter(({ after }) => after !== undefined);
+    const isCurrent = all.every(({ name, before }) => isSameRole(this.#store.role(name), before));
+    if (!isCurrent || !(await this.#apply(early)))
       throw new SqlError("40001", "could not serialize access due to a concurrent change of a role");
     try {
       await commit();
     } catch (error) {
       if (error instanceof SqlError && error.retry !== "unsafe") {
-        await this.#apply(all.map(({ name, before, after }) => ({ name, before: after, after: before }))).catch(
+        await this.#apply(early.map(({ name, before, after }) => ({ name, before: after, after: before }))).catch(
           (failure: unknown) => {
             if (!isCoreError(failure)) throw failure; // the first error is the one to report
           },
@@ -185,6 +228,20 @@ export class SessionRoles implements RoleRules, RoleClient {
       }
       throw error;
     }
+    await this.#remove(all.filter(({ after }) => after === undefined));
+  }
+
+  /** session-roles/removal-last. The failure must not be one after which a client retries the transaction. */
+  async #remove(changes: readonly RoleChange[]): Promise<void> {
+    const isRemoved = await this.#apply(changes).catch((failure: unknown) => {
+      if (!isCoreError(failure)) throw failure;
+      return false;
+    });
+    if (isRemoved) return;
+    const names = changes.map(({ name }) => `"${name}"`).join(", ");
+    throw new SqlError("40003", `the transaction has committed, but may not have removed the roles ${names}`, {
+      hint: "Check pg_roles, and run DROP ROLE again.",
+    });
   }
 
   async #apply(changes: readonly RoleChange[]): Promise<boolean> {
@@ -204,15 +261,22 @@ export class SessionRoles implements RoleRules, RoleClient {
 
   /** session-roles/checked-change */
   checkChange(name: "role" | "session_authorization", value: string | undefined, sessionUser: string): void {
-    if (this.#definer !== undefined)
-      throw new SqlError("42501", `cannot set parameter "${name}" within security-definer function`);
+    if (this.#definer !== undefined) {
+      const where = this.#isRestricted ? "security-restricted operation" : "security-definer function";
+      throw new SqlError("42501", `cannot set parameter "${name}" within ${where}`);
+    }
     if (value === undefined || (name === "role" && value === "none")) return;
     if (this.catalog.role(value) === undefined) throw new SqlError("22023", `role "${value}" does not exist`);
     if (name === "role" && !this.authorityOf(sessionUser).isMemberOf(value))
       throw new SqlError("42501", `permission denied to set role "${value}"`);
     if (name === "session_authorization" && value !== this.login && !this.isSuperuser(this.login))
       throw new SqlError("42501", `permission denied to set session authorization "${value}"`);
+    const { serial = 0 } = this.catalog.role(value) ?? {};
+    if (this.#assumed.get(value) !== serial) this.#authorities.delete(value);
+    this.#assumed.set(value, serial);
   }
 }
 
 const AUTHORITIES_MAX = 16;
+/** No role can have this name. */
+const DROPPED_ROLE = "(dropped role)";

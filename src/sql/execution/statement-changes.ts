@@ -39,7 +39,7 @@ export interface InnerStatements {
 }
 
 export interface StatementScope {
-  readonly session: Pick<SessionContext, "sequenceValues" | "lastSequence">;
+  readonly session: Pick<SessionContext, "sequenceValues" | "lastSequence" | "roles">;
   readonly block: TransactionBlock;
   readonly catalog: CatalogVersion;
   readonly checked: CheckedStatement;
@@ -155,6 +155,14 @@ export class StatementChanges implements ChangeSession {
   async run(sql: string, parameters: readonly SqlValue[], types: readonly number[]): Promise<readonly SqlRow[]> {
     const { block, catalog } = this.#scope;
     return await this.#inner.runInside(sql, parameters, types, block, catalog);
+  }
+
+  async runAsOwner<T>({ owner }: Table, work: () => Promise<T>): Promise<T> {
+    return await this.#scope.session.roles.runAsOwner(owner, work);
+  }
+
+  runRestricted<T>({ owner }: Table, work: () => Promise<T>): Promise<T> {
+    return this.#scope.session.roles.runRestricted(owner, work);
   }
 
   newStatement(isLatest: boolean): ReturnType<ChangeSession["newStatement"]> {

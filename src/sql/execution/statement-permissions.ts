@@ -8,9 +8,9 @@
  */
 import type { Node } from "@pgsql/types";
 import type { SqlAction } from "../contract/sql-session.ts";
-import { readOnly } from "../sql-error.ts";
+import { readOnly, SqlError } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
-import { tagOf } from "../syntax/node-tag.ts";
+import { as, tagOf } from "../syntax/node-tag.ts";
 import type { SessionContext } from "./session-context.ts";
 
 type Session = Pick<SessionContext, "permissions" | "roles" | "database">;
@@ -37,6 +37,7 @@ const ACCESS_SHARE = 1;
 
 /** Fails with 42501. Writes and DDL also need `read`, because their conditions, errors and RETURNING reveal rows. */
 export function checkStatement({ permissions, roles, database }: Session, node: Node): void {
+  if (roles.isRestricted) checkRestricted(node);
   if (permissions === undefined) return;
   if ("CreatedbStmt" in node) return roles.requireClass("ddl", node.CreatedbStmt.dbname ?? "");
   if ("DropdbStmt" in node) return roles.requireClass("ddl", node.DropdbStmt.dbname ?? "");
@@ -44,6 +45,28 @@ export function checkStatement({ permissions, roles, database }: Session, node: 
   roles.requireClass(action, database.name);
   if (action === "write" || action === "ddl") roles.requireClass("read", database.name);
 }
+
+/** The statements that change the state of the session beyond its settings. */
+const sessionStatements: Readonly<Record<string, string>> = {
+  ClosePortalStmt: "CLOSE",
+  DeallocateStmt: "DEALLOCATE",
+  DiscardStmt: "DISCARD",
+  ListenStmt: "LISTEN",
+  PrepareStmt: "PREPARE",
+  UnlistenStmt: "UNLISTEN",
+};
+const CURSOR_HOLD = 0x20;
+
+/** session-roles/owners-code */
+function checkRestricted(node: Node): void {
+  const name = sessionStatements[tagOf(node)];
+  if (name !== undefined) throw restricted(`execute ${name}`);
+  if (((as(node, "DeclareCursorStmt")?.options ?? 0) & CURSOR_HOLD) !== 0)
+    throw restricted("create a cursor WITH HOLD");
+}
+
+export const restricted = (what: string): SqlError =>
+  new SqlError("42501", `cannot ${what} within security-restricted operation`);
 
 function actionOf(node: Node): SqlAction {
   if ("SelectStmt" in node) return "read";

@@ -192,7 +192,7 @@ export class StatementSetup {
     return {
       catalog,
       statistics: services.analyzer.statistics(database.oid),
-      searchPath: authority.usablePath(catalog, searchPathIn(catalog, this.#session.settings.path)),
+      searchPath: searchPathIn(catalog, authority.usablePath(catalog, this.#session.settings.path)),
       environment: this.environment(block, catalog),
       parameterTypes,
       sessionFunctions: services.system.functions,

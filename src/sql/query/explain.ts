@@ -2,6 +2,9 @@
  * EXPLAIN: prints the operators of a plan in PostgreSQL's format. ANALYZE runs the query and adds actual results to
  * each line.
  * Source  chapter 14.1 of PostgreSQL's documentation, for the format; the costs are our own.
+ *
+ * explain/no-hidden-counts. If a policy or a security barrier hides rows, no operator shows an estimate or a
+ *     measurement. The row count of an index scan below the policy would reveal which values the hidden rows have.
  */
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -14,6 +17,8 @@ export interface ExplainOptions {
   readonly hasCosts: boolean;
   readonly hasTiming: boolean;
   readonly format: "text" | "json";
+  /** explain/no-hidden-counts */
+  readonly hidesRows?: boolean;
 }
 
 interface ExplainContext extends ExplainOptions {
@@ -45,7 +50,8 @@ export async function explain(
   requested: ExplainOptions,
 ): Promise<readonly string[]> {
   const measures = requested.isAnalyzed ? new Map<object, Measure>() : undefined;
-  const options: ExplainContext = { ...requested, environment: execution.environment, measures };
+  const shown = requested.hidesRows === true ? { hasCosts: false, measures: undefined } : { measures };
+  const options: ExplainContext = { ...requested, environment: execution.environment, ...shown };
   const { clock } = execution.environment;
   const from = clock();
   if (measures !== undefined) await run({ ...execution, measures });
@@ -61,6 +67,8 @@ export async function explain(
     return [JSON.stringify([plan], undefined, 2)];
   }
   const lines = [...linesOf(operator, options, 0), ...placements.map(formatPlacement)];
+  if (requested.hidesRows === true && (requested.hasCosts || requested.isAnalyzed))
+    lines.push("Costs and row counts are hidden by row-level security");
   return measures === undefined || !options.hasTiming
     ? lines
     : [...lines, `Execution Time: ${milliseconds.toFixed(3)} ms`];

@@ -51,6 +51,10 @@ export interface PlanContext {
   readonly findVirtualTable?: (catalog: Catalog, name: string, schemas: readonly string[]) => VirtualTable | undefined;
   /** Plans INSERT, UPDATE and DELETE in WITH. Without it they fail with 0A000. */
   readonly changes?: ChangePlanner;
+  /** The text comes from the catalog, and its names were checked when it was stored. */
+  readonly isStored?: boolean;
+  /** Called when a policy or a security barrier hides rows from the current user. */
+  readonly onHiddenRows?: () => void;
   /** Called with the expansion of each `*`, so that a view can be stored with the current columns of its tables. */
   readonly onStar?: (star: object, columns: readonly StarColumn[]) => void;
   /** Called for each reference to a relation or column, so that views can follow changes to their tables. */

@@ -70,7 +70,8 @@ export function planStoredExpression(
   stored: StoredExpression,
   use: TableExpressionUse,
 ): TableExpression {
-  return planTableExpression({ ...context, searchPath: stored.searchPath }, table, parseStored(stored.sql), use);
+  const { sql, searchPath } = stored;
+  return planTableExpression({ ...context, searchPath, isStored: true }, table, parseStored(sql), use);
 }
 
 function bindOverTable(

@@ -159,7 +159,7 @@ export class StatementSite {
     const planned = planStatement(
       { ...statement, variables },
       0,
-      searchPath === undefined ? context : { ...context, searchPath },
+      searchPath === undefined ? context : { ...context, searchPath, isStored: true },
       services.plans,
     ) as SitePlan["planned"]; // it is plannable
     frame.stack.session.budget.spend(20 * STATEMENT_WORK);

@@ -119,7 +119,8 @@ async function fill(
   for (const key of locked) {
     if (entries.length > ENTRIES_PER_ROW * batchRows) break;
     const [row, stored] = [filled, rows[filled++]];
-    const found = stored && (await writer.entriesOf(await loader.values(stored, source), key, execution));
+    const values = stored && (await loader.values(stored, source));
+    const found = values && (await session.runRestricted(table, async () => writer.entriesOf(values, key, execution)));
     for (const entry of found ?? []) entries.push({ ...entry, row });
     if (execution.environment.budget.isDue) await execution.pause?.();
   }

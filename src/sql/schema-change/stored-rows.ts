@@ -100,7 +100,7 @@ export class StoredRows implements RowChanges {
     const { execution } = this.#options;
     const writer = new TableWriter(this.#options.context(), { ...table, indexes: [index] });
     const loader = writer.loader("entries");
-    const entriesOf = async (rows: readonly StoredRow[], reads: StatementReads): Promise<readonly TableEntry[]> => {
+    const evaluate = async (rows: readonly StoredRow[], reads: StatementReads): Promise<readonly TableEntry[]> => {
       const source = { ...execution, reads };
       const entries: TableEntry[] = [];
       for (const [key, stored] of rows) {
@@ -111,6 +111,7 @@ export class StoredRows implements RowChanges {
       }
       return entries;
     };
+    const entriesOf: typeof evaluate = (...args) => execution.session.runRestricted(table, () => evaluate(...args));
     const sink = this.#newEntries(writer, "early");
     const reads = this.#reads();
     for await (const page of this.#pages(table, { reads, sink })) {
@@ -254,7 +255,9 @@ export class StoredRows implements RowChanges {
     ): Promise<readonly TableEntry[]> => {
       const rows = await copy.convert(page, source, earlier);
       await check(rows);
-      return await copy.entries(page, rows, (key, chunk) => target.addChunk(key, chunk));
+      return await execution.session.runRestricted(to, () =>
+        copy.entries(page, rows, (key, chunk) => target.addChunk(key, chunk)),
+      );
     };
     // Garbage even if the statement commits
     if (map !== undefined) execution.writes.update(garbageKey(map), encodeCatalogValue({}));
@@ -286,7 +289,8 @@ export class StoredRows implements RowChanges {
             page.map(([key]) => earlier.get(key)),
           )),
         );
-      return { removed: await copy.writtenFor(keys, copies, reads.now), added };
+      const removed = await execution.session.runRestricted(to, () => copy.writtenFor(keys, copies, reads.now));
+      return { removed, added };
     });
   }
 }

@@ -38,6 +38,8 @@ export async function analyzeTables(
     const missing = namesOf(names).find((name) => !known.includes(name));
     if (missing !== undefined)
       throw new SqlError("42703", `column "${missing}" of relation "${found.name}" does not exist`);
+    if (!isAnalyze && found.kind === "table" && !mayAnalyze(session, found as Table))
+      warn(session, "01000", `skipping "${found.name}" --- only table or database owner can vacuum it`);
   }
   if (!isAnalyze) return tag;
   const ranges = rels.map((node) => as(node, "VacuumRelation")?.relation);

@@ -26,11 +26,12 @@ export async function explainQuery(
   given: BoundParameters,
 ): Promise<readonly string[]> {
   const { setup } = session.runner;
-  const { query, options } = explained(node);
+  const { query, options: requested } = explained(node);
   const block = session.begin();
   const { placement } = session.services;
   for (const attempts = new Attempts(); ; ) {
     let statement: SqlStatement | undefined;
+    let options = requested;
     try {
       const catalog = await setup.current(block);
       const [changes, hasParameters] = [changesInWith(text), given.parameters.length > 0];
@@ -39,6 +40,7 @@ export async function explainQuery(
         changes,
         hasParameters,
         variables,
+        onHiddenRows: () => void (options = { ...options, hidesRows: true }),
       };
       const execution = setup.execution(block, catalog, given.parameters);
       if ("SelectStmt" in query) {

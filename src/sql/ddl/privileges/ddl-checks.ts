@@ -13,11 +13,11 @@ import { aclKindOf, ownedDatabase, withOwner } from "../../catalog/acl.ts";
 import { Authority } from "../../catalog/authority.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import type { SqlDatabase } from "../../catalog/catalog-store.ts";
-import { type CatalogObject, isTemporary, TEMPORARY_SCHEMA, type View } from "../../catalog/relation.ts";
+import { type CatalogObject, isTemporary, TEMPORARY_SCHEMA } from "../../catalog/relation.ts";
+import { reachesBeyondDatabase } from "../../catalog/roles.ts";
 import { SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import type { DdlContext } from "../ddl-context.ts";
-import { readView } from "../stored-names.ts";
 import { authorityIn, currentDatabase, writeDatabases } from "./databases.ts";
 import { checkTargets } from "./ddl-targets.ts";
 import { initialAcl } from "./default-privileges.ts";
@@ -39,13 +39,6 @@ export async function withPrivileges<T>(ddl: DdlContext, node: Node, work: () =>
       if (old !== undefined) await completeChange(ddl, node, old, object);
       else if (database !== undefined) completeNew(ddl, object, database);
       checkDefiner(ddl, old, object);
-      if (
-        !authority.ownsAll &&
-        "ViewStmt" in node &&
-        object.kind === "view" &&
-        object.name === node.ViewStmt.view?.relname
-      )
-        requireSchemas(ddl, object);
     }
     followRenames(ddl, before, changed);
   }
@@ -61,15 +54,6 @@ function checkOwnsChanged({ authority, change }: DdlContext, before: Catalog): v
 function requireCreate(ddl: DdlContext, authority: Authority, object: CatalogObject): void {
   const schema = object.kind === "schema" ? undefined : ddl.change.catalog.schemaOf(object.schema);
   if (schema !== undefined && !isTemporary(object)) authority.require(schema, "C");
-}
-
-/** Names in a view are not checked when it is used. */
-function requireSchemas({ authority, plan }: DdlContext, view: View): void {
-  for (const [, oid] of readView(plan, view.query)?.ranges ?? []) {
-    const relation = plan.catalog.relationOf(oid);
-    const schema = relation === undefined || isTemporary(relation) ? undefined : plan.catalog.schemaOf(relation.schema);
-    if (schema !== undefined) authority.require(schema, "U");
-  }
 }
 
 /** The types that an object stores, takes or returns. */
@@ -108,6 +92,8 @@ function checkNew(ddl: DdlContext, object: CatalogObject, database: SqlDatabase)
 /** ddl-checks/by-result */
 function completeNew(ddl: DdlContext, object: CatalogObject, database: SqlDatabase): void {
   const { catalog } = ddl.change;
+  if (isTemporary(object) && ddl.roles.client.isRestricted)
+    throw new SqlError("42501", "cannot create temporary table within security-restricted operation");
   if (!ddl.authority.ownsAll) checkNew(ddl, object, database);
   const kind = aclKindOf(object);
   if (kind === undefined) return;
@@ -181,7 +167,6 @@ function checkDefiner({ authority }: DdlContext, old: CatalogObject | undefined,
     JSON.stringify(it?.kind === "routine" && [it.owner, it.source, it.settings, it.isSecurityDefiner]);
   if (!authority.ownsAll || codeOf(old) === codeOf(object)) return;
   const { roles } = authority.scope;
-  const { isSuperuser, isAdmin, canCreateRole, canCreateDatabase, origin } = roles.role(object.owner) ?? authority.role;
-  if (isSuperuser || isAdmin || canCreateRole || canCreateDatabase || origin === "cluster")
-    authority.requireMember(object.owner);
+  const owner = roles.role(object.owner) ?? authority.role;
+  if (reachesBeyondDatabase(owner) || owner.origin === "cluster") authority.requireMember(object.owner);
 }

@@ -7,7 +7,7 @@ import type { Node, ObjectType, RangeVar } from "@pgsql/types";
 import { nounOf } from "../../catalog/authority.ts";
 import type { CatalogObject } from "../../catalog/relation.ts";
 import { SqlError } from "../../sql-error.ts";
-import { as, nameOf, namesOf, nodesOf } from "../../syntax/node-tag.ts";
+import { as, nameOf, namesOf, nodesOf, visit } from "../../syntax/node-tag.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { rangeOf } from "../drop.ts";
 import { nameNode } from "../named-objects.ts";
@@ -28,13 +28,14 @@ const rules: Rules = {
   AlterDomainStmt: (ddl, { typeName = [] }) => ownsNamed(ddl, "OBJECT_TYPE", { object: { List: { items: typeName } } }),
   AlterPolicyStmt: (ddl, { table }) => ownsRelation(ddl, table),
   AlterSeqStmt: (ddl, { sequence }) => ownsRelation(ddl, sequence),
-  AlterTableStmt(ddl, { relation, cmds }) {
-    const isKnown = ownsRelation(ddl, relation);
+  AlterTableStmt(ddl, { relation, cmds, objtype }) {
+    const isKnown = ownsNamed(ddl, objtype, relation === undefined ? {} : { relation });
     for (const { subtype, def } of nodesOf(cmds, "AlterTableCmd"))
       if (subtype === "AT_AttachPartition") ownsRelation(ddl, as(def, "PartitionCmd")?.name);
     return isKnown;
   },
   CommentStmt: (ddl, statement) => ownsNamed(ddl, statement.objtype, statement),
+  CreateFunctionStmt: ownChecks,
   CreatePolicyStmt: (ddl, { table }) => ownsRelation(ddl, table),
   CreateStmt(ddl, { inhRelations, tableElts }) {
     for (const parent of nodesOf(inhRelations, "RangeVar")) ownsRelation(ddl, parent);
@@ -49,6 +50,7 @@ const rules: Rules = {
     if (table !== undefined) ddl.authority.require(table, "t");
     return table !== undefined;
   },
+  DefineStmt: (_, { kind }) => kind === "OBJECT_AGGREGATE",
   DropOwnedStmt: ownChecks,
   DropStmt: (ddl, { removeType, objects = [] }) =>
     objects.map((object) => ownsNamed(ddl, removeType, { object }, "drop")).every((isKnown) => isKnown) ||
@@ -69,8 +71,20 @@ const rules: Rules = {
 /** Fails with 42501. Returns false if `ddl-checks.ts` has to check the ownership of whatever the statement changes. */
 export function checkTargets(ddl: DdlContext, node: Node): boolean {
   const [[tag, statement] = []] = Object.entries(node);
+  visit(node, (inner) => {
+    const schema = qualifierOf(inner);
+    if (schema !== undefined) ddl.authority.requireUsage(ddl.change.catalog, schema);
+  });
   // The key of a rule is the tag of the node that it takes.
   return (rules as Readonly<Record<string, Rule<unknown>>>)[tag ?? ""]?.(ddl, statement) ?? false;
+}
+
+/** Names in stored SQL are not checked when it is used. A type name or a trigger's function may have no tag. */
+function qualifierOf(node: Node): string | undefined {
+  // These fields are lists of names in every node that has them.
+  const { funcname, names, collname } = node as Partial<Record<"funcname" | "names" | "collname", readonly Node[]>>;
+  const parts = funcname ?? names ?? collname;
+  return parts === undefined ? as(node, "RangeVar")?.schemaname : namesOf(parts).at(-2);
 }
 
 type Command = "drop" | "alter";
@@ -107,6 +121,9 @@ function ownsNamed(
 ): boolean {
   const { object, relation, subname } = fields;
   if (type === undefined) return false;
+  // The statement skips a relation of another kind that comes first in the search path.
+  const composite = type === "OBJECT_TYPE" || type === "OBJECT_ATTRIBUTE" ? ddl.findType(relation) : undefined;
+  if (composite !== undefined) return requireOwner(ddl, composite, command);
   if (relation !== undefined) return ownsRelation(ddl, relation, command);
   if (relationTypes.test(type)) return ownsRelation(ddl, rangeOf(object), command);
   if (partTypes.test(type)) {

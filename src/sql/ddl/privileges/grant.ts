@@ -13,11 +13,13 @@ import {
   type Owned,
   ownedDatabase,
   type Privilege,
+  PUBLIC,
   privilegeNames,
   privilegesOf,
   union,
 } from "../../catalog/acl.ts";
 import { Authority, permissionDenied } from "../../catalog/authority.ts";
+import { installedExtensions } from "../../catalog/extensions.ts";
 import type { CatalogObject, Schema } from "../../catalog/relation.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, namesOf, nodesOf } from "../../syntax/node-tag.ts";
@@ -98,6 +100,7 @@ export async function grant(ddl: DdlContext, statement: GrantStmt): Promise<stri
     }
     const isAll = statement.targtype === "ACL_TARGET_ALL_IN_SCHEMA";
     const objects = isAll ? allIn(ddl, statement.objtype, node) : changeable(ddl, statement, node);
+    if (isAll) warnOfExtensions(ddl, statement, request, node);
     const grants = new Grants(ddl, ddl.authority, request);
     if (objects.length > 0) ddl.change.put(...objects.map((object) => grants.applyTo(object)));
   }
@@ -122,14 +125,30 @@ function allIn(ddl: DdlContext, type: ObjectType | undefined, node: Node): reado
   });
 }
 
-/** Every role may use the functions of an extension, so granting that changes nothing. Dumps contain such grants. */
+/**
+ * PUBLIC may use the functions and types of an extension, and that cannot be revoked. So a grant on them, which dumps
+ * contain, changes nothing.
+ */
 function changeable(ddl: DdlContext, statement: GrantStmt, node: Node): readonly CatalogObject[] {
   try {
     return named(ddl, statement, node);
   } catch (error) {
-    if (error instanceof MemberError && statement.is_grant === true && statement.grant_option !== true) return [];
+    const isPublic = namesOf(as(node, "ObjectWithArgs")?.objname).at(-1) !== "pg_stat_statements_reset";
+    if (error instanceof MemberError && statement.is_grant === true && statement.grant_option !== true && isPublic)
+      return [];
     throw error;
   }
+}
+
+/** ALL FUNCTIONS IN SCHEMA cannot include those of an extension. */
+function warnOfExtensions(ddl: DdlContext, { objtype }: GrantStmt, request: Request, node: Node): void {
+  if (request.kind !== "function" || objtype === "OBJECT_PROCEDURE") return;
+  if (request.isGrant ? !request.isOption : request.isOption || !request.grantees.includes(PUBLIC)) return;
+  const [sqlState, what] = request.isGrant
+    ? ["01007", "grant options were granted"]
+    : ["01006", "privileges could be revoked"];
+  for (const { object, schemaName } of installedExtensions(ddl.change.catalog))
+    if (schemaName === nameOf(node)) ddl.warn(sqlState, `no ${what} for the functions of extension "${object.name}"`);
 }
 
 function named(ddl: DdlContext, { objtype }: GrantStmt, node: Node): readonly CatalogObject[] {

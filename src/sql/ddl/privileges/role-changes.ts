@@ -31,6 +31,8 @@ export interface RoleClient {
   readonly hasPassword: boolean;
   /** The statement is part of a function, a procedure or a DO block. */
   readonly isNested: boolean;
+  /** session-roles/owners-code */
+  readonly isRestricted: boolean;
   /** `database` may be `ANY`. */
   mayConnectTo(database: string): boolean;
   /** Fails with 42501 unless the client may run statements of this class in the database. */

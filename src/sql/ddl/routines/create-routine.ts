@@ -146,7 +146,7 @@ function bodyOf(
   }
   if (source !== undefined) throw invalidDefinition("duplicate function body specified");
   if (language !== "sql") throw invalidDefinition("inline SQL function body only valid for language SQL");
-  const searchPath = ddl.path;
+  const searchPath = ddl.storedPath(JSON.stringify(standard));
   const value = as(standard, "ReturnStmt")?.returnval;
   if (value !== undefined)
     return { language, source: "", standardBody: { form: "return", searchPath, statements: [textOfNode(value)] } };

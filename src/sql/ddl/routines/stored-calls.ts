@@ -1,8 +1,8 @@
 /**
  * Keeps the calls in stored SQL on their functions.
  *
- * routines/stored-calls-stable. A view, default, check or index calls the same function after that function has been
- *     renamed or moved, and after another one with its name has been created.
+ * routines/stored-calls-stable. A view, default, check, index or policy calls the same function after that function
+ *     has been renamed or moved, and after another one with its name has been created.
  *
  * An index on `f(n)`, with `n integer`, calls `f(bigint)`. After CREATE FUNCTION f(integer) its text would call the new
  * function, and new entries would not match the old ones. So the text becomes `public.f(n::bigint)`.
@@ -21,7 +21,7 @@ import { as, firstTarget, namesOf } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { expressionDependencies, queryDependencies } from "../expression-dependencies.ts";
-import { putChanged, rewritten } from "../stored-names.ts";
+import { putChanged, putChangedPolicies, rewritten } from "../stored-names.ts";
 
 /** routines/stored-calls-stable. `names`: the old and the new name of the routine that has been put. */
 export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly string[]): void {
@@ -51,6 +51,7 @@ export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly 
     });
   };
   putChanged(ddl, follow, follow);
+  putChangedPolicies(ddl, follow);
 }
 
 const nameNodes = (names: readonly string[]): Node[] => names.map((sval) => ({ String: { sval } }));

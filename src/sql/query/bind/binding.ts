@@ -99,7 +99,7 @@ export class Binding {
   readonly onLock: Map<number, () => QueryNode> = new Map();
   hasBarrier = false;
   /** The names being resolved come from the catalog, and were checked when they were stored. */
-  isStored = false;
+  isStored: boolean;
   /** Called for each reference to a column by its name. */
   onReference: ((variable: Variable, location: number) => void) | undefined;
   #guards: Map<number | Expression, () => void> | undefined;
@@ -112,6 +112,7 @@ export class Binding {
     this.context = context;
     this.catalog = context.catalog;
     this.authority = context.authority;
+    this.isStored = context.isStored === true;
     this.text = text;
     this.searchPath = context.searchPath;
     this.parameters = context.parameterTypes.map((oid) => {
@@ -151,6 +152,11 @@ export class Binding {
 
   checkGuards(e: Expression): void {
     if (this.#guards !== undefined) for (const column of [e, ...variablesIn(e)]) this.#guards.get(column)?.();
+  }
+
+  /** For the schema of a qualified name of a function or type. Fails with 42501. */
+  requireUsage(schema: string | undefined): void {
+    if (schema !== undefined && !this.isStored) this.context.authority?.requireUsage(this.catalog, schema);
   }
 
   /** Binds with the privileges and policies of another role. */

@@ -147,9 +147,10 @@ function boundBody(
     binding.inlining = [...inlining, routine.oid];
     const scope = new NameScope(undefined);
     scope.clause = "WHERE"; // rejects aggregates, window functions and sets
-    return binding.within(statement.text, routine.standardBody?.searchPath ?? binding.searchPath, () =>
-      resolveUnknown(binding, binding.binders.expression(binding, scope, node)),
-    );
+    return binding.within(statement.text, routine.standardBody?.searchPath ?? binding.searchPath, () => {
+      binding.isStored = routine.standardBody !== undefined;
+      return resolveUnknown(binding, binding.binders.expression(binding, scope, node));
+    });
   } catch (error) {
     if (!(error instanceof SqlError) || error.sqlState.startsWith("5")) throw error;
     return undefined;

@@ -62,6 +62,7 @@ export function resolveRoutine(
   args: readonly Expression[],
   form: CallForm & { readonly isCall?: boolean },
 ): ResolvedRoutine | undefined {
+  binding.requireUsage(names.at(-2));
   const routines = visibleRoutines(binding, names);
   if (routines.length === 0) return undefined;
   const candidates = new Map<string, Candidate>();

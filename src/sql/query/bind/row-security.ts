@@ -62,20 +62,22 @@ export function policyConditions(
 ): readonly PolicyCondition[] {
   binding.usesSession = true; // row-security/main-thread
   const applies = (role: string): boolean => role === PUBLIC || binding.authority?.hasPrivilegesOf(role) === true;
-  const bound = (table.policies ?? [])
+  const policies = (table.policies ?? [])
     .filter((policy) => (policy.command === "all" || policy.command === command) && policy.roles.some(applies))
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .flatMap((policy) => {
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+  const conditionsOf = (isPermissive: boolean): readonly PolicyCondition[] =>
+    policies.flatMap((policy) => {
       const stored = clause === "check" ? (policy.check ?? policy.using) : policy.using;
-      return stored === undefined ? [] : [{ ...policy, condition: bindStoredPolicy(binding, table, row, stored) }];
+      if (stored === undefined || policy.isPermissive !== isPermissive) return [];
+      return { name: policy.name, condition: bindStoredPolicy(binding, table, row, stored) };
     });
   const dataType = binding.type("bool");
-  const args = bound.filter(({ isPermissive }) => isPermissive).map(({ condition }) => condition);
+  const args = conditionsOf(true).map(({ condition }) => condition);
   const [first, second] = args;
   // row-security/default-deny
   if (first === undefined) return [{ name: undefined, condition: constantOf(false, dataType) }];
   const any: Expression = second === undefined ? first : { type: "or", args, dataType, typmod: -1 };
-  return [{ name: undefined, condition: any }, ...bound.filter(({ isPermissive }) => !isPermissive)];
+  return [{ name: undefined, condition: any }, ...conditionsOf(false)];
 }
 
 function bindStoredPolicy(
@@ -133,12 +135,14 @@ function withStableCalls(binding: Binding, original: Expression): Expression {
 /** No condition that could reveal a row is evaluated before those of `input` (`plan/barriers.ts`). */
 export function barrier(binding: Binding, input: QueryNode): QueryNode {
   binding.hasBarrier = true;
+  if (binding.context.authority?.ownsAll === false) binding.context.onHiddenRows?.();
   return { type: "limit", input, count: undefined, offset: undefined, ties: undefined, isBarrier: true };
 }
 
 /** The rows of the scan that the USING clauses for all of these commands admit. */
 export function visibleRows(binding: Binding, scan: Scan, table: Table, commands: readonly PolicyCommand[]): QueryNode {
   if (!isRestricted(binding.authority, table)) return scan;
+  binding.context.onHiddenRows?.();
   const conditions = commands.flatMap((command) =>
     policyConditions(binding, table, scan.columns, command, "using").toReversed(),
   );

@@ -21,7 +21,7 @@ export function bindStored(
   const { node, text } = parseStored(sql);
   // A view does not depend on the columns of an index that the planner considers
   const { onColumn: _, ...untracked } = context;
-  const binding = new Binding({ ...untracked, searchPath, parameterTypes: [] }, text, binders);
+  const binding = new Binding({ ...untracked, searchPath, parameterTypes: [], isStored: true }, text, binders);
   return resolveUnknown(binding, binding.binders.expression(binding, tableScope(tableName, columns), node));
 }
 

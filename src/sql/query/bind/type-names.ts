@@ -16,6 +16,7 @@ export function typeOf(
   if (setof === true) throw notSupported("SETOF here");
   const parts = namesOf(names);
   const name = parts.at(-1) ?? "";
+  if (parts.length > 1) binding.at(location, () => binding.requireUsage(parts.at(-2)));
   const base = findType(binding, parts.at(-2), name);
   if (base === undefined && isUnsupported(binding, parts.at(-2), name))
     throw binding.error("0A000", `type ${name} is not supported`, location);

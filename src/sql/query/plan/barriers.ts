@@ -4,10 +4,15 @@
  *
  * barrier/leakproof-only. Only a condition that can neither fail nor have an effect moves below a barrier. So an
  *     index or a tablet evaluates no other condition of the user on a hidden row.
+ * barrier/no-sampled-values. The plan for a role does not depend on the sampled values of a table whose policies apply
+ *     to it. Otherwise the choice between an index and a full scan would reveal which values are frequent.
  */
+import { ancestorsOf } from "../../catalog/partitions.ts";
+import type { Table, TableStatistics } from "../../catalog/relation.ts";
 import type { Expression, QueryNode } from "../bound/bound-tree.ts";
 import { childrenOf, isVolatile, mapSubqueries, some } from "../bound/expression.ts";
 import { mapExpressions, mapInputs } from "../bound/query-node.ts";
+import type { PlanContext } from "../query-plan.ts";
 
 const COMPARISONS = /^([<>]=?|=|<>)$/;
 const WIDENED = /^(int[248]|float4|text|varchar|bpchar|name)$/;
@@ -47,6 +52,24 @@ const isWidening = ({ argument, dataType }: Expression & { readonly type: "cast"
 /** A value that is the same for all rows, such as `now() - interval '1 day'`, reveals none of them. */
 const isOperand = (e: Expression): boolean =>
   isLeakproof(e) || (!isVolatile(e) && !some(e, ({ type }) => type === "variable" || type === "subquery"));
+
+const withoutValues = new WeakMap<TableStatistics, TableStatistics>();
+
+/** barrier/no-sampled-values */
+export function shownStatistics(
+  { authority, catalog }: PlanContext,
+  table: Table,
+  all: TableStatistics,
+): TableStatistics {
+  if (authority === undefined || authority.isSuperuser) return all;
+  if (![table, ...ancestorsOf(catalog, table)].some((it) => authority.isSubjectToPolicies(it))) return all;
+  const shown = withoutValues.get(all) ?? {
+    ...all,
+    columns: all.columns.map((column) => ({ ...column, frequent: [], histogram: [] })),
+  };
+  withoutValues.set(all, shown);
+  return shown;
+}
 
 /** What the joins and filters directly above a node could move into it. */
 type Above = "nothing" | "leakproof" | "anything";

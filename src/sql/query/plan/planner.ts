@@ -32,6 +32,7 @@ import { distinct, setOperation } from "../run/row-sets.ts";
 import { type CompiledSet, functionScan, projectSet } from "../run/set-functions.ts";
 import { recursiveUnion, sharedScan, withShared, workScan } from "../run/shared-rows.ts";
 import { sort } from "../run/sort.ts";
+import { shownStatistics } from "./barriers.ts";
 import { Cardinality } from "./cardinality.ts";
 import { planCorrelatedAggregate, planCorrelatedScan } from "./decorrelate.ts";
 import { selectivityOf } from "./estimate.ts";
@@ -96,7 +97,8 @@ export class Planner implements Planning {
     }
     // A table that was empty is usually about to be filled.
     const statistics = this.#context.statistics?.tables.get(table.rows.storage);
-    return statistics?.rowCount === 0 ? undefined : statistics;
+    if (statistics === undefined || statistics.rowCount === 0) return undefined;
+    return shownStatistics(this.#context, table, statistics);
   }
 
   selectivityOf(condition: Expression): number {
