@@ -4,9 +4,9 @@
  *
  * session-roles/checked-change. The session user and the current user are settings, so that they roll back with a
  *     transaction. Every assignment of these settings is checked here, whichever statement or function makes it.
- * session-roles/owners-code. An index build and a refresh of a materialized view run the owner's functions as the owner,
- *     and these can leave nothing in the session that would later run as its user. Otherwise an "immutable" function
- *     that grants SUPERUSER to its author would succeed when an administrator restores or rebuilds the index.
+ * session-roles/owners-code. An index build and a refresh of a materialized view run the owner's functions as the
+ *     owner, and these can leave nothing in the session that would later run as its user. Otherwise an "immutable"
+ *     function that grants SUPERUSER to its author would succeed when an administrator rebuilds the index.
  * session-roles/removal-last. A transaction removes roles only after it has committed, so a failed commit never costs a
  *     user its permissions, keys or tokens.
  */
@@ -208,7 +208,7 @@ export class SessionRoles implements RoleRules, RoleClient {
 
   /**
    * Commits a transaction with its changes of roles, which are in another store. New and altered roles are published
-   * first, and are undone if the commit certainly fails. Fails with 40001 if another client has changed one of the roles.
+   * first, and are undone if the commit certainly fails. Fails with 40001 if another client has changed a role.
    */
   async commitWith({ changes }: RoleDraft, commit: () => MaybePromise<void>): Promise<void> {
     const all = [...changes.values()];
