@@ -15,6 +15,7 @@ import { badInputPage } from "./lib/sql-bad-input.ts";
 import { bulkPart, diskPart, initPart, scanPart } from "./lib/sql-bulk.ts";
 import { growthPart } from "./lib/sql-growth.ts";
 import { largeTablePage, measureLargeTable } from "./lib/sql-large-table.ts";
+import { migrationsPart } from "./lib/sql-migrations.ts";
 import { type PartContext, type PartOptions, rowCountOf, SqlReport } from "./lib/sql-report.ts";
 import { restorePart } from "./lib/sql-restore.ts";
 import { althingName, startAlthing, startPostgres } from "./lib/sql-servers.ts";
@@ -43,6 +44,7 @@ function partsOf(directory: string, flags: { readonly scale: string; readonly ti
     ["disk", diskPart],
     ["growth", growthPart],
     ["restore", restorePart],
+    ["migrations", migrationsPart],
     [
       "large",
       async (context) => {

@@ -17,24 +17,40 @@ import { addUserTypes } from "./user-types.ts";
 /** A new or changed object, or a marker for a dropped one. */
 export type CatalogChange = CatalogObject | { readonly kind: "dropped"; readonly oid: Oid };
 
+interface VersionOptions {
+  readonly overlay?: number;
+  readonly shared?: CatalogVersion;
+  /** Starts with a copy of this version's names, which the caller updates. */
+  readonly namesOf?: CatalogVersion;
+}
+
+const isRelation = (object: CatalogObject | undefined): object is Table | View | Sequence =>
+  object?.kind === "table" || object?.kind === "view" || object?.kind === "sequence";
+
 export class CatalogVersion implements Catalog {
   readonly version: number;
   readonly overlay: number;
   /** This version without the session's temporary objects. */
   readonly shared: CatalogVersion;
   readonly #objects: ReadonlyMap<Oid, CatalogObject>;
-  readonly #schemas = new Map<string, Schema>();
+  readonly #schemas: Map<string, Schema>;
   /** Keyed by schema and name. */
-  readonly #relations = new Map<string, Table | View | Sequence | TableIndex>();
-  readonly #userTypes = new Map<string, UserType>();
-  readonly #routines = new Map<string, Routine[]>();
+  readonly #relations: Map<string, Table | View | Sequence | TableIndex>;
+  readonly #userTypes: Map<string, UserType>;
+  readonly #routines: Map<string, Routine[]>;
   #types: SqlTypes | undefined;
 
-  constructor(version: number, objects: ReadonlyMap<Oid, CatalogObject>, overlay = 0, shared?: CatalogVersion) {
+  constructor(version: number, objects: ReadonlyMap<Oid, CatalogObject>, options: VersionOptions = {}) {
+    const { overlay = 0, shared, namesOf } = options;
     this.version = version;
     this.overlay = overlay;
     this.shared = shared ?? this;
     this.#objects = objects;
+    this.#schemas = new Map(namesOf === undefined ? [] : namesOf.#schemas);
+    this.#relations = new Map(namesOf === undefined ? [] : namesOf.#relations);
+    this.#userTypes = new Map(namesOf === undefined ? [] : namesOf.#userTypes);
+    this.#routines = new Map(namesOf === undefined ? [] : namesOf.#routines);
+    if (namesOf !== undefined) return;
     for (const object of objects.values()) if (object.kind === "schema") this.#schemas.set(object.name, object);
     for (const object of objects.values()) this.#addNames(object);
   }
@@ -46,12 +62,24 @@ export class CatalogVersion implements Catalog {
       if (change.kind === "dropped") objects.delete(change.oid);
       else objects.set(change.oid, change);
     }
-    return new CatalogVersion(version, objects);
+    const oids = [...new Set(changes.map(({ oid }) => oid))];
+    const before = oids.flatMap((oid) => this.#objects.get(oid) ?? []);
+    const after = oids.flatMap((oid) => objects.get(oid) ?? []);
+    if (!before.every(isRelation) || !after.every(isRelation)) return new CatalogVersion(version, objects);
+    // Most DDL changes one table. Copying the names of the others is much cheaper than computing them.
+    const next = new CatalogVersion(version, objects, { namesOf: this });
+    for (const relation of before) {
+      const schema = this.schemaOf(relation.schema)?.name ?? "";
+      for (const { name } of [relation, ...(relation.kind === "table" ? relation.indexes : [])])
+        next.#relations.delete(nameIn(schema, name));
+    }
+    for (const relation of after) next.#addNames(relation);
+    return next;
   }
 
   /** Adds the temporary objects of a session (`temporary-objects.ts`). */
   withOverlay(overlay: number, objects: ReadonlyMap<Oid, CatalogObject>): CatalogVersion {
-    return new CatalogVersion(this.version, new Map([...this.#objects, ...objects]), overlay, this);
+    return new CatalogVersion(this.version, new Map([...this.#objects, ...objects]), { overlay, shared: this });
   }
 
   #addNames(object: CatalogObject): void {
@@ -93,7 +121,7 @@ export class CatalogVersion implements Catalog {
   }
 
   #buildTypes(): SqlTypes {
-    const types = new TypeRegistry();
+    const types = new TypeRegistry(TypeRegistry.builtin);
     for (const { contents, schemaName } of installedExtensions(this))
       for (const type of contents.typesIn(schemaName)) types.addBaseType(type);
     addUserTypes(types, this.#objects);
@@ -116,7 +144,7 @@ export class CatalogVersion implements Catalog {
 
   relationOf(oid: Oid): Table | View | Sequence | undefined {
     const object = this.#objects.get(oid);
-    return object?.kind === "table" || object?.kind === "view" || object?.kind === "sequence" ? object : undefined;
+    return isRelation(object) ? object : undefined;
   }
 
   tableOf(oid: Oid): Table | undefined {

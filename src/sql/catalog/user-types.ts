@@ -1,4 +1,7 @@
-/** Builds the types that a catalog's objects define, each after the types that it is made of. */
+/**
+ * Builds the types that a catalog's objects define, each after the types that it is made of. Every DDL statement
+ * creates a catalog version, and most versions use few types, so enums and simple row types are built on first use.
+ */
 
 import { assert } from "../../base/assert.ts";
 import { domainType } from "../values/domain-type.ts";
@@ -11,10 +14,11 @@ import type { CatalogObject, Oid, UserType } from "./relation.ts";
 
 type Definition = Omit<UserType, "kind">;
 
-function definitionOf(object: CatalogObject): readonly Definition[] {
-  if (object.kind === "table" || object.kind === "view")
-    return [{ ...object, oid: object.rowType, arrayOid: object.rowArrayType, fields: object.columns }];
-  return isUserType(object) && object.kind !== "multirange" ? [object] : [];
+function definitionOf(object: CatalogObject): Definition | undefined {
+  if (object.kind !== "table" && object.kind !== "view")
+    return isUserType(object) && object.kind !== "multirange" ? object : undefined;
+  const { rowType, rowArrayType, name, schema, owner, columns } = object;
+  return { oid: rowType, arrayOid: rowArrayType, name, schema, owner, fields: columns };
 }
 
 export const isUserType = (object: CatalogObject | undefined): object is UserType =>
@@ -57,11 +61,27 @@ export function addUserTypes(types: TypeRegistry, objects: ReadonlyMap<Oid, Cata
       for (const type of rangeTypesOf(identity, other, algebra, types).toReversed()) types.addBaseType(type);
     }
   };
-  const waiting = new Set([...objects.values()].sort((a, b) => a.oid - b.oid).flatMap(definitionOf));
+  const definitions: Definition[] = [];
+  for (const object of objects.values()) {
+    const definition = definitionOf(object);
+    if (definition !== undefined) definitions.push(definition);
+  }
+  const defer = (definition: Definition): void => {
+    const { oid, arrayOid, name, schema } = definition;
+    types.defer({ oid, arrayOid, name, schema: objects.get(schema)?.name ?? "public", add: () => add(definition) });
+  };
+  for (const definition of definitions) if (definition.labels !== undefined) defer(definition);
+  // A deferred row type contains no other row type, so building one does not recurse.
+  const { simple = [], nested = [] } = Object.groupBy(
+    definitions.filter(({ labels }) => labels === undefined),
+    ({ fields }) => (fields?.every(({ type }) => types.has(type)) === true ? "simple" : "nested"),
+  );
+  for (const definition of simple) defer(definition);
+  const waiting = new Set(nested.sort((a, b) => a.oid - b.oid));
   for (let before = -1; waiting.size !== before; ) {
     before = waiting.size;
     for (const definition of waiting) {
-      if (partsOf(definition).some((oid) => types.byOid(oid) === undefined)) continue;
+      if (partsOf(definition).some((oid) => !types.has(oid))) continue;
       add(definition);
       waiting.delete(definition);
     }

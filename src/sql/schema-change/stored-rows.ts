@@ -180,8 +180,9 @@ export class StoredRows implements RowChanges {
 
   async #checkEachRow(table: Table, checks: RowChecks, reads: StatementReads, parents?: StatementReads): Promise<void> {
     const check = this.#checksOf(table, checks, parents);
-    const loader = new TableWriter(this.#options.context(), table).loader("all");
+    let loader: ReturnType<TableWriter["loader"]> | undefined;
     const add = async (page: readonly StoredRow[], from: StatementReads): Promise<void> => {
+      loader ??= new TableWriter(this.#options.context(), table).loader("all"); // not for an empty table
       const source = { ...this.#options.execution, reads: from };
       const rows: SqlRow[] = [];
       for (const [, stored] of page) {

@@ -118,22 +118,48 @@ for (const [alias, name] of Object.entries(aliases)) {
   aliasesByName.set(name, [...(aliasesByName.get(name) ?? []), alias]);
 }
 
+/** A type that is built when it is first looked up. */
+export interface DeferredType {
+  readonly oid: number;
+  readonly arrayOid: number;
+  readonly schema: string;
+  readonly name: string;
+  /** Adds the type to the registry. */
+  readonly add: () => void;
+}
+
 export class TypeRegistry implements SqlTypes {
-  readonly #byOid = new Map<number, SqlType>();
+  static readonly builtin: TypeRegistry = new TypeRegistry();
+
+  readonly #byOid: Map<number, SqlType>;
   /** Per schema, by all names: `int4`, `integer`, `_int4`, `int4[]`. Resolving one call does hundreds of lookups. */
   readonly #byName = new Map<string, Map<string, SqlType>>();
+  /** By OID and by array OID, until the type is built. */
+  readonly #deferred = new Map<number, DeferredType>();
+  /** Per schema. Built by the first lookup outside pg_catalog. */
+  #deferredNames: Map<string, Map<string, DeferredType>> | undefined;
 
-  constructor() {
+  /** Shares the types of `builtin`, except for `record`, whose fields may have any type of this registry. */
+  constructor(builtin?: TypeRegistry) {
+    this.#byOid = new Map(builtin === undefined ? [] : builtin.#byOid);
+    if (builtin !== undefined) {
+      this.#byName.set("pg_catalog", new Map(builtin.#byName.get("pg_catalog")));
+      this.#addWithArray(recordTypeOf(this));
+      return;
+    }
     for (const type of [...baseTypes, recordTypeOf(this)]) this.#addWithArray(type);
     this.#add(unknownType);
     for (const [name, oid] of Object.entries(pseudoTypes)) this.#add(pseudoType(name, oid));
   }
 
   byOid(oid: number): SqlType | undefined {
-    return this.#byOid.get(oid) ?? (oid === 0 ? undefined : families().byOid.get(oid));
+    const found = this.#byOid.get(oid);
+    if (found !== undefined || oid === 0) return found;
+    return this.#build(this.#deferred.get(oid)) ? this.#byOid.get(oid) : families().byOid.get(oid);
   }
 
   byName(name: string, schema = "pg_catalog"): SqlType | undefined {
+    if (schema !== "pg_catalog") this.#buildNamed(name, schema);
     const names = this.#byName.get(schema);
     // int4[][] is the same type as int4[].
     const found = names?.get(name) ?? (schema === "pg_catalog" ? families().byName.get(name) : undefined);
@@ -143,9 +169,40 @@ export class TypeRegistry implements SqlTypes {
     return name.endsWith("[][]") ? this.byName(name.slice(0, -2), schema) : undefined;
   }
 
+  /** Like `byOid`, but builds no deferred type. */
+  has(oid: number): boolean {
+    return this.#deferred.has(oid) || this.byOid(oid) !== undefined;
+  }
+
   /** Includes array types and pseudo-types. */
   all(): readonly SqlType[] {
+    for (const type of this.#deferred.values()) this.#build(type);
     return [...this.#byOid.values(), ...families().byOid.values()];
+  }
+
+  /** Only before the first lookup by name. */
+  defer(type: DeferredType): void {
+    this.#deferred.set(type.oid, type).set(type.arrayOid, type);
+  }
+
+  #build(type: DeferredType | undefined): boolean {
+    if (type === undefined || !this.#deferred.delete(type.oid)) return false;
+    this.#deferred.delete(type.arrayOid);
+    type.add();
+    return true;
+  }
+
+  /** Builds the deferred types that the name may stand for. */
+  #buildNamed(name: string, schema: string): void {
+    if (this.#deferred.size === 0) return;
+    if (this.#deferredNames === undefined) {
+      this.#deferredNames = new Map();
+      for (const type of this.#deferred.values()) namesIn(this.#deferredNames, type.schema).set(type.name, type);
+    }
+    const names = this.#deferredNames.get(schema);
+    this.#build(names?.get(name));
+    if (name.startsWith("_")) this.#build(names?.get(name.slice(1)));
+    if (name.endsWith("[]")) this.#build(names?.get(name.slice(0, -2)));
   }
 
   /** Also adds the array type. */
@@ -169,13 +226,18 @@ export class TypeRegistry implements SqlTypes {
 
   #add(type: SqlType): void {
     this.#byOid.set(type.oid, type);
-    let names = this.#byName.get(type.schema);
-    if (names === undefined) {
-      names = new Map();
-      this.#byName.set(type.schema, names);
+    const names = namesIn(this.#byName, type.schema);
+    for (const name of namesOf(type)) {
+      // The table `_a` has priority over the array type of `a`, whichever is built first.
+      if (type.kind !== "array" || (names.get(name)?.kind ?? "array") === "array") names.set(name, type);
     }
-    for (const name of namesOf(type)) names.set(name, type);
   }
+}
+
+function namesIn<T>(schemas: Map<string, Map<string, T>>, schema: string): Map<string, T> {
+  let names = schemas.get(schema);
+  if (names === undefined) schemas.set(schema, (names = new Map<string, T>()));
+  return names;
 }
 
 /** How the signature of a function names a type outside pg_catalog. No identifier contains NUL. */
@@ -210,6 +272,6 @@ function namesOf({ name, schema, kind, element }: SqlType): readonly string[] {
 }
 
 /** The built-in types. They are immutable, so they can be shared. */
-export const builtinTypes: SqlTypes = new TypeRegistry();
+export const builtinTypes: SqlTypes = TypeRegistry.builtin;
 
-export const allBuiltinTypes = (): readonly SqlType[] => new TypeRegistry().all();
+export const allBuiltinTypes = (): readonly SqlType[] => TypeRegistry.builtin.all();
