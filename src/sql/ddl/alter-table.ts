@@ -17,7 +17,7 @@ import { as, nodesOf, optionNamed } from "../syntax/node-tag.ts";
 import { encodeConstant } from "../values/row-codec.ts";
 import { alterComposite } from "./alter-composite.ts";
 import { alterIndex, alterRelation, checkForMaterialized } from "./alter-others.ts";
-import { checkDefault, checkGenerated, defineColumn, withOldDefault } from "./column-definitions.ts";
+import { checkDefault, checkGenerated, defineColumn, storedDefault, withOldDefault } from "./column-definitions.ts";
 import { addConstraint, checkTypes, columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
 import { dropPart } from "./drop-objects.ts";
@@ -433,9 +433,9 @@ function changeDefault(ddl: DdlContext, table: Table, name: string, def: Node | 
     throw ddl.error("42601", `column "${name}" of relation "${table.name}" is an identity column`);
   }
   if (def === undefined) return withColumn(table, column);
-  const expression = ddl.stored(def);
+  const expression = storedDefault(ddl, def, column);
   checkDefault(ddl, table, def, column);
-  return withColumn(table, { ...column, default: expression });
+  return withColumn(table, expression === undefined ? column : { ...column, default: expression });
 }
 
 async function addConstraintTo(

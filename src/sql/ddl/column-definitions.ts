@@ -79,7 +79,7 @@ export async function defineColumn(
     ...(collation === undefined ? {} : { collation }),
   };
   if (serial === undefined && draft.identity === undefined) {
-    const defaultValue = draft.default && ddl.stored(draft.default);
+    const defaultValue = draft.default && storedDefault(ddl, draft.default, base);
     const generated = draft.generated && ddl.stored(draft.generated);
     if (draft.default !== undefined) checkDefault(ddl, table, draft.default, base);
     const column: Column = {
@@ -187,6 +187,19 @@ function withAttribute(constraint: ConstraintNode, attribute: string): Constrain
     default:
       return constraint;
   }
+}
+
+/** DEFAULT NULL is no default, except that it overrides that of a domain, and keeps the coercion to a type modifier. */
+export function storedDefault(
+  ddl: DdlContext,
+  node: Node,
+  { type, typmod }: Pick<Column, "type" | "typmod">,
+): StoredExpression | undefined {
+  const cast = as(node, "TypeCast");
+  const isNull = as(cast?.arg ?? node, "A_Const")?.isnull === true;
+  if (!isNull || typmod >= 0 || ddl.change.catalog.objectOf(type)?.kind === "domain") return ddl.stored(node);
+  const written = cast && ddl.type(cast.typeName);
+  return written === undefined || (written.type.oid === type && written.typmod < 0) ? undefined : ddl.stored(node);
 }
 
 /** Checks now, not at the first insert, that the expression fits the column's type and references no column. */

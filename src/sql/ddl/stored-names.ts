@@ -128,11 +128,17 @@ const typeNameIn = (node: Node): TypeNameFields | undefined => {
   return Array.isArray(fields.names) && "typemod" in fields ? (fields as TypeNameFields) : undefined;
 };
 
-/** Finds the string that names a relation in a call such as `nextval('s')` or `nextval('s'::regclass)`. */
+const isRegclassCast = (node: Node | undefined): boolean => {
+  const type = as(node, "TypeCast")?.typeName;
+  return namesOf(type?.names).at(-1) === "regclass" && type?.arrayBounds === undefined;
+};
+
+/** Finds the string that names a relation in `'s'::regclass`, or in a call such as `nextval('s')`. */
 function relationTextIn(node: Node): { sval?: string } | undefined {
   const call = as(node, "FuncCall");
-  if (!["nextval", "currval", "setval"].includes(namesOf(call?.funcname).at(-1) ?? "")) return undefined;
-  const [argument] = call?.args ?? [];
+  const takesSequence = ["nextval", "currval", "setval"].includes(namesOf(call?.funcname).at(-1) ?? "");
+  const argument = takesSequence ? call?.args?.[0] : node;
+  if (takesSequence === isRegclassCast(argument)) return undefined; // a cast in such a call is visited separately
   const constant = as(argument, "A_Const") ?? as(as(argument, "TypeCast")?.arg, "A_Const");
   return constant?.sval;
 }

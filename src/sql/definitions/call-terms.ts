@@ -19,6 +19,7 @@ const keywordForms: Readonly<Record<string, string>> = {
   "substring/3": "SUBSTRING($1 FROM $2 FOR $3)",
   "overlay/3": "OVERLAY($1 PLACING $2 FROM $3)",
   "overlay/4": "OVERLAY($1 PLACING $2 FROM $3 FOR $4)",
+  "normalize/1": "NORMALIZE($1)",
   "btrim/1": "TRIM(BOTH FROM $1)",
   "btrim/2": "TRIM(BOTH $2 FROM $1)",
   "ltrim/1": "TRIM(LEADING FROM $1)",
@@ -32,6 +33,8 @@ function keywordFormOf({ funcformat, funcname, args = [] }: FuncCall): string | 
   const name = namesOf(funcname).at(-1) ?? "";
   const field = name === "extract" ? as(args[0], "A_Const")?.sval?.sval : undefined;
   if (field !== undefined && /^\w+$/.test(field)) return `EXTRACT(${field} FROM $2)`;
+  const form = name === "normalize" ? as(args[1], "A_Const")?.sval?.sval : undefined;
+  if (form !== undefined) return `NORMALIZE($1, ${form})`;
   return keywordForms[`${name}/${args.length}`];
 }
 

@@ -46,6 +46,10 @@ export class SessionNames implements CatalogNames {
     this.#users = users;
   }
 
+  withPath(path: readonly string[]): CatalogNames {
+    return new SessionNames(this.#catalog, path, this.#users);
+  }
+
   textOf(kind: NamedKind, oid: number): string | undefined {
     if (kind === "regrole") return quotedIfAny(this.#roles().find((name) => oidOfRole(name) === oid));
     const own = this.#ownText(kind, oid);

@@ -58,6 +58,8 @@ export interface CatalogNames {
   textOf(kind: NamedKind, oid: number): string | undefined;
   /** undefined: there is no such object, and the caller raises the error. Fails for a malformed or ambiguous name. */
   oidOf(kind: NamedKind, text: string): number | undefined;
+  /** The same names with another search path. */
+  withPath?(path: readonly string[]): CatalogNames;
   /** The members of the partition tree of a table or index. Each precedes its partitions. */
   partitionTree?(oid: number): readonly PartitionMember[];
   /** A text search configuration or dictionary that is not built in. */

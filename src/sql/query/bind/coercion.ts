@@ -14,6 +14,7 @@ import { involvesDomain } from "../../values/domain-type.ts";
 import { folded } from "../../values/folding.ts";
 import { type CompositeField, type CompositeType, isComposite } from "../../values/record-type.ts";
 import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
+import type { ValueEnvironment } from "../../values/value-environment.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { startOf, variableOf } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
@@ -140,11 +141,15 @@ function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number
   spend(category === "D" || category === "T" ? 40 : 2);
   // IntervalStyle decides whether the minus of `-1 day 2 hours` also applies to the hours.
   if (!isPlain || (category === "T" && text.includes("-") && /\d[^\d.]+\d/.test(text))) binding.markNotReusable();
-  const value = binding.at(e.location, () =>
-    to.parse(text, to.name === "interval" ? typmod : -1, binding.context.environment),
-  );
+  const environment = name.startsWith("reg") ? withOwnPath(binding) : binding.context.environment;
+  const value = binding.at(e.location, () => to.parse(text, to.name === "interval" ? typmod : -1, environment));
   binding.context.onLiteral?.({ statement: binding.text, location: e.location ?? -1, type: to, value });
   return { type: "constant", value, dataType: to, typmod: -1, location: e.location };
+}
+
+/** In a view or default, `'s'::regclass` is resolved with the search path of the definition. */
+function withOwnPath({ context: { environment }, searchPath }: Binding): ValueEnvironment {
+  return { ...environment, names: environment.names.withPath?.(searchPath) ?? environment.names };
 }
 
 function applyTypmod(e: Expression, typmod: number, isExplicit: boolean): Expression {
