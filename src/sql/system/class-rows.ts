@@ -3,7 +3,7 @@
 import type { Catalog } from "../catalog/catalog.ts";
 import { oidOfCollation } from "../catalog/collations.ts";
 import { partitionsOf } from "../catalog/partitions.ts";
-import type { CollationId } from "../catalog/relation.ts";
+import type { CatalogObject, CollationId } from "../catalog/relation.ts";
 import {
   accessMethodOf,
   type Column,
@@ -22,6 +22,7 @@ import { accessMethodOid, HEAP } from "./access-method-rows.ts";
 import { aclCell } from "./acl-text.ts";
 import { nodeTree } from "./node-tree.ts";
 import { BOOTSTRAP_USER, C_COLLATION, partOid } from "./object-ids.ts";
+import { ObjectRows } from "./row-cache.ts";
 import { pagesOf, tuplesOf } from "./statistics-rows.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
 import { typeOfColumn } from "./system-table.ts";
@@ -55,8 +56,8 @@ export function classRow(relation: Owned, relkind: string, relnatts: number, own
 
 const persistenceOf = (table: Table): string => (isTemporary(table) ? "t" : table.isUnlogged === true ? "u" : "p");
 
-/** `referenced`: the tables that foreign keys refer to. PostgreSQL enforces these keys with triggers. */
-function tableRow(table: Table, referenced: ReadonlySet<Oid>): SystemRow {
+/** `isReferenced`: a foreign key refers to the table. PostgreSQL enforces these keys with triggers. */
+function tableRow(table: Table, isReferenced: boolean): SystemRow {
   const { constraints, materialized, partitioning } = table;
   const kind = materialized === undefined ? (partitioning === undefined ? "r" : "p") : "m";
   return classRow(table, kind, table.columnNumberNext - 1, {
@@ -71,7 +72,7 @@ function tableRow(table: Table, referenced: ReadonlySet<Oid>): SystemRow {
     relhasrules: kind === "m",
     relhastriggers:
       (table.triggers?.length ?? 0) > 0 ||
-      referenced.has(table.oid) ||
+      isReferenced ||
       constraints.some(({ type, isDeferrable }) => type === "foreign-key" || isDeferrable),
     relispopulated: materialized?.isPopulated ?? true,
     relreplident: typeof table.replicaIdentity === "number" ? "i" : (table.replicaIdentity?.charAt(0) ?? "d"),
@@ -96,14 +97,20 @@ function indexRow(table: Table, index: Index): SystemRow {
   });
 }
 
+const cached = { classes: new ObjectRows(), attributes: new ObjectRows(), defaults: new ObjectRows() };
+
 function* classRows(catalog: Catalog): Iterable<SystemRow> {
   const referenced = new Set(
     catalog.tables().flatMap(({ constraints }) => constraints.flatMap((it) => ("parent" in it ? it.parent : []))),
   );
   for (const object of objectsOf(catalog)) {
     if (object.kind === "table") {
-      yield tableRow(object, referenced);
-      for (const index of object.indexes) yield indexRow(object, index);
+      const isReferenced = referenced.has(object.oid);
+      const rows = (): readonly SystemRow[] => [
+        tableRow(object, isReferenced),
+        ...object.indexes.map((index) => indexRow(object, index)),
+      ];
+      yield* cached.classes.of(object, rows, isReferenced);
     } else if (object.kind === "view") {
       yield classRow(object, "v", object.columns.length, {
         reltype: object.rowType,
@@ -210,7 +217,10 @@ function indexColumns(table: Table, { key, included }: Index): readonly Attribut
   });
 }
 
-function attributeRows(catalog: Catalog): readonly SystemRow[] {
+const attributeRows = (catalog: Catalog): readonly SystemRow[] =>
+  objectsOf(catalog).flatMap((object) => cached.attributes.of(object, () => attributesOf(catalog, object)));
+
+function attributesOf(catalog: Catalog, object: CatalogObject): readonly SystemRow[] {
   const rows: SystemRow[] = [];
   const add = (relation: Oid, columns: readonly Attribute[], end = 0, own?: SystemRow): void => {
     let next = 1;
@@ -222,19 +232,17 @@ function attributeRows(catalog: Catalog): readonly SystemRow[] {
     }
     while (next < end) rows.push(droppedRow(relation, next++));
   };
-  for (const object of objectsOf(catalog)) {
-    if (object.kind === "table") {
-      const inherited = object.partitionOf && { attislocal: false, attinhcount: 1 };
-      add(object.oid, object.columns, object.columnNumberNext, inherited);
-      for (const index of object.indexes) add(index.oid, indexColumns(object, index));
-    } else if (object.kind === "view") add(object.oid, object.columns);
-    else if (object.kind === "sequence") add(object.oid, SEQUENCE_COLUMNS);
-    else if (object.kind === "composite")
-      add(
-        object.oid,
-        (object.fields ?? []).map((field, i) => ({ ...field, number: i + 1 })),
-      );
-  }
+  if (object.kind === "table") {
+    const inherited = object.partitionOf && { attislocal: false, attinhcount: 1 };
+    add(object.oid, object.columns, object.columnNumberNext, inherited);
+    for (const index of object.indexes) add(index.oid, indexColumns(object, index));
+  } else if (object.kind === "view") add(object.oid, object.columns);
+  else if (object.kind === "sequence") add(object.oid, SEQUENCE_COLUMNS);
+  else if (object.kind === "composite")
+    add(
+      object.oid,
+      (object.fields ?? []).map((field, i) => ({ ...field, number: i + 1 })),
+    );
   return rows;
 }
 
@@ -247,16 +255,17 @@ function* systemAttributeRows(): Iterable<SystemRow> {
   }
 }
 
-function* defaultRows(catalog: Catalog): Iterable<SystemRow> {
-  for (const table of objectsOf(catalog)) {
-    const columns: readonly Pick<Column, "number" | "type" | "generated" | "default">[] =
-      table.kind === "table" || table.kind === "view" ? table.columns : [];
-    for (const { number, type, generated, default: own } of columns) {
-      const expression = own ?? generated;
-      if (expression === undefined) continue;
-      const adbin = nodeTree({ expressions: [expression], type });
-      yield { oid: partOid(table.oid, number), adrelid: table.oid, adnum: number, adbin };
-    }
+const defaultRows = (catalog: Catalog): readonly SystemRow[] =>
+  objectsOf(catalog).flatMap((object) => cached.defaults.of(object, () => [...defaultsOf(object)]));
+
+function* defaultsOf(table: CatalogObject): Iterable<SystemRow> {
+  const columns: readonly Pick<Column, "number" | "type" | "generated" | "default">[] =
+    table.kind === "table" || table.kind === "view" ? table.columns : [];
+  for (const { number, type, generated, default: own } of columns) {
+    const expression = own ?? generated;
+    if (expression === undefined) continue;
+    const adbin = nodeTree({ expressions: [expression], type });
+    yield { oid: partOid(table.oid, number), adrelid: table.oid, adnum: number, adbin };
   }
 }
 

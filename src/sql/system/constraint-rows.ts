@@ -20,6 +20,7 @@ import { operatorClassOid } from "./access-method-rows.ts";
 import { collationOid } from "./class-rows.ts";
 import { nodeTree, treeOf } from "./node-tree.ts";
 import { planContextOf } from "./plan-context.ts";
+import { ObjectRows } from "./row-cache.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
 import { objectsOf } from "./type-rows.ts";
 
@@ -80,8 +81,9 @@ function equalityOf(table: Table | undefined, column: number): Oid {
   return operators.find(({ detail }) => detail === `${type} ${type}`)?.oid ?? 0;
 }
 
-function foreignKeyColumns(catalog: Catalog, table: Table, key: ForeignKey): SystemRow {
-  const ofParent = (): readonly Oid[] => key.parentColumns.map((it) => equalityOf(catalog.tableOf(key.parent), it));
+function foreignKeyColumns(table: Table, key: ForeignKey): SystemRow {
+  const ofParent = ({ catalog }: SessionExecution): readonly Oid[] =>
+    key.parentColumns.map((it) => equalityOf(catalog.tableOf(key.parent), it));
   return {
     contype: "f",
     conindid: key.parentIndex,
@@ -117,8 +119,8 @@ export function checkColumns(
 
 const KINDS = { "primary-key": "p", unique: "u", exclusion: "x" } as const;
 
-function ownColumns(catalog: Catalog, table: Table, constraint: Constraint): SystemRow {
-  if (constraint.type === "foreign-key") return foreignKeyColumns(catalog, table, constraint);
+function ownColumns(table: Table, constraint: Constraint): SystemRow {
+  if (constraint.type === "foreign-key") return foreignKeyColumns(table, constraint);
   if (constraint.type !== "check") {
     const index = table.indexes.find(({ oid }) => oid === constraint.index);
     const conkey = index?.key.map(({ column }) => column ?? 0);
@@ -132,7 +134,7 @@ function ownColumns(catalog: Catalog, table: Table, constraint: Constraint): Sys
   return { contype: "c", connoinherit: false, conkey, conbin: treeOf(expression) };
 }
 
-function constraintRow(catalog: Catalog, table: Table, constraint: Constraint): SystemRow {
+function constraintRow(table: Table, constraint: Constraint): SystemRow {
   const isInherited = constraint.inheritedFrom !== undefined;
   return {
     oid: constraint.oid,
@@ -149,15 +151,21 @@ function constraintRow(catalog: Catalog, table: Table, constraint: Constraint): 
     conislocal: !isInherited,
     coninhcount: isInherited ? 1 : 0,
     connoinherit: !isInherited,
-    ...ownColumns(catalog, table, constraint),
+    ...ownColumns(table, constraint),
   };
 }
+
+const cached = { indexes: new ObjectRows(), constraints: new ObjectRows() };
 
 export const constraintPart: SystemPart = {
   rows: {
     pg_index: (catalog) =>
-      tablesOf(catalog).flatMap((table) => table.indexes.map((index) => indexRow(catalog, table, index))),
+      tablesOf(catalog).flatMap((table) =>
+        cached.indexes.of(table, () => table.indexes.map((index) => indexRow(catalog, table, index))),
+      ),
     pg_constraint: (catalog) =>
-      tablesOf(catalog).flatMap((table) => table.constraints.map((it) => constraintRow(catalog, table, it))),
+      tablesOf(catalog).flatMap((table) =>
+        cached.constraints.of(table, () => table.constraints.map((it) => constraintRow(table, it))),
+      ),
   },
 };

@@ -5,6 +5,7 @@
  *     creates a new version with every statement. What depends on the session is a live row or a computed cell.
  */
 import type { Catalog } from "../catalog/catalog.ts";
+import type { CatalogObject } from "../catalog/relation.ts";
 import type { CatalogRows, Cell, SystemPart, SystemRow, ViewInput } from "./system-part.ts";
 
 const NO_ROWS: readonly SystemRow[] = [];
@@ -29,6 +30,21 @@ export class IndexedRows {
     }
     if (index === null || (value === absent && index.has(undefined))) return undefined;
     return index.get(value) ?? NO_ROWS;
+  }
+}
+
+/**
+ * The rows of one relation that describe one object. DDL replaces only the descriptors that it changes, so the next
+ * catalog version reuses the rows of all others. Their cells must not refer to a catalog version.
+ */
+export class ObjectRows {
+  readonly #cached = new WeakMap<CatalogObject, { readonly key: Cell; readonly rows: readonly SystemRow[] }>();
+
+  /** `key`: whatever the rows depend on besides the descriptor and the storage layout of types. */
+  of(object: CatalogObject, compute: () => readonly SystemRow[], key?: Cell): readonly SystemRow[] {
+    let found = this.#cached.get(object);
+    if (found === undefined || found.key !== key) this.#cached.set(object, (found = { key, rows: compute() }));
+    return found.rows;
   }
 }
 

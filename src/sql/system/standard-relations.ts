@@ -6,13 +6,15 @@
  */
 
 import type { Catalog } from "../catalog/catalog.ts";
-import type { Oid } from "../catalog/relation.ts";
+import type { Column, Oid } from "../catalog/relation.ts";
 import { BOOTSTRAP_ROLE, DATABASE_OWNER, oidOfRole } from "../catalog/roles.ts";
 import { PG_CATALOG } from "../catalog/system-relations.ts";
 import type { RowOperation } from "../catalog/trigger.ts";
 import { hasInsteadTrigger } from "../query/view-targets.ts";
+import { builtinTypes } from "../values/type-registry.ts";
 import { treeText, viewDefinition } from "./definition-functions.ts";
 import { classOid, DEFAULT_COLLATION } from "./object-ids.ts";
+import { ObjectRows } from "./row-cache.ts";
 import { databaseName, numberIn, schemaName, textIn, yesOrNo } from "./row-values.ts";
 import { dataTypeColumns, standardTypeFunctions } from "./standard-types.ts";
 import type { CatalogRows, Cell, SystemCall, SystemPart, SystemRow, ViewInput } from "./system-part.ts";
@@ -116,17 +118,26 @@ function columnsOf(
   kinds: string,
   rowOf: (relation: SystemRow) => (attribute: SystemRow) => SystemRow | readonly SystemRow[],
 ): readonly SystemRow[] {
-  return relationsOfKind(input, kinds).flatMap((relation) =>
-    input
-      .where("pg_attribute", "attrelid", relation["oid"])
-      .filter(({ attisdropped }) => attisdropped !== true)
-      .flatMap(rowOf(relation)),
-  );
+  return relationsOfKind(input, kinds).flatMap((relation) => attributesOf(input, relation).flatMap(rowOf(relation)));
 }
+
+const attributesOf = (input: ViewInput, relation: SystemRow): readonly SystemRow[] =>
+  input.where("pg_attribute", "attrelid", relation["oid"]).filter(({ attisdropped }) => attisdropped !== true);
+
+/** Whether the column's row is independent of other objects: of user-defined types, collations and sequences. */
+const isSelfContained = ({ type, collation, identity }: Column): boolean =>
+  builtinTypes.byOid(type) !== undefined && collation === undefined && identity === undefined;
+
+const cachedColumns = new ObjectRows();
+
+const expressionCell =
+  (tree: SystemRow, relation: Oid): Cell =>
+  (execution) =>
+    treeText(execution, textIn(tree, "adbin"), relation);
 
 function columnRows(input: ViewInput): readonly SystemRow[] {
   const types = new Map<string, SystemRow>();
-  return columnsOf(input, "rvp", (relation) => {
+  const rowOf = (relation: SystemRow): ((attribute: SystemRow) => SystemRow) => {
     const [oid, table] = [numberIn(relation, "oid"), tableColumns(input, relation)];
     return (attribute) => {
       const number = numberIn(attribute, "attnum");
@@ -135,7 +146,7 @@ function columnRows(input: ViewInput): readonly SystemRow[] {
       if (type === undefined) types.set(key, (type = typeColumns(input, attribute)));
       const defaults = attribute["atthasdef"] === true ? input.where("pg_attrdef", "adrelid", oid) : [];
       const tree = defaults.find(({ adnum }) => adnum === number);
-      const expression: Cell = tree && ((execution) => treeText(execution, textIn(tree, "adbin"), oid));
+      const expression = tree && expressionCell(tree, oid);
       const isGenerated = attribute["attgenerated"] === "s";
       const own = {
         attnum: number,
@@ -154,6 +165,12 @@ function columnRows(input: ViewInput): readonly SystemRow[] {
       const identity = attribute["attidentity"] === "" ? undefined : identityColumns(input.catalog, oid, number);
       return Object.assign(own, table, type, identity);
     };
+  };
+  return relationsOfKind(input, "rvp").flatMap((relation) => {
+    const compute = (): readonly SystemRow[] => attributesOf(input, relation).map(rowOf(relation));
+    const table = input.catalog.tableOf(numberIn(relation, "oid"));
+    if (table?.columns.every(isSelfContained) !== true) return compute();
+    return cachedColumns.of(table, compute, schemaName(input, table.schema));
   });
 }
 

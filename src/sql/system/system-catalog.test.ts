@@ -78,3 +78,14 @@ test("the system tables cannot be changed", async () => {
   for (const sql of ["delete from pg_enum", "update pg_catalog.pg_index set indisvalid = true"])
     expect(await session.run(sql)).toEqual([expect.stringMatching(/^0A000/)]);
 });
+
+test("rows that are reused by the next catalog version follow changes of other objects", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run("create schema s; create type e as enum ('a'); create table s.t (id int primary key)");
+  await session.run("create table s.u (v e)");
+  const query = `select table_schema, udt_name, relhastriggers from information_schema.columns
+    join pg_class on relname = table_name where table_name in ('t', 'u') order by table_name`;
+  expect(await session.run(query)).toEqual(["s|int4|f\ns|e|f"]);
+  await session.run("alter schema s rename to r; alter type e rename to f; create table c (id int references r.t)");
+  expect(await session.run(query)).toEqual(["r|int4|t\nr|f|f"]);
+});

@@ -9,6 +9,7 @@ import type { SqlType } from "../values/sql-type.ts";
 import { allBuiltinTypes } from "../values/type-registry.ts";
 import { aclCell } from "./acl-text.ts";
 import { BOOTSTRAP_USER, C_COLLATION, DEFAULT_COLLATION, partOid } from "./object-ids.ts";
+import { ObjectRows } from "./row-cache.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
 
 /** How PostgreSQL would store a value of the type. `pg_attribute` repeats it for each column. */
@@ -141,14 +142,17 @@ export function typeRows(
 export const objectsOf = (catalog: Catalog): readonly CatalogObject[] =>
   [...catalog.objects()].sort((a, b) => a.oid - b.oid);
 
-function* userTypeRows(catalog: Catalog): Iterable<SystemRow> {
-  for (const object of objectsOf(catalog)) {
-    if (object.kind === "table" || object.kind === "view")
-      yield* typeRows(catalog, object.rowType, object, { typrelid: object.oid });
-    else if (object.kind === "composite") yield* typeRows(catalog, object.oid, object, { typrelid: object.oid });
-    else if (object.kind === "enum") yield* typeRows(catalog, object.oid, object);
-  }
+function typesOf(catalog: Catalog, object: CatalogObject): readonly SystemRow[] {
+  if (object.kind === "table" || object.kind === "view")
+    return typeRows(catalog, object.rowType, object, { typrelid: object.oid });
+  if (object.kind === "composite") return typeRows(catalog, object.oid, object, { typrelid: object.oid });
+  return object.kind === "enum" ? typeRows(catalog, object.oid, object) : [];
 }
+
+const cachedTypes = new ObjectRows();
+
+const userTypeRows = (catalog: Catalog): readonly SystemRow[] =>
+  objectsOf(catalog).flatMap((object) => cachedTypes.of(object, () => typesOf(catalog, object)));
 
 function* enumRows(catalog: Catalog): Iterable<SystemRow> {
   for (const object of objectsOf(catalog)) {
