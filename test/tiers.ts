@@ -107,11 +107,13 @@ const slow: readonly string[] = [
 ];
 
 /**
- * Only with ALTHING_LONG=1: the tests of the test rig itself, an engine under 200,000 deletions, Kubernetes, and real
- * processes on Paxos under the tests that run on Raft anyway. The layers above consensus are the same for both engines,
- * and the simulator runs both under faults every time.
+ * Only with ALTHING_LONG=1: the tests of the test rig itself, an engine under 200,000 deletions, Kubernetes,
+ * applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
+ * layers above consensus are the same for both engines, and the simulator runs both under faults every time.
  */
-const long: readonly string[] = ["test/e2e/*/{rig-*,paxos-*,engine-churn,kubernetes,unread-responses}.test.ts"];
+const long: readonly string[] = [
+  "test/e2e/*/{rig-*,paxos-*,applications,engine-churn,kubernetes,unread-responses}.test.ts",
+];
 
 /** Names with which a test file registers tests only where a system package is installed. */
 const needs = /\b(?:whenInstalled|describeWithNeeds|journalKinds|postgresBinDirectory|hasEtcd)\b/;
