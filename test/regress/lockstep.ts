@@ -9,9 +9,15 @@ export interface Responses {
   readonly postgres: Response;
 }
 
+export interface Outcome extends Responses {
+  /** From a second PostgreSQL server, on which every statement takes effect that PostgreSQL accepts. */
+  readonly reference: Response;
+}
+
 export interface Ports {
   readonly althing: number;
   readonly postgres: number;
+  readonly reference: number;
 }
 
 export const database = "regression";
@@ -24,8 +30,7 @@ const BLOCK_SENSITIVE =
 const NESTED_TEXT = /\$(\w*)\$[\s\S]*?\$\1\$|'[^']*'|\([^()]*;[\s\S]*\)/g;
 /** Usually the consequence of an unsupported statement, so the script does not expect its transaction to abort. */
 const MISSING_OBJECT = /^(42P01|42883|42704|0A000)$/;
-const TEMPORARY =
-  /^(create\s+(?:or\s+replace\s+)?)(?:(?:global|local)\s+)?temp(?:orary)?\s+((?:recursive\s+)?(\w+)\s+([\w"]+))/i;
+const CREATE_TABLE = /^create\s+(temp(orary)?\s+)?table\b/i;
 const UNSUPPORTED_COLUMN = /(?<=\w\s+)(point|path|polygon|box|circle|lseg|money)(?=\s*[,)]|\s+(not|default|primary))/gi;
 
 const succeeded: Response = { results: [] };
@@ -35,18 +40,18 @@ const rejectsBlock = (response: Response): boolean => response.error?.code === "
 export class Lockstep {
   readonly #althing: Connection;
   readonly #postgres: Connection;
-  /** DROP statements for the objects that the script wanted to be temporary, newest first. */
-  readonly #drops: string[] = [];
+  readonly #reference: Connection;
 
-  private constructor(althing: Connection, postgres: Connection) {
+  private constructor(althing: Connection, postgres: Connection, reference: Connection) {
     this.#althing = althing;
     this.#postgres = postgres;
+    this.#reference = reference;
   }
 
   static async open(ports: Ports): Promise<Lockstep> {
-    const althing = await Connection.open(ports.althing, database);
-    const session = new Lockstep(althing, await Connection.open(ports.postgres, database));
-    await session.#both("set timezone = 'America/Los_Angeles'");
+    const open = (port: number): Promise<Connection> => Connection.open(port, database);
+    const session = new Lockstep(await open(ports.althing), await open(ports.postgres), await open(ports.reference));
+    await session.run("set timezone = 'America/Los_Angeles'");
     return session;
   }
 
@@ -54,23 +59,21 @@ export class Lockstep {
     return this.#althing.status === "closed" || this.#postgres.status === "closed";
   }
 
-  /** Temporary objects become permanent ones, and columns of unsupported types become text. */
-  async run(original: string, copyData?: string): Promise<Responses> {
-    const temporary = /on\s+commit/i.test(original) ? null : TEMPORARY.exec(original);
-    let sql = temporary === null ? original : original.replace(TEMPORARY, "$1$2");
-    if (/^create\s+table\b/i.test(sql)) sql = sql.replace(UNSUPPORTED_COLUMN, "text");
-    const responses = await this.#runAtomically(sql, copyData);
-    if (temporary !== null && !failed(responses.althing) && !failed(responses.postgres)) {
-      this.#drops.unshift(`drop ${temporary[3] ?? ""} if exists ${temporary[4] ?? ""} cascade`);
-    }
+  /** Columns of unsupported types become text, except on the reference server. */
+  async run(original: string, copyData?: string): Promise<Outcome> {
+    const sql = CREATE_TABLE.test(original) ? original.replace(UNSUPPORTED_COLUMN, "text") : original;
+    const [responses, reference] = await Promise.all([
+      this.#runAtomically(sql, copyData),
+      this.#reference.query(original, copyData),
+    ]);
     if (this.#althing.status !== this.#postgres.status) await this.#both("rollback");
-    return responses;
+    return { ...responses, reference };
   }
 
+  /** DISCARD drops the temporary objects before the next session starts. */
   async close(): Promise<void> {
-    if (!this.isClosed) for (const sql of ["rollback", "discard all", ...this.#drops]) await this.#both(sql);
-    this.#althing.close();
-    this.#postgres.close();
+    if (!this.isClosed) for (const sql of ["rollback", "discard all"]) await this.run(sql);
+    for (const connection of [this.#althing, this.#postgres, this.#reference]) connection.close();
   }
 
   #runAtomically(sql: string, copyData?: string): Promise<Responses> {

@@ -9,7 +9,7 @@ import { Cluster } from "../e2e/lib/cluster.ts";
 import { freePorts } from "../e2e/lib/free-ports.ts";
 import { Connection } from "./connection.ts";
 import { knownDifferences, knownDifferencesPage, statementId } from "./known-differences.ts";
-import { database, Lockstep, type Ports, type Responses } from "./lockstep.ts";
+import { database, Lockstep, type Outcome, type Ports } from "./lockstep.ts";
 import { PsqlScript, type ScriptStatement } from "./psql-script.ts";
 import { downloadSuite, setupFile, suiteFiles } from "./suite.ts";
 import { isFailure, readsCatalog, summaryOf, type Verdict, verdictOf, verdicts } from "./verdict.ts";
@@ -46,11 +46,16 @@ async function main(): Promise<number> {
   if (options.log !== undefined) writeFileSync(options.log, "");
 
   await using cluster = await Cluster.start(althingSpec(), { ports: await freePorts(2) });
-  const postgres = await PostgresServer.start();
+  const [postgres, reference] = await Promise.all([PostgresServer.start(), PostgresServer.start()]);
   try {
-    const ports = { althing: cluster.node(1).plan.clientPort, postgres: Number(new URL(postgres.url).port) };
+    const ports = {
+      althing: cluster.node(1).plan.clientPort,
+      postgres: portOf(postgres),
+      reference: portOf(reference),
+    };
     await createDatabase(ports.althing, "althing");
     await createDatabase(ports.postgres, "postgres");
+    await createDatabase(ports.reference, "postgres");
     const known = knownDifferences(readFileSync(join(root, knownDifferencesPage), "utf8"));
     const total: Counts = new Map();
     printRow("file", (verdict) => verdict);
@@ -60,10 +65,20 @@ async function main(): Promise<number> {
       printRow(file, (verdict) => counts.get(verdict) ?? "");
     }
     printRow("total", (verdict) => total.get(verdict) ?? 0);
+    printShare(total);
     return [...total.keys()].some(isFailure) ? 1 : 0;
   } finally {
-    await postgres.close();
+    await Promise.all([postgres.close(), reference.close()]);
   }
+}
+
+const portOf = (server: PostgresServer): number => Number(new URL(server.url).port);
+
+function printShare(total: Counts): void {
+  const count = (verdict: Verdict): number => total.get(verdict) ?? 0;
+  const agreed = count("equal") + count("same error");
+  const compared = verdicts.reduce((sum, verdict) => sum + count(verdict), 0) - count("not compared");
+  console.log(`${agreed} of ${compared} compared statements agree: ${((100 * agreed) / compared).toFixed(1)} %`);
 }
 
 const scriptPath = (suite: string, file: string): string => join(suite, "sql", `${file}.sql`);
@@ -113,14 +128,14 @@ function isSent(file: string, { sql, line }: ScriptStatement): boolean {
 }
 
 /** The client sends the suite's data files, because Althing does not read files on the server. */
-function send(session: Lockstep, { sql, copyData }: ScriptStatement, suite: string): Promise<Responses> {
+function send(session: Lockstep, { sql, copyData }: ScriptStatement, suite: string): Promise<Outcome> {
   const path = /^copy\b[\s\S]*\bfrom\s+'([^']*)'/i.exec(sql)?.[1];
   if (path?.startsWith(join(suite, "data")) !== true) return session.run(sql, copyData);
   return session.run(sql.replace(`'${path}'`, "stdin"), readFileSync(path, "utf8"));
 }
 
 /** Also prints a failure, and writes the log. */
-function judge(run: Run, file: string, { sql, line }: ScriptStatement, responses: Responses): Verdict {
+function judge(run: Run, file: string, { sql, line }: ScriptStatement, responses: Outcome): Verdict {
   const id = statementId(file, sql.replaceAll(run.suite, ""));
   const found = verdictOf(sql, responses);
   const verdict = found === "wrong" && run.known.has(id) ? "known" : found;

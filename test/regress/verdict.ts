@@ -1,12 +1,13 @@
 /** Classifies the responses of the two servers to one statement. */
 import type { Response, ResultSet } from "./connection.ts";
-import type { Responses } from "./lockstep.ts";
+import type { Outcome } from "./lockstep.ts";
 
 /** `docs/reference/sql-regress.md` explains each. The last three fail the run. */
 export const verdicts = [
   "equal",
   "same error",
   "0A000",
+  "follow-on",
   "other error",
   "accepted",
   "slow",
@@ -32,13 +33,14 @@ export const readsCatalog = (sql: string): boolean =>
     sql,
   );
 
-export function verdictOf(sql: string, { althing, postgres }: Responses): Verdict {
+export function verdictOf(sql: string, { althing, postgres, reference }: Outcome): Verdict {
   const code = althing.error?.code;
   if (code === "hang" || (code === "closed" && postgres.error?.code !== "closed")) return "hang";
   if (code === "slow") return "slow";
-  if (code !== undefined && code === postgres.error?.code) return "same error";
+  const isDisturbed = postgres.error?.code !== reference.error?.code;
+  if (code !== undefined && code === postgres.error?.code) return isDisturbed ? "follow-on" : "same error";
   if (code === "XX000" || code === "0A000") return code;
-  if (code !== undefined) return "other error";
+  if (code !== undefined) return isDisturbed ? "follow-on" : "other error";
   if (postgres.error !== undefined) return "accepted";
   if (/^explain\b/i.test(sql)) return "not compared";
   const isEqual =
