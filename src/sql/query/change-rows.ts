@@ -18,8 +18,8 @@ import type { Authority } from "../catalog/authority.ts";
 import type { Column, Index, StoredExpression, Table, View } from "../catalog/relation.ts";
 import type { RowOperation } from "../catalog/trigger.ts";
 import { notSupported } from "../sql-error.ts";
-import { as } from "../syntax/node-tag.ts";
-import { partOfRow, withPart } from "./bind/assignments.ts";
+import { as, nodesOf } from "../syntax/node-tag.ts";
+import { partOfRow, partToDefault, withPart } from "./bind/assignments.ts";
 import { binders } from "./bind/binders.ts";
 import { Binding } from "./bind/binding.ts";
 import { bindCondition, coerce, resolveUnknown, toBoolean } from "./bind/coercion.ts";
@@ -154,18 +154,16 @@ export class ChangeBinding {
     throw this.binding.error("42703", `column "${name}" of relation "${relation.name}" does not exist`, location);
   }
 
-  /** The column list of INSERT. */
+  /** The columns that the list of INSERT names, each once. */
   listedColumns(table: Table, list: readonly Node[]): readonly Column[] {
-    const columns: Column[] = [];
-    for (const node of list) {
-      const { name = "", location, indirection } = as(node, "ResTarget") ?? {};
-      if (indirection !== undefined) throw notSupported("INSERT into a field or an item of a column");
+    const isWhole = new Map<Column, boolean>();
+    for (const { name = "", location, indirection } of nodesOf(list, "ResTarget")) {
       const column = this.column(table, name, location);
-      if (columns.includes(column))
+      if (isWhole.has(column) && (isWhole.get(column) === true || indirection === undefined))
         throw this.binding.error("42701", `column "${name}" specified more than once`, location);
-      columns.push(column);
+      isWhole.set(column, indirection === undefined);
     }
-    return columns;
+    return [...isWhole.keys()];
   }
 
   /** The columns of an INSERT that lists none. Those of a view end before the first that cannot be assigned. */
@@ -352,6 +350,7 @@ export class ChangeBinding {
       else if (as(val, "SetToDefault") === undefined) value = binding.binders.expression(binding, scope, val as Node);
       const assigned = { column: column.number, isDefault: value === "default" };
       if (value === "default") {
+        if (indirection !== undefined) throw partToDefault(binding, indirection, location);
         found.set(column.number, { assigned, expression: constantOf(null, binding.type("text")), isWholeColumn: true });
         continue;
       }
@@ -403,10 +402,11 @@ export class ChangeBinding {
       if (twice === undefined) throw computedColumn(this.#view, columns.length, "INSERT");
       throw this.binding.error("42601", `multiple assignments to same column "${twice.name}"`);
     }
-    if (count > columns.length) {
+    const width = isListed ? this.#targets.length : columns.length;
+    if (count > width) {
       throw this.binding.error("42601", "INSERT has more expressions than target columns", location);
     }
-    if (count < columns.length && isListed) {
+    if (count < width && isListed) {
       const extra = as(this.#targets[count], "ResTarget")?.location;
       throw this.binding.error("42601", "INSERT has more target columns than expressions", extra);
     }
@@ -423,8 +423,8 @@ export class ChangeBinding {
         "SetToDefault" in item ? [undefined] : expandRow(binding, scope, [item]),
       );
       this.#checkWidth(cells.length, columns, isListed, cells[columns.length]?.location ?? cells.at(-1)?.location);
-      return cells.map((cell, i) =>
-        cell === undefined ? byDefault(columns[i]) : assign(binding, cell, columns[i] as Column),
+      return insertedValues(binding, scope, this.#targets, columns, cells).map(
+        (value, i) => value ?? byDefault(columns[i]),
       );
     });
     const width = rows[0]?.length ?? 0;
@@ -441,16 +441,17 @@ export class ChangeBinding {
     const { binding, scope } = this;
     const query = bindQuery(binding, scope, select, { keepUnknown: true });
     this.#checkWidth(query.columns.length, columns, isListed, undefined);
-    const outputs = columns.map((column, i): Computed => {
-      const variable = variableFor(binding, column);
-      const from = query.columns[i];
-      if (from === undefined) return { variable, expression: constantOf(DEFAULT_VALUE, variable.type) };
+    const cells = query.columns.map((from) => {
       const literal =
         query.node.type === "project"
           ? query.node.outputs.find((output) => output.variable.id === from.id)?.expression
           : undefined;
-      const e = literal?.dataType.name === "unknown" ? literal : variableOf(from, literal?.location);
-      return { variable, expression: assign(binding, e, column) };
+      return literal?.dataType.name === "unknown" ? literal : variableOf(from, literal?.location);
+    });
+    const values = insertedValues(binding, scope, this.#targets, columns, cells);
+    const outputs = columns.map((column, i): Computed => {
+      const variable = variableFor(binding, column);
+      return { variable, expression: values[i] ?? constantOf(DEFAULT_VALUE, variable.type) };
     });
     const variables = outputs.map(({ variable }) => variable);
     return { query: { type: "project", input: query.node, outputs }, variables };
@@ -615,8 +616,36 @@ function variableFor(binding: Binding, column: Column): Variable {
   return binding.variable(column.name, type, typmod);
 }
 
+/**
+ * Coerces the cells of an inserted row to `columns`. Undefined stands for DEFAULT. If `list` names parts of a column,
+ * as in `(a[1], a[2])`, their cells are assigned in turn to a null value.
+ */
+export function insertedValues(
+  binding: Binding,
+  scope: NameScope,
+  list: readonly Node[],
+  columns: readonly Column[],
+  cells: readonly (Expression | undefined)[],
+): readonly (Expression | undefined)[] {
+  let values = cells;
+  if (list.some((node) => as(node, "ResTarget")?.indirection !== undefined)) {
+    const byName = new Map<string, Expression | undefined>();
+    for (const [i, { name = "", indirection, location }] of nodesOf(list, "ResTarget").entries()) {
+      const cell = cells[i];
+      if (indirection === undefined) byName.set(name, cell);
+      else if (cell === undefined) throw partToDefault(binding, indirection, location);
+      else {
+        const old = byName.get(name) ?? constantOf(null, typeOfColumn(binding, columns[byName.size] as Column).type);
+        byName.set(name, withPart(binding, scope, old, indirection, cell));
+      }
+    }
+    values = [...byName.values()];
+  }
+  return values.map((value, i) => value && assign(binding, value, columns[i] as Column));
+}
+
 /** Coerces a value to the column's type and typmod. */
-export function assign(binding: Binding, e: Expression, column: Column): Expression {
+function assign(binding: Binding, e: Expression, column: Column): Expression {
   const { type, typmod } = typeOfColumn(binding, column);
   const coerced = coerce(binding, e, type, { typmod, context: "assignment" });
   if (coerced !== undefined) return coerced;

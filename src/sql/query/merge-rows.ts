@@ -14,7 +14,7 @@ import { bindFrom, findRelation, join } from "./bind/from.ts";
 import { requireOnColumns } from "./bind/privileges.ts";
 import { visibleRows } from "./bind/row-security.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
-import { assign, type ChangeBinding, columnsOf } from "./change-rows.ts";
+import { type ChangeBinding, columnsOf, insertedValues } from "./change-rows.ts";
 import { type PolicyCheck, planPolicyCheck } from "./policy-checks.ts";
 import { type ConflictUpdate, DEFAULT_VALUE, type InsertRows, type RowExpression } from "./query-plan.ts";
 import { rowExpression } from "./row-expressions.ts";
@@ -122,16 +122,16 @@ function actionOf(when: MergeWhenClause, change: ChangeBinding, table: Table, ro
   const cells = (values ?? []).flatMap((item): readonly (Expression | undefined)[] =>
     "SetToDefault" in item ? [undefined] : expandRow(binding, scope, [item]),
   );
-  if (cells.length > listed.length)
-    throw binding.error("42601", "INSERT has more expressions than target columns", cells[listed.length]?.location);
+  const width = targetList.length > 0 ? targetList.length : listed.length;
+  if (cells.length > width)
+    throw binding.error("42601", "INSERT has more expressions than target columns", cells[width]?.location);
   const extra = as(targetList[cells.length], "ResTarget");
   if (extra !== undefined)
     throw binding.error("42601", "INSERT has more target columns than expressions", extra.location);
   const columns = listed.slice(0, cells.length);
-  const computed = columns.map((column, i) => {
-    const cell = cells[i];
-    return cell && rowExpression(binding, assign(binding, cell, column), row);
-  });
+  const computed = insertedValues(binding, scope, targetList, columns, cells).map(
+    (value) => value && rowExpression(binding, value, row),
+  );
   return {
     operation: "INSERT",
     columns,

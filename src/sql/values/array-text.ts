@@ -14,7 +14,7 @@ import { SqlArray, type SqlValue } from "./sql-value.ts";
 import { trimTrailing } from "./text-order.ts";
 import { ELEMENT_BYTES } from "./value-size.ts";
 
-const DIMENSIONS_MAX = 6;
+export const DIMENSIONS_MAX = 6;
 
 const SPECIAL = /[{}",\\ \t-\r]/;
 

@@ -5,23 +5,31 @@
  */
 
 import type { MultiAssignRef, Node } from "@pgsql/types";
-import { checkItemCount } from "../../budget/size-limits.ts";
+import { withElement, withSlice } from "../../functions/array-updates.ts";
 import { assignAt } from "../../functions/jsonb-updates.ts";
 import { meteredCall } from "../../functions/metered-calls.ts";
 import type { Evaluate } from "../../functions/resolved-call.ts";
-import { notSupported, SqlError } from "../../sql-error.ts";
+import { SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import type { CompositeField, CompositeType } from "../../values/record-type.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { Jsonb, SqlArray, type SqlValue } from "../../values/sql-value.ts";
 import type { Computed, Expression } from "../bound/bound-tree.ts";
-import { variableOf } from "../bound/expression.ts";
+import { constantOf, variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
-import { coerce, coerceTo, recordOf } from "./coercion.ts";
+import { coerce, recordOf } from "./coercion.ts";
 import { asBaseType } from "./domain-checks.ts";
 import { expandRow } from "./expressions.ts";
 import type { NameScope } from "./scope.ts";
-import { elementTypeOf, fieldOf, fieldsOf, jsonbSubscript, keyedAccess } from "./subscripts.ts";
+import {
+  arraySubscripts,
+  bindSubscripts,
+  elementTypeOf,
+  fieldOf,
+  fieldsOf,
+  jsonbSubscript,
+  keyedAccess,
+} from "./subscripts.ts";
 
 /**
  * Binds one column of a multi-column assignment. `SetToDefault` is returned as "default". A subquery runs once for all
@@ -77,8 +85,17 @@ export function withPart(
   if (type.base !== undefined) return withPart(binding, scope, asBaseType(old), path, part); // its caller coerces it
   const name = as(path[0], "String")?.sval;
   if (name === undefined) {
-    if (path.some((step) => !("A_Indices" in step))) throw notSupported("assigning to a field of an array element");
-    return (type.name === "jsonb" ? withMember : withItem)(binding, scope, old, path, part);
+    if (path.some((step) => "A_Star" in step))
+      throw binding.error("0A000", 'row expansion via "*" is not supported here', part.location);
+    const end = path.findIndex((step) => !("A_Indices" in step));
+    const subscripts = end < 0 ? path : path.slice(0, end);
+    const item =
+      end < 0 ? part : withPart(binding, scope, bindSubscripts(binding, scope, old, subscripts), path.slice(end), part);
+    return (type.name === "jsonb" ? withMember : withItem)(binding, scope, old, subscripts, item);
+  }
+  if (type.representation !== "record") {
+    const message = `cannot assign to field "${name}" because its type ${type.sqlName} is not a composite type`;
+    throw binding.error("42804", message, part.location);
   }
   const field = fieldOf(binding, old, name);
   const assigned = path.length === 1 ? part : withPart(binding, scope, field, path.slice(1), part);
@@ -91,6 +108,14 @@ export function withPart(
   const args = fields.map((it) => (it.name === name ? value : it.expression));
   return { type: "row", args, names: fields.map((it) => it.name), dataType: type, typmod: -1 };
 }
+
+/** `SET a[1] = DEFAULT` */
+export const partToDefault = (binding: Binding, path: readonly Node[], location: number | undefined): SqlError =>
+  binding.error(
+    "0A000",
+    `cannot set ${as(path[0], "A_Indices") === undefined ? "a subfield" : "an array element"} to DEFAULT`,
+    location,
+  );
 
 function withMember(
   binding: Binding,
@@ -133,47 +158,32 @@ function withItem(
   const keyed = keyedAccess(binding, scope, array, subscripts, (type) => assignedPart(binding, item, type));
   if (keyed !== undefined) return keyed;
   const element = elementTypeOf(binding, array);
-  const int4 = binding.type("int4");
-  const indices = subscripts.map((node) => {
-    const { is_slice: isSlice, uidx } = as(node, "A_Indices") ?? {};
-    if (isSlice === true || uidx === undefined) throw notSupported("assigning to a slice of an array");
-    return coerceTo(binding, binding.binders.expression(binding, scope, uidx), int4, "array subscript");
-  });
-  const args = [array, assignedPart(binding, item, element), ...indices];
-  return changeOf("array_set", array, args, (_environment, old: SqlArray | null, next: SqlValue, ...at) =>
-    replaced(old, next, at as readonly (number | null)[]),
+  const bound = arraySubscripts(binding, scope, subscripts);
+  if (bound.every(({ isSlice }) => !isSlice)) {
+    const args = [array, assignedPart(binding, item, element), ...bound.flatMap(({ upper }) => upper ?? [])];
+    return changeOf("array_set", array, args, (_environment, old: SqlArray | null, next: SqlValue, ...at) =>
+      withElement(old, next, notNull(at)),
+    );
+  }
+  // Beside a slice, [n] means [1:n].
+  const one = constantOf(1, binding.type("int4"));
+  const limits = bound.flatMap(({ isSlice, lower, upper }) => [isSlice ? lower : one, upper]);
+  const given = limits.filter((limit) => limit !== undefined);
+  const args = [array, assignedPart(binding, item, array.dataType), ...given];
+  return changeOf(
+    "array_set_slice",
+    array,
+    args,
+    (_environment, old: SqlArray | null, next: SqlArray | null, ...at) => {
+      const values = notNull(at).values();
+      const all = limits.map((limit) => limit && values.next().value);
+      const slice = bound.map((_, i) => ({ lower: all[2 * i], upper: all[2 * i + 1] }));
+      return next === null ? (old ?? new SqlArray([])) : withSlice(old, next.items, slice);
+    },
   );
 }
 
-function replaced(old: SqlArray | null, value: SqlValue, at: readonly (number | null)[]): SqlArray {
-  if (at.includes(null)) throw new SqlError("22004", "array subscript in assignment must not be null");
-  const [index = 1, ...rest] = at as readonly number[];
-  if (old === null || old.items.length === 0) {
-    return new SqlArray(
-      [value],
-      at.map(() => 1),
-      [index, ...rest],
-    );
-  }
-  if (old.lengths.length !== at.length) throw new SqlError("2202E", "wrong number of array subscripts");
-  const items = [...old.items];
-  const [length, lower] = [old.lengths[0] as number, old.lowerBounds[0] as number]; // it is not empty
-  if (rest.length === 0) {
-    // an array grows at both ends, and the gap is filled with nulls
-    const before = Math.max(0, lower - index);
-    const after = Math.max(0, index - (lower + length - 1));
-    checkItemCount(before + length + after);
-    const nulls = (count: number): SqlValue[] => new Array<SqlValue>(count).fill(null);
-    const all = nulls(before).concat(items, nulls(after));
-    all[index - lower + before] = value;
-    return new SqlArray(all, [all.length], [lower - before]);
-  }
-  let position = 0;
-  for (const [i, subscript] of (at as readonly number[]).entries()) {
-    const offset = subscript - (old.lowerBounds[i] as number);
-    if (offset < 0 || offset >= (old.lengths[i] as number)) throw new SqlError("2202E", "array subscript out of range");
-    position = position * (old.lengths[i] as number) + offset;
-  }
-  items[position] = value;
-  return new SqlArray(items, old.lengths, old.lowerBounds);
+function notNull(subscripts: readonly SqlValue[]): readonly number[] {
+  if (subscripts.includes(null)) throw new SqlError("22004", "array subscript in assignment must not be null");
+  return subscripts as readonly number[]; // coerced to int4
 }

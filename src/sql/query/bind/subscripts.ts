@@ -5,6 +5,7 @@ import { loadExtensionOf } from "../../extensions/loaded-extension.ts";
 import { meteredCall } from "../../functions/metered-calls.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as, nameOf } from "../../syntax/node-tag.ts";
+import { DIMENSIONS_MAX } from "../../values/array-text.ts";
 import type { CompositeType } from "../../values/record-type.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { Expression, Subscript } from "../bound/bound-tree.ts";
@@ -40,8 +41,6 @@ export function bindSubscripts(
 }
 
 function subscripted(binding: Binding, scope: NameScope, e: Expression, nodes: readonly Node[]): Expression {
-  const bind = (node: Node | undefined): Expression | undefined =>
-    node && binding.binders.expression(binding, scope, node);
   if (e.dataType.name === "jsonb") {
     const steps = nodes.map((node) => {
       const step = jsonbSubscript(binding, scope, node);
@@ -54,9 +53,18 @@ function subscripted(binding: Binding, scope: NameScope, e: Expression, nodes: r
   if (keyed !== undefined) return keyed;
   const isName = e.dataType.name === "name" && nodes.length === 1 && as(nodes[0], "A_Indices")?.is_slice !== true;
   const element = isName ? binding.type("char") : elementTypeOf(binding, e);
+  const subscripts = arraySubscripts(binding, scope, nodes);
+  if (isName) return characterOf(binding, scope, e, subscripts[0]?.upper as Expression); // it is no slice
+  // A slice of an int2vector is an ordinary array.
+  const array = e.dataType.kind === "base" ? binding.catalog.types.byOid(element.arrayOid) : undefined;
+  const dataType = subscripts.some(({ isSlice }) => isSlice) ? (array ?? e.dataType) : element;
+  return { type: "subscript", argument: e, subscripts, dataType, typmod: e.typmod, location: e.location };
+}
+
+export function arraySubscripts(binding: Binding, scope: NameScope, nodes: readonly Node[]): readonly Subscript[] {
   const index = (node: Node | undefined): Expression | undefined => {
-    const bound = bind(node);
-    if (bound === undefined) return undefined;
+    if (node === undefined) return undefined;
+    const bound = binding.binders.expression(binding, scope, node);
     const coerced = coerce(binding, bound, binding.type("int4"), { context: "assignment" });
     if (coerced !== undefined) return coerced;
     throw binding.error("42804", "array subscript must have type integer", bound.location);
@@ -65,11 +73,9 @@ function subscripted(binding: Binding, scope: NameScope, e: Expression, nodes: r
     const { is_slice: isSlice = false, lidx, uidx } = as(node, "A_Indices") ?? {};
     return { isSlice, lower: index(lidx), upper: index(uidx) };
   });
-  if (isName) return characterOf(binding, scope, e, subscripts[0]?.upper as Expression); // it is no slice
-  // A slice of an int2vector is an ordinary array.
-  const array = e.dataType.kind === "base" ? binding.catalog.types.byOid(element.arrayOid) : undefined;
-  const dataType = subscripts.some(({ isSlice }) => isSlice) ? (array ?? e.dataType) : element;
-  return { type: "subscript", argument: e, subscripts, dataType, typmod: e.typmod, location: e.location };
+  if (nodes.length <= DIMENSIONS_MAX) return subscripts;
+  const message = `number of array dimensions (${nodes.length}) exceeds the maximum allowed (${DIMENSIONS_MAX})`;
+  throw binding.error("54000", message);
 }
 
 /** Reads `e[key]`, or with `item` replaces it, for a type of an extension with such subscripts. */
