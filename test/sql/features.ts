@@ -135,7 +135,6 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     {
       name: "SEARCH and CYCLE in WITH",
       sql: "with recursive n (i) as (select 1 union all select i from n) cycle i set again using path select i from n",
-      ...later,
     },
     {
       name: "ctid and tableoid",

@@ -2,7 +2,7 @@
  * The text of views and subqueries.
  * Source  PostgreSQL 15, src/backend/utils/adt/ruleutils.c, get_select_query_def(), for the layout.
  */
-import type { JoinExpr, Node, RangeFunction, SelectStmt, WithClause } from "@pgsql/types";
+import type { CommonTableExpr, JoinExpr, Node, RangeFunction, SelectStmt, WithClause } from "@pgsql/types";
 import type { StoredExpression } from "../catalog/relation.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { columnName } from "../query/bind/column-names.ts";
@@ -64,7 +64,7 @@ function writeWith(p: Printer, { ctes, recursive }: WithClause): void {
   p.cteNames = [...p.cteNames, ...list.map(({ ctename = "" }) => ctename)];
   p.level += INDENT;
   p.write(recursive === true ? " WITH RECURSIVE " : " WITH ");
-  p.list(list, ({ ctename = "", aliascolnames, ctematerialized, ctequery }) => {
+  p.list(list, ({ ctename = "", aliascolnames, ctematerialized, ctequery, ...clauses }) => {
     p.write(`${quoteIdentifier(ctename)}${columnList(namesOf(aliascolnames))} AS `);
     if (ctematerialized === "CTEMaterializeAlways") p.write("MATERIALIZED ");
     if (ctematerialized === "CTEMaterializeNever") p.write("NOT MATERIALIZED ");
@@ -72,8 +72,28 @@ function writeWith(p: Printer, { ctes, recursive }: WithClause): void {
     p.line("");
     writeQuery(p, as(ctequery, "SelectStmt") ?? {}, { isNamed: true });
     p.line(")");
+    writeSearchAndCycle(p, clauses);
   });
   p.line("", -INDENT);
+}
+
+function writeSearchAndCycle(p: Printer, { search_clause: search, cycle_clause: cycle }: CommonTableExpr): void {
+  const quoted = (list: readonly Node[] | undefined): string => namesOf(list).map(quoteIdentifier).join(", ");
+  if (search !== undefined) {
+    p.write(` SEARCH ${search.search_breadth_first === true ? "BREADTH" : "DEPTH"} FIRST`);
+    p.write(` BY ${quoted(search.search_col_list)} SET ${quoteIdentifier(search.search_seq_column ?? "")}`);
+  }
+  if (cycle === undefined) return;
+  const { cycle_mark_value: value, cycle_mark_default: otherwise } = cycle;
+  p.write(` CYCLE ${quoted(cycle.cycle_col_list)} SET ${quoteIdentifier(cycle.cycle_mark_column ?? "")}`);
+  const isTrue = (node: Node | undefined): boolean => as(node, "A_Const")?.boolval?.boolval === true;
+  if (value !== undefined && otherwise !== undefined && (!isTrue(value) || isTrue(otherwise))) {
+    p.write(" TO ");
+    p.expression(value, false);
+    p.write(" DEFAULT ");
+    p.expression(otherwise, false);
+  }
+  p.write(` USING ${quoteIdentifier(cycle.cycle_path_column ?? "")}`);
 }
 
 const columnList = (names: readonly string[]): string =>

@@ -10,7 +10,7 @@ import { withSystemSchema } from "../../catalog/system-relations.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, namesOf } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
-import type { Computed, Expression, JoinKind, QueryNode, SetFunction, Variable } from "../bound/bound-tree.ts";
+import type { Expression, JoinKind, QueryNode, SetFunction, Variable } from "../bound/bound-tree.ts";
 import { constantOf, locationOfVariable, passThrough, readsAny, variableOf } from "../bound/expression.ts";
 import { idsOf, someExpression, variablesOf, visitExpressions } from "../bound/query-node.ts";
 import type { VirtualTable } from "../query-plan.ts";
@@ -20,7 +20,7 @@ import { resolveUnknown, toBoolean, unify } from "./coercion.ts";
 import { columnName } from "./column-names.ts";
 import { operation } from "./operations.ts";
 import { guardReads, isOn, requireOnColumns, type TargetUse, withViewOwner } from "./privileges.ts";
-import { bindRecords, routineInFrom, transitionRows, withFields } from "./record-functions.ts";
+import { definedSet, routineInFrom, scalarSet, transitionRows, withFields } from "./record-functions.ts";
 import { findFunction } from "./resolution.ts";
 import { barrier, readableRows } from "./row-security.ts";
 import { type Clause, NameScope, type ScopeColumn, type ScopeTable } from "./scope.ts";
@@ -120,7 +120,9 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar, t
       tableName: alias?.aliasname ?? relname,
     }));
     const node: QueryNode = { type: "cte-scan", cte: entry.cte, variables, isWorkTable: entry.isWorkTable };
-    return withPresence(binding, node, [tableOf(binding, alias, relname, variables)]);
+    const shown = variables.slice(0, variables.length - (entry.hiddenCount ?? 0));
+    const systemColumns = variables.slice(shown.length).map((it) => ({ name: it.name, expression: variableOf(it) }));
+    return withPresence(binding, node, [{ ...tableOf(binding, alias, relname, shown), systemColumns }]);
   }
   const transition = schemaname === undefined ? binding.variables?.relation?.(binding, relname) : undefined;
   if (transition !== undefined) {
@@ -331,7 +333,7 @@ function bindFunctions(
   range: RangeFunction,
   left: readonly ScopeTable[],
 ): FromItem {
-  const { functions = [], ordinality, alias, coldeflist, is_rowsfrom: isRowsFrom } = range;
+  const { functions = [], ordinality, alias, coldeflist } = range;
   const innerScope = itemScope(scope, left, true);
   if (coldeflist !== undefined) {
     if (ordinality === true)
@@ -339,75 +341,64 @@ function bindFunctions(
     if (functions.length > 1)
       throw binding.error("42601", "ROWS FROM() with multiple functions cannot have a column definition list");
   }
-  const userSets = functions.map((item) => userFunction(binding, innerScope, item, coldeflist));
-  if (coldeflist !== undefined && userSets[0] === undefined) {
-    const node = as(as(functions[0], "List")?.items?.[0], "FuncCall");
-    const name = namesOf(node?.funcname).at(-1) ?? "";
-    const args = (node?.args ?? []).map((arg) => binding.binders.expression(binding, innerScope, arg));
-    const records = bindRecords(binding, name, args, coldeflist, node?.location);
-    return { node: records, tables: [tableOf(binding, alias, name, variablesOf(records))] };
-  }
-  const sets: SetFunction[] = [];
-  const scalars: Computed[] = [];
-  let scalarName: string | undefined;
-  for (const [i, item] of functions.entries()) {
-    const user = userSets[i];
-    if (user !== undefined) {
-      sets.push(user);
-      if (user.columns[0]?.name === user.call.name) scalarName = user.call.name;
-      continue;
-    }
-    const [call, definitions] = as(item, "List")?.items ?? [item];
-    if (definitions !== undefined && Object.keys(definitions).length > 0)
-      throw notSupported("a column definition list");
-    const node = as(call, "FuncCall");
-    const names = namesOf(node?.funcname);
-    const args = (node?.args ?? []).map((arg) =>
-      binding.binders.expression(binding, innerScope, as(arg, "NamedArgExpr")?.arg ?? arg),
+  const bound = functions.flatMap((item) => {
+    const [call = item, own] = as(item, "List")?.items ?? [];
+    const definitions = coldeflist ?? as(own, "List")?.items;
+    return (
+      userFunction(binding, innerScope, item, coldeflist) ?? builtinFunctions(binding, innerScope, call, definitions)
     );
-    const argumentNames = (node?.args ?? []).map((arg) => as(arg, "NamedArgExpr")?.name);
-    // unnest(a, b) is ROWS FROM (unnest(a), unnest(b))
-    const lists = names.at(-1) === "unnest" && args.length > 1 ? args.map((arg) => [arg]) : [args];
-    for (const list of lists) {
-      const form = { isVariadic: node?.func_variadic === true, ...(lists.length > 1 ? {} : { argumentNames }) };
-      const found = node && binding.at(node.location, () => findFunction(binding, names, list, form));
-      if (found?.type === "set") {
-        const set = setFunction(binding, found, list, node?.location, false);
-        sets.push(set);
-        if (set.columns.length === 1 && set.columns[0]?.name === set.call.name) scalarName = set.call.name;
-      } else {
-        const expression = resolveUnknown(binding, binding.binders.expression(binding, innerScope, call as Node));
-        const name = columnName(call as Node);
-        scalarName = name;
-        scalars.push({ variable: binding.variable(name, expression.dataType, expression.typmod), expression });
-      }
-    }
-  }
-  if (scalars.length > 0 && (sets.length > 0 || scalars.length > 1)) {
-    throw notSupported("ROWS FROM with a function that returns one value");
-  }
-  const isScalar = !isRowsFrom && sets.flatMap(({ columns }) => columns).length + scalars.length === 1;
+  });
+  const sets = bound.map((it) => ("call" in it ? it : scalarSet(binding, it.name, it.expression)));
+  const results = sets.flatMap(({ variables }) => variables);
   const count = ordinality === true ? binding.variable("ordinality", binding.type("int8")) : undefined;
-  const name =
-    alias?.aliasname ??
-    (isRowsFrom === true ? undefined : namesOf(as(as(functions[0], "List")?.items?.[0], "FuncCall")?.funcname).at(-1));
+  const name = alias?.aliasname ?? columnName(as(functions[0], "List")?.items?.[0] as Node);
+  const [only, result] = [bound.length === 1 ? bound[0] : undefined, results[0]];
   const node: QueryNode =
-    scalars[0] === undefined
-      ? { type: "functions", functions: sets, ordinality: count, alias: name ?? "" }
-      : {
-          type: "project",
-          input: { type: "one-row" },
-          outputs:
-            count === undefined ? scalars : [...scalars, { variable: count, expression: constantOf(1n, count.type) }],
-        };
-  const results = [...sets.flatMap(({ variables }) => variables), ...scalars.map(({ variable }) => variable)];
+    only === undefined || "call" in only || result === undefined || count !== undefined
+      ? { type: "functions", functions: sets, ordinality: count, alias: name }
+      : { type: "project", input: { type: "one-row" }, outputs: [{ variable: result, expression: only.expression }] };
   const expanded = withFields(binding, node, results);
-  const table = tableOf(binding, alias, name ?? scalarName, variablesOf(expanded));
+  const table = tableOf(binding, alias, name, variablesOf(expanded));
   if (expanded !== node) return withPresence(binding, expanded, [table]);
   // FROM generate_series(1, 3) g: the column is called g too, unless it has a name of its own
-  const ownName = isScalar && scalarName !== undefined && alias?.colnames === undefined ? alias?.aliasname : undefined;
-  const columns = table.columns.map((column, i) => (i === 0 ? { ...column, name: ownName ?? column.name } : column));
+  const isScalar = results.length === 1;
+  const isUnnamed = isScalar && result?.name === sets[0]?.call.name && alias?.colnames === undefined;
+  const columns = table.columns.map((column, i) => (i === 0 && isUnnamed ? { ...column, name } : column));
   return { node, tables: [{ ...table, columns, isScalar: isScalar && count === undefined }] };
+}
+
+/** One item of ROWS FROM. It is several for `unnest(a, b)`, which means `ROWS FROM (unnest(a), unnest(b))`. */
+function builtinFunctions(
+  binding: Binding,
+  scope: NameScope,
+  call: Node,
+  definitions: readonly Node[] | undefined,
+): readonly (SetFunction | ScopeColumn)[] {
+  const node = as(call, "FuncCall");
+  const names = namesOf(node?.funcname);
+  const args = (node?.args ?? []).map((arg) =>
+    binding.binders.expression(binding, scope, as(arg, "NamedArgExpr")?.arg ?? arg),
+  );
+  const argumentNames = (node?.args ?? []).map((arg) => as(arg, "NamedArgExpr")?.name);
+  const lists = names.at(-1) === "unnest" && args.length > 1 ? args.map((arg) => [arg]) : [args];
+  const form = { isVariadic: node?.func_variadic === true, ...(lists.length > 1 ? {} : { argumentNames }) };
+  const bind = (list: readonly Expression[]): SetFunction | ScopeColumn => {
+    const found = node && binding.at(node.location, () => findFunction(binding, names, list, form));
+    if (found?.type === "set") return setFunction(binding, found, list, node?.location, false);
+    return {
+      name: columnName(call),
+      expression: resolveUnknown(binding, binding.binders.expression(binding, scope, call)),
+    };
+  };
+  if (definitions === undefined) return lists.map(bind);
+  if (lists.length > 1)
+    throw binding.error("42601", "UNNEST() with multiple arguments cannot have a column definition list");
+  return [
+    definedSet(binding, columnName(call), args, definitions, () => {
+      const bound = bind(args);
+      return "call" in bound ? bound : scalarSet(binding, bound.name, bound.expression);
+    }),
+  ];
 }
 
 /** undefined: it is not a call of a user-defined function. */

@@ -201,7 +201,7 @@ export function distinct(
   return { type: "distinct", equal, left: a, right: b, isNegated, dataType: bool, typmod: -1, location };
 }
 
-function quantified(
+export function quantified(
   binding: Binding,
   name: string,
   left: Expression,

@@ -8,55 +8,104 @@
 import type { Node } from "@pgsql/types";
 import { recordOfJson, recordsOfJson } from "../../functions/json-records.ts";
 import type { ResolvedSetCall } from "../../functions/resolved-call.ts";
-import { notSupported } from "../../sql-error.ts";
+import { SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import type { CompositeField } from "../../values/record-type.ts";
-import type { Jsonb, SqlArray } from "../../values/sql-value.ts";
+import type { SqlType } from "../../values/sql-type.ts";
+import { type Jsonb, type SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, SetFunction, Variable } from "../bound/bound-tree.ts";
 import { passThrough, variableOf } from "../bound/expression.ts";
 import { variablesOf } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
-import { coerce, recordOf } from "./coercion.ts";
+import { coerce, recordOf, resolveUnknown } from "./coercion.ts";
 import { checkedInput, isPopulating } from "./domain-checks.ts";
 import { routineSet } from "./routine-calls.ts";
 import type { ResolvedRoutine } from "./routine-resolution.ts";
 import { fieldsOfType } from "./routine-variables.ts";
 import { typeOf } from "./type-names.ts";
 
-export function bindRecords(
+/** A built-in function with a column definition list. `bind` binds it without the list. */
+export function definedSet(
   binding: Binding,
   name: string,
   args: readonly Expression[],
   definitions: readonly Node[],
-  location: number | undefined,
-): QueryNode {
-  const [json] = args;
-  const [, typeName, set] = /^(jsonb?)_to_record(set)?$/.exec(name) ?? [];
-  if (typeName === undefined || json === undefined || args.length !== 1) {
-    throw notSupported(`a column definition list for the function ${name}`);
-  }
-  const value = coerce(binding, json, binding.type(typeName));
-  if (value === undefined)
-    throw binding.error("42883", `function ${name}(${json.dataType.sqlName}) does not exist`, location);
+  bind: () => SetFunction,
+): SetFunction {
   const fields = definedFields(binding, definitions);
-  const record = binding.variable(name, binding.type("record"));
-  const columns = [{ name, type: record.type }];
-  const call: ResolvedSetCall = {
-    name,
-    casts: [undefined],
-    argumentTypes: [value.dataType],
-    resultType: record.type,
-    isStrict: false,
-    volatility: "stable",
-    columns,
-    rows: (environment, argument: string | Jsonb | null) => {
-      if (set === undefined) return [argument === null ? null : recordOfJson(argument, fields, environment)];
-      return argument === null ? [] : recordsOfJson(name, argument, fields, environment);
-    },
+  const type = recordOf(binding, fields);
+  const variables = [binding.variable(name, type)];
+  const columns = [{ name, type }];
+  const [, typeName = "", how, isSet] = /^(jsonb?)_(to|populate)_record(set)?$/.exec(name) ?? [];
+  const [first, second] = args;
+  const isOpen = how === "to" ? args.length === 1 : how !== undefined && first?.dataType.name === "record";
+  const text = how === "to" ? first : second;
+  const json = isOpen && text !== undefined ? coerce(binding, text, binding.type(typeName)) : undefined;
+  if (json !== undefined && first !== undefined) {
+    const given = how === "to" ? [json] : [json, resolveUnknown(binding, first)];
+    const rows: ResolvedSetCall["rows"] = (environment, value: string | Jsonb | null, row: SqlValue = null) => {
+      const base = matching(row, fields);
+      // The members are matched with the names in a given row, not with those in the list.
+      const named =
+        base instanceof SqlRecord ? fields.map((it, i) => ({ ...it, name: base.names?.[i] ?? `f${i + 1}` })) : fields;
+      if (isSet === undefined) return [value === null ? base : recordOfJson(value, named, environment, base)];
+      return value === null ? [] : recordsOfJson(name, value, named, environment, base);
+    };
+    return { call: setCall(name, given, type, rows), args: given, variables, columns };
+  }
+  const set = bind();
+  checkDefinable(binding, set.call.resultType, set.columns.length > 1, definitions);
+  const rows: ResolvedSetCall["rows"] = function* (environment, ...values) {
+    for (const row of set.call.rows(environment, ...values)) yield matching(row, fields);
   };
-  const functions = [{ call, args: [value], variables: [record], columns }];
-  const input: QueryNode = { type: "functions", functions, ordinality: undefined, alias: name };
-  return { type: "project", input, outputs: fieldColumns(binding, record, fields, true) };
+  return { ...set, call: { ...set.call, origin: undefined, resultType: type, columns, rows }, variables, columns };
+}
+
+/** A function that returns one value, as a set of one row. */
+export function scalarSet(binding: Binding, name: string, value: Expression): SetFunction {
+  const call = setCall(name, [value], value.dataType, (_, result) => [result ?? null]);
+  const variables = [binding.variable(name, value.dataType, value.typmod)];
+  return { call, args: [value], variables, columns: call.columns };
+}
+
+const setCall = (
+  name: string,
+  args: readonly Expression[],
+  resultType: SqlType,
+  rows: ResolvedSetCall["rows"],
+): ResolvedSetCall => ({
+  name,
+  casts: args.map(() => undefined),
+  argumentTypes: args.map(({ dataType }) => dataType),
+  resultType,
+  isStrict: false,
+  volatility: "stable",
+  columns: [{ name, type: resultType }],
+  rows,
+});
+
+/** Fails with 42804 unless the row has exactly the types of the fields. */
+function matching(value: SqlValue, fields: readonly CompositeField[]): SqlValue {
+  if (!(value instanceof SqlRecord)) return value;
+  const { typeOids } = value;
+  const at = fields.findIndex(({ type }, i) => type.oid !== typeOids[i]);
+  if (at < 0 && typeOids.length === fields.length) return value;
+  throw new SqlError("42804", "function return row and query-specified return row do not match", {
+    detail:
+      typeOids.length === fields.length
+        ? `Returned another type at ordinal position ${at + 1}, but query expects ${fields[at]?.type.sqlName}.`
+        : `Returned row contains ${typeOids.length} attributes, but query expects ${fields.length}.`,
+  });
+}
+
+function checkDefinable(binding: Binding, result: SqlType, hasOutputs: boolean, definitions: readonly Node[]): void {
+  if (result.name === "record" && !hasOutputs) return;
+  const redundant = hasOutputs ? "with OUT parameters" : "returning a named composite type";
+  const problem =
+    result.representation === "record"
+      ? `redundant for a function ${redundant}`
+      : 'only allowed for functions returning "record"';
+  throw binding.error("42601", `a column definition list is ${problem}`, as(definitions[0], "ColumnDef")?.location);
 }
 
 const definedFields = (binding: Binding, definitions: readonly Node[]): readonly CompositeField[] =>
@@ -80,14 +129,7 @@ export function routineInFrom(
     if (!isOpen) return routineSet(binding, resolved, location);
     throw binding.error("42601", 'a column definition list is required for functions returning "record"', location);
   }
-  if (!isOpen) {
-    const redundant = resultType.name === "record" ? "with OUT parameters" : "returning a named composite type";
-    const problem =
-      resultType.representation === "record"
-        ? `redundant for a function ${redundant}`
-        : 'only allowed for functions returning "record"';
-    throw binding.error("42601", `a column definition list is ${problem}`, as(definitions[0], "ColumnDef")?.location);
-  }
+  checkDefinable(binding, resultType, resultType.name === "record" && !isOpen, definitions);
   const call = { ...resolved.call, resultType: recordOf(binding, definedFields(binding, definitions)) };
   return routineSet(binding, { ...resolved, call }, location);
 }

@@ -140,6 +140,8 @@ export interface CteEntry {
   /** The entry refers to the rows of the previous iteration. */
   isWorkTable: boolean;
   references: number;
+  /** The number of trailing columns that `*` omits: those of SEARCH and CYCLE, in the recursive term. */
+  readonly hiddenCount?: number;
   /** For WITH x AS (INSERT …), which cannot be referenced without RETURNING. */
   readonly change?: WithChange | undefined;
 }

@@ -108,7 +108,7 @@ export function expressionsOf({ node, columns }: BoundQuery): readonly Expressio
   });
 }
 
-function withTypes(binding: Binding, query: BoundQuery, types: readonly SqlType[], name: string): BoundQuery {
+export function withTypes(binding: Binding, query: BoundQuery, types: readonly SqlType[], name: string): BoundQuery {
   if (query.columns.every((variable, i) => variable.type.oid === types[i]?.oid)) return query;
   const outputs = expressionsOf(query).map((e, i): Computed => {
     const type = types[i] as SqlType; // one for each column

@@ -2,15 +2,16 @@
  * Binds WITH: plain, recursive and data-modifying CTEs.
  * Source  PostgreSQL 15, src/backend/parser/parse_cte.c.
  */
-import type { CommonTableExpr, Node, SelectStmt, WithClause } from "@pgsql/types";
+import type { CommonTableExpr, JoinExpr, Node, SelectStmt, SubLink, WithClause } from "@pgsql/types";
 import { notSupported, type SqlError } from "../../sql-error.ts";
 import { as, namesOf } from "../../syntax/node-tag.ts";
 import { hasIcuOrder } from "../../values/collation.ts";
 import type { Cte, QueryNode, Variable, WithChange } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding, BoundQuery } from "./binding.ts";
-import type { CteEntry, NameScope } from "./scope.ts";
-import { expressionsOf, matchColumns } from "./set-operations.ts";
+import { type CteEntry, NameScope } from "./scope.ts";
+import { addedColumns, selectingPrevious, withAdded } from "./search-cycle.ts";
+import { expressionsOf, matchColumns, withTypes } from "./set-operations.ts";
 
 /** Adds the CTEs to the scope, and returns a wrapper for the main query. `isShared`: other plans read them too. */
 export function bindWith(
@@ -43,11 +44,14 @@ export function bindWith(
 
 function bindCte(binding: Binding, scope: NameScope, node: CommonTableExpr, isRecursive: boolean): CteEntry {
   const { ctename: name = "", ctequery, aliascolnames, location } = node;
-  if (node.search_clause !== undefined) throw notSupported("SEARCH in WITH");
-  if (node.cycle_clause !== undefined) throw notSupported("CYCLE in WITH");
   const select = as(ctequery, "SelectStmt");
-  if (select === undefined) return bindChange(binding, scope, node);
-  const isSelfReferencing = isRecursive && referencesName(select, name);
+  const isSelfReferencing = isRecursive && referencesName(ctequery, name);
+  if (!isSelfReferencing && (node.search_clause ?? node.cycle_clause) !== undefined)
+    throw binding.error("42601", "WITH query is not recursive", location);
+  if (select === undefined) {
+    if (!isSelfReferencing) return bindChange(binding, scope, node);
+    throw binding.error("42P19", `recursive query "${name}" must not contain data-modifying statements`, location);
+  }
   const query = isSelfReferencing
     ? bindRecursive(binding, scope, node, select)
     : binding.binders.query(binding, scope, select);
@@ -104,12 +108,14 @@ function bindChange(
 }
 
 /** Binds `non-recursive term UNION [ALL] recursive term`. */
-function bindRecursive(binding: Binding, scope: NameScope, node: CommonTableExpr, select: SelectStmt): BoundQuery {
+function bindRecursive(binding: Binding, outer: NameScope, node: CommonTableExpr, select: SelectStmt): BoundQuery {
   const { ctename: name = "", location, aliascolnames } = node;
   const invalid = (message: string): SqlError => binding.error("42P19", message, location);
   if (select.op !== "SETOP_UNION" || select.larg === undefined || select.rarg === undefined) {
     throw invalid(`recursive query "${name}" does not have the form non-recursive-term UNION [ALL] recursive-term`);
   }
+  if (referencesName(select.withClause, name))
+    throw invalid(`recursive reference to query "${name}" must not appear within a subquery`);
   if (referencesName(select.larg, name)) {
     throw invalid(`recursive reference to query "${name}" must not appear within its non-recursive term`);
   }
@@ -117,19 +123,38 @@ function bindRecursive(binding: Binding, scope: NameScope, node: CommonTableExpr
   if (select.limitCount !== undefined || select.limitOffset !== undefined)
     throw notSupported("LIMIT in a recursive query");
   if (select.lockingClause !== undefined) throw notSupported("FOR UPDATE/SHARE in a recursive query");
-  if (select.withClause !== undefined) throw notSupported("WITH in a recursive query");
-  const start = binding.binders.query(binding, scope, select.larg);
-  const names = named(binding, name, start.columns, namesOf(aliascolnames), location);
+  const misplaced = misplacedReference(select.rarg, name);
+  if (misplaced !== undefined)
+    throw invalid(`recursive reference to query "${name}" must not appear within ${misplaced}`);
+  const scope = new NameScope(outer);
+  const finish = select.withClause && bindWith(binding, scope, select.withClause);
+  const own = binding.binders.query(binding, scope, select.larg);
+  const ownNames = named(binding, name, own.columns, namesOf(aliascolnames), location);
+  const added = addedColumns(binding, node, ownNames);
+  const start = added.length === 0 ? own : withAdded(binding, own, added);
+  const names = [...ownNames, ...added.map((column) => column.name)];
   const work: Cte = { name, variables: start.columns, query: undefined, isRecursive: true, isMaterialized: true };
-  const entry: CteEntry = { ...entryOf(work, names), isWorkTable: true };
-  const outerCtes = scope.ctes;
-  scope.ctes = new Map([...outerCtes, [name, entry]]);
-  const step = binding.binders.query(binding, scope, select.rarg, { keepUnknown: true });
-  scope.ctes = outerCtes;
+  const entry: CteEntry = { ...entryOf(work, names), isWorkTable: true, hiddenCount: added.length };
+  scope.ctes = new Map([...scope.ctes, [name, entry]]);
+  const term = added.length === 0 ? select.rarg : selectingPrevious(binding, node, select, added);
+  let step = binding.binders.query(binding, scope, term, { keepUnknown: true });
   if (entry.references > 1) throw invalid(`recursive reference to query "${name}" must not appear more than once`);
+  if (added.length > 0 && step.columns.length === names.length) {
+    const types = start.columns.map(({ type }) => type);
+    const typed = withTypes(binding, step, types, "UNION"); // the keys must have one type in all rows
+    const columns = typed.columns.slice(0, ownNames.length);
+    step = withAdded(binding, { ...typed, columns }, added, typed.columns.slice(ownNames.length));
+  }
   const isAll = select.all === true;
   const { left, right, columns: pairs } = matchColumns(binding, "UNION", start, step, !isAll);
   const columns = pairs.map(({ variable }) => variable);
+  checkUnchanged(binding, name, start, columns);
+  const union: QueryNode = { type: "recursive-union", cte: entry.cte, isAll, start: left, step: right, columns: pairs };
+  return { node: finish === undefined ? union : finish(union), columns };
+}
+
+/** The non-recursive term determines the types and collations. */
+function checkUnchanged(binding: Binding, name: string, start: BoundQuery, columns: readonly Variable[]): void {
   const changed = columns.findIndex(
     (column, i) => column.type.oid !== start.columns[i]?.type.oid || column.typmod !== start.columns[i].typmod,
   );
@@ -151,10 +176,21 @@ function bindRecursive(binding: Binding, scope: NameScope, node: CommonTableExpr
       hint: "Use the COLLATE clause to set the collation of the non-recursive term.",
     });
   }
-  return {
-    node: { type: "recursive-union", cte: entry.cte, isAll, start: left, step: right, columns: pairs },
-    columns,
-  };
+}
+
+/** The construct around a reference to `name` in which an iteration would need more than the previous rows. */
+function misplacedReference(node: unknown, name: string): string | undefined {
+  if (typeof node !== "object" || node === null || !referencesName(node, name)) return undefined;
+  const { subselect, jointype, op, all, larg, rarg } = node as SubLink & Pick<JoinExpr, "jointype"> & SelectStmt;
+  const [inLeft, inRight] = [referencesName(larg, name), referencesName(rarg, name)];
+  if (referencesName(subselect, name)) return "a subquery";
+  if ((inLeft && /RIGHT|FULL/.test(jointype ?? "")) || (inRight && /LEFT|FULL/.test(jointype ?? "")))
+    return "an outer join";
+  if (op === "SETOP_INTERSECT" && all === true) return "INTERSECT";
+  if (op === "SETOP_EXCEPT" && (inRight || all === true)) return "EXCEPT";
+  return Object.values(node)
+    .map((child) => misplacedReference(child, name))
+    .find((found) => found !== undefined);
 }
 
 /** Sorts CTEs by dependency, because WITH RECURSIVE allows forward references. */
