@@ -31,7 +31,7 @@ const NESTED_TEXT = /\$(\w*)\$[\s\S]*?\$\1\$|'[^']*'|\([^()]*;[\s\S]*\)/g;
 /** Usually the consequence of an unsupported statement, so the script does not expect its transaction to abort. */
 const MISSING_OBJECT = /^(42P01|42883|42704|0A000)$/;
 const CREATE_TABLE = /^create\s+(temp(orary)?\s+)?table\b/i;
-const UNSUPPORTED_COLUMN = /(?<=\w\s+)(point|path|polygon|box|circle|lseg|money)(?=\s*[,)]|\s+(not|default|primary))/gi;
+const UNSUPPORTED_COLUMN = /(?<=\w\s+)(point|path|polygon|box|circle|lseg)(?=\s*[,)]|\s+(not|default|primary))/gi;
 
 const succeeded: Response = { results: [] };
 const failed = (response: Response): boolean => response.error !== undefined;

@@ -67,8 +67,8 @@ whenInstalled(postgresBinDirectory !== undefined, "missing built-in objects (Pos
 test("a parameter of a missing type, and the optional lookup of a missing setting, report 0A000", async () => {
   await using port = new TestPort();
   const client = await port.login();
-  client.send(parse("select $1", "", [790]), sync, parse("select $1", "", [9_999_999]), sync);
-  expect(await client.ready()).toEqual(["ERROR 0A000 type money is not supported", "Z I"]);
+  client.send(parse("select $1", "", [142]), sync, parse("select $1", "", [9_999_999]), sync);
+  expect(await client.ready()).toEqual(["ERROR 0A000 type xml is not supported", "Z I"]);
   expect((await client.ready())[0]).toMatch("ERROR 42704");
   expect((await client.run("select current_setting('shared_buffers', true)"))[0]).toMatch("ERROR 0A000");
   expect(await client.run("select current_setting('größe', true)")).toContain("D ∅");

@@ -57,7 +57,7 @@ const each = (list: string, name: (type: string) => string): string =>
   list.replaceAll(/\w+/g, (type) => `${name(type)}:${type}`);
 
 const lines = (): readonly Line[] => [
-  ["btree", true, `${COMMON} bit varbit tid tsvector tsquery`],
+  ["btree", true, `${COMMON} bit varbit money tid tsvector tsquery`],
   ["btree", false, ALIASES],
   ["hash", true, `${COMMON} tid xid`],
   ["hash", false, ALIASES],

@@ -14,12 +14,14 @@ import { integerFunctions } from "./integer-functions.ts";
 import { jsonFunctions } from "./json-functions.ts";
 import { jsonRecordFunctions } from "./json-records.ts";
 import { jsonpathFunctions } from "./jsonpath-functions.ts";
+import { moneyFunctions } from "./money-functions.ts";
 import { networkFunctions } from "./network-functions.ts";
 import { numberFunctions } from "./number-functions.ts";
 import { patternFunctions } from "./pattern-functions.ts";
 import { rangeFunctions } from "./range-functions.ts";
 import { seriesFunctions } from "./series-functions.ts";
 import { statisticsAggregates } from "./statistics-aggregates.ts";
+import { operatorFunctions, supportFunctions } from "./support-functions.ts";
 import { systemFunctions } from "./system-functions.ts";
 import { textFunctions } from "./text-functions.ts";
 import { textSearchFunctions } from "./text-search/search-functions.ts";
@@ -57,6 +59,9 @@ const families: readonly (() => readonly FunctionDefinition[])[] = [
   () => [...comparisonsOf("tid"), ...extremesOf("tid")],
   textSearchFunctions,
   aclFunctions,
+  moneyFunctions,
+  supportFunctions,
+  () => operatorFunctions(all.flat()),
 ];
 
 interface Index {

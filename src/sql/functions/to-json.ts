@@ -46,7 +46,7 @@ function stringOf(value: SqlValue, type: SqlType, environment: SqlEnvironment): 
   }
   if (type.name === "json" || type.name === "jsonb" || type.name === "bool" || isStructured(type)) return undefined;
   // An oid is an identifier, so it becomes a string.
-  if (type.category === "N" && type.name !== "oid" && !type.name.startsWith("reg")) {
+  if (type.category === "N" && !/^(oid$|money$|reg)/.test(type.name)) {
     const isFinite =
       value instanceof Numeric ? value.kind === "finite" : typeof value === "bigint" || Number.isFinite(value);
     if (isFinite) return undefined;

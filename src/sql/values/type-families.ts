@@ -6,6 +6,7 @@
 import { bitTypes } from "./bit-types.ts";
 import { jsonpathTypes } from "./jsonpath-type.ts";
 import { macTypes } from "./mac-types.ts";
+import { moneyTypes } from "./money-type.ts";
 import { networkTypes } from "./network-types.ts";
 import { rangeTypes } from "./range-types.ts";
 import type { SqlType } from "./sql-type.ts";
@@ -23,6 +24,7 @@ export const typeFamilies: readonly (() => readonly SqlType[])[] = [
   jsonpathTypes,
   // One family per line.
   tidTypes,
+  moneyTypes,
   () => [tsvectorType(), tsqueryType()],
   systemTypes,
 ];

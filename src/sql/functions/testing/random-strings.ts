@@ -281,6 +281,7 @@ export const valueTexts: ReadonlyMap<string, Draw> = new Map(
     bool: listed("true|false|t|NO|on|0"),
     oid: oneOf(int4, "4294967295"),
     tid: listed("(0,0)|(0,1)|(7,2)|(4294967295,65535)"),
+    money: listed("0|1|-0.01|$1,234.567|(25.5)|12-|92233720368547758.07|-92233720368547758.08"),
     refcursor: listed("c|a b"),
     xid: listed("0|1|2|4294967295"),
     uuid: joined(hex(8), "-", hex(4), "-", hex(4), "-", hex(4), "-", hex(12)),

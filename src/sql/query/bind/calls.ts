@@ -15,6 +15,7 @@ import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { bindCondition, coerce, recordOf, resolveUnknown } from "./coercion.ts";
 import { collatedAggregate, mergedCollation, withCollation } from "./collations.ts";
+import { hypotheticalAggregate, isHypothetical } from "./hypothetical-sets.ts";
 import { callOf, convertArguments } from "./operations.ts";
 import { type FoundRoutine, findFunction } from "./resolution.ts";
 import { routineExpression, routineSet } from "./routine-calls.ts";
@@ -26,10 +27,6 @@ import { aggregateOf } from "./user-aggregates.ts";
 import { windowOf } from "./windows.ts";
 
 export function bindCall(binding: Binding, scope: NameScope, node: FuncCall): Expression {
-  const names = namesOf(node.funcname);
-  const name = names.at(-1) ?? "";
-  if (node.agg_within_group === true && /^((dense_|percent_)?rank|cume_dist)$/.test(name))
-    throw notSupported(`${name} as a hypothetical-set aggregate`);
   const args = (node.args ?? []).map((arg) =>
     binding.binders.expression(binding, scope, as(arg, "NamedArgExpr")?.arg ?? arg),
   );
@@ -49,6 +46,15 @@ function bindRoutine(
   const names = namesOf(node.funcname);
   const name = names.at(-1) ?? "";
   const all = [...args, ...sorted.map(({ expression }) => expression)];
+  if (node.agg_within_group === true && node.over === undefined && isHypothetical(name))
+    return bindAggregate(
+      binding,
+      scope,
+      node,
+      hypotheticalAggregate(binding, name, args, sorted, location),
+      args,
+      sorted,
+    );
   const user = userRoutineOf(binding, node, all);
   if (user?.call.routine.routineKind === "aggregate") return bindUserAggregate(binding, scope, node, user);
   const routine = user === undefined ? findRoutine(binding, names, all, node) : ({ type: "user", user } as const);

@@ -134,7 +134,7 @@ function positionBetween(
   environment: SqlEnvironment,
 ): number {
   const scalar = (value: SqlValue, from: SqlType): number => {
-    if (from.category === "N") return Number(from.textOf(value, environment));
+    if (from.category === "N" && from.name !== "money") return Number(from.textOf(value, environment));
     const cast = from.oid === type.oid ? undefined : findCast(from, type, "assignment");
     const same = cast === undefined ? value : cast.convert(environment, value, -1, false);
     return typeof same === "number" || typeof same === "bigint" ? Number(same) : Number.NaN;
