@@ -119,6 +119,7 @@ class Automaton {
         if (this.#constraints.length > CONSTRAINTS_MAX) throw tooComplex();
         return this.#state([next], undefined, 1 << this.#constraints.indexOf(node.constraint));
       case "group":
+      case "reference":
         return this.#build(node.item, next);
       case "choice":
         return this.#state(node.items.map((item) => this.#build(item, next)));

@@ -13,11 +13,13 @@ import {
   isRegexSpace,
   LONGEST,
   MIXED,
+  REFERENCES,
   type RegexNode,
   regexNode,
   SHORTEST,
   SIZE_MAX,
   tooComplex,
+  unconstrained,
 } from "./regex-tree.ts";
 
 export interface ParsedRegex {
@@ -81,7 +83,7 @@ const PREFERENCE = LONGEST | SHORTEST;
 
 /** The flags that a parent inherits. */
 const inherited = (flags: number): number =>
-  (flags & (MIXED | CAPTURES)) | ((flags & PREFERENCE) === PREFERENCE ? MIXED : 0);
+  (flags & (MIXED | CAPTURES | REFERENCES)) | ((flags & PREFERENCE) === PREFERENCE ? MIXED : 0);
 
 /** The first part that has a preference decides. */
 const combined = (first: number, second: number): number =>
@@ -112,8 +114,8 @@ interface Quantifier {
 class RegexParser {
   readonly #source: string;
   readonly #options: Options;
-  /** The groups that are not closed yet. */
-  readonly #open = new Set<number>();
+  /** The contents of the groups that are closed. */
+  readonly #groups = new Map<number, RegexNode>();
   #at = 0;
   #depth = 0;
   #groupCount = 0;
@@ -241,14 +243,15 @@ class RegexParser {
     if (this.#eat("(")) {
       if (this.#isInLookaround) return this.#parenthesized();
       const index = ++this.#groupCount;
-      this.#open.add(index);
       const item = this.#parenthesized();
-      this.#open.delete(index);
+      this.#groups.set(index, item);
       return regexNode({ type: "group", item, index }, item.flags | CAPTURES);
     }
     if (this.#eat("[")) return character(this.#bracket());
     if (this.#eat(".")) return character(this.#except(() => false));
-    const found = this.#eat("\\") ? this.#escape(false) : this.#code();
+    const number = this.#referenceAt(this.#at + 1);
+    if (this.#source.charAt(this.#at) === "\\" && number !== undefined) return this.#reference(number);
+    const found = this.#eat("\\") ? this.#escape() : this.#code();
     return character(typeof found === "number" ? this.#literal(found) : found);
   }
 
@@ -294,10 +297,10 @@ class RegexParser {
   }
 
   /** Reads what follows a backslash: one character, or a class. */
-  #escape(isInBracket: boolean): number | CharacterTest {
+  #escape(): number | CharacterTest {
     const next = this.#source.charAt(this.#at);
     if (next === "") throw invalidEscape();
-    if (/\d/.test(next)) return this.#digitEscape(isInBracket);
+    if (/\d/.test(next)) return this.#digitEscape();
     const [, x, u, long = x ?? u] = this.#match(hexEscape) ?? [];
     if (long !== undefined) {
       if (Number.parseInt(long, 16) > 0x7fff_fffe) throw invalidEscape();
@@ -314,17 +317,23 @@ class RegexParser {
     return classEscapes.has(next) ? test : (other) => !test(other);
   }
 
-  /** A back reference if it is one digit or the number of a group, and otherwise an octal code. */
-  #digitEscape(isInBracket: boolean): number {
-    const start = this.#at;
-    const number = Number(this.#match(/[1-9]\d*/y)?.[0]);
-    if (number <= Math.max(9, this.#groupCount)) {
-      if (isInBracket) throw invalidEscape();
-      if (number > this.#groupCount || this.#open.has(number) || this.#isInLookaround)
-        throw invalidRegex("invalid backreference number");
-      throw notSupported("a back reference in a regular expression");
-    }
-    this.#at = start;
+  /** The digits of an escape are a back reference if they are one digit or the number of a group. */
+  #referenceAt(at: number): number | undefined {
+    const number = Number(/^[1-9]\d*/.exec(this.#source.slice(at, at + 10))?.[0]);
+    return number <= Math.max(9, this.#groupCount) ? number : undefined;
+  }
+
+  #reference(index: number): RegexNode {
+    this.#at += 1 + String(index).length;
+    const group = this.#isInLookaround ? undefined : this.#groups.get(index);
+    if (group === undefined) throw invalidRegex("invalid backreference number");
+    const ignoresCase = this.#options.ignoresCase === true;
+    return regexNode({ type: "reference", item: unconstrained(group), index, ignoresCase }, CAPTURES | REFERENCES);
+  }
+
+  /** An octal code. */
+  #digitEscape(): number {
+    if (this.#referenceAt(this.#at) !== undefined) throw invalidEscape(); // in a bracket expression
     const octal = this.#match(/[0-3][0-7]{0,2}|[4-7][0-7]?/y)?.[0];
     if (octal === undefined) throw invalidEscape();
     return Number.parseInt(octal, 8);
@@ -352,7 +361,7 @@ class RegexParser {
 
   #bracketItem(): number | CharacterTest {
     if (this.#at >= this.#source.length) throw unbalancedBrackets();
-    if (this.#eat("\\")) return this.#escape(true);
+    if (this.#eat("\\")) return this.#escape();
     const kind = this.#match(/\[([:.=])/y)?.[1];
     if (kind === undefined) return this.#code();
     const end = this.#source.indexOf(`${kind}]`, this.#at);
@@ -371,7 +380,8 @@ function quantified(item: RegexNode, { min, max, preference }: Quantifier): Rege
   if (min === 1 && max === 1 && (preference === 0 || itemPreference === 0 || itemPreference === preference))
     return item;
   const flags = combined(preference, item.flags);
-  if (min === 0 || (item.flags & CAPTURES) === 0) return regexNode({ type: "repeat", item, min, max }, flags);
+  if (min === 0 || (item.flags & (CAPTURES | REFERENCES)) !== CAPTURES)
+    return regexNode({ type: "repeat", item, min, max }, flags);
   // Only the last iteration captures, so `(x){2,5}` is `(?:x){1,4}(x)`.
   const before = regexNode({ type: "repeat", item, min: min - 1, max: max - 1 }, flags & PREFERENCE);
   return sequence([before, item], flags);

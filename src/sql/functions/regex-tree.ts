@@ -8,6 +8,8 @@ export const SHORTEST = 2;
 export const MIXED = 4;
 /** It contains a capturing group. */
 export const CAPTURES = 8;
+/** It contains a back reference. Such a node also has CAPTURES. */
+export const REFERENCES = 16;
 
 export type CharacterTest = (code: number) => boolean;
 
@@ -21,7 +23,9 @@ type Shape =
   | { readonly type: "constraint"; readonly constraint: Constraint }
   | { readonly type: "sequence" | "choice"; readonly items: readonly RegexNode[] }
   | { readonly type: "repeat"; readonly item: RegexNode; readonly min: number; readonly max: number }
-  | { readonly type: "group"; readonly item: RegexNode; readonly index: number };
+  | { readonly type: "group"; readonly item: RegexNode; readonly index: number }
+  /** A back reference. `item` matches every string that the group can capture, and automata use it instead. */
+  | { readonly type: "reference"; readonly item: RegexNode; readonly index: number; readonly ignoresCase: boolean };
 
 /** `size` is about the number of states of its automaton. A sequence that captures has exactly two items. */
 export type RegexNode = Shape & { readonly flags: number; readonly size: number };
@@ -42,7 +46,15 @@ function innerSize(shape: Shape): number {
   if ("items" in shape) return shape.items.reduce((sum, item) => sum + item.size, 0);
   if (shape.type === "repeat") return shape.item.size * (Number.isFinite(shape.max) ? shape.max : shape.min + 1);
   if (shape.type === "constraint") return shape.constraint.type === "lookaround" ? shape.constraint.item.size : 0;
-  return shape.type === "group" ? shape.item.size : 0;
+  return "item" in shape ? shape.item.size : 0;
+}
+
+/** Without its constraints, which need not hold where a back reference repeats the text. */
+export function unconstrained(node: RegexNode): RegexNode {
+  if (node.type === "character") return node;
+  if (node.type === "constraint") return regexNode({ type: "sequence", items: [] });
+  if ("items" in node) return regexNode({ ...node, items: node.items.map(unconstrained) });
+  return node.type === "repeat" ? regexNode({ ...node, item: unconstrained(node.item) }) : unconstrained(node.item);
 }
 
 const matching =

@@ -7,7 +7,8 @@
  */
 import { marksOf, type Subject, scan } from "./regex-automaton.ts";
 import { parseRegex } from "./regex-parser.ts";
-import { CAPTURES, type RegexNode, regexNode, SHORTEST, textStart } from "./regex-tree.ts";
+import { type Captures, ReferenceSearch } from "./regex-references.ts";
+import { CAPTURES, REFERENCES, type RegexNode, regexNode, SHORTEST, textStart } from "./regex-tree.ts";
 
 export interface RegexMatch {
   readonly start: number;
@@ -51,6 +52,7 @@ class CompiledPattern implements Pattern {
   }
 
   test(text: string): boolean {
+    if ((this.#root.flags & REFERENCES) !== 0) return this.matches(text)[Symbol.iterator]().next().done !== true;
     return scan(this.#root, { text }, { from: 0, to: text.length, isFloating: !this.#isAnchored }, () => true);
   }
 
@@ -60,14 +62,19 @@ class CompiledPattern implements Pattern {
     const starts = this.#isAnchored
       ? Uint8Array.of(from === 0 ? 1 : 0)
       : marksOf(root, subject, { from: text.length, to: from, isBackward: true, isFloating: true });
+    const search = (root.flags & REFERENCES) === 0 ? undefined : new ReferenceSearch(subject);
     for (let offset = starts.indexOf(1); offset >= 0; ) {
       const start = from + offset;
-      const end = preferredEnd(root, subject, start, text.length, () => true);
-      if (end < 0) return;
-      const groups = new Array<string | undefined>(this.groupCount + 1).fill(undefined);
-      const found = { start, end, groups: groups.with(0, text.slice(start, end)), groupStarts: [start] };
-      capture(root, subject, start, end, found);
-      yield found;
+      const found = {
+        groups: new Array<string | undefined>(this.groupCount + 1).fill(undefined),
+        groupStarts: [start],
+      };
+      const end = search?.endOf(root, start, found) ?? preferredEnd(root, subject, start, text.length, () => true);
+      if (end >= 0) {
+        found.groups[0] = text.slice(start, end);
+        if (search === undefined) capture(root, subject, start, end, found);
+        yield { start, end, groups: found.groups, groupStarts: found.groupStarts };
+      }
       offset = starts.indexOf(1, Math.max(end, start + 1) - from);
     }
   }
@@ -102,11 +109,6 @@ const matchesExactly = (node: RegexNode, subject: Subject, from: number, to: num
 function reaching(node: RegexNode, subject: Subject, from: number, to: number): (at: number) => boolean {
   const marks = marksOf(node, subject, { from: to, to: from, isBackward: true });
   return (at) => marks[at - from] === 1;
-}
-
-interface Captures {
-  readonly groups: (string | undefined)[];
-  readonly groupStarts: (number | undefined)[];
 }
 
 /** Records the groups in `node`, which matches exactly from `from` to `to`. */
