@@ -367,7 +367,13 @@ export interface ForeignKey {
   readonly match: "simple" | "full";
   readonly onUpdate: ReferenceAction;
   readonly onDelete: ReferenceAction;
+  /** `ON DELETE SET NULL (a)`: the positions in `columns` of those that the action sets. Absent: all. */
+  readonly deleteSets?: readonly number[];
 }
+
+/** The numbers of the columns that ON DELETE SET NULL or SET DEFAULT lists. */
+export const deleteSetColumns = ({ columns, deleteSets }: ForeignKey): readonly number[] | undefined =>
+  deleteSets?.flatMap((at) => columns[at] ?? []);
 
 export type ReferenceAction = "no-action" | "restrict" | "cascade" | "set-null" | "set-default";
 

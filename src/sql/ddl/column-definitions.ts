@@ -65,6 +65,8 @@ export async function defineColumn(
   const draft = readConstraints(ddl, table.name, name, definition.constraints ?? []);
   if (serial !== undefined && draft.default !== undefined)
     throw conflict(ddl, "multiple default values specified", table.name, name, location);
+  if (serial !== undefined && draft.identity !== undefined)
+    throw conflict(ddl, "both default and identity specified", table.name, name);
   if (draft.hasNull && (serial !== undefined || draft.identity !== undefined))
     throw conflict(ddl, "conflicting NULL/NOT NULL declarations", table.name, name);
   if (draft.identity !== undefined && !integers.includes(type.oid)) {
@@ -133,6 +135,8 @@ export function readConstraints(ddl: DdlContext, table: string, name: string, no
         break;
       case "CONSTR_GENERATED":
         if (constraint.generated_kind === "v") throw notSupported("a virtual generated column");
+        if (draft.generated !== undefined)
+          throw conflict(ddl, "multiple generation clauses specified", table, name, location);
         if (expression !== undefined) draft.generated = expression;
         break;
       case "CONSTR_IDENTITY":

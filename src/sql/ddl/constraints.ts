@@ -259,7 +259,10 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
     if (other !== undefined) checkTypes(ddl, name, column, other);
   }
   if (node.fk_matchtype === "p") throw notSupported("MATCH PARTIAL");
-  if ((node.fk_del_set_cols ?? []).length > 0) throw notSupported("a list of columns in ON DELETE SET");
+  const deleteSets = [...new Set(columnsIn(table, namesOf(node.fk_del_set_cols)))].map((column) => {
+    if (columns.includes(column)) return columns.indexOf(column);
+    throw ddl.error("42P10", `column "${column.name}" referenced in ON DELETE SET action must be part of foreign key`);
+  });
   const reference: ForeignKey = {
     type: "foreign-key",
     columns: columns.map(({ number }) => number),
@@ -269,6 +272,7 @@ async function addReference(ddl: DdlContext, table: Table, node: ConstraintNode)
     match: node.fk_matchtype === "f" ? "full" : "simple",
     onUpdate: actions[node.fk_upd_action ?? "a"] ?? "no-action",
     onDelete: actions[node.fk_del_action ?? "a"] ?? "no-action",
+    ...(deleteSets.length === 0 ? {} : { deleteSets }),
   };
   if (columns.some(({ generated }) => generated !== undefined)) checkWritesNothing(ddl, reference);
   // Transactions that delete parents without knowing this foreign key must end before the children are validated.

@@ -136,6 +136,24 @@ export class DdlContext {
     return searchPathIn(this.change.catalog, this.#plan.searchPath);
   }
 
+  /** For the statements inside CREATE SCHEMA: the schema comes first on the path, and `user` owns what they create. */
+  inSchema(name: string, user: string): DdlContext {
+    const { change, text, authority, roles, rows, execution, settings } = this;
+    const plan = { ...this.#plan, searchPath: [name, ...this.#plan.searchPath] };
+    return new DdlContext({
+      change,
+      plan,
+      text,
+      user,
+      authority,
+      roles,
+      rows,
+      execution,
+      settings,
+      notice: this.#notice,
+    });
+  }
+
   /** The form in which the catalog stores an expression or a query. */
   stored(node: Node): StoredExpression {
     const sql = textOfNode(node);

@@ -4,6 +4,7 @@ import { isTemporary } from "../catalog/relation.ts";
 import { findType } from "../query/bind/type-names.ts";
 import { SqlError } from "../sql-error.ts";
 import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
+import { absentObject } from "./absent-kinds.ts";
 import { type DdlContext, isSystemSchema, nameOfRange } from "./ddl-context.ts";
 import { objectsWithin } from "./dependency-graph.ts";
 import { dropObjects } from "./drop-objects.ts";
@@ -16,6 +17,8 @@ export async function drop(ddl: DdlContext, statement: DropStmt): Promise<string
   const find = removeType === undefined ? undefined : finders[removeType];
   if (statement.concurrent === true) checkConcurrent(ddl, statement);
   const addresses = objects.flatMap((object) => {
+    const absent = absentObject(ddl, removeType, object, isOptional);
+    if (absent !== undefined) return ddl.skip(isOptional, absent, "00000") ?? [];
     if (find === undefined) return findNamed(ddl, removeType, { object, missing_ok: isOptional }, "drop")?.object ?? [];
     const found = find(ddl, object, keywordsOf(removeType).toLowerCase());
     return (found instanceof SqlError ? ddl.skip(isOptional, found, "00000") : found) ?? [];
@@ -49,6 +52,7 @@ const finders: Readonly<Partial<Record<ObjectType, Finder>>> = {
   OBJECT_MATVIEW: findRelation,
   OBJECT_SEQUENCE: findRelation,
   OBJECT_INDEX: findRelation,
+  OBJECT_FOREIGN_TABLE: findRelation,
   OBJECT_TYPE: findDroppedType,
   OBJECT_SCHEMA: (ddl, name) => ddl.change.catalog.schema(nameOf(name)) ?? missingSchema(nameOf(name)),
 };
@@ -68,7 +72,12 @@ function findRelation(ddl: DdlContext, name: Node, noun: string): ObjectAddress 
   const relation = ddl.find(range);
   const found = relation ?? ddl.findIndex(range)?.index;
   if (found === undefined) {
-    return missing(ddl, range, noun === "index" ? "42704" : "42P01", `${noun} "${range.relname ?? ""}"`);
+    return missing(
+      ddl,
+      range,
+      noun === "index" || noun === "foreign table" ? "42704" : "42P01",
+      `${noun} "${range.relname ?? ""}"`,
+    );
   }
   const actual = relation === undefined ? "index" : relationNoun(relation);
   if (actual === noun) return found;

@@ -28,12 +28,13 @@ import { cluster } from "./recorded-options.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
 import { createAggregate } from "./routines/create-aggregate.ts";
 import { alterRoutine, createRoutine } from "./routines/create-routine.ts";
+import { createSchemaWithElements } from "./schema-elements.ts";
 import { alterSequence, createSequence } from "./sequences.ts";
 import { freezeTimeLiterals } from "./stored-literals.ts";
 import { qualifyShadowed } from "./stored-names.ts";
 import { alterConfiguration, alterDictionary, createConfiguration, createDictionary } from "./text-search.ts";
 import { truncate } from "./truncate.ts";
-import { alterEnum, createComposite, createEnum, createSchema } from "./types.ts";
+import { alterEnum, createComposite, createEnum } from "./types.ts";
 import { createView } from "./views.ts";
 
 /** The name of a statement in error messages, with `%` for the kind of object, and a function for its tag. */
@@ -83,7 +84,7 @@ const statements: DdlStatements = {
   CreateRangeStmt: ["CREATE TYPE", createRange],
   CreateFunctionStmt: ["CREATE FUNCTION", createRoutine],
   CreateRoleStmt: ["CREATE ROLE", createRole],
-  CreateSchemaStmt: ["CREATE SCHEMA", createSchema],
+  CreateSchemaStmt: ["CREATE SCHEMA", (ddl, statement) => createSchemaWithElements(ddl, statement, runDdl)],
   CreateSeqStmt: ["CREATE SEQUENCE", createSequence],
   CreateStatsStmt: ["CREATE STATISTICS", createStatistics],
   CreateStmt: ["CREATE TABLE", createTable],

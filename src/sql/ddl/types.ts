@@ -93,7 +93,6 @@ export function createComposite(ddl: DdlContext, { typevar, coldeflist }: Compos
 }
 
 export function createSchema(ddl: DdlContext, statement: CreateSchemaStmt): string {
-  if ((statement.schemaElts ?? []).length > 0) throw notSupported("CREATE SCHEMA with other statements in it");
   const owner = ddl.owner(statement.authrole);
   const name = statement.schemaname ?? owner;
   if (isSystemSchema(name)) {

@@ -6,6 +6,7 @@
 import {
   accessMethodOf,
   type Constraint,
+  deleteSetColumns,
   type ForeignKey,
   type Index,
   type IndexPart,
@@ -113,11 +114,13 @@ function constraintBody(options: DefinitionOptions, table: Table, constraint: Co
 
 function foreignKeyText({ plan }: DefinitionOptions, table: Table, key: ForeignKey): string {
   const parent = plan.catalog.tableOf(key.parent) ?? table;
+  const set = deleteSetColumns(key);
   const action = (event: string, name: ForeignKey["onUpdate"]): string =>
     name === "no-action" ? "" : ` ON ${event} ${name.replace("-", " ").toUpperCase()}`;
   return (
     `FOREIGN KEY (${columnNames(table, key.columns)}) ` +
     `REFERENCES ${relationName(plan, parent)}(${columnNames(parent, key.parentColumns)})` +
-    `${key.match === "full" ? " MATCH FULL" : ""}${action("UPDATE", key.onUpdate)}${action("DELETE", key.onDelete)}`
+    `${key.match === "full" ? " MATCH FULL" : ""}${action("UPDATE", key.onUpdate)}${action("DELETE", key.onDelete)}` +
+    (set === undefined ? "" : ` (${columnNames(table, set)})`)
   );
 }

@@ -6,10 +6,16 @@
 import type { InsertStmt } from "@pgsql/types";
 import { BATCH_BYTES } from "../budget/budget.ts";
 import type { Column } from "../catalog/relation.ts";
-import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
+import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import type { ChangeBinding } from "../query/change-rows.ts";
 import { withPolicyCheck } from "../query/policy-checks.ts";
-import { DEFAULT_VALUE, type InsertRows, type PlanContext, type ReturningRows } from "../query/query-plan.ts";
+import {
+  DEFAULT_VALUE,
+  type InsertRows,
+  type PlanContext,
+  type ReturningRows,
+  type RowExpression,
+} from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -146,8 +152,15 @@ export function rowCompletion(
   columns: readonly Column[],
   override: InsertStmt["override"],
   context: PlanContext,
+  where?: Pick<RowExpression, "evaluate">,
 ): RowCompletion {
   const { table } = writer;
+  const finish = (row: SqlValue[], execution: ChangeExecution): ReturnType<RowCompletion> =>
+    where === undefined
+      ? writer.beforeInsert(row, execution)
+      : andThen(where.evaluate(row, execution), (it) =>
+          it === true ? writer.beforeInsert(row, execution) : undefined,
+        );
   const defaults = new ColumnDefaults(context, table);
   const positions = columns.map((column) => table.columns.indexOf(column));
   const others = table.columns.flatMap((column, position) => (columns.includes(column) ? [] : position));
@@ -179,8 +192,8 @@ export function rowCompletion(
       row[position] = value;
     }
     for (const position of others) setDefault(position);
-    if (computing !== undefined) return Promise.all(computing).then(() => writer.beforeInsert(row, execution));
-    return writer.beforeInsert(row, execution);
+    if (computing !== undefined) return Promise.all(computing).then(() => finish(row, execution));
+    return finish(row, execution);
   };
 }
 

@@ -8,7 +8,7 @@ import { equalBytes } from "../../base/bytes.ts";
 import { keyName } from "../../txn/key-name.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { inheritedIndex, mapColumns, partitionMapOf } from "../catalog/partitions.ts";
-import { type Index, namesOfColumns, type Table } from "../catalog/relation.ts";
+import { deleteSetColumns, type Index, namesOfColumns, type Table } from "../catalog/relation.ts";
 import { indexEntry, rowKey, rowOfEntry } from "../catalog/table-entries.ts";
 import { findCast } from "../functions/casts.ts";
 import { quotedName } from "../functions/quote.ts";
@@ -322,7 +322,7 @@ async function checkParents(batch: readonly ParentCheck[], context: ReferenceCon
     const keys = (action === "cascade" ? keyTable(rows, [...types, ...types]) : undefined) ?? old;
     const valueOf = (i: number): string =>
       action === "cascade" ? `k.k${types.length + i + 1}` : action === "set-null" ? "NULL" : "DEFAULT";
-    const sets = namesOfColumns(child, reference.columns).map((column, i) => `${quotedName(column)} = ${valueOf(i)}`);
+    const sets = assignedNames(first).map((column, i) => `${column} = ${valueOf(i)}`);
     await session.run(
       `UPDATE ${name} SET ${sets.join(", ")} FROM ${keys.from} WHERE ${where}`,
       keys.parameters,
@@ -337,13 +337,19 @@ async function checkParents(batch: readonly ParentCheck[], context: ReferenceCon
   if (found.some(([hasChild]) => hasChild === true)) for (const check of batch) await checkParent(check, context);
 }
 
+/** The quoted names of the child's columns that the action sets. */
+const assignedNames = ({ child, reference, to }: ParentCheck): readonly string[] =>
+  namesOfColumns(child, (to === undefined ? deleteSetColumns(reference) : undefined) ?? reference.columns).map(
+    quotedName,
+  );
+
 async function checkParent(check: ParentCheck, context: ReferenceContext): Promise<void> {
   const { table, child, reference, from, to } = check;
   const action = actionOf(check);
   const name = qualifiedName(child, context.catalog);
   const types = columnTypes(context, table, reference.parentColumns).map(({ oid }) => oid);
   const where = whereChild(child, reference, types);
-  const names = namesOfColumns(child, reference.columns).map(quotedName);
+  const names = assignedNames(check);
   switch (action) {
     case "cascade":
       if (to === undefined) await context.session.run(`DELETE FROM ${name} WHERE ${where}`, from, types);

@@ -1,10 +1,11 @@
 /** Loads the rows of COPY into one table. */
 
+import type { Node } from "@pgsql/types";
 import type { Column, Table } from "../catalog/relation.ts";
 import { andThen } from "../maybe-promise.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { mapInOrder } from "../query/run/operator.ts";
-import { planInputCheck } from "../query/table-expressions.ts";
+import { planInputCheck, planTableExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
 import { involvesDomain } from "../values/domain-type.ts";
 import type { RowReader, StoredColumn } from "../values/row-codec.ts";
@@ -27,6 +28,8 @@ export interface TableLoaderOptions {
   readonly isView?: boolean;
   /** The statement's column list, in order. Empty means all columns. */
   readonly names: readonly string[];
+  /** The WHERE clause. The locations in the node refer to `text`. */
+  readonly where?: { readonly node: Node; readonly text: string } | undefined;
   readonly context: PlanContext;
   /** Has locked the table for writes. */
   readonly execution: ChangeExecution;
@@ -43,6 +46,19 @@ function withInputChecks(context: PlanContext, types: readonly SqlType[], comple
       mapInOrder(checks, ({ at, evaluate }) => evaluate([input[at] ?? null], execution)),
       () => complete(input, execution),
     );
+}
+
+function planCondition(
+  context: PlanContext,
+  table: Table,
+  where: NonNullable<TableLoaderOptions["where"]>,
+): TableExpression {
+  const condition = planTableExpression(context, table, where, { clause: "COPY FROM WHERE conditions" });
+  const generated = table.columns.find((it) => it.generated !== undefined && condition.columns.includes(it.number));
+  if (generated === undefined) return condition;
+  throw new SqlError("42P10", "generated columns are not supported in COPY FROM WHERE conditions", {
+    detail: `Column "${generated.name}" is a generated column.`,
+  });
 }
 
 export class TableLoader {
@@ -63,14 +79,15 @@ export class TableLoader {
   #count = 0;
   #pausedAt = 0;
 
-  constructor({ table, isView = false, names, context, execution, finish }: TableLoaderOptions) {
+  constructor({ table, isView = false, names, where, context, execution, finish }: TableLoaderOptions) {
     this.table = table;
     this.#isView = isView;
     this.columns = copiedColumns(table, names);
     this.#writer = new TableWriter(context, table);
     this.types = this.columns.flatMap((column) => context.catalog.types.byOid(column.type) ?? []);
+    const condition = where && planCondition(context, table, where);
     // COPY may write identity columns, as with OVERRIDING SYSTEM VALUE.
-    const complete = rowCompletion(this.#writer, this.columns, "OVERRIDING_SYSTEM_VALUE", context);
+    const complete = rowCompletion(this.#writer, this.columns, "OVERRIDING_SYSTEM_VALUE", context, condition);
     this.#complete = withInputChecks(context, this.types, complete);
     this.#execution = execution;
     this.#end = finish;
@@ -80,7 +97,7 @@ export class TableLoader {
     this.#reader = this.#writer.reader();
     this.#hasParents = referencesOf(table).length > 0;
     this.acceptsStoredRows =
-      (table.changeLog ?? table.announced ?? table.partitioning ?? this.#writer.triggers) === undefined &&
+      (where ?? table.changeLog ?? table.announced ?? table.partitioning ?? this.#writer.triggers) === undefined &&
       table.columns.every(
         (it) => this.columns.includes(it) || (it.default ?? it.generated ?? it.identity) === undefined,
       ) &&

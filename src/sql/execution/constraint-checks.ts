@@ -132,7 +132,7 @@ export class ConstraintChecks {
         .tables()
         .flatMap((table) => (table.schema === schema ? namedConstraints(table) : []))
         .filter((constraint) => constraint.name === relname);
-      if (found.length > 0) return found;
+      if (found.length > 0) return withInherited(found, catalog);
     }
     throw new SqlError("42704", `constraint "${relname}" does not exist`);
   }
@@ -272,6 +272,14 @@ export class ConstraintChecks {
 
 const constraintOf = (check: ConstraintCheck): Constraint =>
   check.type === "key" ? check.constraint : check.reference;
+
+/** Adds the copies on partitions, which may have other names. */
+function withInherited(found: readonly TriggerConstraint[], catalog: CatalogVersion): readonly TriggerConstraint[] {
+  const copies = catalog
+    .tables()
+    .flatMap(({ constraints }) => constraints.filter((it) => found.some(({ oid }) => oid === it.inheritedFrom)));
+  return copies.length === 0 ? found : [...found, ...withInherited(copies, catalog)];
+}
 
 const namedConstraints = ({
   constraints,

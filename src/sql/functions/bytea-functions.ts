@@ -74,6 +74,27 @@ function checkIndex(bytes: Uint8Array, index: number): void {
   }
 }
 
+/** Bits count from the right within each byte. */
+function bitAt(bytes: Uint8Array, index: bigint): { readonly at: number; readonly mask: number } {
+  if (index >= 0n && index < bytes.length * 8) return { at: Number(index / 8n), mask: 1 << Number(index % 8n) };
+  throw new SqlError("2202E", `index ${index} out of valid range, 0..${bytes.length * 8 - 1}`);
+}
+
+function trimmed(bytes: Uint8Array, unwanted: Uint8Array, name: string): Uint8Array {
+  const set = new Set(unwanted);
+  const isKept = (byte: number): boolean => !set.has(byte);
+  const first = name === "rtrim" ? 0 : bytes.findIndex(isKept);
+  return first < 0
+    ? new Uint8Array()
+    : bytes.slice(first, name === "ltrim" ? undefined : bytes.findLastIndex(isKept) + 1);
+}
+
+function overlay(bytes: Uint8Array, part: Uint8Array, start: number, length: number): Uint8Array {
+  if (start <= 0) throw new SqlError("22011", "negative substring length not allowed");
+  if (start + length >= 2 ** 31) throw new SqlError("22003", "integer out of range");
+  return concatBytes([slice(bytes, 1, start - 1), part, slice(bytes, start + length)]);
+}
+
 function checkUtf8(encoding: string): void {
   if (!/^(utf-?8|unicode)$/i.test(encoding)) {
     if (/^(latin|win|iso|euc|koi|sql_ascii|sjis|big5|gb)/i.test(encoding))
@@ -127,6 +148,21 @@ export const byteaFunctions: readonly FunctionDefinition[] = [
     checkIndex(bytes, index);
     return bytes.with(index, value);
   }),
+  fn("get_bit(bytea, int8) int4", (_, bytes: Uint8Array, index: bigint) => {
+    const { at, mask } = bitAt(bytes, index);
+    return Math.sign((bytes[at] ?? 0) & mask);
+  }),
+  fn("set_bit(bytea, int8, int4) bytea", (_, bytes: Uint8Array, index: bigint, bit: number) => {
+    const { at, mask } = bitAt(bytes, index);
+    if (bit !== 0 && bit !== 1) throw new SqlError("22023", "new bit must be 0 or 1");
+    return bytes.with(at, ((bytes[at] ?? 0) & ~mask) | (bit * mask));
+  }),
+  ...["btrim", "ltrim", "rtrim"].map((name) =>
+    fn(`${name}(bytea, bytea) bytea`, (_, bytes: Uint8Array, unwanted: Uint8Array) => trimmed(bytes, unwanted, name)),
+  ),
+  fn("overlay(bytea, bytea, int4, int4=) bytea", (_, bytes: Uint8Array, part: Uint8Array, start: number, length) =>
+    overlay(bytes, part, start, typeof length === "number" ? length : part.length),
+  ),
   fn("convert_from(bytea, name) text", (_, bytes: Uint8Array, encoding: string) => {
     checkUtf8(encoding);
     return textOfBytes(bytes);

@@ -109,6 +109,7 @@ export const comparisonOperators: readonly FunctionDefinition[] = [
   ...same("text name char", text),
   ...all("name", "text", text),
   ...all("text", "name", text),
+  ...(["<", ">", "<=", ">="] as const).map((symbol) => operator(`text ~${symbol}~ text bool`, text[symbol])),
   ...times,
   ...Object.entries(ordered).flatMap(([name, code]) => same(name, code)),
   operator("xid = xid bool", native["="]),

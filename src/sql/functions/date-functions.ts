@@ -20,7 +20,7 @@ import { instantOf, localOf } from "../values/date-types.ts";
 import { floatOfNumeric } from "../values/numeric-arithmetic.ts";
 import { roundEven } from "../values/round-even.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import { Interval, type SqlValue } from "../values/sql-value.ts";
+import { Interval, type SqlValue, TimeWithZone } from "../values/sql-value.ts";
 import { findAbbreviation, fixedZone, type Zone, zoneOf } from "../values/time-zone.ts";
 import { type FunctionDefinition, fn, operator, stable } from "./define-function.ts";
 import {
@@ -175,6 +175,9 @@ const parts: readonly FunctionDefinition[] = (["extract", "date_part"] as const)
       stable,
     ),
     fn(`${name}(text, time) ${result}`, (_, unit: string, time: number) => asResult(partOfTimeOfDay(unit, time))),
+    fn(`${name}(text, timetz) ${result}`, (_, unit: string, { micros, zoneWest }: TimeWithZone) =>
+      asResult(partOfTimeOfDay(unit, micros, 0 - zoneWest)),
+    ),
     fn(`${name}(text, interval) ${result}`, (_, unit: string, interval: Interval) =>
       asResult(partOfInterval(unit, interval)),
     ),
@@ -265,10 +268,37 @@ const zones: readonly FunctionDefinition[] = [
   ),
 ];
 
+const addToZoned = ({ micros, zoneWest }: TimeWithZone, by: bigint): TimeWithZone =>
+  new TimeWithZone(addToTime(micros, new Interval(0, 0, by)), zoneWest);
+
+const inZone = ({ micros, zoneWest }: TimeWithZone, eastMicros: bigint): TimeWithZone =>
+  addToZoned(new TimeWithZone(micros, Number(-eastMicros / 1_000_000n)), BigInt(zoneWest * 1e6) + eastMicros);
+
+const dateAndZoned = (date: number, { micros, zoneWest }: TimeWithZone): bigint =>
+  dateAndTime(date, micros + zoneWest * 1e6);
+
+const zonedTimes: readonly FunctionDefinition[] = [
+  operator("timetz + interval timetz", (_, time: TimeWithZone, by: Interval) => addToZoned(time, by.micros)),
+  operator("interval + timetz timetz", (_, by: Interval, time: TimeWithZone) => addToZoned(time, by.micros)),
+  operator("timetz - interval timetz", (_, time: TimeWithZone, by: Interval) => addToZoned(time, -by.micros)),
+  operator("date + timetz timestamptz", (_, date: number, time: TimeWithZone) => dateAndZoned(date, time)),
+  operator("timetz + date timestamptz", (_, time: TimeWithZone, date: number) => dateAndZoned(date, time)),
+  fn("timezone(interval, timetz) timetz", (_, zone: Interval, time: TimeWithZone) =>
+    inZone(time, zoneOfInterval(zone)),
+  ),
+  fn(
+    "timezone(text, timetz) timetz",
+    (env, zone: string, time: TimeWithZone) =>
+      inZone(time, localOf(env.transactionTimestamp, env, namedZone(env, zone)) - env.transactionTimestamp),
+    stable,
+  ),
+];
+
 export const dateFunctions: readonly FunctionDefinition[] = [
   ...currentTimeFunctions,
   ...operators,
   ...zones,
+  ...zonedTimes,
   ...parts,
   fn("date_trunc(text, timestamp) timestamp", (_, unit: string, at: bigint) =>
     checkedOrInfinite(truncateTimestamp(unit, at, "timestamp without time zone")),

@@ -26,6 +26,7 @@ import { systemFunctions } from "./system-functions.ts";
 import { textFunctions } from "./text-functions.ts";
 import { textSearchFunctions } from "./text-search/search-functions.ts";
 import { typeFunctions } from "./type-functions.ts";
+import { unicodeEscapeFunctions } from "./unicode-escapes.ts";
 import { windowFunctions } from "./window-functions.ts";
 
 const all: readonly (readonly FunctionDefinition[])[] = [
@@ -60,6 +61,7 @@ const families: readonly (() => readonly FunctionDefinition[])[] = [
   textSearchFunctions,
   aclFunctions,
   moneyFunctions,
+  unicodeEscapeFunctions,
   supportFunctions,
   () => operatorFunctions(all.flat()),
 ];

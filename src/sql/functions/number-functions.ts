@@ -21,7 +21,7 @@ import {
   withoutTrailingZeros,
 } from "../values/numeric-arithmetic.ts";
 import { expNumeric, lnNumeric, logNumeric, powerNumeric, sqrtNumeric } from "../values/numeric-roots.ts";
-import { rescale } from "../values/numeric-text.ts";
+import { checkedNumeric, rescale } from "../values/numeric-text.ts";
 import { roundEven } from "../values/round-even.ts";
 import type { SqlArray } from "../values/sql-value.ts";
 import { checkedInteger } from "./casts.ts";
@@ -255,6 +255,7 @@ export const numberFunctions: readonly FunctionDefinition[] = [
   fn("min_scale(numeric) int4", (_, a: Numeric) => (a.kind === "finite" ? withoutTrailingZeros(a).scale : null)),
   fn("trim_scale(numeric) numeric", (_, a: Numeric) => withoutTrailingZeros(a)),
   fn("gcd(numeric, numeric) numeric", (_, a: Numeric, b: Numeric) => gcdNumeric(a, b)),
+  fn("lcm(numeric, numeric) numeric", (_, a: Numeric, b: Numeric) => lcmNumeric(a, b)),
   fn(
     "width_bucket(numeric, numeric, numeric, int4) int4",
     (_, a: Numeric, low: Numeric, high: Numeric, count: number) => bucketOf(a, low, high, count),
@@ -295,6 +296,13 @@ export const numberFunctions: readonly FunctionDefinition[] = [
   fn("pi() float8", () => Math.PI),
   fn("random() float8", ({ random }) => random.unit(), { volatility: "volatile" }),
 ];
+
+function lcmNumeric(a: Numeric, b: Numeric): Numeric {
+  const divisor = gcdNumeric(a, b);
+  if (divisor.coefficient === 0n) return divisor; // also NaN
+  const { coefficient, scale } = divisor;
+  return absNumeric(checkedNumeric((rescale(a, scale) / coefficient) * rescale(b, scale), scale));
+}
 
 function gcdNumeric(a: Numeric, b: Numeric): Numeric {
   if (a.kind !== "finite" || b.kind !== "finite") return Numeric.NAN;

@@ -148,24 +148,32 @@ export function partOfTimestamp(
     case "timezone_hour":
     case "timezone_minute": {
       if (eastSeconds === undefined) throw unsupportedUnit(unitText, typeName);
-      if (unit === "timezone") return numericOf(eastSeconds);
-      return numericOf(Math.trunc(unit === "timezone_hour" ? eastSeconds / 3_600 : (eastSeconds % 3_600) / 60) + 0);
+      return partOfZone(unit, eastSeconds);
     }
     default:
       throw unknownUnit(unitText, typeName);
   }
 }
 
+function partOfZone(unit: string, eastSeconds: number): Numeric {
+  if (unit === "timezone") return numericOf(eastSeconds);
+  return numericOf(Math.trunc(unit === "timezone_hour" ? eastSeconds / 3_600 : (eastSeconds % 3_600) / 60) + 0);
+}
+
 /** The Julian day, including the elapsed fraction of the day. */
 const julian = (days: number, micros: number): Numeric =>
   addNumeric(numericOf(days + JULIAN_2000), divideNumeric(numericOf(micros), numericOf(MICROS_PER_DAY)));
 
-export function partOfTimeOfDay(unitText: string, micros: number): Numeric {
+/** `eastSeconds`: the zone of a timetz. */
+export function partOfTimeOfDay(unitText: string, micros: number, eastSeconds?: number): Numeric {
   const unit = canonical(unitText);
   const part = partOfTime(unit, micros);
   if (part !== undefined) return part;
-  if (unit === "epoch") return scaled(micros, 6);
-  throw (isKnownUnit(unit) ? unsupportedUnit : unknownUnit)(unitText, "time without time zone");
+  if (unit === "epoch") return scaled(micros - (eastSeconds ?? 0) * 1e6, 6);
+  if (eastSeconds !== undefined && isKnownUnit(unit) && unit.startsWith("timezone"))
+    return partOfZone(unit, eastSeconds);
+  const typeName = `time ${eastSeconds === undefined ? "without" : "with"} time zone`;
+  throw (isKnownUnit(unit) ? unsupportedUnit : unknownUnit)(unitText, typeName);
 }
 
 export function partOfInterval(unitText: string, { months, days, micros }: Interval): Numeric {

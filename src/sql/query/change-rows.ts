@@ -28,7 +28,7 @@ import { bindFrom, findRelation, join, REFRESHED } from "./bind/from.ts";
 import { isOn, requireOnColumns, type TargetUse } from "./bind/privileges.ts";
 import { barrier, type PolicyCommand, visibleRows } from "./bind/row-security.ts";
 import { NameScope, type ScopeTable } from "./bind/scope.ts";
-import { bindQuery } from "./bind/select.ts";
+import { bindQuery, withSets } from "./bind/select.ts";
 import { bindStored } from "./bind/stored-expressions.ts";
 import { mayNameSystemColumn } from "./bind/system-columns.ts";
 import { bindWith, referencesName } from "./bind/with.ts";
@@ -417,6 +417,7 @@ export class ChangeBinding {
     scope.clause = "VALUES";
     const byDefault = (column: Column | undefined): Expression =>
       constantOf(DEFAULT_VALUE, typeOfColumn(binding, column as Column).type);
+    scope.isInsertedRow = select.valuesLists?.length === 1;
     const rows = (select.valuesLists ?? []).map((list) => {
       const items = as(list, "List")?.items ?? [];
       const cells = items.flatMap((item): readonly (Expression | undefined)[] =>
@@ -427,6 +428,7 @@ export class ChangeBinding {
         (value, i) => value ?? byDefault(columns[i]),
       );
     });
+    scope.isInsertedRow = false;
     const width = rows[0]?.length ?? 0;
     if (rows.some((row) => row.length !== width)) {
       throw binding.error("42601", "VALUES lists must all be the same length");
@@ -434,7 +436,9 @@ export class ChangeBinding {
     // omitted columns get their defaults
     const full = rows.map((row) => columns.map((column, i) => row[i] ?? byDefault(column)));
     const variables = columns.map((column) => variableFor(binding, column));
-    return { query: { type: "values", variables, rows: full }, variables };
+    if (scope.sets.length === 0) return { query: { type: "values", variables, rows: full }, variables };
+    const outputs = variables.map((variable, i) => ({ variable, expression: full[0]?.[i] as Expression })); // one row
+    return { query: { type: "project", input: withSets({ type: "one-row" }, scope.sets), outputs }, variables };
   }
 
   #selected(select: SelectStmt, columns: readonly Column[], isListed: boolean): Typed {

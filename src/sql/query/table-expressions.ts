@@ -7,7 +7,7 @@ import type { ResolvedCast } from "../functions/resolved-call.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { binders } from "./bind/binders.ts";
 import { Binding } from "./bind/binding.ts";
-import { coerce, resolveUnknown } from "./bind/coercion.ts";
+import { coerce, resolveUnknown, toBoolean } from "./bind/coercion.ts";
 import { checkedInput } from "./bind/domain-checks.ts";
 import { scanOf } from "./bind/from.ts";
 import type { Clause } from "./bind/scope.ts";
@@ -88,9 +88,11 @@ function bindOverTable(
     throw binding.error("0A000", "cannot use column reference in DEFAULT expression", startOf(bound));
   }
   if (some(bound, ({ type }) => type === "subquery")) {
-    const what = clause.replace(/(constraint|expression|predicate)s$/, "$1");
+    const what = clause.replace(/(condition|constraint|expression|predicate)s$/, "$1");
     throw binding.error("0A000", `cannot use subquery in ${what}`, bound.location);
   }
+  if (clause === "COPY FROM WHERE conditions")
+    return { expression: toBoolean(binding, bound, "WHERE"), variables: columns };
   if (column === undefined) return { expression: resolveUnknown(binding, bound), variables: columns };
   const { name, type, typmod } = column;
   const expression = coerce(binding, bound, type, { typmod, context: "assignment" });

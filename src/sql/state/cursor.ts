@@ -37,6 +37,8 @@ export class Cursor {
   #bytes = 0;
   #ownBytes = 0;
   #isComplete = false;
+  /** The query has ended with an error. The cursor may outlive it by ROLLBACK TO. */
+  #hasFailed = false;
   /** 0: before the first row; n: on row n. */
   #at = 0;
 
@@ -56,10 +58,22 @@ export class Cursor {
   /** A `count` of Infinity means all rows. */
   async fetch(direction: FetchDirection, count: number): Promise<readonly SqlRow[]> {
     const isBack = direction === "backward" ? count > 0 : direction === "forward" && count < 0;
-    if (this.#options.isForwardOnly && (isBack || (direction === "relative" && count < 0))) throw onlyForward();
+    if (this.#hasFailed) throw new SqlError("55000", `portal "${this.portal.name}" cannot be run`);
+    if (this.#options.isForwardOnly && (isBack || this.#returns(direction, count))) throw onlyForward();
     const rows = await this.#fetch(direction, count, isBack);
     this.#discardOld();
     return rows;
+  }
+
+  /** Whether the target is the current row or an earlier one. */
+  #returns(direction: FetchDirection, count: number): boolean {
+    if (direction === "absolute") return count < 0 || (count <= this.#at && this.#at > 0);
+    return (direction === "relative" && count < 0) || (count === 0 && this.#at > 0 && this.#at <= this.#readCount);
+  }
+
+  /** Reads all rows, without moving. */
+  async materialize(): Promise<void> {
+    await this.#readUpTo(Number.POSITIVE_INFINITY);
   }
 
   async #fetch(direction: FetchDirection, count: number, isBack: boolean): Promise<readonly SqlRow[]> {
@@ -78,9 +92,11 @@ export class Cursor {
   /** Reads until `count` rows are known or the result ends. */
   async #readUpTo(count: number): Promise<void> {
     while (!this.#isComplete && this.#readCount < count) {
+      this.#hasFailed = true;
       const rows = await this.portal.take(count - this.#readCount);
       if (rows === undefined) this.#isComplete = true;
       else this.#retain(rows);
+      this.#hasFailed = false;
     }
   }
 

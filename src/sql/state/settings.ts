@@ -44,6 +44,7 @@ const boolean: Kind = { type: "boolean" };
 const text: Kind = { type: "text" };
 const choice = (...values: readonly string[]): Kind => ({ type: "choice", values });
 const integer = (min: number, max: number, unit?: "ms" | "kB"): Kind => ({ type: "integer", min, max, unit });
+const realFrom = (min: number): Kind => ({ type: "real", min, max: Number.MAX_VALUE });
 const INT_MAX = 2_147_483_647;
 const levels = ["serializable", "repeatable read", "read committed", "read uncommitted"];
 const messages = [
@@ -108,6 +109,7 @@ const definitions: readonly Definition[] = [
   define("default_transaction_deferrable", boolean, "off"),
   define("default_transaction_isolation", choice(...levels), "read committed", "The level of new transactions."),
   define("default_transaction_read_only", boolean, "off", "New transactions are read-only.", reported),
+  define("default_with_oids", boolean, "off", "Always off. Dumps of old servers set it."),
   define("escape_string_warning", boolean, "on"),
   define("extra_float_digits", integer(-15, 3), "1", "How exactly floating-point numbers are written."),
   define(
@@ -174,6 +176,29 @@ const definitions: readonly Definition[] = [
   ...hints(choice("auto", "force_generic_plan", "force_custom_plan"), "auto", "plan_cache_mode"),
   ...hints(integer(0, 1_024), "2", "max_parallel_workers_per_gather max_parallel_maintenance_workers"),
   ...hints(integer(1_024, INT_MAX, "kB"), "65536", "maintenance_work_mem"),
+  ...hints(boolean, "on", "enable_async_append enable_gathermerge enable_incremental_sort enable_memoize geqo"),
+  ...hints(boolean, "on", "enable_parallel_append enable_parallel_hash enable_partition_pruning enable_tidscan"),
+  ...hints(boolean, "on", "parallel_leader_participation"),
+  ...hints(boolean, "off", "enable_partitionwise_aggregate enable_partitionwise_join"),
+  ...hints(choice("partition", "on", "off"), "partition", "constraint_exclusion"),
+  ...hints(choice("off", "on", "regress"), "off", "force_parallel_mode"),
+  ...hints(integer(1, INT_MAX), "8", "from_collapse_limit join_collapse_limit"),
+  ...hints(integer(2, INT_MAX), "12", "geqo_threshold"),
+  ...hints(integer(0, 1_024), "8", "max_parallel_workers"),
+  ...hints(integer(0, 1_000), "1", "effective_io_concurrency"),
+  ...Object.entries({
+    seq_page_cost: "1",
+    random_page_cost: "4",
+    cpu_tuple_cost: "0.01",
+    cpu_index_tuple_cost: "0.005",
+    cpu_operator_cost: "0.0025",
+    parallel_setup_cost: "1000",
+    parallel_tuple_cost: "0.1",
+  }).map(([name, value]) => define(name, realFrom(0), value)),
+  ...hints(choice("pglz", "lz4"), "pglz", "default_toast_compression"),
+  ...hints({ type: "real", min: 1, max: 1_000 }, "2", "hash_mem_multiplier"),
+  ...hints(realFrom(-1), "100000", "jit_above_cost"),
+  ...hints(realFrom(-1), "500000", "jit_inline_above_cost jit_optimize_above_cost"),
   ...extensionSettings,
 ];
 
@@ -447,6 +472,8 @@ export class SessionSettings {
         if (isOn === undefined) throw new SqlError("22023", `parameter "${name}" requires a Boolean value`);
         if (name === "standard_conforming_strings" && !isOn)
           throw new SqlError("0A000", "standard_conforming_strings = off is not supported");
+        if (name === "default_with_oids" && isOn)
+          throw new SqlError("0A000", "tables declared WITH OIDS are not supported");
         return isOn ? "on" : "off";
       }
       case "choice": {

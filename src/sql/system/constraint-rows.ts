@@ -2,10 +2,11 @@
 
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import type { CollationId } from "../catalog/relation.ts";
 import {
   accessMethodOf,
+  type CollationId,
   type Constraint,
+  deleteSetColumns,
   type ForeignKey,
   type Index,
   type Oid,
@@ -93,6 +94,7 @@ function foreignKeyColumns(table: Table, key: ForeignKey): SystemRow {
     confmatchtype: key.match === "full" ? "f" : "s",
     conkey: key.columns,
     confkey: key.parentColumns,
+    confdelsetcols: deleteSetColumns(key) ?? null,
     conpfeqop: ofParent,
     conppeqop: ofParent,
     conffeqop: () => key.columns.map((column) => equalityOf(table, column)),

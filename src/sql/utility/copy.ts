@@ -9,7 +9,7 @@ import { checkRowLength } from "../budget/size-limits.ts";
 import { PIECE_LENGTH, runSteps } from "../budget/steps.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import type { CopyInResult, CopyOutResult, LongLine } from "../contract/sql-session.ts";
-import { copiedColumns, TableLoader } from "../dml/table-loader.ts";
+import { copiedColumns, TableLoader, type TableLoaderOptions } from "../dml/table-loader.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { checkWritable } from "../execution/statement-permissions.ts";
 import { missingRelation } from "../execution/statement-setup.ts";
@@ -49,12 +49,18 @@ export async function copy(session: SessionContext, node: CopyStmt, statement: P
     if (seen.has(name)) throw new SqlError("42701", `column "${name}" specified more than once`);
     seen.add(name);
   }
-  return node.is_from === true ? await copyIn(session, node, format) : await copyOut(session, node, format, statement);
+  return node.is_from === true
+    ? await copyIn(session, node, format, statement.text)
+    : await copyOut(session, node, format, statement);
 }
 
-async function copyIn(session: SessionContext, node: CopyStmt, format: CopyFormat): Promise<CopyInResult> {
-  if (node.whereClause !== undefined) throw notSupported("COPY … WHERE");
-  const loader = await openLoader(session, node.relation, namesOf(node.attlist));
+async function copyIn(session: SessionContext, node: CopyStmt, format: CopyFormat, sql: string): Promise<CopyInResult> {
+  const loader = await openLoader(
+    session,
+    node.relation,
+    namesOf(node.attlist),
+    node.whereClause && { node: node.whereClause, text: sql },
+  );
   if (format.isBinary === true) return binaryCopyIn(session, loader);
   const { columns, types } = loader;
   const names = columns.map(({ name }) => name);
@@ -357,6 +363,7 @@ async function openLoader(
   session: SessionContext,
   range: RangeVar | undefined,
   names: readonly string[],
+  where: TableLoaderOptions["where"],
 ): Promise<TableLoader> {
   const { setup } = session.runner;
   const block = session.begin();
@@ -384,6 +391,7 @@ async function openLoader(
       table: target,
       isView,
       names,
+      where,
       context: setup.context(block, catalog, []),
       execution,
       finish: async () => await session.runner.finish(execution),

@@ -46,10 +46,7 @@ export async function declareCursor(
     // With its plan and operators
     cursor.hold(10 * PORTAL_BYTES + 2 * enclosing.text.length + 3 * treeBytes(statement));
     // A held cursor outlives the transaction whose snapshot it reads, so all its rows are materialized now.
-    if (isHeld) {
-      await cursor.fetch("forward", Number.POSITIVE_INFINITY);
-      await cursor.fetch("absolute", 0);
-    }
+    if (isHeld) await cursor.materialize();
   } catch (error) {
     await portal.close(); // frees the rows fetched so far
     throw error;

@@ -6,6 +6,7 @@
 
 import type { Node, ReindexStmt, TransactionStmt, VariableSetStmt } from "@pgsql/types";
 import type { StatementDescription } from "../contract/sql-session.ts";
+import { isSystemSchema } from "../ddl/ddl-context.ts";
 import { queueNotification, textColumn, warn } from "../execution/notices.ts";
 import { isPlannable } from "../execution/planned-statement.ts";
 import type { RunOptions, SessionContext } from "../execution/session-context.ts";
@@ -349,9 +350,15 @@ async function setConstraints(
 }
 
 /** Indexes never need rebuilding, so only checks the name. Rejects an index that CONCURRENTLY left invalid. */
-async function reindex(session: SessionContext, { relation, kind }: ReindexStmt): Promise<string> {
-  if (relation === undefined) return "REINDEX";
+async function reindex(session: SessionContext, statement: ReindexStmt): Promise<string> {
+  const { relation, kind = "REINDEX_OBJECT_INDEX", name = "", params } = statement;
+  if (params?.some((it) => as(it, "DefElem")?.defname === "concurrently") === true)
+    checkOutsideBlock(session, "REINDEX CONCURRENTLY");
+  if (relation === undefined) checkOutsideBlock(session, kind.replace("_OBJECT_", " "));
   const { catalog, searchPath } = await session.runner.binding("");
+  if (kind === "REINDEX_OBJECT_SCHEMA" && catalog.schema(name) === undefined && !isSystemSchema(name))
+    throw new SqlError("3F000", `schema "${name}" does not exist`);
+  if (relation === undefined) return "REINDEX";
   const { relname = "", schemaname } = relation;
   const path = schemaname === undefined ? searchPath : [schemaname];
   const index = catalog.index(relname, path)?.index;
@@ -359,6 +366,8 @@ async function reindex(session: SessionContext, { relation, kind }: ReindexStmt)
   if ((index ?? found) === undefined) throw missingRelation(relation);
   if (kind === "REINDEX_OBJECT_INDEX" && index === undefined)
     throw new SqlError("42809", `"${relname}" is not an index`);
+  if (kind === "REINDEX_OBJECT_TABLE" && found?.kind !== "table")
+    throw new SqlError("42809", `"${relname}" is not a table or materialized view`);
   const table = catalog.index(relname, path)?.table ?? found;
   if (table !== undefined) session.roles.authority.requireOwner({ ...table, name: relname }, index && "index");
   const indexes = found?.kind === "table" ? found.indexes : [index];

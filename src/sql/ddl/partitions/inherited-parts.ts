@@ -97,6 +97,7 @@ function existing(table: Table, copy: Constraint): Constraint | undefined {
           it.match,
           it.onUpdate,
           it.onDelete,
+          it.deleteSets,
           it.isDeferrable,
           it.isInitiallyDeferred,
         ])

@@ -36,6 +36,7 @@ export async function withPrivileges<T>(ddl: DdlContext, node: Node, work: () =>
     const database = hasNew ? await currentDatabase(ddl) : undefined;
     for (const object of changed) {
       const old = before.objectOf(object.oid);
+      if ("CreateSchemaStmt" in node && object.kind !== "schema") continue; // each element has had its own checks
       if (old !== undefined) await completeChange(ddl, node, old, object);
       else if (database !== undefined) completeNew(ddl, object, database);
       checkDefiner(ddl, old, object);

@@ -397,7 +397,7 @@ function bindSet(binding: Binding, scope: NameScope, set: SetFunction, location:
       hint: "You might be able to move the set-returning function into a LATERAL FROM item.",
     });
   }
-  if (!["SELECT", "ORDER BY", "GROUP BY", "DISTINCT ON"].includes(scope.clause)) {
+  if (!scope.isInsertedRow && !["SELECT", "ORDER BY", "GROUP BY", "DISTINCT ON"].includes(scope.clause)) {
     throw binding.error("0A000", `set-returning functions are not allowed in ${scope.clause}`, location);
   }
   // Identical calls return identical rows in lockstep. Merging them also lets GROUP BY match them.

@@ -310,7 +310,7 @@ function bindArray(
       hint: "Explicitly cast to the desired type, for example ARRAY[]::integer[].",
     });
   }
-  const isNested = bound.some(({ dataType }) => dataType.element !== undefined && dataType.base === undefined);
+  const isNested = bound.some(({ dataType }) => dataType.kind === "array");
   const target = isNested ? targetType : targetType?.element;
   const args =
     target === undefined
@@ -399,7 +399,7 @@ function bindSubquery(binding: Binding, scope: NameScope, sublink: SubLink): Exp
       throw binding.error("42601", "subquery must return only one column", location);
     }
     if (subLinkType === "EXPR_SUBLINK") return subquery("scalar", node, first.type, { typmod: first.typmod });
-    const array = first.type.element === undefined ? binding.catalog.types.byOid(first.type.arrayOid) : first.type;
+    const array = first.type.kind === "array" ? first.type : binding.catalog.types.byOid(first.type.arrayOid);
     if (array === undefined) {
       throw binding.error("42704", `could not find array type for data type ${first.type.sqlName}`, location);
     }

@@ -471,6 +471,7 @@ function bindJoin(binding: Binding, scope: NameScope, node: JoinExpr, preceding:
     ];
     const named = node.join_using_alias?.aliasname;
     if (named !== undefined) {
+      checkNames(tables, [{ name: named, columns: [], hasPlainColumns: false }]);
       tables = [...tables, { name: named, columns: merged.map(({ column }) => column), hasPlainColumns: false }];
     }
   } else if (node.quals !== undefined) {
@@ -480,6 +481,10 @@ function bindJoin(binding: Binding, scope: NameScope, node: JoinExpr, preceding:
   if (node.alias !== undefined) {
     const columns = plain(tables);
     const names = namesOf(node.alias.colnames);
+    if (names.length > columns.length) {
+      const counts = `${columns.length} columns available but ${names.length} columns specified`;
+      throw binding.error("42P10", `join expression "${node.alias.aliasname}" has ${counts}`);
+    }
     const renamed = columns.map((column, i) => ({ ...column, name: names[i] ?? column.name }));
     tables = [{ name: node.alias.aliasname, columns: renamed, hasPlainColumns: true }];
   }

@@ -201,6 +201,9 @@ class GroupedScope implements Grouping {
       numbers.length > 0 &&
       numbers.every((number) => number !== undefined && this.#sets.every((set) => set.includes(number)));
     if (!isGrouped) throw this.#ungrouped(variable, location, isInner);
+    const constraint =
+      table?.kind === "table" ? table.constraints.find(({ type }) => type === "primary-key") : undefined;
+    if (constraint !== undefined) this.#binding.context.onObject?.(constraint.oid); // a view depends on it
     const key = { variable: this.#binding.copy(variable), expression: variableOf(variable) };
     const number = this.#keys.push(key) - 1;
     for (const set of this.#sets) set.push(number);

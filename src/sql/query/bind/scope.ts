@@ -73,6 +73,7 @@ export type Clause =
   | "window GROUPS"
   | "EXECUTE parameters"
   | "CALL arguments"
+  | "COPY FROM WHERE conditions"
   | "check constraints"
   | "DEFAULT expressions"
   | "column generation expressions"
@@ -117,6 +118,8 @@ export class NameScope {
   windowClause: readonly Node[] = [];
   /** A branch of CASE or COALESCE is being bound. */
   isConditional = false;
+  /** The only row of INSERT … VALUES is being bound. It may have set-returning calls. */
+  isInsertedRow = false;
   #owned: { readonly tables: readonly ScopeTable[]; readonly ids: ReadonlySet<number> } | undefined;
 
   constructor(parent: NameScope | undefined) {

@@ -11,7 +11,7 @@
  */
 import type { Node, ResTarget, SelectStmt } from "@pgsql/types";
 import { notSupported } from "../../sql-error.ts";
-import { as, startOfNode } from "../../syntax/node-tag.ts";
+import { as, nodesOf, startOfNode } from "../../syntax/node-tag.ts";
 import type { Computed, Expression, QueryNode, SetFunction, SortKey, Variable } from "../bound/bound-tree.ts";
 import {
   isVolatile,
@@ -74,6 +74,11 @@ interface Target {
 function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, options: SelectOptions): BoundQuery {
   const sources = bindFrom(binding, scope, statement.fromClause ?? []);
   scope.windowClause = statement.windowClause ?? [];
+  const windowNames = new Set<string | undefined>();
+  for (const { name, location } of nodesOf(scope.windowClause, "WindowDef")) {
+    if (windowNames.has(name)) throw binding.error("42P20", `window "${name}" is already defined`, location);
+    windowNames.add(name);
+  }
   const targets = bindTargets(binding, scope, statement.targetList ?? []);
   const condition = bindCondition(binding, scope, statement.whereClause, "WHERE");
   const having = bindCondition(binding, scope, statement.havingClause, "HAVING");
@@ -311,7 +316,7 @@ function withoutSets(binding: Binding, e: Expression, early: readonly SetFunctio
 }
 
 /** Adds the set-returning calls. A call runs after the calls that its arguments depend on. */
-function withSets(input: QueryNode, sets: readonly SetFunction[]): QueryNode {
+export function withSets(input: QueryNode, sets: readonly SetFunction[]): QueryNode {
   if (sets.length === 0) return input;
   const ids = new Set(sets.flatMap(({ variables }) => variables.map(({ id }) => id)));
   const isReady = ({ args }: SetFunction): boolean => !args.some((arg) => readsAny(arg, ids));

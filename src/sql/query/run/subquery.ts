@@ -148,7 +148,7 @@ function plainResult({ kind }: Expression & SubqueryExpression, operator: Operat
     };
   }
   if (kind === "array") {
-    const isNested = operator.variables[0]?.type.element !== undefined;
+    const isNested = operator.variables[0]?.type.kind === "array";
     return {
       value: resultValue,
       collect: async (runtime) => {
