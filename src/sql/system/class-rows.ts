@@ -18,6 +18,7 @@ import { oidOfRole } from "../catalog/roles.ts";
 import { columnsOf, INFORMATION_SCHEMA, PG_CATALOG, systemRelations } from "../catalog/system-relations.ts";
 import { partitionBoundText } from "../definitions/partition-definitions.ts";
 import type { SqlType } from "../values/sql-type.ts";
+import { baseTypeOf } from "../values/sql-type.ts";
 import { accessMethodOid, HEAP } from "./access-method-rows.ts";
 import { aclCell } from "./acl-text.ts";
 import { nodeTree } from "./node-tree.ts";
@@ -160,7 +161,7 @@ export function collationOid(type: SqlType, id: CollationId | undefined): Oid {
 }
 
 export function attributeRow(relation: Oid, column: Attribute, type: SqlType): SystemRow {
-  const { length, isByValue, align, storage } = layoutOf(type);
+  const { length, isByValue, align, storage } = layoutOf(baseTypeOf(type));
   return {
     attrelid: relation,
     attname: column.name,

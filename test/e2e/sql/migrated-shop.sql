@@ -49,7 +49,7 @@ begin
 end $$;
 create trigger record before insert or update on orders for each row execute function audit.record();
 create function revenue(of state default 'paid') returns numeric language sql stable
-  return (select sum(total) from orders where state = of);
+  begin atomic select sum(total) from orders where state = of; end;
 grant execute on function revenue to clerks;
 create procedure pay(order_id bigint) language sql as $$ update orders set state = 'paid' where id = order_id $$;
 grant execute on procedure pay to clerks;
