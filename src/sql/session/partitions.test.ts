@@ -91,7 +91,7 @@ test.each([
     const alter = async (): Promise<void> => {
       for (let round = 0; round < 5; round++) {
         expect(await admin.start("alter table t detach partition two")).toEqual(["ALTER TABLE"]);
-        const attached = await admin.start(`begin; lock table rest;
+        const attached = await admin.start(`begin; lock table t;
         with moved as (delete from rest where k = 2 returning *) insert into two table moved;
         alter table t attach partition two for values in (2); commit`);
         expect(attached.at(-1)).toBe("COMMIT");
