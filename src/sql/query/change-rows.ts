@@ -74,6 +74,8 @@ export class ChangeBinding {
   /** Plans the statement again with given rows as its target. */
   readonly #planRecheck: TargetRows["planRecheck"];
   #isRecheck = false;
+  /** Part of REFRESH or CREATE TABLE AS, which need no privilege on their own relation. */
+  #isFilling = false;
   readonly #use: TargetUse = { isRead: false };
   readonly #operation: RowOperation;
   /** Set by `table` if the statement names a view. */
@@ -126,6 +128,7 @@ export class ChangeBinding {
   table(range: RangeVar): Table {
     const { schemaname, relname = "", location, relpersistence } = range;
     const relation = findRelation(this.binding, schemaname, relname, location);
+    this.#isFilling = relpersistence === REFRESHED;
     this.binding.context.onRelation?.(range, relation.oid);
     if ("materialized" in relation && relpersistence !== REFRESHED)
       throw this.binding.error("42809", `cannot change materialized view "${relname}"`);
@@ -177,6 +180,7 @@ export class ChangeBinding {
   /** Fails with 42501. `columns`: those of the result of `table` that the statement assigns. */
   requireWrite(table: Table, privilege: "a" | "w" | "d", columns: readonly Pick<Column, "number">[]): void {
     if (table.materialized !== undefined) return; // only REFRESH writes it, which requires ownership instead
+    if (this.#isFilling) return;
     const written = table.columns.filter((column) => columns.some(({ number }) => number === column.number));
     for (const { number } of this.#view === undefined ? written : [])
       this.binding.context.onColumn?.({ tableOid: table.oid, columnNumber: number });

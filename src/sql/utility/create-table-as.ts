@@ -8,6 +8,7 @@ import { defineMaterializedView } from "../ddl/materialized-views.ts";
 import { changesInWith } from "../dml/plan-change.ts";
 import { intoOf } from "../execution/planned-statement.ts";
 import type { BoundParameters, SessionContext } from "../execution/session-context.ts";
+import { REFRESHED } from "../query/bind/from.ts";
 import { planQuery } from "../query/plan-query.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, firstTarget, namesOf } from "../syntax/node-tag.ts";
@@ -107,7 +108,7 @@ export async function createTargetTable(
     if (hidden !== undefined) source = withSchemaOf(ddl, select, hidden, given.parameterTypes);
     const created = await defineTable(ddl, table);
     if (created === undefined) return undefined;
-    return { schemaname: ddl.schemaName(created.schema), relname: created.name, inh: true };
+    return { schemaname: ddl.schemaName(created.schema), relname: created.name, inh: true, relpersistence: REFRESHED };
   });
   if (relation === undefined || into?.skipData === true) return undefined;
   // Data-modifying WITH clauses must be at the top level of the statement.

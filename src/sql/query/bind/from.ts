@@ -98,7 +98,7 @@ function itemScope(
 
 /**
  * The `relpersistence` with which REFRESH names its materialized view; the parser never produces it. The view is then
- * writable, and with `inh` the name stands for its query.
+ * writable, and with `inh` the name stands for its query. CREATE TABLE AS names its new table this way too.
  */
 export const REFRESHED = "m";
 
