@@ -101,3 +101,9 @@ describe.each([1, 2, 3, 7, 50])("long-value/same-result: fields in pieces of %d"
     expect(rowsOf(text, `${escaped.repeat(9)}\t\\N\n`, size)).toEqual([["😀éA\\\x04z".repeat(9), null]]);
   });
 });
+
+test("CopyParser does not count the end marker, so errors in the rows before it have their line", () => {
+  const parser = new CopyParser(text, ["a", "b"], []);
+  expect(parser.push("1\t2\n3\t4\n\\.\n", false)).toHaveLength(2);
+  expect(parser.line).toBe(2);
+});

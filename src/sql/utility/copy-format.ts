@@ -154,7 +154,7 @@ export class CopyParser {
       const long = this.#long;
       this.#long = undefined;
       if (long !== undefined) rows.push(long.finish(rawLine));
-      else if (line === "\\.") this.#isEnded = true;
+      else if (line === "\\.") this.#end();
       else if (!this.#isHeaderRead) this.#readHeader(rawLine, line);
       else if (line === "" && this.#names.length === 0) rows.push([]);
       else rows.push(this.#fields(rawLine, line));
@@ -175,6 +175,12 @@ export class CopyParser {
     }
     this.line--;
     return rows;
+  }
+
+  /** The end marker is not counted, so that `line` is that of the last row. */
+  #end(): void {
+    this.#isEnded = true;
+    this.line--;
   }
 
   #readHeader(rawLine: string, line: string): void {

@@ -334,7 +334,8 @@ function formatOf(options: readonly Node[]): CopyFormat {
     if (!known.includes(name)) throw new SqlError("42601", `option "${name}" not recognized`);
   if (given.has("freeze")) booleanOption("freeze", given.get("freeze")); // only a hint, but it has to be valid
   const encoding = text("encoding");
-  if (encoding !== undefined && !/^utf-?8$/i.test(encoding)) throw notSupported(`COPY with the encoding ${encoding}`);
+  if (encoding !== undefined && !/^(utf-?8|sql_ascii)$/i.test(encoding))
+    throw notSupported(`COPY with the encoding ${encoding}`);
   const single = (name: string, fallback: string): string => {
     const value = text(name) ?? fallback;
     if (value.length !== 1 || value > "\x7f")
