@@ -11,6 +11,7 @@ import {
   type FunctionDefinition,
   fn,
   generic,
+  lax,
   laxStable,
   operator,
   setOf,
@@ -122,6 +123,24 @@ const mutators: readonly FunctionDefinition[] = [
       new Jsonb(changeRoot(json.root, flat(path), { type: "set", value: value.root, isCreated: isCreated !== false })),
   ),
   fn(
+    "jsonb_set_lax(jsonb_in jsonb, path text[], replacement jsonb, create_if_missing bool=, null_value_treatment text=) jsonb",
+    (
+      _,
+      json: Jsonb | null,
+      path: SqlArray | null,
+      value: Jsonb | null,
+      isCreated = true,
+      treatment = "use_json_null",
+    ) => {
+      if (json === null || path === null || isCreated === null) return null;
+      const action = value === null || treatment === null ? nullTreatmentOf(treatment) : "use_json_null";
+      if (action === "return_target") return json;
+      const set = { type: "set", value: value?.root ?? null, isCreated: isCreated === true } as const;
+      return new Jsonb(changeRoot(json.root, flat(path), action === "delete_key" ? { type: "delete" } : set));
+    },
+    lax,
+  ),
+  fn(
     "jsonb_insert(jsonb, text[], jsonb, insert_after bool=) jsonb",
     (_, json: Jsonb, path: SqlArray, value: Jsonb, isAfter) =>
       new Jsonb(changeRoot(json.root, flat(path), { type: "insert", value: value.root, isAfter: isAfter === true })),
@@ -130,6 +149,17 @@ const mutators: readonly FunctionDefinition[] = [
   fn("json_strip_nulls(json) json", (_, text: string) => stripText(text)),
   fn("jsonb_pretty(jsonb) text", (_, json: Jsonb) => prettyJsonb(json.root)),
 ];
+
+function nullTreatmentOf(name: SqlValue): string {
+  if (name === "delete_key" || name === "return_target" || name === "use_json_null") return name;
+  if (name === "raise_exception") {
+    throw new SqlError("22004", "JSON value must not be null", {
+      detail: 'Exception was raised because null_value_treatment is "raise_exception".',
+    });
+  }
+  const names = '"delete_key", "return_target", "use_json_null", or "raise_exception"';
+  throw new SqlError("22023", `null_value_treatment must be ${names}`);
+}
 
 function stripText(text: string): string {
   const kind = kindOfJson(text);
@@ -283,10 +313,15 @@ function toJson({ typeOf }: CallTypes): Evaluate {
   return (env, value) => toJsonText(value, typeOf(0), env);
 }
 
+/** With `isPretty`, each item of the outermost array or object starts a line. */
+function toJsonLines({ typeOf }: CallTypes): Evaluate {
+  return (env, value, isPretty) => toJsonText(value, typeOf(0), env, isPretty === true ? ",\n " : ",");
+}
+
 const constructors: readonly FunctionDefinition[] = [
   generic("to_json(anyelement) json", toJson, stable),
-  generic("row_to_json(record) json", toJson, stable),
-  generic("array_to_json(anyarray) json", toJson, stable),
+  generic("row_to_json(record, bool=) json", toJsonLines, stable),
+  generic("array_to_json(anyarray, bool=) json", toJsonLines, stable),
   generic(
     "to_jsonb(anyelement) jsonb",
     ({ typeOf }) =>

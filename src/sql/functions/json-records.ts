@@ -9,7 +9,7 @@
 import { SqlError } from "../sql-error.ts";
 import { checkDimensions } from "../values/array-text.ts";
 import { jsonbText } from "../values/jsonb-text.ts";
-import { type CompositeField, isComposite } from "../values/record-type.ts";
+import { type CompositeField, type CompositeType, isComposite } from "../values/record-type.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { type Jsonb, SqlArray, SqlRecord, type SqlValue } from "../values/sql-value.ts";
@@ -101,7 +101,8 @@ function arrayOfJson(text: string, item: CompositeField, environment: SqlEnviron
 
 function fieldsOf(name: string, type: SqlType): Fields {
   if (type.base !== undefined) return fieldsOf(name, type.base);
-  if (isComposite(type)) return type.fields;
+  const { fields } = type as Partial<CompositeType>; // also those of a record that the binder knows
+  if (fields !== undefined) return fields;
   if (type.name === "record") throw new SqlError("0A000", `could not determine row type for result of ${name}`);
   throw new SqlError("42804", `first argument of ${name} must be a row type`);
 }

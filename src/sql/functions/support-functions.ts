@@ -17,7 +17,7 @@ const names: ReadonlyMap<string, readonly [prefix: string, suffixes: Readonly<Re
   ["numeric", ["numeric_", { ...arithmetic, "+": "add", "-": "sub" }]],
   ["text", ["text", { "=": "eq", "<>": "ne", "||": "cat" }]],
   ["interval", ["interval_", { "+": "pl", "-": "mi" }]],
-  ["jsonb", ["jsonb_", { "||": "concat" }]],
+  ["jsonb", ["jsonb_", { "||": "concat", "@>": "contains", "<@": "contained" }]],
 ] as const);
 
 /** `common`: the definitions that include the operators. */

@@ -54,8 +54,9 @@ function stringOf(value: SqlValue, type: SqlType, environment: SqlEnvironment): 
   return type.textOf(value, environment);
 }
 
-export function toJsonText(value: SqlValue, type: SqlType, environment: SqlEnvironment): string {
-  if (type.base !== undefined) return toJsonText(value, type.base, environment);
+/** `comma` separates the items of the outermost array or object. */
+export function toJsonText(value: SqlValue, type: SqlType, environment: SqlEnvironment, comma = ","): string {
+  if (type.base !== undefined) return toJsonText(value, type.base, environment, comma);
   if (value === null) return "null";
   const json = castToJson(value, type, environment);
   if (json !== undefined) return json;
@@ -64,21 +65,22 @@ export function toJsonText(value: SqlValue, type: SqlType, environment: SqlEnvir
   if (type.name === "json") return value as string;
   if (type.name === "jsonb") return jsonbText((value as Jsonb).root);
   if (type.name === "bool") return value === true ? "true" : "false";
-  if (type.representation === "array") return arrayText(value as SqlArray, type.element as SqlType, environment);
+  if (type.representation === "array") return arrayText(value as SqlArray, type.element as SqlType, environment, comma);
   if (type.representation === "record") {
     const members = fieldsOf(value as SqlRecord, environment).map(
       ([name, field, fieldType]) => `${jsonString(name)}:${toJsonText(field, fieldType, environment)}`,
     );
-    return `{${members.join(",")}}`;
+    return `{${members.join(comma)}}`;
   }
   return type.textOf(value, environment);
 }
 
-function arrayText({ items, lengths }: SqlArray, element: SqlType, environment: SqlEnvironment): string {
+function arrayText({ items, lengths }: SqlArray, element: SqlType, environment: SqlEnvironment, comma: string): string {
   let parts = items.map((item) => toJsonText(item, element, environment));
-  for (const length of [...lengths].reverse()) {
+  for (const [depth, length] of [...lengths.entries()].reverse()) {
     const lists: string[] = [];
-    for (let i = 0; i < parts.length; i += length) lists.push(`[${parts.slice(i, i + length).join(",")}]`);
+    for (let i = 0; i < parts.length; i += length)
+      lists.push(`[${parts.slice(i, i + length).join(depth === 0 ? comma : ",")}]`);
     parts = lists;
   }
   return parts[0] ?? "[]";

@@ -25,14 +25,11 @@ describe("an option that Althing has not", () => {
       "create table x (a int, b int, primary key (a, b without overlaps))",
       "create table other.public.x (a int)",
       "create statistics x on id, (id + 1) from t",
-      "insert into t (id, tags[1]) values (1, '{a}')",
       "insert into t values (1) on conflict (id int4_ops) do nothing",
       "insert into t values (1) returning with (old as o) id",
       "update t set id = 1 returning xmax",
       "set transform_null_equals = on",
-      "select row_to_json(t, true) from t",
-      "select textcat('a', 'b')",
-      "select rank(1) within group (order by id) from t",
+      "select int4abs(1)",
     ]) {
       expect((await session.run(sql)).join(), sql).toMatch(/^0A000 /);
     }

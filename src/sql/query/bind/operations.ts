@@ -272,9 +272,11 @@ function isIn(
       return quantified(binding, name, left, list, isNegated, location);
     }
   }
+  // A whole row or a cast one has names. It is compared as a composite value, in which nulls are equal.
+  const isConstructor = (e: Expression): boolean => e.type === "row" && e.names === undefined;
   const tests = items.map((item) =>
-    left.type === "row"
-      ? compareRows(binding, name, left.args, rowParts(item), location)
+    isConstructor(left) && isConstructor(item)
+      ? compareRows(binding, name, rowParts(left), rowParts(item), location)
       : operation(binding, name, left, item, location),
   );
   return junction(binding, isNegated ? "and" : "or", tests, location);

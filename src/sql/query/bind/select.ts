@@ -35,7 +35,7 @@ import { atPosition, byAlias } from "./select-positions.ts";
 import { bindSetOperation } from "./set-operations.ts";
 import { checkSortable, sortKey } from "./sort-keys.ts";
 import { bindSubscripts, fieldsOf } from "./subscripts.ts";
-import { bindWith } from "./with.ts";
+import { bindWith, checkNotRecursive } from "./with.ts";
 
 export function bindQuery(
   binding: Binding,
@@ -95,6 +95,7 @@ function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, o
     return sortKey(binding, sort, resolveUnknown(binding, expression));
   });
   const grouping = groupBy(binding, scope, statement, outputs, having !== undefined);
+  if (scope.aggregates.length > 0) checkNotRecursive(binding, scope, statement);
   const { isDistinct, on } = distinctOf(binding, scope, statement, outputs, order);
   const { from, locks } = lockedRows(binding, scope, statement, sources, grouping !== undefined);
 

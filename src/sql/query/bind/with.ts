@@ -193,6 +193,18 @@ function misplacedReference(node: unknown, name: string): string | undefined {
     .find((found) => found !== undefined);
 }
 
+/** For a query with aggregates, which would return a row in every iteration. */
+export function checkNotRecursive(binding: Binding, scope: NameScope, { fromClause = [] }: SelectStmt): void {
+  const isWorkTable = (item: Node | undefined): boolean => {
+    const join = as(item, "JoinExpr");
+    if (join !== undefined) return isWorkTable(join.larg) || isWorkTable(join.rarg);
+    const { relname = "", schemaname } = as(item, "RangeVar") ?? {};
+    return schemaname === undefined && scope.ctes.get(relname)?.isWorkTable === true;
+  };
+  if (!fromClause.some(isWorkTable)) return;
+  throw binding.error("42P19", "aggregate functions are not allowed in a recursive query's recursive term");
+}
+
 /** Sorts CTEs by dependency, because WITH RECURSIVE allows forward references. */
 function byDependency(binding: Binding, nodes: readonly CommonTableExpr[]): readonly CommonTableExpr[] {
   const ordered = new Set<CommonTableExpr>();
