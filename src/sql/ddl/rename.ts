@@ -190,9 +190,9 @@ function schemaNamed(ddl: DdlContext, name: string): Schema {
 export async function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStmt): Promise<string> {
   const { objectType, relation, newschema } = statement;
   if (isRegistered(objectType)) return await setSchemaOfNamed(ddl, statement);
-  const schema = ddl.schemaFor(newschema);
   const before = ddl.change.catalog;
   if (objectType === "OBJECT_TYPE") {
+    const schema = ddl.schemaFor(newschema);
     const type = userTypeOf(ddl, statement.object);
     if (type.schema !== schema.oid) checkNoTypeIn(ddl, schema.name, type.name);
     ddl.change.put({ ...type, schema: schema.oid });
@@ -204,6 +204,7 @@ export async function setSchema(ddl: DdlContext, statement: AlterObjectSchemaStm
     ddl.skip(statement.missing_ok, ddl.missing(relation), "00000");
     return alterTag(objectType);
   }
+  const schema = ddl.schemaFor(newschema);
   if (found.kind === "sequence" && found.ownedBy !== undefined)
     throw ddl.error("0A000", "cannot move an owned sequence into another schema");
   if (isTemporary(found) || isTemporary(schema))

@@ -274,10 +274,12 @@ function isIn(
   }
   // A whole row or a cast one has names. It is compared as a composite value, in which nulls are equal.
   const isConstructor = (e: Expression): boolean => e.type === "row" && e.names === undefined;
+  const typed = (item: Expression): Expression =>
+    (left.dataType.kind === "composite" && isUnknown(item) ? coerce(binding, item, left.dataType) : undefined) ?? item;
   const tests = items.map((item) =>
     isConstructor(left) && isConstructor(item)
       ? compareRows(binding, name, rowParts(left), rowParts(item), location)
-      : operation(binding, name, left, item, location),
+      : operation(binding, name, left, typed(item), location),
   );
   return junction(binding, isNegated ? "and" : "or", tests, location);
 }
