@@ -55,7 +55,8 @@ export const moneyTypes = (): readonly SqlType[] => [
         from: NUMERIC,
         to: MONEY,
         context: "assignment",
-        convert: (_, amount: Numeric) => integerOfNumeric(multiplyNumeric(amount, numericOf(100)), "bigint"),
+        convert: (_, amount: Numeric) =>
+          checkedCents(integerOfNumeric(multiplyNumeric(amount, numericOf(100)), "bigint"), "bigint"),
       },
       { from: MONEY, to: NUMERIC, context: "assignment", convert: (_, cents: bigint) => new Numeric(cents, 2) },
     ],
