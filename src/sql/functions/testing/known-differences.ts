@@ -19,7 +19,7 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
     isValue(expected) &&
     ((literal === "22008" && (name.startsWith("make_interval") || /"age".*infinity|"timezone".*807 us/.test(sql))) ||
       (name.startsWith("to_char(interval") && /214748364|807 us/.test(sql))),
-  ({ name, sql }) => /\btime\b/.test(name) && sql.includes("807 us"),
+  ({ name, sql }) => /\btime(tz)?\b/.test(name) && sql.includes("807 us"),
   ({ name, sql }) => /^-\(timestamp\w*, timestamp/.test(name) && sql.includes("294276"),
   ({ name, expected }) => name.startsWith("width_bucket(float8") && expected === "(-2147483648)",
   ({ name, sql }) => /^to_char\(int[48]/.test(name) && /\d{5}.*V/.test(sql),
@@ -45,7 +45,7 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
   // In PostgreSQL the type name has the collation C, in which only ASCII characters are letters.
   ({ name, sql, literal }) => /^!?~(\*?|~\*)\(name/.test(name) && /[^\0-~]|u00e9/.test(sql) && isValue(literal),
   // These are reported as not supported.
-  ({ sql, literal }) => literal === "0A000" && /\\[1-9]|\(\?[a-z]*[be]/.test(sql),
+  ({ sql, literal }) => literal === "0A000" && /\(\?[a-z]*[be]/.test(sql),
 ];
 
 /** Literals and stored values must agree in any case. */

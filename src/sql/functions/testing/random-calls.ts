@@ -33,7 +33,7 @@ export interface CallSource {
 
 /** Functions whose results depend on the clock or the catalog, or that have their own syntax. */
 const notComparable =
-  /^(now|\w+_timestamp\(\)|current_\w+|localtime\w*|age\(\w+\)|timezone\(text, ?timetz|to_reg\w+|\w+\(reg(config|dictionary)|ts_debug|ts_\w+\(oid|format_type|pg_collation_for|pg_column_size|_pg_\w+|pg_partition_\w+|percentile_\w+|mode\(|rank|dense_rank)/;
+  /^(now|aclexplode|\w+_timestamp\(\)|current_\w+|localtime\w*|age\(\w+\)|timezone\(text, ?timetz|to_reg\w+|\w+\(reg(config|dictionary)|ts_debug|ts_\w+\(oid|format_type|pg_collation_for|pg_column_size|_pg_\w+|pg_partition_\w+|percentile_\w+|mode\(|rank|dense_rank)/;
 
 const { rangeSubtypes, regex, regexSubject, regexFlags, jsonKey, timeUnit, zone, likePattern, similarPattern } =
   generators;
