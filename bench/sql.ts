@@ -2,6 +2,7 @@
  * `npm run bench sql`: SQL workloads on Althing and on PostgreSQL. See `README.md`. Results go to stdout and
  * `bench/results/`; progress goes to stderr.
  */
+
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -18,6 +19,7 @@ import { largeTablePage, measureLargeTable } from "./lib/sql-large-table.ts";
 import { migrationsPart } from "./lib/sql-migrations.ts";
 import { type PartContext, type PartOptions, rowCountOf, SqlReport } from "./lib/sql-report.ts";
 import { restorePart } from "./lib/sql-restore.ts";
+import { routinesPart } from "./lib/sql-routines.ts";
 import { althingName, startAlthing, startPostgres } from "./lib/sql-servers.ts";
 import { orderEntryPart, pgbenchPart, sysbenchPart } from "./lib/sql-short.ts";
 import { startPage } from "./lib/sql-start.ts";
@@ -45,6 +47,7 @@ function partsOf(directory: string, flags: { readonly scale: string; readonly ti
     ["growth", growthPart],
     ["restore", restorePart],
     ["migrations", migrationsPart],
+    ["routines", routinesPart],
     [
       "large",
       async (context) => {

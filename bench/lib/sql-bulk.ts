@@ -21,7 +21,7 @@ export function* eventLines(from: number, to: number): Generator<string> {
   }
 }
 
-interface Step {
+export interface Step {
   readonly work: string;
   readonly target: number;
   readonly action: (system: System) => Promise<unknown>;
@@ -29,7 +29,7 @@ interface Step {
   readonly checks: readonly string[];
 }
 
-async function compareOnce({ own, report }: PartContext, peer: System, step: Step): Promise<void> {
+export async function compareOnce({ own, report }: PartContext, peer: System, step: Step): Promise<void> {
   const { work, target, action, checks } = step;
   await report.attempt(work, async () => {
     const ours = await timed(own, () => action(own));

@@ -34,7 +34,7 @@ interface Throughput {
   readonly perSecond: number;
 }
 
-interface Workload {
+export interface Workload {
   readonly name: string;
   readonly target?: number;
   /** Runs at every node, and not only at the first. */
@@ -57,7 +57,7 @@ async function measure(system: System, workload: Workload, seconds: number): Pro
 }
 
 /** `invariants` are queries that return true unless a transaction was lost, repeated or applied in part. */
-async function compare(
+export async function compareThroughput(
   context: PartContext,
   peer: System,
   workloads: readonly Workload[],
@@ -114,6 +114,19 @@ const pgbenchRun =
     return { transactions, perSecond: Number(/^tps = ([\d.]+)/m.exec(text)?.[1]) };
   };
 
+/** Runs one pgbench script. */
+export const scriptRun =
+  (clients: number, script: string): Workload["run"] =>
+  async (system, seconds) => {
+    const directory = mkdtempSync(join(tmpdir(), "althing-pgbench-"));
+    try {
+      writeFileSync(join(directory, "script"), script);
+      return await pgbenchRun(clients, ["-f", join(directory, "script")])(system, seconds);
+    } finally {
+      rmSync(directory, { recursive: true, force: true });
+    }
+  };
+
 export async function pgbenchPart(context: PartContext, scale: string): Promise<void> {
   const peer = await context.startPeer();
   for (const system of [context.own, peer]) {
@@ -129,7 +142,7 @@ export async function pgbenchPart(context: PartContext, scale: string): Promise<
     { name: "update, select and insert, 16 clients", isOnOneTablet: true, run: pgbenchRun(16, ["-N"]) },
   ];
   const sums = "SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(delta) FROM pgbench_history)";
-  await compare(context, peer, workloads, [sums]);
+  await compareThroughput(context, peer, workloads, [sums]);
 }
 
 export async function orderEntryPart(context: PartContext): Promise<void> {
@@ -148,7 +161,7 @@ export async function orderEntryPart(context: PartContext): Promise<void> {
     }
     await requireSameResults(context.own, peer, contents);
     const workload = { name: "order entry, 6 clients", target: 0.4, run: pgbenchRun(6, flags) };
-    await compare(context, peer, [workload], invariants);
+    await compareThroughput(context, peer, [workload], invariants);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
@@ -190,5 +203,5 @@ export async function sysbenchPart(context: PartContext): Promise<void> {
     return { transactions: Number(transactions), perSecond: Number(perSecond) };
   };
   const workload = { name: "sysbench `oltp_read_write`, 8 clients", target: 0.4, run };
-  await compare(context, peer, [workload], [`SELECT count(*) = ${rows} FROM sbtest1`]);
+  await compareThroughput(context, peer, [workload], [`SELECT count(*) = ${rows} FROM sbtest1`]);
 }
