@@ -169,8 +169,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     { name: "updatable views", sql: "create view v as table orders; delete from v" },
     {
       name: "WHERE CURRENT OF",
-      sql: "declare o cursor for table orders; fetch o; delete from orders where current of o",
-      ...later,
+      sql: "declare o cursor for table orders for update; fetch o; delete from orders where current of o",
     },
     { name: "TRUNCATE", sql: "truncate orders" },
     {

@@ -1,6 +1,6 @@
 /** The interfaces between the parts of a session. Types only: `session.ts` and `statement-runner.ts` implement them. */
 
-import type { RangeVar } from "@pgsql/types";
+import type { Node, RangeVar } from "@pgsql/types";
 import type { SqlRoleStore } from "../../access/sql-roles.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { Budget } from "../budget/budget.ts";
@@ -26,6 +26,7 @@ import type { Notifications } from "../services/notifications.ts";
 import type { Sequences, SequenceValues } from "../services/sequence-values.ts";
 import type { SqlError } from "../sql-error.ts";
 import type { Cursor } from "../state/cursor.ts";
+import type { CursorRows } from "../state/cursor-rows.ts";
 import type { Portal, Prepared, StatementRun } from "../state/portal.ts";
 import type { SessionSettings } from "../state/settings.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
@@ -235,6 +236,8 @@ export interface StatementServices {
     withCurrent<T>(block: TransactionBlock, work: (catalog: CatalogVersion) => Promise<T>): Promise<T>;
     /** Resolves a name on the search path. */
     relation(catalog: Catalog, range: RangeVar | undefined): ReturnType<Catalog["relation"]>;
+    /** For the query of a cursor. undefined: WHERE CURRENT OF cannot use it. */
+    cursorRows(catalog: Catalog, query: Node): CursorRows | undefined;
     execution(
       block: TransactionBlock,
       catalog: CatalogVersion,

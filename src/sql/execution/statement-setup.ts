@@ -4,18 +4,20 @@
  * Leaves  running them to `statement-runner.ts`.
  */
 
-import type { RangeVar } from "@pgsql/types";
+import type { Node, RangeVar } from "@pgsql/types";
 import { newSessionId } from "../../database/liveness.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { statementTimeout } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
+import type { Table } from "../catalog/relation.ts";
 import { searchPathIn, TemporarySchema } from "../catalog/temporary-objects.ts";
 import { nameOfRange } from "../ddl/ddl-context.ts";
 import { ChangeWork } from "../dml/change-work.ts";
 import { loopOptionsOf } from "../query/loops/loop-options.ts";
 import { type PlanContext, RowChanged } from "../query/query-plan.ts";
 import { concurrentUpdate, hasState, SqlError } from "../sql-error.ts";
+import { CursorRows } from "../state/cursor-rows.ts";
 import { PendingNotifications } from "../state/pending-notifications.ts";
 import type { SessionSettings } from "../state/settings.ts";
 import { TransactionBlock } from "../state/transaction-block.ts";
@@ -69,6 +71,12 @@ export class StatementSetup {
   readonly #setting = (name: string, isOptional: boolean): string | undefined =>
     isOptional ? knownSetting(this.#session, name) : formatSetting(this.#session, name);
   readonly #pause = (): Promise<void> | undefined => this.#session.budget.pause();
+  readonly #currentKey = (name: string, table: Table): SqlValue => {
+    const { cursors, portals } = this.#session;
+    const cursor = portals.has(name) ? cursors.get(name) : undefined;
+    if (cursor === undefined) throw new SqlError("34000", `cursor "${name}" does not exist`);
+    return cursor.currentKey(table);
+  };
 
   constructor(session: SessionContext, inner: InnerStatements & Pick<StatementServices, "routines">) {
     this.#session = session;
@@ -236,6 +244,13 @@ export class StatementSetup {
     return catalog.relation(range?.relname ?? "", path);
   }
 
+  cursorRows(catalog: Catalog, query: Node): CursorRows | undefined {
+    return CursorRows.of(query, (range) => {
+      const relation = this.relation(catalog, range);
+      return relation?.kind === "table" ? relation.oid : undefined;
+    });
+  }
+
   execution(
     block: TransactionBlock,
     catalog: CatalogVersion,
@@ -254,6 +269,7 @@ export class StatementSetup {
       reads: checked,
       writes: checked,
       routines: this.#inner.routines,
+      currentKey: this.#currentKey,
       memoryBytesMax: settings.number("work_mem") * PLANNED_ROWS_BYTES,
       batchSizes: services.batchSizes,
       loops: loopOptionsOf(settings.get("althing.generated_loops")),

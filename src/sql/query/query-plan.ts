@@ -130,6 +130,8 @@ export interface Execution {
   readonly statement?: { readonly hasNestedStatements: boolean };
   /** Calls user-defined routines. Absent outside a session. */
   readonly routines?: RoutineCalls<Execution>;
+  /** For WHERE CURRENT OF: the `ctid` of the row of this table on which a cursor stands. */
+  readonly currentKey?: (cursor: string, table: Table) => SqlValue;
   /** The combined limit for sorts, hash tables and materialized results. */
   readonly memoryBytesMax: number;
   /** Default: `defaultBatchSizes`. */

@@ -2,6 +2,7 @@
  * The cursors of PL/pgSQL. They are those of the session, so a caller can fetch from one by its name.
  * Source  PostgreSQL 15, section 43.7 of its documentation.
  */
+
 import { awaited, type Coroutine } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";
 import { Cursor } from "../state/cursor.ts";
@@ -11,10 +12,12 @@ import { int4Type } from "../values/number-types.ts";
 import { compileAssignment, compileRowStore } from "./assignments.ts";
 import { ExpressionSite } from "./expressions.ts";
 import type { Frame } from "./frame.ts";
+import { StatementSite } from "./nested-statements.ts";
 import { compileCommand, openQuery } from "./queries.ts";
 import { type TypedBody, typeOfVariable } from "./variables.ts";
 
 type Open = Pick<Extract<Statement, { readonly type: "open" }>, "cursor" | "query" | "args" | "scroll">;
+type Fetch = Pick<Extract<Statement, { readonly type: "fetch" }>, "cursor" | "targets" | "direction" | "count">;
 
 function checkCursor(typed: TypedBody, variable: Variable): void {
   if (typeOfVariable(typed, variable).type.name === "refcursor") return;
@@ -50,7 +53,18 @@ export function compileOpen(
     yield* assignArguments(frame);
     if (slots[variable.slot] === null && variable.isConstant === true)
       throw new SqlError("22005", `variable "${variable.name}" is declared CONSTANT`);
-    const { columns, rows, site } = yield* openQuery(frame, commandOf);
+    const command = yield* awaited(commandOf(frame));
+    const { source } = command.sites[0] ?? {};
+    const stored = source && session.runner.setup.cursorRows(frame.scope.catalog, source.statement.node);
+    const sites =
+      source === undefined || stored === undefined
+        ? command.sites
+        : command.sites.with(
+            0,
+            new StatementSite({ ...source, statement: { ...source.statement, node: stored.query } }),
+          );
+    const { site, ...whole } = yield* openQuery(frame, () => ({ ...command, sites }));
+    const { columns, rows } = stored?.visible(whole) ?? whole;
     let name = slots[variable.slot];
     while (typeof name !== "string" || session.portals.has(name)) name = `<unnamed portal ${++stack.unnamedCursors}>`;
     const portal = new Portal(name, { type: "rows", columns, rows, tag: "SELECT" }, { isHeld: false });
@@ -60,7 +74,7 @@ export function compileOpen(
       isScrollable: scroll !== "no-scroll",
     };
     const options = { isForwardOnly: scroll === "no-scroll", keepsAll: scroll === "scroll", budget: session.budget };
-    const cursor = new Cursor(portal, columns, options);
+    const cursor = new Cursor(portal, columns, { ...options, stored });
     session.cursors.set(name, cursor);
     session.portals.set(name, portal);
     cursor.hold(10 * PORTAL_BYTES);
@@ -82,7 +96,7 @@ const fetching = new WeakSet<Cursor>();
 
 export function compileFetch(
   typed: TypedBody,
-  { cursor: variable, targets, direction, count }: Extract<Statement, { readonly type: "fetch" }>,
+  { cursor: variable, targets, direction, count }: Fetch,
 ): (frame: Frame) => Coroutine<void> {
   checkCursor(typed, variable);
   const store = targets.length === 0 ? undefined : compileRowStore(typed, targets);

@@ -15,7 +15,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, SqlRecord, type SqlValue } from "../values/sql-value.ts";
 import { compileRowStore, compileStore } from "./assignments.ts";
-import { compileArguments } from "./cursors.ts";
+import { compileArguments, compileClose, compileFetch, compileOpen } from "./cursors.ts";
 import { ExpressionSite } from "./expressions.ts";
 import type { Frame, Place } from "./frame.ts";
 import { compileCommand, type OpenQuery, openQuery } from "./queries.ts";
@@ -137,6 +137,7 @@ export function compileLoop(typed: TypedBody, kind: LoopKind, loop: Loop): Step 
       return overRows(typed, kind.targets, loop, (frame) => openQuery(frame, commandOf));
     }
     case "cursor": {
+      if (typed.body.texts.some(({ text }) => /\bcurrent\s+of\b/i.test(text))) return overPortal(typed, kind, loop);
       const assignArguments = compileArguments(typed, kind.cursor, kind.args);
       // The cursor is bound, so it has a query.
       const commandOf = compileCommand(typed, { type: "static", sql: kind.cursor.cursor?.query as SqlText });
@@ -248,6 +249,27 @@ function overRows(
     } finally {
       yield* awaited(rows.close());
     }
+  }
+  return (frame) => runCoroutine(run(frame));
+}
+
+/** WHERE CURRENT OF needs a cursor of the session, which is slower. */
+function overPortal(
+  typed: TypedBody,
+  { cursor, args, record }: LoopKind & { readonly type: "cursor" },
+  loop: Loop,
+): Step {
+  const query = { type: "static", sql: cursor.cursor?.query as SqlText } as const; // it is bound
+  const [open, close] = [compileOpen(typed, { cursor, query, args, scroll: "no-scroll" }), compileClose(typed, cursor)];
+  const fetch = compileFetch(typed, { cursor, targets: [{ variable: record }], direction: "forward", count: 1 });
+  function* run(frame: Frame): Coroutine<Jump | undefined> {
+    yield* open(frame);
+    let count = 0;
+    const isOnRow = (): boolean => frame.rowCount > 0 && ++count > 0;
+    const jump = yield* awaited(repeat(frame, loop, () => andThen(runCoroutine(fetch(frame)), isOnRow)));
+    yield* close(frame);
+    frame.slots[typed.found] = count > 0;
+    return jump;
   }
   return (frame) => runCoroutine(run(frame));
 }

@@ -4,10 +4,13 @@
  * Source  PostgreSQL 15, PortalRunFetch() in src/backend/tcop/pquery.c: the position is before the first row, on a row,
  *         or after the last.
  */
+
 import type { Budget } from "../budget/budget.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import { type CursorRows, notPositionable } from "./cursor-rows.ts";
 import type { Portal } from "./portal.ts";
 
 /** Limits on the returned rows that a cursor retains. */
@@ -25,6 +28,8 @@ export interface CursorOptions {
   readonly keepsAll: boolean;
   /** Charged for the retained rows. */
   readonly budget: Budget;
+  /** Set if WHERE CURRENT OF can use the cursor. */
+  readonly stored?: CursorRows | undefined;
 }
 
 export class Cursor {
@@ -53,6 +58,13 @@ export class Cursor {
   hold(bytes: number): void {
     this.#options.budget.hold(bytes);
     this.#ownBytes += bytes;
+  }
+
+  /** For WHERE CURRENT OF. Fails with 24000. */
+  currentKey(table: Parameters<CursorRows["keyOf"]>[2]): SqlValue {
+    const { stored } = this.#options;
+    if (stored === undefined) throw notPositionable();
+    return stored.keyOf(this.portal.name, this.#rows[this.#at - 1 - this.#discarded], table);
   }
 
   /** A `count` of Infinity means all rows. */

@@ -31,15 +31,20 @@ export async function declareCursor(
   const ctes = as(query, "SelectStmt")?.withClause?.ctes ?? [];
   if (ctes.some((cte) => as(as(cte, "CommonTableExpr")?.ctequery, "SelectStmt") === undefined))
     throw new SqlError("0A000", "DECLARE CURSOR must not contain data-modifying statements in WITH");
-  const statement = innerStatement(query, enclosing);
-  const run = await session.runner.run(statement, { index: 0, ...bound, mayCommit: false, rowsRequested: 0 });
-  if (run.type !== "rows") throw new SqlError("42P11", "cannot open a statement without rows as cursor");
+  const { setup } = session.runner;
+  const isLocking = as(query, "SelectStmt")?.lockingClause !== undefined;
+  const stored = isLocking && !isHeld ? setup.cursorRows(await setup.current(session.begin()), query) : undefined;
+  const statement = { ...innerStatement(query, enclosing), node: stored?.query ?? query };
+  const whole = await session.runner.run(statement, { index: 0, ...bound, mayCommit: false, rowsRequested: 0 });
+  if (whole.type !== "rows") throw new SqlError("42P11", "cannot open a statement without rows as cursor");
+  const run = stored === undefined ? whole : { type: whole.type, tag: whole.tag, ...stored.visible(whole) };
   const portal = new Portal(name, run, { isHeld });
   const atMs = session.services.clock.wallMs();
   portal.declared = { text: enclosing.text, atMs, isScrollable: (options & NO_SCROLL) === 0 };
   const cursor = new Cursor(portal, run.columns, {
     isForwardOnly: (options & NO_SCROLL) !== 0,
     budget: session.budget,
+    stored,
     keepsAll: (options & SCROLL) !== 0 || isHeld,
   });
   try {

@@ -24,6 +24,7 @@ import type { Binding } from "./binding.ts";
 import { bindCall, bindGrouping, namedCall } from "./calls.ts";
 import { coerce, coerceTo, commonTypmod, recordOf, resolveUnknown, toBoolean, unify } from "./coercion.ts";
 import { bindCollate, collatedExtreme, mergedCollation, withCollation } from "./collations.ts";
+import { bindCurrentOf } from "./current-of.ts";
 import { checkedInput, isPopulating } from "./domain-checks.ts";
 import { findColumn, findQualified, findTable, missingColumn, missingTable } from "./names.ts";
 import { bindOperation, compareRows, operation } from "./operations.ts";
@@ -111,6 +112,7 @@ function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
   if ("CollateClause" in node)
     return bindCollate(binding, resolveUnknown(binding, bind(node.CollateClause.arg as Node)), node.CollateClause);
   if ("GroupingFunc" in node) return bindGrouping(binding, scope, node.GroupingFunc);
+  if ("CurrentOfExpr" in node) return bindCurrentOf(binding, scope, node.CurrentOfExpr);
   if ("SetToDefault" in node) {
     throw binding.error("42601", "DEFAULT is not allowed in this context", node.SetToDefault.location);
   }
@@ -124,7 +126,6 @@ const checkedResult = (binding: Binding, { funcname }: FuncCall, e: Expression):
 const features: Readonly<Record<string, string>> = {
   XmlExpr: "XML",
   XmlSerialize: "XML",
-  CurrentOfExpr: "WHERE CURRENT OF",
   JsonIsPredicate: "IS JSON",
   MergeSupportFunc: "merge_action()",
 };

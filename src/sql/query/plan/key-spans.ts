@@ -17,7 +17,7 @@ import { encodeKey, type KeyColumn } from "../../values/key-codec.ts";
 import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { SqlArray, SqlValue } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { childrenOf, conjunctsOf, constantOf, isVolatile, keyOf, readsAny } from "../bound/expression.ts";
+import { childrenOf, conjunctsOf, constantOf, isVolatile, keyOf, readsAny, some } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { compile, compileAsync, isAsync } from "../run/compile-expression.ts";
 import type { AsyncCompute } from "../run/compute.ts";
@@ -74,6 +74,14 @@ const isEquality = ({ operator }: Comparison): boolean => operator === "=" || op
 export const isRowIndependent = (e: Expression, tableIds: ReadonlySet<number>): boolean =>
   !isVolatile(e) && !readsAny(e, tableIds);
 
+/** As in PostgreSQL, a stable function is called once for a scan, so its result can be a key. */
+const isKeyValue = (e: Expression, tableIds: ReadonlySet<number>): boolean =>
+  !readsAny(e, tableIds) &&
+  !some(e, (at) => {
+    if (at.type === "session-call") return at.call.hasSideEffects === true;
+    return at.type === "call" ? at.call.volatility === "volatile" : at.type === "subquery" && isVolatile(at);
+  });
+
 /** The indexable comparisons that a predicate implies for one column. `tableIds`: the variables of the table. */
 function comparisonsOf(
   condition: Expression,
@@ -84,7 +92,7 @@ function comparisonsOf(
   const type = column.expression.dataType.base ?? column.expression.dataType;
   const isColumn = (e: Expression): boolean =>
     keyOf(e) === column.key || (e.type === "relabel" && isColumn(e.argument));
-  const isConstant = (e: Expression): boolean => isRowIndependent(e, tableIds);
+  const isConstant = (e: Expression): boolean => isKeyValue(e, tableIds);
   if (condition.type === "is-null" && isColumn(condition.argument)) {
     // a range without a value is everything but the nulls
     return [{ operator: condition.isNegated ? ">=" : "null", values: [], condition }];
@@ -138,7 +146,7 @@ function alternativeComparisons(
     if (found.length === 0) return [];
     // in `a = 1 OR ($1 <> 0 AND a = 10 / $1)` the division must not be evaluated before its guard
     const isComputed = found.some(({ values }) => values.some((value) => childrenOf(value).length > 0));
-    if (isComputed && parts.some((part) => isRowIndependent(part, tableIds))) return [];
+    if (isComputed && parts.some((part) => isKeyValue(part, tableIds))) return [];
     alternatives.push(found);
   }
   const inEach = (...operators: readonly Comparison["operator"][]): readonly Comparison[] | undefined => {
@@ -190,8 +198,12 @@ export function spanOf(
 ): Span {
   const equal: Comparison[] = [];
   const covered = new Set<Expression>();
+  // In `f() <> '' AND id = f()::int` the guard needs the session, so it is tested only after the scan.
+  const isGuarded = (): boolean => conditions.some((e) => isAsync(e) && !readsAny(e, tableIds));
   for (const column of columns) {
-    const found = conditions.flatMap((condition) => comparisonsOf(condition, column, tableIds));
+    const found = conditions
+      .flatMap((condition) => comparisonsOf(condition, column, tableIds))
+      .filter(({ values }) => !values.some(isVolatile) || !isGuarded());
     const same =
       found.find(({ operator, values }) => operator === "=" && values.length === 1) ?? found.find(isEquality);
     if (same !== undefined) {
