@@ -173,9 +173,9 @@ describe("the files of a backup", () => {
   );
 
   test.each([
-    ["01", "DATA_OLDER", "format version 1, and this build reads only version 4"],
-    ["03", "DATA_OLDER", "format version 3, and this build reads only version 4"],
-    ["05", "DATA_NEWER", "format version 5"],
+    ["01", "DATA_OLDER", "format version 1, and this build reads only version 5"],
+    ["04", "DATA_OLDER", "format version 4, and this build reads only version 5"],
+    ["06", "DATA_NEWER", "format version 6"],
     ["\0x", "DATA_CORRUPT", "its header is damaged"],
   ])("a backup with the version %j is rejected, and no directory is created", async (version, code, text) => {
     const other = await readFile(file());

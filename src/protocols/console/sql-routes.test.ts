@@ -7,8 +7,8 @@ import { MemoryServer } from "../../sql/session/testing/memory-server.ts";
 import { storageError } from "../../sql/storage/storage-errors.ts";
 import { type SqlOutcome, type SqlOutline, sqlRoutes } from "./sql-routes.ts";
 
-const memory = new MemoryServer();
-const { access, addUser } = memoryAccess();
+const { users, access, addUser } = memoryAccess();
+const memory = new MemoryServer([], { roles: users.sqlRoles });
 
 function call(
   method: "GET" | "POST",
