@@ -50,7 +50,7 @@ describe("verdictOf()", () => {
     ["XX000", error("XX000"), error("22012")],
     ["hang", error("closed"), rows([])],
   ])("returns %s (case %#)", (verdict, althing, postgres) => {
-    expect(verdictOf("select a from t", { althing, postgres })).toBe(verdict);
+    expect(verdictOf("select a from t", { althing, postgres, reference: postgres })).toBe(verdict);
   });
 });
 
