@@ -11,6 +11,7 @@ import { some } from "../query/bound/expression.ts";
 import { SqlError } from "../sql-error.ts";
 import { namesOf, nodesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
+import { dropOverridden } from "./partitions/inherited-triggers.ts";
 
 type Shape = Pick<Trigger, "timing" | "level" | "operations">;
 
@@ -46,6 +47,8 @@ export async function createTrigger(ddl: DdlContext, statement: CreateTrigStmt):
   };
   if (relation.kind === "table") await ddl.change.blockWriters(relation.rows);
   ddl.change.put({ ...relation, triggers: [...(relation.triggers ?? []).filter((it) => it !== old), trigger] });
+  if (statement.replace === true && relation.kind === "table" && shape.level === "ROW")
+    dropOverridden(ddl, relation, name);
   return "CREATE TRIGGER";
 }
 

@@ -1,6 +1,6 @@
 /** A partition has a copy of each row trigger of its parent. The copies are updated after each DDL statement. */
 import type { Catalog } from "../../catalog/catalog.ts";
-import { ancestorsOf, mapColumns, parentOf } from "../../catalog/partitions.ts";
+import { ancestorsOf, descendantsOf, mapColumns, parentOf } from "../../catalog/partitions.ts";
 import type { Table } from "../../catalog/relation.ts";
 import type { Trigger } from "../../catalog/trigger.ts";
 import { SqlError } from "../../sql-error.ts";
@@ -26,6 +26,15 @@ export async function inheritTriggers(ddl: DdlContext, before: Catalog): Promise
       throw new SqlError("42710", `trigger "${taken.name}" for relation "${table.name}" already exists`);
     await change.blockWriters(table.rows);
     change.put({ ...table, triggers: [...own, ...copies] });
+  }
+}
+
+/** CREATE OR REPLACE TRIGGER also replaces the triggers of that name which the partitions have by themselves. */
+export function dropOverridden({ change }: DdlContext, parent: Table, name: string): void {
+  const isOverridden = (it: Trigger): boolean => it.name === name && (it.inheritedFrom ?? it.constraint) === undefined;
+  for (const table of descendantsOf(change.catalog, parent)) {
+    const { triggers = [] } = table;
+    if (triggers.some(isOverridden)) change.put({ ...table, triggers: triggers.filter((it) => !isOverridden(it)) });
   }
 }
 
