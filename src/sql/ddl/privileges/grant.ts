@@ -20,7 +20,7 @@ import {
 } from "../../catalog/acl.ts";
 import { Authority, permissionDenied } from "../../catalog/authority.ts";
 import { installedExtensions } from "../../catalog/extensions.ts";
-import type { CatalogObject, Schema } from "../../catalog/relation.ts";
+import type { CatalogObject, Schema, Table, View } from "../../catalog/relation.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import { type DdlContext, isSystemSchema, nameOfRange } from "../ddl-context.ts";
@@ -208,6 +208,7 @@ class Grants {
     if (missing !== undefined)
       throw new SqlError("42703", `column "${missing.name}" of relation "${object.name}" does not exist`);
     const { all } = privilegesOf.column;
+    if (!isGrant && common(privileges ?? all, all) !== "") this.#requireColumns(changed);
     const onColumn = <T extends { readonly name: string; readonly acl?: Acl | undefined }>(column: T): T => {
       const listed = columns.filter(({ name }) => name === column.name);
       // A privilege that is revoked on the table is revoked on its columns too.
@@ -220,6 +221,18 @@ class Grants {
     return changed.kind === "table"
       ? { ...changed, columns: changed.columns.map(onColumn) }
       : { ...changed, columns: changed.columns.map(onColumn) };
+  }
+
+  /** A REVOKE on a table applies to its columns too, and so needs some privilege that columns can have. */
+  #requireColumns(relation: Table | View): void {
+    const authority = this.#authority;
+    if (authority.owns(relation)) return;
+    // Each letter is a privilege.
+    const letters = privilegesOf.column.all.split("") as Privilege[];
+    const columns = relation.kind === "table" ? [{ name: "tableoid", acl: undefined }] : relation.columns;
+    const denied = columns.find((column) => !letters.some((one) => authority.hasOnColumn(relation, column, one)));
+    if (denied !== undefined)
+      throw new SqlError("42501", `permission denied for column "${denied.name}" of relation "${relation.name}"`);
   }
 
   onObject(object: Owned, kind: AclKind): Acl {
