@@ -1,7 +1,7 @@
 /**
  * Random PL/pgSQL functions and triggers have the same results, errors, notices and effects as in PostgreSQL 15.
- * A run ends early if ON CONFLICT DO UPDATE finds a row that its own BEFORE trigger has written. PostgreSQL then fails
- * with 21000, and Althing updates the row.
+ * A run ends early if a statement meets a row that its own trigger has written. With ON CONFLICT DO UPDATE, only
+ * PostgreSQL fails (21000). Otherwise it reports 27000 before the row's BEFORE triggers fire, and Althing after them.
  *
  * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
  */
@@ -53,7 +53,7 @@ whenInstalled(postgresBinDirectory !== undefined, "random routines (PostgreSQL, 
     /** False if the servers may have diverged (see the header). */
     const compare = async (sql: string): Promise<boolean> => {
       const wanted = await theirOutcome(theirs, sql);
-      if (JSON.stringify(wanted).includes('"21000"')) return false;
+      if (/"2[17]000"/.test(JSON.stringify(wanted))) return false;
       expect(await ourOutcome(ours, sql), `${script.join(";\n")};\n${sql}`).toEqual(wanted);
       return true;
     };

@@ -55,6 +55,9 @@ const small = (type: "int2" | "int4", check: (value: number) => number): readonl
   ];
 };
 
+/** `BigInt()` is a call into V8's runtime even for a bigint. */
+const wide = (value: bigint | number): bigint => (typeof value === "bigint" ? value : BigInt(value));
+
 const divideBig = (a: bigint, b: bigint): bigint => {
   if (b === 0n) throw divisionByZero();
   return int8(a / b);
@@ -68,10 +71,10 @@ const big: readonly FunctionDefinition[] = [
   ...["int8 int8", "int8 int4", "int8 int2", "int4 int8", "int2 int8"].flatMap((pair) => {
     const [left, right] = pair.split(" ");
     return [
-      operator(`${left} + ${right} int8`, (_, a: bigint, b: bigint) => int8(BigInt(a) + BigInt(b))),
-      operator(`${left} - ${right} int8`, (_, a: bigint, b: bigint) => int8(BigInt(a) - BigInt(b))),
-      operator(`${left} * ${right} int8`, (_, a: bigint, b: bigint) => int8(BigInt(a) * BigInt(b))),
-      operator(`${left} / ${right} int8`, (_, a: bigint, b: bigint) => divideBig(BigInt(a), BigInt(b))),
+      operator(`${left} + ${right} int8`, (_, a: bigint, b: bigint) => int8(wide(a) + wide(b))),
+      operator(`${left} - ${right} int8`, (_, a: bigint, b: bigint) => int8(wide(a) - wide(b))),
+      operator(`${left} * ${right} int8`, (_, a: bigint, b: bigint) => int8(wide(a) * wide(b))),
+      operator(`${left} / ${right} int8`, (_, a: bigint, b: bigint) => divideBig(wide(a), wide(b))),
     ];
   }),
   operator("int8 % int8 int8", (_, a: bigint, b: bigint) => remainderBig(a, b)),

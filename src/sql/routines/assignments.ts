@@ -19,7 +19,7 @@ import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
 import { characterCount } from "../values/text-order.ts";
 import { textType } from "../values/text-types.ts";
 import { convert, converted, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
-import { type Evaluate, ExpressionSite, overSlots } from "./expressions.ts";
+import { type Evaluate, ExpressionSite, isPending, overSlots } from "./expressions.ts";
 import type { Frame, PlanScope } from "./frame.ts";
 import { type Guard, inSource } from "./nested-statements.ts";
 import {
@@ -132,9 +132,10 @@ export function compileAssignment(
     return (frame) => andThen(site.typed(frame), (it) => store(frame, it.value, it.type));
   }
   const { put } = known;
+  const putLater = (frame: Frame, result: Promise<SqlValue>): Promise<undefined> => result.then((it) => put(frame, it));
   return (frame) => {
     const result = site.value(frame);
-    return result instanceof Promise ? result.then((it) => put(frame, it)) : put(frame, result);
+    return isPending(result) ? putLater(frame, result) : put(frame, result);
   };
 }
 

@@ -34,6 +34,10 @@ import { type TypedBody, variablesAt } from "./variables.ts";
 
 export type Evaluate = (frame: Frame) => MaybePromise<SqlValue>;
 
+/** `instanceof` alone is slow for numbers. */
+export const isPending = (value: MaybePromise<SqlValue>): value is Promise<SqlValue> =>
+  typeof value === "object" && value instanceof Promise;
+
 export interface TypedValue {
   readonly value: SqlValue;
   readonly type: SqlType;
@@ -126,9 +130,12 @@ export class ExpressionSite {
     const { evaluate } = this.#current(frame);
     if (evaluate === undefined) return andThen(runCoroutine(this.#asQuery(frame)), valueOf);
     const value = evaluate(frame);
-    return value instanceof Promise
-      ? value.catch((error: unknown) => this.#retry(frame, error, () => this.value(frame)))
-      : value;
+    return isPending(value) ? this.#valueLater(frame, value) : value;
+  }
+
+  /** Separate, because a function with a closure allocates its variables in each call. */
+  #valueLater(frame: Frame, value: Promise<SqlValue>): Promise<SqlValue> {
+    return value.catch((error: unknown) => this.#retry(frame, error, () => this.value(frame)));
   }
 
   typed(frame: Frame): MaybePromise<TypedValue> {
@@ -163,8 +170,12 @@ export class ExpressionSite {
 
   #current(frame: Frame): Prepared {
     const known = this.#prepared;
-    if (known?.scope === frame.scope && (known.guards.length === 0 || known.guards.every((holds) => holds(frame))))
-      return known;
+    if (known?.scope === frame.scope && known.guards.length === 0) return known;
+    return this.#checked(frame, known);
+  }
+
+  #checked(frame: Frame, known: Prepared | undefined): Prepared {
+    if (known?.scope === frame.scope && known.guards.every((holds) => holds(frame))) return known;
     const { source } = this.#site();
     try {
       return (this.#prepared = withinSteps(() => this.#prepare(frame, source)));

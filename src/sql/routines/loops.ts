@@ -69,11 +69,14 @@ function afterBody({ label }: Loop, jump: Jump): Jump | undefined {
 function iterate(frame: Frame, loop: Loop, advance: Advance): Jump | Promise<Jump | undefined> {
   for (;;) {
     const pause = frame.spend(loop.work); // routines/loops-yield
-    if (pause !== undefined) return pause.then(() => iteration(frame, loop, advance));
+    if (pause !== undefined) return iterationAfter(pause, frame, loop, advance);
     const outcome = iteration(frame, loop, advance);
     if (outcome !== undefined) return outcome;
   }
 }
+
+const iterationAfter = (pause: Promise<void>, frame: Frame, loop: Loop, advance: Advance): Promise<Jump | undefined> =>
+  pause.then(() => iteration(frame, loop, advance));
 
 function iteration(frame: Frame, loop: Loop, advance: Advance): Outcome {
   frame.place = loop.place;

@@ -13,7 +13,7 @@ import { compileAssignment } from "./assignments.ts";
 import { compileBlock, endTransaction } from "./blocks.ts";
 import { checkRowType, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
 import { compileClose, compileFetch, compileOpen } from "./cursors.ts";
-import { type Evaluate, ExpressionSite } from "./expressions.ts";
+import { type Evaluate, ExpressionSite, isPending } from "./expressions.ts";
 import type { Frame, Program } from "./frame.ts";
 import { compileLoop, type Jump, type Outcome, type Step, sequence } from "./loops.ts";
 import { compileAssert, compileDiagnostics, compileRaise } from "./messages.ts";
@@ -165,7 +165,7 @@ export class PlpgsqlProgram implements Program {
       for (let i = first; i < tests.length; i++) {
         const holds = (tests[i] as ExpressionSite).value(frame); // in bounds, here and below
         if (holds === true) return (bodies[i] as Step)(frame);
-        if (holds instanceof Promise) return resume(frame, holds, i);
+        if (isPending(holds)) return resume(frame, holds, i);
       }
       return otherwise(frame);
     };
