@@ -61,7 +61,7 @@ export function putWithViews(ddl: DdlContext, relation: Table | View): void {
   });
 }
 
-/** The same for bodies in the standard's syntax. The target of a change has no alias list, so it may fail with 0A000. */
+/** The same for bodies in the standard's syntax. The target of a change has no alias list. Fails with 0A000. */
 function adaptRoutines(ddl: DdlContext, before: Catalog, old: Table | View, relation: Table | View): void {
   const meaningOf = (texts: readonly BodyText[]): string =>
     JSON.stringify(texts.map(({ isValid, dependencies }) => isValid && dependencies));

@@ -1,6 +1,6 @@
 /**
- * The stored rows behind the rows of a cursor, for WHERE CURRENT OF. The cursor's query selects the `ctid` of its tables
- * in additional columns, which the client does not see.
+ * The stored rows behind the rows of a cursor, for WHERE CURRENT OF. The cursor's query selects the `ctid` of its
+ * tables in additional columns, which the client does not see.
  */
 import type { Node, RangeVar } from "@pgsql/types";
 import { andThen } from "../maybe-promise.ts";
