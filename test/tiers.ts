@@ -91,7 +91,7 @@ const slow: readonly string[] = [
   "src/sql/schema-change/{alter-table-online,online-change}.test.ts",
   "src/sql/session/{batched-reads,catalog-leases,complex-statements,index-types,isolation,leased-scripts}.test.ts",
   "src/sql/session/{long-keys,rare-cases,read-committed,statements,table-locks}.test.ts",
-  "src/sql/session/{activity,domains}.test.ts",
+  "src/sql/session/{activity,domains,privileges}.test.ts",
   "src/sql/session/{collation-paths,exclusion-constraints,gin-indexes}.test.ts",
   "src/sql/session/{partitions,temporary-tables}.test.ts",
   "src/sql/utility/copy-{binary,database}.test.ts",

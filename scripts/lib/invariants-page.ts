@@ -157,6 +157,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/execution/cluster-activity.ts": ["src/sql/session/activity.test.ts", "test/e2e/sql/sql-activity.test.ts"],
   "sql/services/statement-statistics.ts": ["src/sql/session/activity.test.ts"],
   "sql/ddl/domains.ts": ["src/sql/session/domains.test.ts"],
+  "sql/ddl/drop-objects.ts": ["src/sql/session/domains.test.ts", "src/sql/session/statements.test.ts"],
   "sql/ddl/partitions": ["src/sql/session/partitions.test.ts"],
   "sql/ddl/privileges": ["src/server/sql-roles.test.ts", "src/sql/session/statements.test.ts"],
   "sql/functions/gin": ["src/sql/session/gin-indexes.test.ts"],

@@ -2,6 +2,8 @@
  * Drops objects of any kind together with their dependents.
  * Source  PostgreSQL 15, findDependentObjects() and reportDependentObjects() in src/backend/catalog/dependency.c, for
  *         the rules, the order and the messages.
+ *
+ * drop/no-dangling. No object remains that depends on a dropped one: it is dropped too, or the statement fails.
  */
 import type { CatalogObject, Oid, Table } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";

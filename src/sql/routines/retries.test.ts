@@ -97,3 +97,15 @@ test("routines/snapshots: only a volatile function sees what is committed while 
   await other.run("commit");
   expect(await server.until(running)).toEqual(["0|10|0"]);
 });
+
+test("routines/lazy-savepoint: EXCEPTION undoes the writes of its block and of the blocks in it, and no others", async () => {
+  const client = await new MemoryServer().connect();
+  await client.run(`create table log (n int); do $$ begin
+    insert into log values (1);
+    begin
+      begin insert into log values (2); exception when others then null; end;
+      perform 1 / 0;
+    exception when division_by_zero then insert into log values (3);
+    end; end $$`);
+  expect(await client.run("select n from log order by n")).toEqual(["1\n3"]);
+});

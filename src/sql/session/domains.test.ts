@@ -24,3 +24,13 @@ test("domain/validated-under-lock: a new constraint waits for the writers of a c
   await a.run("commit");
   expect((await b.run(constrain)).join()).toMatch(/^23514 /);
 });
+
+test("drop/no-dangling: a domain is dropped only together with the columns of its type", async () => {
+  const { a } = await setUp();
+  expect((await a.run("drop domain amount")).join()).toMatch(/^2BP01 /);
+  expect(await a.run("drop domain amount cascade; insert into t values (1); table t")).toEqual([
+    "DROP DOMAIN",
+    "INSERT 0 1",
+    "1",
+  ]);
+});

@@ -177,6 +177,15 @@ describe("a search through a GIN index finds the rows of a full scan", () => {
   });
 });
 
+it("index/one-entry-per-row: an update removes the entries of the terms that the row has lost", async () => {
+  const session = await new MemoryServer().connect();
+  await run(session, "create table t (id int primary key, a int[]); create index on t using gin (a)");
+  await run(session, "insert into t values (1, '{1,2}')");
+  for (const terms of ["{2,3}", "{1,2}"]) await run(session, `update t set a = '${terms}'`);
+  expect(await run(session, "select id from t where a @> '{1}'")).toBe("1");
+  expect(await run(session, "explain analyze select id from t where a @> '{3}'")).not.toContain("Rows Removed");
+});
+
 describe("at SERIALIZABLE (gin/skips-are-read)", () => {
   it.each([
     ["a new row", "insert into t values (0, '{1,2}')"],

@@ -1,0 +1,39 @@
+/** What a role cannot see. `privileges.slt` and `row-security.slt` in `test/sql/statements/` have the rest. */
+import { expect, test } from "vitest";
+import { MemoryServer } from "./testing/memory-server.ts";
+
+/** The role may read `id` and `n`. The policy hides row 2. */
+async function setUp() {
+  const session = await new MemoryServer().connect();
+  await session.run(`
+    create table t (id int primary key, n int, secret text); insert into t values (1, 1, 'a'), (2, 0, 'b');
+    create role clerk; grant select (id, n) on t to clerk;
+    alter table t enable row level security; create policy own on t using (id in (select 1))`);
+  expect(await session.run("set role clerk; select id from t")).toEqual(["SET", "1"]);
+  return session;
+}
+
+test("privileges/guarded-columns: a column without the privilege is not even a condition", async () => {
+  const session = await setUp();
+  for (const sql of ["select secret from t", "select id from t where secret = 'a'", "select t from t"])
+    expect((await session.run(sql)).join(), sql).toMatch(/^42501 /);
+});
+
+test("barrier/leakproof-only: a condition that can fail does not see a hidden row", async () => {
+  const session = await setUp();
+  expect(await session.run("select id from t where 1 / n = 1")).toEqual(["1"]);
+});
+
+test("row-security/default-deny: without a policy no row is visible", async () => {
+  const session = await setUp();
+  await session.run("reset role; drop policy own on t; set role clerk");
+  expect(await session.run("select count(*) from t")).toEqual(["0"]);
+});
+
+test("authority/in-plan-key: a role does not get the plan of another", async () => {
+  const session = await setUp();
+  await session.run("reset role; prepare q as select count(*) from t");
+  for (let i = 0; i < 2; i++) expect(await session.run("execute q")).toEqual(["2"]);
+  await session.run("set role clerk");
+  expect(await session.run("execute q")).toEqual(["1"]);
+});
