@@ -87,7 +87,7 @@ const slow: readonly string[] = [
   "src/sql/query/loops/{loops,loops-differential}.test.ts",
   "src/sql/query/plan/rewrites.test.ts",
   "src/sql/query/run/{merge-join,spilling}.test.ts",
-  "src/sql/routines/{bad-input,retries}.test.ts",
+  "src/sql/routines/{bad-input,index-keys,retries}.test.ts",
   "src/sql/schema-change/{alter-table-online,online-change}.test.ts",
   "src/sql/session/{batched-reads,catalog-leases,complex-statements,index-types,isolation,leased-scripts}.test.ts",
   "src/sql/session/{long-keys,rare-cases,read-committed,statements,table-locks}.test.ts",

@@ -3,11 +3,12 @@
  * over random tables, which here go through sessions, transactions and tablets. Those of TLP and NoREC are among them.
  * Random programs change rows and schemas.
  *
- * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
+ * `ALTHING_LONG=1` runs many seeds, and each file in every variant. `SQL_SEED=17` runs one.
  */
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { crc32 } from "node:zlib";
 import pg from "pg";
 import postgres from "postgres";
 import { describe, expect, test } from "vitest";
@@ -25,7 +26,8 @@ import { startup, TestPort } from "./testing/raw-client.ts";
 const folder = join(import.meta.dirname, "../../../test/sql");
 const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".slt"));
 const only = process.env["SQL_SEED"];
-const seedCount = process.env["ALTHING_LONG"] === "1" ? 200 : 3;
+const isLong = process.env["ALTHING_LONG"] === "1";
+const seedCount = isLong ? 200 : 3;
 const seeds = only !== undefined ? [Number(only)] : Array.from({ length: seedCount }, (_, i) => 1_001 + i);
 const QUERIES_EACH = 20;
 const CONDITIONS_EACH = 8;
@@ -76,8 +78,19 @@ async function play(client: TextClient, name: string, usesFlush = false): Promis
   expect(await runLogicTest(name, readFileSync(join(folder, name), "utf8"), run)).toBe("");
 }
 
-describe.each(["Query", "Flush"])("with %s", (message) => {
-  test.each(files)("%s", async (name) => {
+const variants = ["Query", "Flush", "chunks", "threads"] as const;
+
+/**
+ * A file of queries runs in every variant. A file of statements runs in one, which its name selects, because
+ * `statements.test.ts` and `leased-scripts.test.ts` already run it three times.
+ */
+function filesOf(variant: (typeof variants)[number]): readonly string[] {
+  const selected = (name: string): string | undefined => variants[crc32(name) % variants.length];
+  return files.filter((name) => isLong || !name.startsWith("statements") || selected(name) === variant);
+}
+
+describe.each(["Query", "Flush"] as const)("with %s", (message) => {
+  test.each(filesOf(message))("%s", async (name) => {
     await using port = new TestPort({}, {}, message === "Query" ? "short" : undefined);
     await using client = await connect(port);
     await play(client, name, message === "Flush");
@@ -86,9 +99,7 @@ describe.each(["Query", "Flush"])("with %s", (message) => {
 
 describe("with values stored out of line, in chunks of a few bytes", () => {
   // This script has thousands of rows.
-  const isTooLong = (name: string): boolean =>
-    name.endsWith("deferrable-keys.slt") && process.env["ALTHING_LONG"] !== "1";
-  test.each(files.filter((name) => !isTooLong(name)))("%s", async (name) => {
+  test.each(filesOf("chunks").filter((name) => isLong || !name.endsWith("deferrable-keys.slt")))("%s", async (name) => {
     await using port = new TestPort({}, withChunksOf(12));
     await using client = await connect(port);
     await play(client, name);
@@ -96,7 +107,7 @@ describe("with values stored out of line, in chunks of a few bytes", () => {
 });
 
 describe("in query threads", () => {
-  test.each(files)("%s", async (name) => {
+  test.each(filesOf("threads"))("%s", async (name) => {
     await using port = new TestPort({}, {}, "threads");
     await using client = await connect(port);
     await play(client, name);
