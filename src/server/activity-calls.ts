@@ -6,7 +6,7 @@ import { CallService, type NodeCalls } from "../group/peers/node-calls.ts";
 import type { ActivityRequest, AskPeers, PeerResponse } from "../sql/contract/activity.ts";
 import { isSessionOf } from "../sql/session/session-id.ts";
 
-/** activity/partial-results. A call to a disconnected node fails at once, so this is for a suspended one. */
+/** activity/partial-results. A call to a disconnected node fails immediately, so this is for a suspended one. */
 const TIMEOUT_MS = 2_000;
 
 export interface ActivityCallOptions {

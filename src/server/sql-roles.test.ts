@@ -1,4 +1,4 @@
-/** SQL's roles are the cluster's users, and give nobody more permissions of the cluster. On a node in memory. */
+/** SQL's roles are the cluster's users, and grant no further permissions of the cluster. On a node in memory. */
 import { once } from "node:events";
 import type pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

@@ -51,7 +51,7 @@ const TERM_LENGTH_MAX = 64;
 /** The work of building and writing one entry. */
 const ENTRY_WORK = 2_000;
 
-/** The key says everything. */
+/** The value of every entry. Its key has all the data. */
 export const GIN_VALUE: Uint8Array = Uint8Array.of(0);
 
 function startOf(term: string): string {

@@ -80,7 +80,7 @@ export interface RoleDraft {
 export class RoleCatalog implements SqlRoles {
   readonly version: number;
   readonly draft: RoleDraft | undefined;
-  /** The name of a session that is a superuser whatever the store says: that of a guest, or of the node itself. */
+  /** The name of a session that is a superuser regardless of the store: that of a guest, or of the node itself. */
   readonly implicitUser: string | undefined;
   readonly #stored: SqlRoles;
 

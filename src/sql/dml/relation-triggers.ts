@@ -1,5 +1,5 @@
 /**
- * The triggers of one table or view, planned for one statement. BEFORE and INSTEAD OF triggers fire at once. AFTER
+ * The triggers of one table or view, planned for one statement. BEFORE and INSTEAD OF triggers fire immediately. AFTER
  * triggers are queued in `trigger-events.ts`.
  * Source  PostgreSQL 15, chapter 39 of its documentation.
  *

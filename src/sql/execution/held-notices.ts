@@ -19,7 +19,7 @@ const NOTICE_BYTES = 150;
 const bytesOf = ({ message, detail = "", hint = "", where = "" }: SqlNotice): number =>
   NOTICE_BYTES + message.length + detail.length + hint.length + where.length;
 
-/** Other statements send their notices at once, so that a long function or DO can report its progress. */
+/** Other statements send their notices immediately, so that a long function or DO can report its progress. */
 const mayChangeOrLock = (node: Node): boolean =>
   "SelectStmt" in node ? (node.SelectStmt.lockingClause ?? node.SelectStmt.withClause) !== undefined : isChange(node);
 
