@@ -185,7 +185,7 @@ const isReferenced = (ddl: DdlContext, table: Table, { oid }: Index): boolean =>
   );
 
 /** Fails with 42704, as PostgreSQL does for a type without a btree operator class. */
-export function checkIndexable(ddl: DdlContext, type: number): void {
+function checkIndexable(ddl: DdlContext, type: number): void {
   const found = ddl.change.catalog.types.byOid(type);
   if (found?.isComparable !== false) return;
   throw ddl.error("42704", `data type ${found.sqlName} has no default operator class for access method "btree"`);

@@ -26,7 +26,7 @@ export function relationNoun(relation: Table | View | Sequence): string {
   return relation.kind === "table" && relation.materialized !== undefined ? "materialized view" : relation.kind;
 }
 
-export const describeRelation = (relation: Table | View | Sequence, context: PlanContext): string =>
+const describeRelation = (relation: Table | View | Sequence, context: PlanContext): string =>
   `${relationNoun(relation)} ${visibleName(context, relation)}`;
 
 export const schemaKind: ObjectKind<Schema> = {

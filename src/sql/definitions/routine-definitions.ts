@@ -6,7 +6,7 @@ import { visibleRoutines } from "../query/bind/routine-resolution.ts";
 import { fullName, type NameContext, typeName } from "./sql-names.ts";
 
 /** Whether the search path finds the routine by its name and input types. */
-export function isRoutineVisible(context: NameContext, routine: Routine): boolean {
+function isRoutineVisible(context: NameContext, routine: Routine): boolean {
   const key = inputTypesOf(routine).join();
   return visibleRoutines(context, [routine.name]).find((it) => inputTypesOf(it).join() === key)?.oid === routine.oid;
 }

@@ -57,7 +57,7 @@ const includedText = (table: Table, { included }: Index): string =>
 const columnNames = (table: Table, numbers: readonly number[]): string =>
   namesOfColumns(table, numbers).map(quoteIdentifier).join(", ");
 
-export const parameterList = (parameters: StorageParameters): string =>
+const parameterList = (parameters: StorageParameters): string =>
   Object.entries(parameters)
     .map(
       ([name, value]) => `${quoteIdentifier(name)}=${quoteIdentifier(value) === value ? value : stringLiteral(value)}`,

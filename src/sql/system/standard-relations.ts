@@ -23,7 +23,7 @@ import { relationsOfKind } from "./view-rows.ts";
 import { accepts } from "./view-updatability.ts";
 
 /** `table_catalog`, `table_schema` and `table_name`, for a row of `pg_class`. */
-export const tableColumns = (rows: CatalogRows, relation: SystemRow | undefined, prefix = "table"): SystemRow => ({
+const tableColumns = (rows: CatalogRows, relation: SystemRow | undefined, prefix = "table"): SystemRow => ({
   relid: relation?.["oid"],
   [`${prefix}_catalog`]: databaseName,
   [`${prefix}_schema`]: schemaName(rows, relation?.["relnamespace"]),

@@ -94,10 +94,7 @@ function supportOf(prefix: string): SystemRow {
 }
 
 /** `own`: at least `typnamespace` and `typowner`. */
-export function typeRow(
-  type: Described & Pick<SqlType, "oid" | "arrayOid" | "isPreferred">,
-  own: SystemRow,
-): SystemRow {
+function typeRow(type: Described & Pick<SqlType, "oid" | "arrayOid" | "isPreferred">, own: SystemRow): SystemRow {
   const { length, isByValue, align, storage, collation } = layoutOf(type);
   return {
     oid: type.oid,

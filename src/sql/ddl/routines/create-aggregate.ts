@@ -26,10 +26,10 @@ const optimizations = /^(combinefunc|(de)?serialfunc|m\w+|sspace|sortop|finalfun
 const known = /^(sfunc1?|stype1?|finalfunc(_extra)?|initcond1?|basetype|parallel)$/;
 
 /** The value of an option such as `sfunc = public.f`, which the parser reads as a type name. */
-export const namesOfOption = (arg: Node | undefined): readonly string[] =>
+const namesOfOption = (arg: Node | undefined): readonly string[] =>
   namesOf(as(arg, "TypeName")?.names ?? as(arg, "List")?.items ?? (arg === undefined ? [] : [arg]));
 
-export const typeOfOption = (ddl: DdlContext, { arg }: DefElem): SqlType =>
+const typeOfOption = (ddl: DdlContext, { arg }: DefElem): SqlType =>
   signatureType(ddl.binding(), as(arg, "TypeName") ?? { names: arg === undefined ? [] : [arg] });
 
 export function createAggregate(ddl: DdlContext, statement: DefineStmt): string {
@@ -130,7 +130,7 @@ export interface FoundSupport {
 }
 
 /** The function that takes exactly these types, or accepts them through polymorphic parameters. Fails with 42883. */
-export function findSupport(ddl: DdlContext, names: readonly string[], types: readonly SqlType[]): FoundSupport {
+function findSupport(ddl: DdlContext, names: readonly string[], types: readonly SqlType[]): FoundSupport {
   const binding = ddl.binding();
   const name = names.at(-1) ?? "";
   const accepts = (oid: number, i: number): boolean =>

@@ -110,7 +110,7 @@ function hasAllLexemes(a: TsQuery, b: TsQuery): boolean {
 }
 
 /** The part of a query that an index can search for. undefined: none. */
-export function withoutNegations(node: QueryNode): QueryNode | undefined {
+function withoutNegations(node: QueryNode): QueryNode | undefined {
   if (node.type === "lexeme") return node;
   if (node.type === "not") return undefined;
   const [left, right] = [withoutNegations(node.left), withoutNegations(node.right)];

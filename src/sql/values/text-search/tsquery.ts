@@ -24,7 +24,7 @@ import {
 const OPERAND = 1;
 const OPERATOR = 2;
 /** By their codes, which begin at 1. */
-export const OPERATOR_TYPES = ["not", "and", "or", "phrase"] as const;
+const OPERATOR_TYPES = ["not", "and", "or", "phrase"] as const;
 
 function write(out: ByteWriter, { root }: TsQuery): void {
   putUnsigned(out, root?.count ?? 0, 4);
