@@ -14,6 +14,7 @@ import { readSteps } from "../values/long-input.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import { PendingInput } from "./pending-input.ts";
 
 const SIGNATURE = Uint8Array.from("PGCOPY\n\xff\r\n\0", (character) => character.charCodeAt(0));
 /** Without flags and without an extension. */
@@ -106,13 +107,7 @@ export function binaryCopyIn(session: SessionContext, loader: TableLoader): Copy
   const { columns, types, table } = loader;
   const parser = new BinaryParser(columns.length);
   let line = 0;
-  let heldBytes = 0;
-  const charge = (bytes: number): void => {
-    session.budget.release(heldBytes);
-    heldBytes = 0;
-    session.budget.hold(bytes);
-    heldBytes = bytes;
-  };
+  const pending = new PendingInput(session.budget);
   const whereOf = (row: number): string => `COPY ${table.name}, line ${row + 1}`;
   const located = (error: unknown, where: string): unknown =>
     error instanceof SqlError ? error.with({ where }) : error;
@@ -145,7 +140,7 @@ export function binaryCopyIn(session: SessionContext, loader: TableLoader): Copy
     const first = line;
     line += rows.length;
     await loader.add(rows, (row) => whereOf(first + row));
-    charge(parser.pendingBytes);
+    pending.charge(parser.pendingBytes);
   };
   return {
     type: "copy-in",
@@ -157,14 +152,14 @@ export function binaryCopyIn(session: SessionContext, loader: TableLoader): Copy
       }),
     finish: async () =>
       session.guarded(async () => {
-        charge(0);
+        pending.charge(0);
         if (parser.truncated !== undefined) throw located(invalid(parser.truncated), whereOf(line));
         const count = await loader.finish();
         session.block?.countChanges(table.rows.storage, count, count);
         return `COPY ${count}`;
       }),
     fail: async (message) => {
-      charge(0);
+      pending.charge(0);
       return await session.guarded(() => Promise.reject(new SqlError("57014", `COPY from stdin failed: ${message}`)));
     },
   };

@@ -31,6 +31,7 @@ import { binaryCopyIn, binaryCopyOut } from "./copy-binary.ts";
 import type { CopyFormat } from "./copy-fields.ts";
 import { CopyParser, formatLine, linePieces } from "./copy-format.ts";
 import { CopyLines } from "./copy-lines.ts";
+import { PendingInput } from "./pending-input.ts";
 import { Utf8Decoder } from "./utf8-decoder.ts";
 
 /** A few hundred lines. The node runs other work between chunks, however much the client sends in one message. */
@@ -68,14 +69,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
   const parser = new CopyParser(format, names, types);
   const decoder = new Utf8Decoder();
   const whereOf = (line: number): string => `COPY ${loader.table.name}, line ${line + 1}`;
-  /** The size of the incomplete line, which stays in memory until the client sends more. */
-  let heldBytes = 0;
-  const charge = (bytes: number): void => {
-    session.budget.release(heldBytes);
-    heldBytes = 0;
-    session.budget.hold(bytes);
-    heldBytes = bytes;
-  };
+  const pending = new PendingInput(session.budget);
   /** `bytes` is undefined at the end of the input. */
   const add = async (bytes: Uint8Array | undefined): Promise<void> => {
     const { environment } = session;
@@ -83,7 +77,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
     let lines: ReturnType<CopyParser["push"]>;
     try {
       text = decoder.push(bytes);
-      charge(0);
+      pending.charge(0);
       lines = parser.push(text, bytes === undefined);
     } catch (error) {
       if (!(error instanceof SqlError)) throw error;
@@ -102,7 +96,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
     const long: SqlValue[] = [];
     for (const [i, field] of lines[0]?.length === columns.length ? lines[0].entries() : []) {
       if (!(field instanceof LongInput)) continue;
-      charge(heldBytes + field.bytes);
+      pending.charge(pending.bytes + field.bytes);
       const steps = field.finish(columns[i]?.typmod ?? -1, environment, PIECE_LENGTH);
       long[i] = await runSteps(steps, { environment, check: () => session.check() }).catch((error: unknown) => {
         throw whereIn(error, 0, i, "");
@@ -125,7 +119,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
       });
     });
     await loader.add(rows, (r) => whereOf(first + r));
-    charge(parser.pendingBytes);
+    pending.charge(parser.pendingBytes);
   };
   const lines = CopyLines.supports(format, loader) ? new CopyLines(format, loader) : undefined;
   const write = async (bytes: Uint8Array): Promise<void> => {
@@ -157,7 +151,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
         return `COPY ${count}`;
       }),
     fail: async (message) => {
-      charge(0);
+      pending.charge(0);
       return await session.guarded(() => Promise.reject(new SqlError("57014", `COPY from stdin failed: ${message}`)));
     },
   };
