@@ -123,6 +123,7 @@ const kindsByType: Readonly<Record<string, Kinds>> = {
     millions: () => new SqlArray([5_000_000]),
     square: () => new SqlArray([40_000, 40_000]),
   },
+  "aclitem[]": { small: () => new SqlArray([]), many: () => new SqlArray(filled(MANY / 10, () => "=arwd/althing")) },
   "float8[]": { small: () => new SqlArray([0.5]), many: () => new SqlArray(filled(MANY, (i) => i / MANY)) },
   "text[]": {
     small: () => new SqlArray(["a"]),
