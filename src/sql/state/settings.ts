@@ -89,6 +89,10 @@ const definitions: readonly Definition[] = [
     "Whether scans, joins and aggregates run as generated code. auto: for large tables.",
   ),
   define("application_name", text, "", "The application name that the client reports.", reported),
+  // Job queues read these three to schedule their maintenance.
+  define("autovacuum_naptime", integer(1, INT_MAX, "ms"), "60000", undefined, fixed),
+  define("autovacuum_vacuum_scale_factor", realFrom(0), "0.2", undefined, fixed),
+  define("autovacuum_vacuum_threshold", integer(0, INT_MAX), "50", undefined, fixed),
   define("bytea_output", choice("hex", "escape"), "hex", "How bytea is written."),
   define("check_function_bodies", boolean, "on"),
   ...["extra_errors", "extra_warnings"].map((name) => define(`plpgsql.${name}`, { type: "text" }, "none")),

@@ -1,5 +1,6 @@
 /** `pg_class`, `pg_attribute`, `pg_attrdef`, `pg_sequence` and `pg_rewrite`. */
 
+import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { oidOfCollation } from "../catalog/collations.ts";
 import { partitionsOf } from "../catalog/partitions.ts";
@@ -27,7 +28,7 @@ import { ObjectRows } from "./row-cache.ts";
 import { pagesOf, tuplesOf } from "./statistics-rows.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
 import { typeOfColumn } from "./system-table.ts";
-import { layoutOf, objectsOf } from "./type-rows.ts";
+import { layoutOf, objectsOf, typeRow } from "./type-rows.ts";
 
 export const optionsOf = (parameters: StorageParameters | undefined): readonly string[] | undefined => {
   const list = Object.entries(parameters ?? {}).map(([name, value]) => `${name}=${value}`);
@@ -129,11 +130,24 @@ function* classRows(catalog: Catalog): Iterable<SystemRow> {
 const SHARED =
   /^pg_(authid|auth_members|database|db_role_setting|parameter_acl|replication_origin|sh\w+|subscription|tablespace)$/;
 
+/** PostgreSQL's row types of system relations also start here, except for a few with fixed OIDs. */
+const FIRST_ROW_TYPE = 10_000;
+
+/** Introspection tools expect a type for every relation. No value has one of these types. */
+function systemRowType({ oid, relname, relnamespace, reltype }: SystemRow): SystemRow {
+  const type = { name: "", schema: "", kind: "composite", category: "C", length: -1, element: undefined } as const;
+  return typeRow(
+    { ...type, oid: 0, arrayOid: 0, isPreferred: false },
+    { oid: reltype, typname: relname, typnamespace: relnamespace, typowner: BOOTSTRAP_USER, typrelid: oid },
+  );
+}
+
 function* systemClassRows(): Iterable<SystemRow> {
-  for (const relation of systemRelations()) {
+  for (const [i, relation] of [...systemRelations()].entries()) {
     const { oid, name, kind } = relation;
     const schema = relation.schema === "pg_catalog" ? PG_CATALOG : INFORMATION_SCHEMA;
     yield classRow({ oid, name, schema, owner: "" }, kind === "table" ? "r" : "v", columnsOf(relation).length, {
+      reltype: builtins("types").byName.get(name)?.[0]?.oid ?? FIRST_ROW_TYPE + i,
       relowner: BOOTSTRAP_USER,
       relam: kind === "table" ? HEAP : 0,
       relisshared: kind === "table" && SHARED.test(name),
@@ -306,7 +320,11 @@ function* ruleRows(catalog: Catalog): Iterable<SystemRow> {
 }
 
 export const classPart: SystemPart = {
-  builtinRows: { pg_class: systemClassRows, pg_attribute: systemAttributeRows },
+  builtinRows: {
+    pg_class: systemClassRows,
+    pg_type: (input) => input.of("pg_class").map(systemRowType),
+    pg_attribute: systemAttributeRows,
+  },
   rows: {
     pg_class: classRows,
     pg_attribute: attributeRows,
