@@ -11,7 +11,7 @@ await sql(`
   create table signups (id int primary key);
   create function greet() returns trigger language plpgsql as $$
   begin
-    perform graphile_worker.add_job('greet', json_build_object('id', new.id), queue_name := 'q' || new.id % 2);
+    perform graphile_worker.add_job('greet', json_build_object('id', new.id), queue_name := 'q' || new.id);
     return null;
   end $$;
   create trigger greet after insert on signups for each row execute function greet()`);

@@ -28,7 +28,7 @@ await first.sequelize.close();
 await killNode();
 
 const { sequelize, Customer, Order } = open(["new", "paid", "shipped"]);
-await sequelize.sync({ alter: true });
+await Order.sync({ alter: true });
 await Order.update({ state: "shipped" }, { where: { total: { [Op.gt]: 6 } } });
 const found = await Customer.findOne({ where: { "profile.city": "Oslo" }, include: Order, order: [[Order, "total"]] });
 assert.deepEqual(found.channels, ann.channels);
@@ -46,5 +46,5 @@ const { state } = await sequelize.getQueryInterface().describeTable("orders");
 assert.deepEqual([state.special, state.defaultValue], [["new", "paid", "shipped"], "new"]);
 await found.destroy();
 assert.equal(await Order.count(), 0);
-await sequelize.drop();
+await sequelize.drop({});
 process.exit(0);

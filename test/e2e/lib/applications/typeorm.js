@@ -42,7 +42,7 @@ await source.transaction(async (manager) => {
 const [{ members }] = await source.manager.find("team", {
   where: { name: "core" },
   relations: { members: true },
-  order: { members: { role: "ASC" } },
+  order: { members: { age: "ASC" } },
 });
 assert.deepEqual(
   members.map(({ role, tags }) => [role, tags]),
