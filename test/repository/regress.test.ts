@@ -52,6 +52,11 @@ describe("verdictOf()", () => {
   ])("returns %s (case %#)", (verdict, althing, postgres) => {
     expect(verdictOf("select a from t", { althing, postgres, reference: postgres })).toBe(verdict);
   });
+
+  it("does not count an error as agreement if PostgreSQL alone has none", () => {
+    const outcome = { althing: error("42P01"), postgres: error("42P01"), reference: rows([]) };
+    expect(verdictOf("select a from t", outcome)).toBe("follow-on");
+  });
 });
 
 it("knownDifferences() accepts only statements that have a reason", () => {
