@@ -94,7 +94,10 @@ function supportOf(prefix: string): SystemRow {
 }
 
 /** `own`: at least `typnamespace` and `typowner`. */
-function typeRow(type: Described & Pick<SqlType, "oid" | "arrayOid" | "isPreferred">, own: SystemRow): SystemRow {
+export function typeRow(
+  type: Described & Pick<SqlType, "oid" | "arrayOid" | "isPreferred">,
+  own: SystemRow,
+): SystemRow {
   const { length, isByValue, align, storage, collation } = layoutOf(type);
   return {
     oid: type.oid,
