@@ -4,11 +4,11 @@
  *         transformGroupClause().
  */
 import type { Node, SelectStmt } from "@pgsql/types";
-import type { SqlError } from "../../sql-error.ts";
+import { notSupported, type SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
-import { constantOf, keyOf, mapChildren, variableOf } from "../bound/expression.ts";
+import { constantOf, keyOf, mapChildren, variableOf, variablesInAll } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { mapTree } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
@@ -161,7 +161,10 @@ class GroupedScope implements Grouping {
   readonly over = (input: QueryNode): QueryNode => {
     const { aggregates } = this.#scope;
     // The fraction of `percentile_cont` must be the same for the whole group.
-    for (const { directArgs } of aggregates) for (const arg of directArgs) this.map(arg);
+    const direct = variablesInAll(aggregates.flatMap(({ directArgs }) => directArgs.map(this.map)));
+    // The executor computes it from the group's first row, in which a key outside the grouping set is not null.
+    if (this.#keys.some(({ variable }, i) => direct.has(variable.id) && !this.#sets.every((set) => set.includes(i))))
+      throw notSupported("a direct argument of an aggregate that is not in every grouping set");
     return { type: "aggregate", input, keys: this.#keys, sets: this.#sets, aggregates, setNumber: this.#setNumber };
   };
 
