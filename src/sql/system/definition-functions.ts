@@ -1,6 +1,7 @@
 /** `pg_get_expr`, `pg_get_viewdef`, `pg_get_indexdef` and `pg_get_constraintdef`. `definitions/` prints the text. */
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
+import { systemRelationOf } from "../catalog/system-relations.ts";
 import { expressionText } from "../definitions/expression-text.ts";
 import type { DefinitionOptions } from "../definitions/printer.ts";
 import { viewText } from "../definitions/query-text.ts";
@@ -61,13 +62,17 @@ const overloads = (
   evaluate: SystemFunction["evaluate"],
 ): readonly SystemFunction[] => lists.map((list) => systemFunction(`${name}(${list}) text`, evaluate));
 
+/** pg_dump passes the OID of `pg_type` with the default of a domain. */
+const isMissing = (catalog: Catalog, oid: Oid): boolean =>
+  oid !== 0 && (catalog.objectOf(oid) ?? systemRelationOf(oid)) === undefined;
+
 export const definitionPart: SystemPart = {
   functions: [
     ...overloads(
       "pg_get_expr",
       ["pg_node_tree, oid", "pg_node_tree, oid, bool"],
       ({ execution }, tree: string, oid: Oid, isPretty?: SqlValue) =>
-        oid !== 0 && execution.catalog.objectOf(oid) === undefined ? null : treeText(execution, tree, oid, isPretty),
+        isMissing(execution.catalog, oid) ? null : treeText(execution, tree, oid, isPretty),
     ),
     ...overloads("pg_get_viewdef", ["text", "text, bool"], ({ execution }, name: string, isPretty?: SqlValue) =>
       viewDefinition(execution, oidOfName("regclass", name, execution.environment), isPretty),
