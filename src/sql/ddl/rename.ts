@@ -18,6 +18,7 @@ import type { DdlContext } from "./ddl-context.ts";
 import { rangeOf } from "./drop.ts";
 import { extensionWithType, memberError } from "./extension-members.ts";
 import { changeOwnerOfNamed, commentOnNamed, isRegistered, renameNamed, setSchemaOfNamed } from "./named-objects.ts";
+import { propagateSearchRenames } from "./stored-literals.ts";
 import { mapExpressions, propagateRenames, rewritten } from "./stored-names.ts";
 import { putWithViews } from "./view-columns.ts";
 
@@ -103,6 +104,7 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       const schema = schemaNamed(ddl, subname);
       if (change.catalog.schema(name) !== undefined) throw ddl.error("42P06", `schema "${name}" already exists`);
       change.put({ ...schema, name });
+      propagateSearchRenames(ddl, before);
       propagateRenames(ddl, before);
       return tag;
     }

@@ -7,7 +7,7 @@
 import type { Node } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import { isDomain, mapDomainExpressions } from "../catalog/domains.ts";
-import type { Column, Oid, StoredExpression, Table } from "../catalog/relation.ts";
+import type { Column, Oid, SearchObject, StoredExpression, Table } from "../catalog/relation.ts";
 import { ownSearchObjects } from "../catalog/text-search.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { planQuery } from "../query/plan-query.ts";
@@ -75,6 +75,32 @@ function withLiterals(
   });
 }
 
+/** The qualified name, if the literal is a text search configuration or dictionary that is not built in. */
+function searchObjectName(catalog: Catalog, { type, value }: Pick<Literal, "type" | "value">): string | undefined {
+  if (type.name !== "regconfig" && type.name !== "regdictionary") return undefined;
+  const found = ownSearchObjects(catalog).find(({ oid }) => oid === value);
+  return found && [catalog.schemaOf(found.schema)?.name ?? "pg_catalog", found.name].map(quoteIdentifier).join(".");
+}
+
+/** Follows text search objects to their new names. Call it before `propagateRenames`, while the old text binds. */
+export function propagateSearchRenames(ddl: DdlContext, before: Catalog): void {
+  const after = ddl.change.catalog;
+  const isMoved = ({ oid, schema, name }: SearchObject): boolean => {
+    const now = ownSearchObjects(after).find((it) => it.oid === oid);
+    return now?.name !== name || after.schemaOf(now.schema)?.name !== before.schemaOf(schema)?.name;
+  };
+  if (ownSearchObjects(before).some(isMoved)) replaceLiterals(ddl, before, (it) => searchObjectName(after, it));
+}
+
+function replaceLiterals(ddl: DdlContext, before: Catalog, replace: Replace): void {
+  const old: PlanContext = { ...ddl.plan, catalog: before };
+  putChanged(
+    ddl,
+    (stored, table, column) => withLiterals(old, stored, { table, column }, replace),
+    (query) => withLiterals(old, query, {}, replace),
+  );
+}
+
 /** Rewrites date and time literals in explicit form, in the expressions added since `before`. */
 export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   const context = ddl.plan;
@@ -82,9 +108,8 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   const iso = { ...environment, settings: { ...environment.settings, dateStyle: "ISO" as const } };
   const replace: Replace = ({ type, value }) => {
     // The names of text search objects are looked up with the search path of the session.
-    const named =
-      /^reg(config|dictionary)$/.test(type.name) && ownSearchObjects(context.catalog).find(({ oid }) => oid === value);
-    if (typeof named === "object") return [ddl.schemaName(named.schema), named.name].map(quoteIdentifier).join(".");
+    const name = searchObjectName(context.catalog, { type, value });
+    if (name !== undefined) return name;
     const { category, hasStableText } = type.element ?? type;
     return category === "D" || hasStableText === true ? type.textOf(value, iso) : undefined;
   };
@@ -126,7 +151,7 @@ export function propagateLabelRename(
   oid: Oid,
   names: { from: string; to: string },
 ): void {
-  const old: PlanContext = { ...ddl.plan, catalog: before };
+  const { environment } = ddl.plan;
   const replace: Replace = ({ type, value }, text) => {
     if (type.oid === oid) return text === names.from ? names.to : undefined;
     if (isInsideComposite(type, oid) && text.includes(names.from))
@@ -136,11 +161,7 @@ export function propagateLabelRename(
     const labelOf = (item: string): string =>
       item.startsWith('"') ? item.slice(1, -1).replaceAll(/\\(.)/g, "$1") : item;
     const items = /"(?:[^"\\]|\\.)*"|[^{},"]+/g;
-    return type.textOf(value, old.environment).replace(items, (item) => (labelOf(item) === names.from ? quoted : item));
+    return type.textOf(value, environment).replace(items, (item) => (labelOf(item) === names.from ? quoted : item));
   };
-  putChanged(
-    ddl,
-    (stored, table, column) => withLiterals(old, stored, { table, column }, replace),
-    (query) => withLiterals(old, query, {}, replace),
-  );
+  replaceLiterals(ddl, before, replace);
 }

@@ -36,6 +36,14 @@ export function alterableObject<T extends SearchObject>(ddl: DdlContext, object:
   return object;
 }
 
+function move(ddl: DdlContext, object: SearchObject): void {
+  const { kind, name } = object;
+  const schema = ddl.schemaName(object.schema);
+  if (findSearchObject(ddl.change.catalog, kind, { name, schema }, []) !== undefined)
+    throw new SqlError("42710", `${nounOf(kind)} "${name}" already exists in schema "${schema}"`);
+  ddl.change.put(object);
+}
+
 const searchKind = (kind: Kind, catalog: string): ObjectKind<SearchObject> & NamedKind<SearchObject> => ({
   catalog,
   within: (holder) => (isSearchObject(holder) && holder.kind === kind ? [holder] : []),
@@ -49,6 +57,8 @@ const searchKind = (kind: Kind, catalog: string): ObjectKind<SearchObject> & Nam
     return found instanceof SqlError ? found : alterableObject(ddl, found);
   },
   put: (ddl, object) => ddl.change.put(object),
+  rename: (ddl, object, name) => move(ddl, { ...object, name }),
+  setSchema: (ddl, object, schema) => (schema === object.schema ? undefined : move(ddl, { ...object, schema })),
 });
 
 export const configurationKind: ReturnType<typeof searchKind> = searchKind("search-configuration", "pg_ts_config");

@@ -29,6 +29,8 @@ export function collationFor(
   type: SqlType,
   location?: number,
 ): CollationId {
+  const schema = binding.isStored ? undefined : names.at(-2);
+  if (schema !== undefined) binding.at(location, () => binding.authority?.requireUsage(binding.catalog, schema));
   const id = findCollation(binding.catalog, names, binding.searchPath);
   if (id === undefined)
     throw binding.error("42704", `collation "${names.join(".")}" for encoding "UTF8" does not exist`, location);
