@@ -78,6 +78,24 @@ class Generator {
     return characters.toSpliced(at, this.below(3), this.pick("", "%", "_", ".", "x?", "|", " ")).join("");
   }
 
+  #items(start: string, depth: number): string {
+    const steps = this.#list(2, () =>
+      depth > 0 && this.below(4) === 0
+        ? ` ? (${this.#test("@", depth - 1)})`
+        : this.pick(".a", ".a", ".b", "[*]", "[*]", "[0]", ".*", ".**", ".size()"),
+    );
+    return `${start}${steps.join("")}`;
+  }
+
+  /** A predicate of jsonpath. */
+  #test(start: string, depth: number): string {
+    const kind = this.below(depth === 0 ? 4 : 8);
+    const inner = (): string => this.#test(this.pick(start, start, "$"), depth - 1);
+    if (kind < 4) return `${this.#items(start, depth)} ${kind === 0 ? "!=" : "=="} ${this.#node(0)}`;
+    if (kind === 4) return `exists (${this.#items(start, depth)})`;
+    return `${this.pick("", "", "!")}(${inner()} ${this.pick("&&", "||", "||")} ${inner()})`;
+  }
+
   #predicate(): string {
     const [operator, json] = [this.pick("@>", "@>", "&&", "<@", "="), this.pick("doc", "doc", "(doc -> 'a')")];
     return this.pick(
@@ -87,6 +105,8 @@ class Generator {
       `${this.json()} <@ doc`,
       `${TEXT} @@ to_tsquery('simple', '${this.#query(2)}')`,
       `words[1] ${this.pick("like", "ilike", "~", "%", "%>", "=")} '${this.#pattern()}'`,
+      `${json} @@ '${this.pick("lax", "lax", "strict")} ${this.#test("$", 2)}'`,
+      `${json} @? '${this.pick("lax", "lax", "strict")} ${this.#items("$", 1)} ? (${this.#test("@", 1)})'`,
       `doc ? '${this.pick("a", "b", this.word())}'`,
       `doc ${this.pick("?|", "?&")} ${this.words()}`,
       `doc @> any (array[${this.json()}, null, ${this.json()}]::jsonb[])`,
