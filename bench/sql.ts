@@ -20,6 +20,7 @@ import { migrationsPart } from "./lib/sql-migrations.ts";
 import { type PartContext, type PartOptions, rowCountOf, SqlReport } from "./lib/sql-report.ts";
 import { restorePart } from "./lib/sql-restore.ts";
 import { routinesPart } from "./lib/sql-routines.ts";
+import { searchPart } from "./lib/sql-search.ts";
 import { althingName, startAlthing, startPostgres } from "./lib/sql-servers.ts";
 import { orderEntryPart, pgbenchPart, sysbenchPart } from "./lib/sql-short.ts";
 import { startPage } from "./lib/sql-start.ts";
@@ -48,6 +49,7 @@ function partsOf(directory: string, flags: { readonly scale: string; readonly ti
     ["restore", restorePart],
     ["migrations", migrationsPart],
     ["routines", routinesPart],
+    ["search", searchPart],
     [
       "large",
       async (context) => {
@@ -134,7 +136,7 @@ export async function benchSql(args: readonly string[]): Promise<void> {
   };
   for (const { name, part } of selected) {
     const timeoutSeconds =
-      values.timeout ?? (name === "growth" || name === "restore" ? LONG_TIMEOUT_SECONDS : TIMEOUT_SECONDS);
+      values.timeout ?? (["growth", "restore", "search"].includes(name) ? LONG_TIMEOUT_SECONDS : TIMEOUT_SECONDS);
     await runPart(name, part, run, Number(timeoutSeconds));
   }
   const page = headOf(run, args) + run.report.toMarkdown();
