@@ -80,7 +80,7 @@ const slow: readonly string[] = [
   "src/server/tablet-reader-thread.test.ts",
   "src/sim/replicated-group.test.ts",
   "src/sim/checkers/{linearizability-box,linearizability-long,txn-oracle,txn-stores}.test.ts",
-  "src/sql/budget/{budget,every-function}.test.ts",
+  "src/sql/budget/{budget,every-function,hostile-searches}.test.ts",
   "src/sql/dml/{batch-boundaries,large-rows,large-writes,relation-triggers}.test.ts",
   "src/sql/extensions/extensions.test.ts",
   "src/sql/query/differential.test.ts",
