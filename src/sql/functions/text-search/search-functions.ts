@@ -26,10 +26,11 @@ const PARSE_WORK = 1_000;
 
 /** The immutable function whose first argument is a configuration, and the stable one that uses the default. */
 function configured(signature: string, evaluate: Configured): readonly FunctionDefinition[] {
-  const isQuadratic = signature.startsWith("ts_headline");
   const run = (environment: SqlEnvironment, oid: number, ...args: readonly SqlValue[]): SqlValue => {
     const size = sizeOf(args[0]);
-    const work = size * (PARSE_WORK + (isQuadratic ? size : 0));
+    // A headline evaluates its query for each pair of matches, and a word can match every operand.
+    const nodes = args[1] instanceof TsQuery ? (args[1].root?.count ?? 1) : 0;
+    const work = size * (PARSE_WORK + size * Math.ceil(nodes ** 3 / 32));
     return withWork(environment, work, () => evaluate(new Configuration(environment, oid), ...args));
   };
   return [
