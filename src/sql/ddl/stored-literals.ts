@@ -20,7 +20,7 @@ import { partTypesOf } from "../values/domain-type.ts";
 import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { valueUse } from "./stored-expression.ts";
-import { expressionsOf, mapExpressions, putChanged, rewritten } from "./stored-names.ts";
+import { expressionsOf, mapExpressions, putChanged, putChangedPolicies, rewritten } from "./stored-names.ts";
 
 /** Returns a literal's replacement text, or undefined to keep it. */
 type Replace = (literal: Literal, text: string) => string | undefined;
@@ -99,6 +99,7 @@ function replaceLiterals(ddl: DdlContext, before: Catalog, replace: Replace): vo
     (stored, table, column) => withLiterals(old, stored, { table, column }, replace),
     (query) => withLiterals(old, query, {}, replace),
   );
+  putChangedPolicies(ddl, (stored, table) => withLiterals(old, stored, { table }, replace));
 }
 
 /** Rewrites date and time literals in explicit form, in the expressions added since `before`. */
@@ -133,6 +134,9 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
       if (domain !== object) ddl.change.put(domain);
     }
   }
+  putChangedPolicies(ddl, (stored, table) =>
+    before.tableOf(table.oid)?.policies === table.policies ? stored : withLiterals(context, stored, { table }, replace),
+  );
 }
 
 function isInsideComposite(type: SqlType, oid: Oid): boolean {
