@@ -20,7 +20,14 @@ import { partTypesOf } from "../values/domain-type.ts";
 import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { valueUse } from "./stored-expression.ts";
-import { expressionsOf, mapExpressions, putChanged, putChangedPolicies, rewritten } from "./stored-names.ts";
+import {
+  expressionsOf,
+  mapExpressions,
+  putChanged,
+  putChangedPolicies,
+  relationText,
+  rewritten,
+} from "./stored-names.ts";
 
 /** Returns a literal's replacement text, or undefined to keep it. */
 type Replace = (literal: Literal, text: string) => string | undefined;
@@ -29,22 +36,31 @@ type Replace = (literal: Literal, text: string) => string | undefined;
 interface Owner {
   readonly table?: Table;
   readonly column?: Column | undefined;
+  /** The expression may have subqueries, so it is bound as a query on the table. */
+  readonly isPolicy?: boolean;
 }
 
-function bind(context: PlanContext, text: string, node: Node | undefined, { table, column }: Owner): void {
+function bind(context: PlanContext, text: string, node: Node | undefined, { table, column, isPolicy }: Owner): void {
   const select = as(node, "SelectStmt");
   const value = firstTarget(node);
-  if (table === undefined && select !== undefined) planQuery(select, text, context);
-  if (table === undefined || value === undefined) return;
+  const isQuery = table === undefined || isPolicy === true;
+  if (isQuery && select !== undefined) planQuery(select, text, context);
+  if (isQuery || value === undefined) return;
   const use = column === undefined ? ({ clause: "UPDATE" } as const) : valueUse(context, column, "UPDATE");
   planTableExpression(context, table, { node: value, text }, use);
+}
+
+function fromClause(catalog: Catalog, table: Table | undefined): string {
+  const { schema = 0, name = "" } = catalog.tableOf(table?.oid ?? 0) ?? {};
+  return ` from ${relationText(catalog.schemaOf(schema)?.name ?? "", name)}`;
 }
 
 /** Returns the typed literals by location. Empty if the expression cannot be bound with this catalog. */
 function literalsOf(context: PlanContext, stored: StoredExpression, owner: Owner): ReadonlyMap<number, Literal> {
   const literals = new Map<number, Literal>();
   if (!stored.sql.includes("'")) return literals;
-  const text = owner.table === undefined ? stored.sql : `select ${stored.sql}`;
+  const from = owner.isPolicy === true ? fromClause(context.catalog, owner.table) : "";
+  const text = owner.table === undefined ? stored.sql : `select ${stored.sql}${from}`;
   const onLiteral = (literal: Literal): void => {
     if (literal.statement === text) literals.set(literal.location, literal); // skip the literals of views that it reads
   };
@@ -99,7 +115,7 @@ function replaceLiterals(ddl: DdlContext, before: Catalog, replace: Replace): vo
     (stored, table, column) => withLiterals(old, stored, { table, column }, replace),
     (query) => withLiterals(old, query, {}, replace),
   );
-  putChangedPolicies(ddl, (stored, table) => withLiterals(old, stored, { table }, replace));
+  putChangedPolicies(ddl, (stored, table) => withLiterals(old, stored, { table, isPolicy: true }, replace));
 }
 
 /** Rewrites date and time literals in explicit form, in the expressions added since `before`. */
@@ -135,7 +151,9 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
     }
   }
   putChangedPolicies(ddl, (stored, table) =>
-    before.tableOf(table.oid)?.policies === table.policies ? stored : withLiterals(context, stored, { table }, replace),
+    before.tableOf(table.oid)?.policies === table.policies
+      ? stored
+      : withLiterals(context, stored, { table, isPolicy: true }, replace),
   );
 }
 
