@@ -34,6 +34,7 @@ import { sagaMutants } from "./saga.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { sqlMutants } from "./sql.ts";
+import { sqlObjectMutants } from "./sql-objects.ts";
 import { threadMutants } from "./threads.ts";
 import { tlsMutants } from "./tls.ts";
 import { txnMutants } from "./txn.ts";
@@ -77,6 +78,7 @@ export const mutants: readonly Mutant[] = [
   ...fileApiMutants,
   ...s3Mutants,
   ...sqlMutants,
+  ...sqlObjectMutants,
   ...catalogLeaseMutants,
   ...loopMutants,
 ];

@@ -1,0 +1,193 @@
+/** Bugs in privileges, policies, GIN indexes, EXCLUDE, routines, partitions, domains and temporary tables. */
+import type { Mutant } from "./mutant.ts";
+
+const privileges = "src/sql/session/privileges.test.ts";
+const gin = "src/sql/session/gin-indexes.test.ts";
+const exclusion = "src/sql/session/exclusion-constraints.test.ts";
+const retries = "src/sql/routines/retries.test.ts";
+const partitions = "src/sql/session/partitions.test.ts";
+const domains = "src/sql/session/domains.test.ts";
+const temporary = "src/sql/session/temporary-tables.test.ts";
+
+export const sqlObjectMutants: readonly Mutant[] = [
+  {
+    name: "condition-below-policy",
+    engine: "unit",
+    invariant: "barrier/leakproof-only",
+    test: privileges,
+    edits: [
+      {
+        file: "src/sql/query/plan/barriers.ts",
+        find: "return COMPARISONS.test(e.call.name) && e.call.origin?.isOperator === true && childrenOf(e).every(isOperand);",
+        replace: "return true;",
+      },
+    ],
+    why: "an error of the user's condition reveals a hidden row",
+  },
+  {
+    name: "no-policy-admits-all",
+    engine: "unit",
+    invariant: "row-security/default-deny",
+    test: privileges,
+    edits: [
+      {
+        file: "src/sql/query/bind/row-security.ts",
+        find: "condition: constantOf(false, dataType)",
+        replace: "condition: constantOf(true, dataType)",
+      },
+    ],
+    why: "a table without policies shows every row",
+  },
+  {
+    name: "column-privilege-unchecked",
+    engine: "unit",
+    invariant: "privileges/guarded-columns",
+    test: privileges,
+    edits: [
+      {
+        file: "src/sql/query/bind/privileges.ts",
+        find: '!authority.hasOnColumn(relation, relation.columns?.[i], "r")',
+        replace: "false",
+      },
+    ],
+    why: "a privilege on one column opens all of them",
+  },
+  {
+    name: "plan-of-another-role",
+    engine: "unit",
+    invariant: "authority/in-plan-key",
+    test: privileges,
+    edits: [
+      {
+        file: "src/sql/execution/statement-plans.ts",
+        find: "known.authority !== roles.authority.key",
+        replace: "false",
+      },
+    ],
+    why: "after SET ROLE, a prepared statement skips the policies",
+  },
+  {
+    name: "gin-entries-left-behind",
+    engine: "unit",
+    invariant: "index/one-entry-per-row",
+    test: gin,
+    edits: [
+      {
+        file: "src/sql/dml/table-writer.ts",
+        find: "yield* this.#removeEntries(old.values(), execution);",
+        replace: 'yield* this.#removeEntries(old.values().filter(({ index }) => index.method !== "gin"), execution);',
+      },
+    ],
+    why: "an update leaves the entries of a row's former terms",
+  },
+  {
+    name: "exclusion-without-lock",
+    engine: "unit",
+    invariant: "exclusion/no-conflict",
+    test: exclusion,
+    edits: [
+      {
+        file: "src/sql/dml/exclusion-checks.ts",
+        find: "if (isShared) await lockGroups(search, entries);",
+        replace: "",
+      },
+    ],
+    why: "two transactions commit overlapping rows",
+  },
+  {
+    name: "trigger-effects-repeated",
+    engine: "unit",
+    invariant: "routines/effects-once",
+    test: retries,
+    edits: [{ file: "src/sql/execution/nested-effects.ts", find: "block.state = state;", replace: "" }],
+    why: "a retried statement sends the notifications of both attempts",
+  },
+  {
+    name: "exception-keeps-writes",
+    engine: "unit",
+    invariant: "routines/lazy-savepoint",
+    test: retries,
+    edits: [
+      { file: "src/sql/routines/subtransactions.ts", find: "yield* awaited(block.rollBackTo(NAME));", replace: "" },
+    ],
+    why: "the writes of a failed block survive its EXCEPTION handler",
+  },
+  {
+    name: "upper-bound-inclusive",
+    engine: "unit",
+    invariant: "partition/row-in-bounds",
+    test: partitions,
+    edits: [
+      {
+        file: "src/sql/catalog/partitions.ts",
+        find: "(this.#ranges[middle] as RangePartition).to, key) > 0",
+        replace: "(this.#ranges[middle] as RangePartition).to, key) >= 0",
+      },
+    ],
+    why: "a row at a bound goes to the partition below it",
+  },
+  {
+    name: "default-partition-pruned",
+    engine: "unit",
+    invariant: "partition/row-in-bounds",
+    test: partitions,
+    edits: [
+      {
+        file: "src/sql/query/plan/partition-pruning.ts",
+        find: "(!isCovered || map.keyTypes.length > 1)",
+        replace: "map.keyTypes.length > 1",
+      },
+    ],
+    why: "a range scan misses the rows of the default partition",
+  },
+  {
+    name: "drop-ignores-dependents",
+    engine: "unit",
+    invariant: "drop/no-dangling",
+    test: domains,
+    edits: [
+      {
+        file: "src/sql/ddl/drop-objects.ts",
+        find: "stack.push({ object: dependent, cause: object });",
+        replace: "if (silent.has(dependent)) stack.push({ object: dependent, cause: object });",
+      },
+    ],
+    why: "a column outlives its type",
+  },
+  {
+    name: "domain-check-skipped",
+    engine: "unit",
+    invariant: "domain/checked-on-entry",
+    test: domains,
+    edits: [
+      {
+        file: "src/sql/query/bind/domain-checks.ts",
+        find: "!domain.isNotNull && domain.checks.length === 0",
+        replace: "!domain.isNotNull",
+      },
+    ],
+    why: "a domain accepts a value that violates its CHECK",
+  },
+  {
+    name: "domain-validated-beside-writers",
+    engine: "unit",
+    invariant: "domain/validated-under-lock",
+    test: domains,
+    edits: [{ file: "src/sql/ddl/domains.ts", find: "await ddl.change.blockWriters(table.rows);", replace: "" }],
+    why: "a concurrent insert escapes a new constraint of a domain",
+  },
+  {
+    name: "view-searches-temporary-schema",
+    engine: "unit",
+    invariant: "temporary/private",
+    test: temporary,
+    edits: [
+      {
+        file: "src/sql/catalog/temporary-objects.ts",
+        find: "value.filter((name) => name !== TEMPORARY_SCHEMA)",
+        replace: "value",
+      },
+    ],
+    why: "a shared view reads a session's temporary table",
+  },
+];
