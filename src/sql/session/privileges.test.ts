@@ -22,6 +22,17 @@ test("privileges/guarded-columns: a column without the privilege is not even a c
 test("barrier/leakproof-only: a condition that can fail does not see a hidden row", async () => {
   const session = await setUp();
   expect(await session.run("select id from t where 1 / n = 1")).toEqual(["1"]);
+  // A tablet cannot evaluate this policy, so a condition that is pushed down runs before it.
+  await session.run(`reset role; alter table t add list int[]; update t set list = array_fill(1, array[id]);
+    alter policy own on t using (secret = (select 'a') or length(secret) = 99);
+    grant select (list) on t to clerk; set role clerk`);
+  for (const condition of ["1 / n = 1", "array[list, array[1]] = '{{1},{1}}'"])
+    expect(await session.run(`select id from t where id = 2 and ${condition}`), condition).toEqual([""]);
+});
+
+test("EXPLAIN needs the privileges of its statement", async () => {
+  const session = await setUp();
+  expect((await session.run("explain delete from t")).join()).toMatch(/^42501 /);
 });
 
 test("row-security/default-deny: without a policy no row is visible", async () => {
@@ -32,7 +43,8 @@ test("row-security/default-deny: without a policy no row is visible", async () =
 
 test("authority/in-plan-key: a role does not get the plan of another", async () => {
   const session = await setUp();
-  await session.run("reset role; prepare q as select count(*) from t");
+  // With "$user" in it, the search path alone would separate the plans.
+  await session.run("reset role; set search_path = public; prepare q as select count(*) from t");
   for (let i = 0; i < 2; i++) expect(await session.run("execute q")).toEqual(["2"]);
   await session.run("set role clerk");
   expect(await session.run("execute q")).toEqual(["1"]);

@@ -30,8 +30,10 @@ export function isLeakproof(e: Expression): boolean {
     case "is":
     case "is-null":
     case "relabel":
-    case "array":
       return childrenOf(e).every(isLeakproof);
+    case "array":
+      // An array of arrays fails if their dimensions differ.
+      return childrenOf(e).every((child) => child.dataType.category !== "A" && isLeakproof(child));
     case "cast":
       return e.cast.context === "implicit" && WIDENED.test(e.argument.dataType.name) && isWidening(e);
     case "call":
