@@ -324,3 +324,11 @@ export function checkRole(name: string, others: readonly string[], { scope }: Au
     hint: "Create it with CREATE ROLE or `althing user create`. pg_dump omits owners with --no-owner.",
   });
 }
+
+/** Throws 42939 if a schema cannot be created with this name, or renamed to it. */
+export function checkSchemaName(ddl: DdlContext, name: string): void {
+  if (!isSystemSchema(name)) return;
+  throw ddl.error("42939", `unacceptable schema name "${name}"`).with({
+    detail: 'The prefix "pg_" is reserved for system schemas.',
+  });
+}

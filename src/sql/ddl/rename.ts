@@ -14,7 +14,7 @@ import { as, nameOf, namesOf } from "../syntax/node-tag.ts";
 import { renameAttribute } from "./alter-composite.ts";
 import { isSystemColumn } from "./column-definitions.ts";
 import { columnOf } from "./constraints.ts";
-import type { DdlContext } from "./ddl-context.ts";
+import { checkSchemaName, type DdlContext } from "./ddl-context.ts";
 import { rangeOf } from "./drop.ts";
 import { extensionWithType, memberError } from "./extension-members.ts";
 import { changeOwnerOfNamed, commentOnNamed, isRegistered, renameNamed, setSchemaOfNamed } from "./named-objects.ts";
@@ -103,6 +103,7 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
     case "OBJECT_SCHEMA": {
       const schema = schemaNamed(ddl, subname);
       if (change.catalog.schema(name) !== undefined) throw ddl.error("42P06", `schema "${name}" already exists`);
+      checkSchemaName(ddl, name);
       change.put({ ...schema, name });
       propagateSearchRenames(ddl, before);
       propagateRenames(ddl, before);

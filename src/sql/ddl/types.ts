@@ -4,7 +4,7 @@ import type { AlterEnumStmt, CompositeTypeStmt, CreateEnumStmt, CreateSchemaStmt
 import type { UserType } from "../catalog/relation.ts";
 import { notSupported } from "../sql-error.ts";
 import { namesOf, nodesOf } from "../syntax/node-tag.ts";
-import { type DdlContext, isSystemSchema } from "./ddl-context.ts";
+import { checkSchemaName, type DdlContext } from "./ddl-context.ts";
 import { collationOf } from "./storage-options.ts";
 import { propagateLabelRename } from "./stored-literals.ts";
 
@@ -95,11 +95,7 @@ export function createComposite(ddl: DdlContext, { typevar, coldeflist }: Compos
 export function createSchema(ddl: DdlContext, statement: CreateSchemaStmt): string {
   const owner = ddl.owner(statement.authrole);
   const name = statement.schemaname ?? owner;
-  if (isSystemSchema(name)) {
-    throw ddl.error("42939", `unacceptable schema name "${name}"`).with({
-      detail: 'The prefix "pg_" is reserved for system schemas.',
-    });
-  }
+  checkSchemaName(ddl, name);
   if (ddl.change.catalog.schema(name) !== undefined) {
     ddl.skip(statement.if_not_exists, ddl.error("42P06", `schema "${name}" already exists`));
     return "CREATE SCHEMA";
