@@ -13,7 +13,7 @@ import { scanOf } from "./bind/from.ts";
 import type { Clause } from "./bind/scope.ts";
 import { parseStored, tableScope } from "./bind/stored-expressions.ts";
 import type { Expression, Variable } from "./bound/bound-tree.ts";
-import { isVolatile, some, startOf, variableOf, variablesIn } from "./bound/expression.ts";
+import { isVolatile, readsAny, some, startOf, variableOf, variablesIn } from "./bound/expression.ts";
 import { withinSteps } from "./bound/planning-steps.ts";
 import type { PlanContext, RowExpression, TableExpression } from "./query-plan.ts";
 import { rowExpression } from "./row-expressions.ts";
@@ -84,7 +84,7 @@ function bindOverTable(
   const scope = tableScope(table.name, columns);
   scope.clause = clause;
   const bound = binding.binders.expression(binding, scope, node);
-  if (clause === "DEFAULT expressions" && variablesIn(bound).size > 0) {
+  if (clause === "DEFAULT expressions" && readsAny(bound, new Set(columns.map(({ id }) => id)))) {
     throw binding.error("0A000", "cannot use column reference in DEFAULT expression", startOf(bound));
   }
   if (some(bound, ({ type }) => type === "subquery")) {

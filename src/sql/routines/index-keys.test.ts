@@ -23,3 +23,24 @@ describe("the key of an index scan", async () => {
     expect(await session.run(`select id from t where id = 1 or ${guarded}`)).toEqual(["1"]);
   });
 });
+
+test("REINDEX rejects an index that a replaced function may have made stale", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`create table t (id int primary key, n int); create index plain on t (abs(n));
+    create function k(a int) returns int immutable return a; create schema other;
+    create index keyed on t (k(n)); create index partial on t (n) where k(n) > 0`);
+  for (const target of ["index keyed", "index partial", "table t", "schema public", "database althing"])
+    expect((await session.run(`reindex ${target}`)).join(), target).toMatch(/^0A000 cannot reindex index/);
+  for (const target of ["index plain", "schema other"])
+    expect(await session.run(`reindex ${target}`), target).toEqual(["REINDEX"]);
+});
+
+test("a default can call an inlined function that computes a value once", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`create function tenant() returns int stable language sql
+      as $$ select nullif(current_setting('my.tenant', true), '')::int $$;
+    create table t (a int default tenant(), b text default nullif(current_setting('my.tenant', true), ''));
+    insert into t default values; set my.tenant = 7; insert into t default values`);
+  expect(await session.run("select count(*), sum(a), max(b) from t")).toEqual(["2|7|7"]);
+  expect((await session.run("create table u (a int, b int default a)")).join()).toMatch(/^0A000 cannot use column/);
+});

@@ -5,8 +5,10 @@
  */
 
 import type { Node, ReindexStmt, TransactionStmt, VariableSetStmt } from "@pgsql/types";
+import type { Index, Table } from "../catalog/relation.ts";
 import type { StatementDescription } from "../contract/sql-session.ts";
 import { isSystemSchema } from "../ddl/ddl-context.ts";
+import { expressionDependencies } from "../ddl/expression-dependencies.ts";
 import { queueNotification, textColumn, warn } from "../execution/notices.ts";
 import { isPlannable } from "../execution/planned-statement.ts";
 import type { RunOptions, SessionContext } from "../execution/session-context.ts";
@@ -14,6 +16,7 @@ import { missingRelation } from "../execution/statement-setup.ts";
 import { changeSetting, checkOutsideBlock, formatSetting, resetSetting } from "../execution/transaction-settings.ts";
 import { quotedName } from "../functions/quote.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
+import type { PlanContext } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { inMemoryRows, type StatementRun } from "../state/portal.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
@@ -349,16 +352,35 @@ async function setConstraints(
   return "SET CONSTRAINTS";
 }
 
-/** Indexes never need rebuilding, so only checks the name. Rejects an index that CONCURRENTLY left invalid. */
+/** A replaced function may have left stale entries, and REINDEX must not report them as repaired. */
+function checkNoRoutineCalls(context: PlanContext, tables: readonly Table[], only?: Index): void {
+  for (const table of tables) {
+    for (const index of table.indexes.filter(({ oid }) => only === undefined || oid === only.oid)) {
+      const callsRoutine = [index.where, ...index.key.map(({ expression }) => expression)]
+        .flatMap((stored) => (stored === undefined ? [] : expressionDependencies(context, stored, table)))
+        .some(({ oid }) => context.catalog.objectOf(oid)?.kind === "routine");
+      if (!callsRoutine) continue;
+      const message = `cannot reindex index "${index.name}" because it calls a user-defined function`;
+      throw new SqlError("0A000", message, { hint: "No index was rebuilt. Drop the index, and create it again." });
+    }
+  }
+}
+
+/** Rebuilds nothing, and so rejects the indexes that may need it: those with functions, and invalid ones. */
 async function reindex(session: SessionContext, statement: ReindexStmt): Promise<string> {
   const { relation, kind = "REINDEX_OBJECT_INDEX", name = "", params } = statement;
   if (params?.some((it) => as(it, "DefElem")?.defname === "concurrently") === true)
     checkOutsideBlock(session, "REINDEX CONCURRENTLY");
   if (relation === undefined) checkOutsideBlock(session, kind.replace("_OBJECT_", " "));
-  const { catalog, searchPath } = await session.runner.binding("");
+  const { catalog, searchPath, context } = await session.runner.binding("");
   if (kind === "REINDEX_OBJECT_SCHEMA" && catalog.schema(name) === undefined && !isSystemSchema(name))
     throw new SqlError("3F000", `schema "${name}" does not exist`);
-  if (relation === undefined) return "REINDEX";
+  if (relation === undefined) {
+    const isIncluded = ({ schema }: Table): boolean =>
+      kind === "REINDEX_OBJECT_SCHEMA" ? schema === catalog.schema(name)?.oid : kind === "REINDEX_OBJECT_DATABASE";
+    checkNoRoutineCalls(context, catalog.tables().filter(isIncluded));
+    return "REINDEX";
+  }
   const { relname = "", schemaname } = relation;
   const path = schemaname === undefined ? searchPath : [schemaname];
   const index = catalog.index(relname, path)?.index;
@@ -373,5 +395,6 @@ async function reindex(session: SessionContext, statement: ReindexStmt): Promise
   const indexes = found?.kind === "table" ? found.indexes : [index];
   if (indexes.some((it) => it !== undefined && it.state !== "public"))
     throw notSupported("REINDEX of an invalid index");
+  if (table?.kind === "table") checkNoRoutineCalls(context, [table], index);
   return "REINDEX";
 }
