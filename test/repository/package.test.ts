@@ -27,7 +27,8 @@ describe("package.json", () => {
   });
 
   it("packs what it points at and the sources of its source maps, but no tests and no generated pages for developers", () => {
-    const done = spawnSync("npm", ["pack", "--dry-run", "--json", "--ignore-scripts"], { cwd: root, encoding: "utf8" });
+    const options = { cwd: root, encoding: "utf8", maxBuffer: 16 * 2 ** 20 } as const;
+    const done = spawnSync("npm", ["pack", "--dry-run", "--json", "--ignore-scripts"], options);
     // npm's own format; newer versions key the list by package name
     const report = JSON.parse(done.stdout) as Readonly<
       Record<string, { readonly files: readonly { readonly path: string }[] }>

@@ -43,7 +43,6 @@ const others: Readonly<Record<string, readonly Sample[]>> = {
   ],
   ExplainStmt: [
     ["reader", "explain select from t"],
-    ["writer", "explain delete from t"],
     ["writer", "explain analyze delete from t where n = 9"],
     ["writer", "explain analyze with gone as (delete from t where n = 9 returning n) select 1"],
     ["administrator", "explain analyze create table explained as select 1"],

@@ -22,7 +22,7 @@ export function absentObject(
   object: Node,
   isOptional: boolean,
 ): SqlError | undefined {
-  const noun = objectType && nouns[objectType];
+  const noun = objectType === undefined ? undefined : nouns[objectType];
   if (noun === undefined) return undefined;
   const [name, relname, schemaname] = namesOf(as(object, "List")?.items ?? [object]).toReversed();
   if (relname === undefined) return new SqlError("42704", `${noun} "${name}" does not exist`);

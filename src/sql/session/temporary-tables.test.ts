@@ -1,6 +1,7 @@
 /** Temporary tables with several sessions and nodes. `test/sql/statements/temporary-tables.slt` has one session. */
 import { expect, test } from "vitest";
 import { databaseRange, garbageDatabase } from "../catalog/catalog-store.ts";
+import { asShared } from "../catalog/temporary-objects.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import { MemoryServer } from "./testing/memory-server.ts";
 
@@ -22,6 +23,10 @@ test("temporary/private: a shared object neither uses a temporary one nor search
   expect((await session.run("create table u (r t)")).join()).toMatch(/^0A000 /);
   await session.run("create view v as table s; create temp table s (other text)");
   expect(await session.run("table v")).toEqual(["1"]);
+  const oids = { oid: 20_000, rowType: 20_001, rowArrayType: 20_002, schema: 2200 };
+  const view = { ...oids, kind: "view", name: "v", owner: "ann", columns: [], reads: [] } as const;
+  const shared = asShared({ ...view, query: { sql: "TABLE s", searchPath: ["pg_temp", "public"] } });
+  expect(shared).toEqual({ ...view, query: { sql: "TABLE s", searchPath: ["public"] } });
 });
 
 test("temporary/no-dangling: a temporary table disappears with a type that another session drops", async () => {

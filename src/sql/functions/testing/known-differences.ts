@@ -26,6 +26,7 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
   // PostgreSQL reads malformed input up to the first error.
   ({ name, sql, literal }) =>
     (name === "cast(text) xid" && literal.startsWith("22")) ||
+    (name === "cast(text) tid" && literal === "22P02" && /\(,|,\)/.test(sql)) ||
     (name.startsWith("decode") && literal === "22023" && /=[^=']/.test(sql)) ||
     (name.endsWith("[]") && literal === "22P02" && /^\('\[[^=]*(\d[+-]|[+-]\D)/.test(sql)),
   // PostgreSQL computes a variance for avg, which can overflow.
@@ -44,6 +45,8 @@ const differences: readonly ((outcomes: Outcomes) => boolean)[] = [
   ({ name, sql, literal }) => name.startsWith("to_char(interval") && literal === "22007" && /I[DYW]|J/.test(sql),
   // In PostgreSQL the type name has the collation C, in which only ASCII characters are letters.
   ({ name, sql, literal }) => /^!?~(\*?|~\*)\(name/.test(name) && /[^\0-~]|u00e9/.test(sql) && isValue(literal),
+  // PostgreSQL cannot compare the elements of an array of cursor names.
+  ({ sql, expected, literal }) => expected === "42883" && sql.includes("::refcursor[]") && isValue(literal),
   // These are reported as not supported.
   ({ sql, literal }) => literal === "0A000" && /\(\?[a-z]*[be]/.test(sql),
 ];
