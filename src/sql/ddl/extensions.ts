@@ -87,8 +87,10 @@ const missing = (name: string): SqlError => new SqlError("42704", `extension "${
 
 /** ALTER EXTENSION … UPDATE. There is only one version. */
 export function updateExtension(ddl: DdlContext, { extname: name = "", options }: AlterExtensionStmt): string {
-  const version = findExtension(ddl.change.catalog, name)?.version;
-  if (version === undefined) throw missing(name);
+  const extension = findExtension(ddl.change.catalog, name);
+  if (extension === undefined) throw missing(name);
+  ddl.authority.requireOwner(extension, "extension");
+  const { version } = extension;
   const requested = optionsOf(ddl, options).get("new_version") ?? version;
   if (requested !== version) {
     const message = `extension "${name}" has no update path from version "${version}" to version "${requested}"`;

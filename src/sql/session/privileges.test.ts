@@ -35,6 +35,12 @@ test("EXPLAIN needs the privileges of its statement", async () => {
   expect((await session.run("explain delete from t")).join()).toMatch(/^42501 /);
 });
 
+test("only the owner can update an extension", async () => {
+  const session = await setUp();
+  await session.run("reset role; create extension citext; set role clerk");
+  expect(await session.run("alter extension citext update")).toEqual(["42501 must be owner of extension citext"]);
+});
+
 test("row-security/default-deny: without a policy no row is visible", async () => {
   const session = await setUp();
   await session.run("reset role; drop policy own on t; set role clerk");
