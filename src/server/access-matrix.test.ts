@@ -37,6 +37,9 @@ const principals = Object.keys(levelOf) as readonly Name[]; // its keys
 /** The first level that is allowed, and a request: its body, or its path and body. `{}` in a path becomes 999. */
 type Row = Level | readonly [Level, body: object | undefined, path?: string];
 
+/** The key prefix of `sql/catalog/lease-rows.ts`. A node takes a lease whenever statements arrive quickly. */
+const CATALOG_LEASES = "6000000000fffffff0";
+
 const key = utf8("a/key");
 const name = utf8("a/lock");
 const leader = { name, key, rev: 1 };
@@ -344,7 +347,8 @@ async function stateOf(): Promise<readonly string[]> {
     state.push(JSON.stringify(await node.administer(`/v3/${path}`, {}))); // the header has the revision
   const copy = (await node.fetch(node.root, "keyspace/copy")).body ?? expect.unreachable();
   await readKeyspaceCopy(copy, (page) => {
-    for (const row of page) state.push(`${fromUtf8(row.key)} ${hexOf(row.value)}`);
+    for (const row of page)
+      if (!hexOf(row.key).startsWith(CATALOG_LEASES)) state.push(`${fromUtf8(row.key)} ${hexOf(row.value)}`);
   });
   return state;
 }
