@@ -64,7 +64,10 @@ export function planConflict(
   if (arbiters.some(isExclusion))
     throw new SqlError("42809", "ON CONFLICT DO UPDATE not supported with exclusion constraints");
   const update = change.conflict(clause, relation, table);
-  const assign = withPolicyCheck(change.policyCheck(table, "update"), assignments(writer, update.assigned, context));
+  const assign = withPolicyCheck(
+    change.policyCheck(table, "update"),
+    assignments(writer, update.assigned, context, { mayMove: false }),
+  );
   const strength = assignedKeys(writer, update.assigned).length > 0 ? "update" : "no-key-update";
   return async (rows, execution) => {
     const written: SqlRow[] = [];
@@ -88,7 +91,6 @@ export function planConflict(
       if (values === undefined) continue; // rejected by WHERE
       const after = await assign(before, values, execution);
       if (after === undefined) continue;
-      if (site.writer !== writer && (await siteOf(after, execution)) !== site) throw movedByConflict();
       if (site.writer.triggers !== undefined) await checkNotNested(key, stored, "updated", execution);
       await writer.update(key, stored, before, after, execution);
       affected.written(execution.work.lastKey ?? key);
@@ -127,11 +129,6 @@ function conflictSites(
       return site;
     });
 }
-
-const movedByConflict = (): SqlError =>
-  new SqlError("0A000", "invalid ON UPDATE specification", {
-    detail: "The result tuple would appear in a different partition than the original tuple.",
-  });
 
 /** The low 31 bits of `txid_current()`, because applications write `xmax::text::int > 0`. Never 0. */
 const transactionId = ({ environment }: ChangeExecution): number =>

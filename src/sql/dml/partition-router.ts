@@ -7,6 +7,7 @@ import { descendantsOf } from "../catalog/partitions.ts";
 import type { Oid, Table } from "../catalog/relation.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { PlanContext } from "../query/query-plan.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { moveMarkerOf } from "../storage/row-keys.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
@@ -114,8 +115,13 @@ export class PartitionRouter<Writer extends RowWriter> {
     );
   }
 
-  /** A row that moves to another partition also fires the triggers of a DELETE and of an INSERT. */
-  async beforeUpdate(before: SqlRow, after: SqlRow, execution: ChangeExecution): Promise<SqlRow | undefined> {
+  /** A row that moves to another partition also fires the triggers of a DELETE and of an INSERT. Fails with 0A000. */
+  async beforeUpdate(
+    before: SqlRow,
+    after: SqlRow,
+    execution: ChangeExecution,
+    mayMove: boolean,
+  ): Promise<SqlRow | undefined> {
     const leaf = await this.leafOf(before, execution);
     const { writer, toLeaf, fromLeaf } = leaf;
     const { triggers } = writer;
@@ -126,9 +132,17 @@ export class PartitionRouter<Writer extends RowWriter> {
     if (row === undefined) return undefined;
     if ((await this.leafOf(fromLeaf(row), execution)) === leaf)
       return await this.#completed(leaf, writer.complete([...row], execution), execution);
-    return (
-      (await writer.beforeDelete(toLeaf(before), execution)) && (await this.beforeInsert(fromLeaf(row), execution))
-    );
+    if (!mayMove) {
+      throw new SqlError("0A000", "invalid ON UPDATE specification", {
+        detail: "The result tuple would appear in a different partition than the original tuple.",
+      });
+    }
+    if ((await writer.beforeDelete(toLeaf(before), execution)) === undefined) return undefined;
+    const moved = await this.beforeInsert(fromLeaf(row), execution);
+    if (moved !== undefined) return moved;
+    throw notSupported("a BEFORE INSERT trigger that returns NULL for a row that moves to another partition").with({
+      hint: "Delete the row and insert it again, or skip it in a BEFORE UPDATE trigger.",
+    });
   }
 
   beforeDelete(values: SqlRow, execution: ChangeExecution): MaybePromise<SqlRow | undefined> {

@@ -73,6 +73,7 @@ export function assignments(
   writer: TableWriter,
   assigned: readonly Assigned[],
   context: PlanContext,
+  { mayMove }: { readonly mayMove: boolean } = { mayMove: true },
 ): (before: SqlRow, values: SqlRow, execution: ChangeExecution) => MaybePromise<SqlRow | undefined> {
   const { table } = writer;
   const positions = assigned.map(({ column }) => table.columns.findIndex(({ number }) => number === column));
@@ -94,7 +95,7 @@ export function assignments(
   return (before, values, execution) => {
     const after: SqlValue[] = [...before];
     for (let i = 0; i < positions.length; i++) after[positions[i] as number] = values[i] ?? null; // in bounds
-    if (byDefault.length === 0) return writer.beforeUpdate(before, after, execution);
-    return setDefaults(after, execution).then(() => writer.beforeUpdate(before, after, execution));
+    if (byDefault.length === 0) return writer.beforeUpdate(before, after, execution, mayMove);
+    return setDefaults(after, execution).then(() => writer.beforeUpdate(before, after, execution, mayMove));
   };
 }

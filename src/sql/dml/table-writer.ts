@@ -196,8 +196,13 @@ export class TableWriter {
     return this.#completed(this.triggers.beforeRow("INSERT", undefined, values, execution), execution);
   }
 
-  beforeUpdate(before: SqlRow, after: SqlValue[], execution: ChangeExecution): MaybePromise<SqlRow | undefined> {
-    if (this.partitions !== undefined) return this.partitions.beforeUpdate(before, after, execution);
+  beforeUpdate(
+    before: SqlRow,
+    after: SqlValue[],
+    execution: ChangeExecution,
+    mayMove: boolean,
+  ): MaybePromise<SqlRow | undefined> {
+    if (this.partitions !== undefined) return this.partitions.beforeUpdate(before, after, execution, mayMove);
     if (this.triggers === undefined) return this.complete(after, execution);
     return this.#completed(this.triggers.beforeRow("UPDATE", before, after, execution), execution);
   }

@@ -108,3 +108,18 @@ test.each([
     ).toEqual([`${inserted}|0|${inserted}`]);
   },
 );
+
+test("rejects a move whose BEFORE INSERT trigger skips the row, and fires no trigger for a move by ON CONFLICT", async () => {
+  const session = await new MemoryServer().connect();
+  await session.run(`create table t (k int, id int, primary key (k, id)) partition by list (k);
+    create table one partition of t for values in (1);
+    create table two partition of t for values in (2);
+    insert into t values (1, 1);
+    create function skip() returns trigger language plpgsql as $$ begin return null; end $$;
+    create trigger skip before insert on two for each row execute function skip()`);
+  expect((await session.run("update t set k = 2")).join()).toMatch(/^0A000 .*BEFORE INSERT trigger/);
+  expect(await session.run("insert into t values (1, 1) on conflict (k, id) do update set k = 2")).toEqual([
+    "0A000 invalid ON UPDATE specification",
+  ]);
+  expect(await session.run("table t")).toEqual(["1|1"]);
+});
