@@ -68,6 +68,8 @@ export class ChangeWork {
   lastKey: Uint8Array | null = null;
   /** The OIDs of the relations that the statement changes (trigger/table-unchanged). */
   targets: number[] | undefined;
+  /** Those that it reads. */
+  reads: readonly number[] | undefined;
   /** Set by ON CONFLICT DO UPDATE. */
   affected: AffectedRows | undefined;
   /** Set if the statement updates or deletes in a table twice. */

@@ -1,16 +1,15 @@
 /**
- * Protects a running statement from DDL in the triggers and functions that it calls.
+ * Protects the running statements, FOR loops and open cursors of a session from the DDL of that session.
  * Source  PostgreSQL 15, CheckTableNotInUse() in src/backend/commands/tablecmds.c, for the message.
  *
  * trigger/table-unchanged. A table keeps its columns, indexes and constraints while a statement changes it or fires its
  *     triggers. That statement would otherwise write rows without their entries in a new index, or into dropped
- *     storage.
+ *     storage. The same holds while a query reads it, whose later rows would come from a table that no longer exists.
  */
 import type { Catalog } from "../catalog/catalog.ts";
 import { descendantsOf } from "../catalog/partitions.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
-import type { SessionExecution } from "./session-context.ts";
 
 function shapeOf(catalog: Catalog, oid: Oid): string {
   const relation = catalog.relationOf(oid);
@@ -24,11 +23,20 @@ function shapeOf(catalog: Catalog, oid: Oid): string {
   );
 }
 
-/** Call after a nested statement that may have changed the catalog to `now`. Fails with 55006. */
-export function checkTablesUnchanged({ catalog, work }: SessionExecution, now: Catalog, command: string): void {
-  const changed =
-    now === catalog ? undefined : work.targets?.find((oid) => shapeOf(catalog, oid) !== shapeOf(now, oid));
+export interface ActiveRelations {
+  readonly changed: readonly Oid[];
+  /** May include views, which a plan no longer needs once it has expanded them. */
+  readonly read: readonly Oid[];
+}
+
+/** Call after a DDL statement has changed the catalog from `before` to `now`. Fails with 55006. */
+export function checkTablesUnchanged(active: ActiveRelations, before: Catalog, now: Catalog, command: string): void {
+  if (now === before) return;
+  const tables = active.read.filter((oid) => before.relationOf(oid)?.kind === "table");
+  const changed = [...new Set([...active.changed, ...tables])].find(
+    (oid) => shapeOf(before, oid) !== shapeOf(now, oid),
+  );
   if (changed === undefined) return;
-  const name = catalog.objectOf(changed)?.name ?? "";
+  const name = before.objectOf(changed)?.name ?? "";
   throw new SqlError("55006", `cannot ${command} "${name}" because it is being used by active queries in this session`);
 }

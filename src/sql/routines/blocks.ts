@@ -117,7 +117,7 @@ export function* endTransaction(frame: Frame, isCommit: boolean, isChained: bool
   if (!frame.options.mayEndTransaction) throw new SqlError("2D000", "invalid transaction termination");
   if (stack.subtransactions.isActive)
     throw new SqlError("2D000", `cannot ${isCommit ? "commit" : "roll back"} while a subtransaction is active`);
-  for (const readAll of stack.loops) yield* readAll();
+  for (const loop of stack.loops) yield* loop.readRest();
   const modes = isChained ? ["isolation", "read_only", "deferrable"].map((mode) => `transaction_${mode}`) : [];
   const values = modes.map((name) => formatSetting(session, name));
   stack.transactionsEnded++;

@@ -72,6 +72,7 @@ export function compileOpen(
       text: site.source.shown,
       atMs: session.services.clock.wallMs(),
       isScrollable: scroll !== "no-scroll",
+      reads: whole.reads ?? [],
     };
     const options = { isForwardOnly: scroll === "no-scroll", keepsAll: scroll === "scroll", budget: session.budget };
     const cursor = new Cursor(portal, columns, { ...options, stored });

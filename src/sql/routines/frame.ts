@@ -26,6 +26,13 @@ export interface Program {
   context(frame: Frame): string;
 }
 
+export interface QueryLoop {
+  /** The relations that its query reads. */
+  readonly reads: readonly number[];
+  /** Reads the remaining rows, before the transaction ends. */
+  readRest(): Coroutine<void>;
+}
+
 const SCOPES_MAX = 64;
 const scopes = new WeakMap<CatalogVersion, Map<string, PlanScope>>();
 
@@ -38,8 +45,8 @@ export class CallStack {
   /** The number of COMMIT and ROLLBACK statements that routines have run, and of unnamed cursors. */
   transactionsEnded = 0;
   unnamedCursors = 0;
-  /** Reads the remaining rows of the running FOR loops, before their transaction ends. */
-  readonly loops: Set<() => Coroutine<void>> = new Set();
+  /** The running FOR loops whose query is open. */
+  readonly loops: Set<QueryLoop> = new Set();
   /** An execution for expressions that call functions. It is reused until it has read something. */
   #spare: { readonly execution: SessionExecution; readonly settings: SessionSettings } | undefined;
   #last: { readonly scope: PlanScope; readonly settings: SessionSettings; readonly authority: object } | undefined;

@@ -17,7 +17,7 @@ import { SqlArray, SqlRecord, type SqlValue } from "../values/sql-value.ts";
 import { compileRowStore, compileStore } from "./assignments.ts";
 import { compileArguments, compileClose, compileFetch, compileOpen } from "./cursors.ts";
 import { ExpressionSite } from "./expressions.ts";
-import type { Frame, Place } from "./frame.ts";
+import type { Frame, Place, QueryLoop } from "./frame.ts";
 import { compileCommand, type OpenQuery, openQuery } from "./queries.ts";
 import { fieldsOfRecord, type TypedBody, typeOfVariable } from "./variables.ts";
 
@@ -278,19 +278,20 @@ function overPortal(
 }
 
 /** Reads a query as the loop proceeds. Before a COMMIT or ROLLBACK in the loop, it reads all remaining rows. */
-class LoopRows {
+class LoopRows implements QueryLoop {
+  readonly reads: readonly number[];
   count = 0;
   readonly #frame: Frame;
   readonly #query: OpenQuery;
   #batch: readonly SqlRow[] = [];
   #at = 0;
   #isAtEnd = false;
-  readonly #readAll = (): Coroutine<void> => this.#readRest();
 
   constructor(frame: Frame, query: OpenQuery) {
     this.#frame = frame;
     this.#query = query;
-    frame.stack.loops.add(this.#readAll);
+    this.reads = query.reads ?? [];
+    frame.stack.loops.add(this);
   }
 
   next(): MaybePromise<SqlRow | undefined> {
@@ -305,7 +306,8 @@ class LoopRows {
     });
   }
 
-  *#readRest(): Coroutine<void> {
+  *readRest(): Coroutine<void> {
+    this.#frame.stack.loops.delete(this);
     if (this.#isAtEnd) return;
     const [frame, { site, rows }, rest] = [this.#frame, this.#query, this.#batch.slice(this.#at)];
     for (let batch = yield* site.next(frame, rows); batch !== undefined; batch = yield* site.next(frame, rows)) {
@@ -318,7 +320,7 @@ class LoopRows {
   }
 
   close(): void | Promise<void> {
-    this.#frame.stack.loops.delete(this.#readAll);
+    this.#frame.stack.loops.delete(this);
     return this.#query.rows.close();
   }
 }

@@ -8,14 +8,14 @@
 
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { isDdl, nameOfDdl } from "../ddl/run-ddl.ts";
-import { checkTablesUnchanged } from "../execution/active-tables.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { isPlannable, type PlannedStatement, planStatement } from "../execution/planned-statement.ts";
+import type { SessionExecution } from "../execution/session-context.ts";
 import { checkStatement } from "../execution/statement-permissions.ts";
 import { Attempts, afterWrites, isRetryable } from "../execution/statement-setup.ts";
 import { awaited, type Coroutine } from "../maybe-promise.ts";
 import type { RoutineVariables } from "../query/bind/binding.ts";
-import type { QueryRows } from "../query/query-plan.ts";
+import type { QueryPlan, QueryRows } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { inMemoryRows, type StatementRun } from "../state/portal.ts";
 import { tagOf } from "../syntax/node-tag.ts";
@@ -47,6 +47,8 @@ export interface NestedResult {
   readonly rows: QueryRows;
   /** The rows that a statement without `columns` has changed. */
   readonly count: number;
+  /** The relations that `rows` has yet to read (trigger/table-unchanged). */
+  readonly reads?: readonly number[] | undefined;
 }
 
 /** The work of starting a statement. */
@@ -176,7 +178,7 @@ export class StatementSite {
     if (planned.type === "change") throw notVolatile(planned.plan.verb.replace(" 0", ""));
     if (planned.plan.isWriting) throw notVolatile("SELECT FOR UPDATE");
     const execution = frame.stack.session.runner.setup.execution(block, scope.catalog, parameters, caller.statement);
-    return { columns: planned.plan.columns, rows: planned.plan.run(execution), count: 0 };
+    return started(planned.plan, execution);
   }
 
   /** routines/snapshots */
@@ -195,7 +197,7 @@ export class StatementSite {
         if (!isQuery) return resultOf(frame, yield* runner.runPlanned(planned, this.source.statement, execution));
         yield* awaited(execution.checked.check());
         if (isLazy) yield* awaited(execution.statement.timestamp());
-        return { columns: planned.plan.columns, rows: planned.plan.run(execution), count: 0 };
+        return started(planned.plan, execution);
       } catch (error) {
         if (!isRetryable(error, block, false) || !attempts.allowsAnother(error, runner.setup.knownCatalog(block)))
           throw afterWrites(error);
@@ -233,14 +235,7 @@ export class StatementSite {
     yield* subtransactions.beforeWrite();
     const variables = this.source.variables(frame, []);
     const options = { index: 0, parameters, parameterTypes: [], mayCommit: false };
-    const run = yield* awaited(session.runner.run({ ...statement, variables }, options));
-    const now = session.runner.setup.knownCatalog(frame.block);
-    for (let outer: Frame | undefined = frame; outer !== undefined && now !== undefined; outer = outer.parent) {
-      const { caller } = outer.options;
-      if (caller?.work.targets !== undefined)
-        checkTablesUnchanged(caller, now, nameOfDdl(node).replace("TRUNCATE TABLE", "TRUNCATE"));
-    }
-    return resultOf(frame, run);
+    return resultOf(frame, yield* awaited(session.runner.run({ ...statement, variables }, options)));
   }
 }
 
@@ -252,6 +247,12 @@ const utilityNames: Readonly<Record<string, string>> = {
 
 const notVolatile = (what: string): SqlError =>
   new SqlError("0A000", `${what} is not allowed in a non-volatile function`);
+
+function started(plan: QueryPlan, execution: SessionExecution): NestedResult {
+  const { columns, reads } = plan;
+  execution.work.reads = reads;
+  return { columns, rows: plan.run(execution), count: 0, reads };
+}
 
 const NO_ROWS = inMemoryRows([]);
 

@@ -101,8 +101,8 @@ export function* openQuery(frame: Frame, commandOf: CommandOf): Coroutine<OpenQu
   const { sites, parameters } = yield* awaited(commandOf(frame));
   const [site, other] = sites;
   if (site === undefined || other !== undefined) throw new SqlError("42P11", "cannot open multi-query plan as cursor");
-  const { columns, rows } = yield* site.open(frame, parameters, true);
-  if (columns !== undefined) return { site, columns, rows, count: 0 };
+  const { columns, rows, reads } = yield* site.open(frame, parameters, true);
+  if (columns !== undefined) return { site, columns, rows, reads, count: 0 };
   throw new SqlError("42P11", `cannot open ${/\w+/.exec(site.source.shown)?.[0].toUpperCase()} query as cursor`);
 }
 

@@ -10,6 +10,8 @@
 import type { CallStmt, DoStmt, Node } from "@pgsql/types";
 import { isOutput, type Routine, TRIGGER_TYPE, unknownLanguage } from "../catalog/routine.ts";
 import type { StatementDescription } from "../contract/sql-session.ts";
+import type { ChangeWork } from "../dml/change-work.ts";
+import type { ActiveRelations } from "../execution/active-tables.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import type { RunOptions, SessionContext, SessionExecution, SessionRoutines } from "../execution/session-context.ts";
 import { Attempts, afterWrites, isRetryable } from "../execution/statement-setup.ts";
@@ -64,6 +66,20 @@ export class RoutineRunner implements SessionRoutines {
 
   get startedAt(): bigint | undefined {
     return this.#stack.startedAt;
+  }
+
+  /** The relations that the callers of the running routines, their FOR loops and the session's cursors use. */
+  activeRelations(): ActiveRelations {
+    const { top, loops, session } = this.#stack;
+    const works: ChangeWork[] = [];
+    for (let frame = top; frame !== undefined; frame = frame.parent)
+      if (frame.options.caller !== undefined) works.push(frame.options.caller.work);
+    // A cursor WITH HOLD has read all its rows.
+    const cursors = [...session.portals.values()].flatMap(({ declared, isHeld }) => (isHeld ? [] : (declared ?? [])));
+    return {
+      changed: works.flatMap(({ targets }) => targets ?? []),
+      read: [...works, ...loops, ...cursors].flatMap(({ reads }) => reads ?? []),
+    };
   }
 
   get triggerDepth(): number {

@@ -14,6 +14,7 @@ import { withPrivileges } from "../ddl/privileges/ddl-checks.ts";
 import { RoleChanges } from "../ddl/privileges/role-changes.ts";
 import { nameOfDdl, preservingReferences } from "../ddl/run-ddl.ts";
 import { listDeferred } from "../dml/trigger-events.ts";
+import { type ActiveRelations, checkTablesUnchanged } from "../execution/active-tables.ts";
 import type { ConstraintChecks } from "../execution/constraint-checks.ts";
 import { sendNotice } from "../execution/notices.ts";
 import type { SessionContext, SessionExecution } from "../execution/session-context.ts";
@@ -32,6 +33,8 @@ export interface DdlRunner {
   readonly session: SessionContext;
   readonly setup: StatementSetup;
   readonly constraints: ConstraintChecks;
+  /** Absent at a commit, which closes the cursors. */
+  readonly routines?: { activeRelations(): ActiveRelations };
 }
 
 type AttemptOptions = Pick<DdlOptions, "notice"> & {
@@ -128,7 +131,7 @@ function mayBeTemporary(setup: StatementSetup, block: TransactionBlock, node: No
 }
 
 async function attemptDdl<T>(
-  { session, setup }: DdlRunner,
+  { session, setup, routines }: DdlRunner,
   statement: ParsedStatement,
   block: TransactionBlock,
   work: (ddl: DdlContext) => Promise<T>,
@@ -182,6 +185,9 @@ async function attemptDdl<T>(
     execution,
     notice,
   });
+  const before = change.catalog;
   const result = await preservingReferences(ddl, () => withPrivileges(ddl, statement.node, () => work(ddl)));
+  const command = nameOfDdl(statement.node).replace("TRUNCATE TABLE", "TRUNCATE");
+  if (routines !== undefined) checkTablesUnchanged(routines.activeRelations(), before, change.catalog, command);
   return { result, change, sequences, execution, roles };
 }

@@ -296,8 +296,12 @@ export class StatementRunner implements StatementServices {
   ): Coroutine<StatementRun> {
     assert(planned.type !== "other", "only queries and changes come here");
     const { block, catalog } = execution;
-    if (planned.type === "query")
-      return yield* this.#query(planned.plan, statement, execution, isSingleStatement, options);
+    const { reads } = planned.plan;
+    execution.work.reads = reads;
+    if (planned.type === "query") {
+      const run = yield* this.#query(planned.plan, statement, execution, isSingleStatement, options);
+      return options.rowsRequested === 0 && run.type === "rows" ? { ...run, reads } : run;
+    }
     if (block.isReadOnly && !changesOnlyTemporary(planned.plan, catalog))
       throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
     const { columns, verb, byKey } = planned.plan;

@@ -21,7 +21,8 @@ export function runCommitActions(runner: DdlRunner, block: TransactionBlock): Pr
     table.onCommit === "drop" || (table.onCommit !== undefined && mayHaveRows(table));
   if (![...temporary.objects.values()].some((it) => it.kind === "table" && needsAction(it))) return undefined;
   block.state = { ...block.state, deferredChecks: [] };
-  return changeTemporary(runner, block, async (ddl) => {
+  const { session, setup, constraints } = runner;
+  return changeTemporary({ session, setup, constraints }, block, async (ddl) => {
     const tables = ddl.change.catalog.tables().filter(needsAction);
     for (const child of ddl.change.catalog.tables()) checkParentsKept(child, tables);
     for (const table of tables) if (table.onCommit === "delete-rows") ddl.change.put(await withNewStorage(ddl, table));

@@ -28,6 +28,14 @@ export interface Prepared {
   readonly sqlText?: string;
 }
 
+/** What `pg_cursors` shows, and the relations that the query reads (trigger/table-unchanged). */
+interface CursorDeclaration {
+  readonly text: string;
+  readonly atMs: number;
+  readonly isScrollable: boolean;
+  readonly reads: readonly number[];
+}
+
 /** A running or completed statement. */
 export type StatementRun =
   | {
@@ -41,6 +49,8 @@ export type StatementRun =
       readonly isComplete?: boolean;
       /** All rows that `rows` will return, if they are known. */
       readonly all?: readonly SqlRow[];
+      /** For the query of a cursor: the relations that it reads. */
+      readonly reads?: readonly number[];
     }
   | { readonly type: "done"; readonly tag: string }
   | CopyInResult
@@ -68,8 +78,8 @@ export class Portal {
   formats: readonly number[] = TEXT_FORMATS;
   /** WITH HOLD: outlives its transaction. */
   readonly isHeld: boolean;
-  /** For `pg_cursors`. */
-  declared: { readonly text: string; readonly atMs: number; readonly isScrollable: boolean } | undefined;
+  /** Set for a cursor. */
+  declared: CursorDeclaration | undefined;
   /** Its statement has failed, so it cannot be run again, even after ROLLBACK TO. */
   isFailed = false;
   /** Releases what was charged to the budget for it: its parameters, or the rows of its cursor. */

@@ -40,7 +40,7 @@ export async function declareCursor(
   const run = stored === undefined ? whole : { type: whole.type, tag: whole.tag, ...stored.visible(whole) };
   const portal = new Portal(name, run, { isHeld });
   const atMs = session.services.clock.wallMs();
-  portal.declared = { text: enclosing.text, atMs, isScrollable: (options & NO_SCROLL) === 0 };
+  portal.declared = { text: enclosing.text, atMs, isScrollable: (options & NO_SCROLL) === 0, reads: whole.reads ?? [] };
   const cursor = new Cursor(portal, run.columns, {
     isForwardOnly: (options & NO_SCROLL) !== 0,
     budget: session.budget,
