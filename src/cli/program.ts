@@ -20,6 +20,7 @@ import { defineKv } from "./grammar/kv.ts";
 import { defineRing } from "./grammar/ring.ts";
 import { defineDemo, defineDev, defineNode } from "./grammar/run.ts";
 import { defineSaga } from "./grammar/saga.ts";
+import { defineSetting } from "./grammar/setting.ts";
 import { defineSim } from "./grammar/sim.ts";
 import { defineSql } from "./grammar/sql.ts";
 import { defineAuth, defineKey, defineRole, defineToken, defineUser } from "./grammar/users.ts";
@@ -111,6 +112,7 @@ export function createProgram(): Command {
   defineStatus(program);
   defineDoctor(program);
   defineMember(program);
+  defineSetting(program);
   defineCert(program);
   defineTablet(program);
   defineTx(program);

@@ -24,6 +24,7 @@ import { LockService } from "./lock-service.ts";
 import { MaintenanceService } from "./maintenance-service.ts";
 import { MemberAlarms } from "./member-alarms.ts";
 import { ReplicatedDirectory } from "./replicated-directory.ts";
+import { ReplicatedSettings } from "./replicated-settings.ts";
 import { type CoordinationHandle, ReplicatedStore } from "./replicated-store.ts";
 import type { Store } from "./store/store.ts";
 import { TimestampOracle } from "./timestamps/timestamp-oracle.ts";
@@ -78,6 +79,7 @@ export class Coordination {
   readonly timestamps: TimestampRequests;
   /** The cluster's own records, such as where the tablets are. They are not part of etcd's protocol either. */
   readonly directory: ReplicatedDirectory;
+  readonly settings: ReplicatedSettings;
   readonly #vouch: CoordinationOptions["vouch"];
   readonly #lessor: Lessor;
   readonly #autoCompaction: AutoCompaction;
@@ -142,6 +144,7 @@ export class Coordination {
     this.oracle = new TimestampOracle({ handle, store, clock, proof: readLevel, attemptMs });
     this.timestamps = new TimestampRequests({ handle, oracle: this.oracle, clock, callTimeoutMs, attemptMs });
     this.directory = new ReplicatedDirectory(handle, store);
+    this.settings = new ReplicatedSettings(this.directory);
     this.#stopListening = store.listen({
       published: () => undefined,
       replaced: () => this.kv.driveCompaction(),

@@ -165,7 +165,7 @@ export class AlthingNode {
         },
       }),
     );
-    const { directory, timestamps, oracle } = coordination;
+    const { directory, settings, timestamps, oracle } = coordination;
     const access = scope.own(
       new NodeAccess({
         directory: config.acceptor === true ? undefined : directory,
@@ -180,7 +180,7 @@ export class AlthingNode {
     let jobRuns: JobRuns | undefined;
     if (config.acceptor !== true) {
       const alarmed = (alarm: number): readonly number[] => membersWithAlarm(store, alarm);
-      const parts = { runtime, engines, directory, timestamps, oracle, meta: group, alarmed, ...tuning };
+      const parts = { runtime, engines, directory, settings, timestamps, oracle, meta: group, alarmed, ...tuning };
       const opened = scope.own(await Keyspace.open(parts));
       keyspace = opened;
       for (const kind of opened.alarms) coordination.alarms.add(kind);

@@ -1,5 +1,6 @@
 /** The protocols of the public port other than gRPC, and which of them a data node and an acceptor serve. */
 import { defaultTimings } from "../config/limits.ts";
+import type { ReplicatedSettings } from "../coordination/replicated-settings.ts";
 import type { Store } from "../coordination/store/store.ts";
 import { type Database, openDatabase } from "../database/database.ts";
 import { API_PREFIX, CALLS_PATH, RUNS_PATH } from "../database/remote/api-path.ts";
@@ -26,6 +27,7 @@ import { COPY_PATH, serveKeyspaceCopy } from "../protocols/api/keyspace-copy.ts"
 import { serveRunCopy } from "../protocols/api/run-copy.ts";
 import { SagaAccess } from "../protocols/api/saga-access.ts";
 import { sagaRoutes } from "../protocols/api/saga-routes.ts";
+import { settingRoutes } from "../protocols/api/setting-routes.ts";
 import { snapshotRoutes } from "../protocols/api/snapshot-routes.ts";
 import { TableAccess } from "../protocols/api/table-access.ts";
 import { CONSOLE_PATH, ConsoleFiles } from "../protocols/console/console-files.ts";
@@ -52,6 +54,7 @@ const REGION = "us-east-1";
 export interface DataServices {
   readonly keyspace: KeyspaceSource;
   readonly auditLogs: ClusterAudit;
+  readonly settings: ReplicatedSettings;
   readonly objects: ObjectStore;
   /** The contents of all files, for backups. */
   readonly blobs: BlobExport;
@@ -118,7 +121,7 @@ function consolePages(port: Port): Protocol {
 /** The JSON API, the calls of `althing/client`, and the keyspace backup. Tests omit services that they do not use. */
 export function keyspaceApi(
   port: Port,
-  { keyspace, objects, store, sql, auditLogs }: Pick<DataServices, "keyspace"> & Partial<DataServices>,
+  { keyspace, objects, store, sql, auditLogs, settings }: Pick<DataServices, "keyspace"> & Partial<DataServices>,
 ): Protocol {
   const { limits, observer, jobSlots, tasks } = port;
   const { service } = keyspace;
@@ -142,6 +145,7 @@ export function keyspaceApi(
       ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),
       ...[...sagaRoutes(sagas, ports.random), ...sagaPageRoutes(sagas, ports)],
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
+      ...(settings === undefined ? [] : settingRoutes(settings)),
       ...consoleRoutes({ store, sql, access, guard: files?.guard, dev: port.report?.dev }),
       ...(port.report === undefined ? [] : [consoleTokenRoute(port.authenticator, port.report.members)]),
     ],

@@ -340,6 +340,7 @@ function dataServices(
   return {
     keyspace,
     auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),
+    settings: node.coordination.settings,
     objects: files.objects,
     blobs: files,
     runs: jobRuns,

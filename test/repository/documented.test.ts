@@ -10,7 +10,9 @@ import {
   witnesses,
 } from "../../scripts/lib/invariants-page.ts";
 import { createProgram } from "../../src/cli/program.ts";
+import { clusterSettings } from "../../src/config/cluster-settings.ts";
 import { defaultLimits, defaultTimings } from "../../src/config/limits.ts";
+import type { Setting } from "../../src/config/setting-types.ts";
 import { counters, gauges, histograms } from "../../src/host/observers/metrics.ts";
 import { Traffic } from "../../src/protocols/request-metrics.ts";
 import { certificateMetrics } from "../../src/server/certificates.ts";
@@ -55,6 +57,14 @@ describe("undocumentedDefaults()", () => {
       "gone does not exist",
     ]);
   });
+});
+
+it("the page of cluster settings has each setting with its default", () => {
+  const rows = [...pageAt("reference/settings.md").matchAll(/^\| `(.+?)` \| `(.*?)` \|/gm)];
+  const settings = Object.entries<Setting<unknown>>(clusterSettings);
+  expect(Object.fromEntries(rows.map(([, name, text]) => [name, text]))).toEqual(
+    Object.fromEntries(settings.map(([name, setting]) => [name, setting.format(setting.default)])),
+  );
 });
 
 describe("undocumentedMetrics()", () => {

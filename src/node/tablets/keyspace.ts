@@ -11,6 +11,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, META_GROUP, type NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
+import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { type AlarmKind, RowAlarm } from "../../coordination/member-alarms.ts";
@@ -85,6 +86,7 @@ export interface KeyspaceOptions extends KeyspaceTuning {
   readonly runtime: NodeRuntime;
   readonly engines: EngineOpener;
   readonly directory: Directory;
+  readonly settings: ClusterSettings;
   readonly timestamps: Timestamps;
   readonly oracle: Pick<TimestampOracle, "takeUnproved">;
   readonly meta: MetaGroup;

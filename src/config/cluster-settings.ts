@@ -1,0 +1,46 @@
+/**
+ * The settings that apply to a whole cluster and change while it runs: their names, types, ranges and defaults.
+ * `docs/reference/settings.md` is the user documentation.
+ * Leaves  storing and replicating them to `coordination/replicated-settings.ts`, and the options of one node to
+ *         `node-config.ts`.
+ * Source  ADR 136.
+ */
+import { choiceSetting, durationSetting, type Setting } from "./setting-types.ts";
+
+/** The value of each setting. Durations are in milliseconds. */
+export interface SettingValues {
+  readonly "replication.dead_node_timeout": number;
+  readonly "replication.factor": 1 | 3 | 5;
+}
+
+export type SettingName = keyof SettingValues;
+
+export const clusterSettings: { readonly [Name in SettingName]: Setting<SettingValues[Name]> } = {
+  "replication.dead_node_timeout": durationSetting({
+    default: "5m",
+    min: "10s",
+    max: "30d",
+    description: "how long a node is unreachable before its data is re-replicated",
+  }),
+  "replication.factor": choiceSetting({
+    default: 3,
+    values: [1, 3, 5],
+    description: "the number of copies of each tablet and blob",
+  }),
+};
+
+export const isSettingName = (name: string): name is SettingName => Object.hasOwn(clusterSettings, name);
+
+/** The settings as one node knows them. A change reaches the nodes at slightly different times. */
+export interface ClusterSettings {
+  /** Reads local memory, and is cheap enough for every request. */
+  get<Name extends SettingName>(name: Name): SettingValues[Name];
+  /** Calls `listener` after any setting has changed. Returns a function that removes the listener. */
+  onChange(listener: () => void): () => void;
+}
+
+/** Every setting has its default, and none ever changes. */
+export const defaultSettings: ClusterSettings = {
+  get: (name) => clusterSettings[name].default,
+  onChange: () => () => undefined,
+};
