@@ -9,6 +9,7 @@ import type { AccessCounts } from "../access/authorizer.ts";
 import { grpcCode } from "../coordination/grpc-code.ts";
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 import { histogramSamples } from "../host/observers/sampled-metrics.ts";
+import type { GcHorizon } from "../node/tablets/gc-progress.ts";
 import type { ReadCounts } from "../node/tablets/keyspace.ts";
 import type { TaskStatus } from "../ports/task-registry.ts";
 import type { CallCounts, MethodCounts } from "../protocols/grpc/call-counts.ts";
@@ -178,6 +179,14 @@ export function runMetrics({
       "Uncommitted runs of large transactions in this node's tablet replicas.",
       runs,
     ),
+  ];
+}
+
+export function gcMetrics(gc: GcHorizon | undefined): readonly SampledMetric[] {
+  const { horizon = 0, ageMs = 0 } = gc ?? {};
+  return [
+    one("althing_gc_horizon_timestamp_seconds", "gauge", "The GC horizon, or 0 if there is none.", horizon / 1e6),
+    one("althing_gc_horizon_age_seconds", "gauge", "How long old row versions have been retained.", ageMs / 1_000),
   ];
 }
 

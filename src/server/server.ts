@@ -56,6 +56,7 @@ import {
   catalogLeaseMetrics,
   type EtcdStats,
   etcdMetrics,
+  gcMetrics,
   readMetrics,
   requestMetrics,
   runMetrics,
@@ -251,6 +252,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
     metrics.addSource(() => runMetrics(keyspace.runCounts));
+    metrics.addSource(() => gcMetrics(keyspace.gcHorizon));
     metrics.addSource(() => readMetrics(keyspace.readCounts));
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));

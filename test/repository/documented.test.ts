@@ -19,6 +19,7 @@ import { certificateMetrics } from "../../src/server/certificates.ts";
 import {
   accessMetrics,
   catalogLeaseMetrics,
+  gcMetrics,
   readMetrics,
   requestMetrics,
   runMetrics,
@@ -76,6 +77,7 @@ describe("undocumentedMetrics()", () => {
   for (const { name, type } of [
     ...requestMetrics(new Traffic()),
     ...counted,
+    ...gcMetrics(undefined),
     ...runMetrics({ transactions: 0, flushedBytes: 0, runs: 0 }),
     ...readMetrics({
       fresh: { served: 0, declined: 0 },

@@ -46,6 +46,7 @@ import { FRESH_READ_BYTES, FreshReadServer } from "./fresh-read-server.ts";
 import { type FullNodes, RowDiskSpace, rejectingWrites } from "./full-disk.ts";
 import { newProcess } from "./gateway-process.ts";
 import { GcController } from "./gc-controller.ts";
+import type { GcHorizon } from "./gc-progress.ts";
 import { GcWorker } from "./gc-worker.ts";
 import type { KeyspaceAdmin } from "./keyspace-admin.ts";
 import { LeaderPlacement } from "./leader-placement.ts";
@@ -238,7 +239,7 @@ export class Keyspace {
     const { historyMs } = shared.limits;
     const held = (): Promise<Timestamp | undefined> => this.#holds.oldest();
     this.#gcController = scope.own(
-      new GcController({ ports, map, meta, timestamps, calls: tabletCalls, historyMs, held }),
+      new GcController({ ports, directory, map, meta, timestamps, calls: tabletCalls, historyMs, held }),
     );
     this.#gcWorker = scope.own(
       new GcWorker({
@@ -363,6 +364,11 @@ export class Keyspace {
     let runs = 0;
     for (const { store } of this.#replicas.open) runs += store.runs.length;
     return { transactions: this.#gateway.large, flushedBytes: this.#gateway.flushedBytes, runs };
+  }
+
+  /** Undefined before the first round of garbage collection. */
+  get gcHorizon(): GcHorizon | undefined {
+    return this.#gcController.horizon;
   }
 
   /** The number of open transactions whose gateway is this node. */
