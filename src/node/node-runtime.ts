@@ -21,6 +21,7 @@ import { Group } from "../group/group.ts";
 import type { RecoveryOptions } from "../group/group-options.ts";
 import type { GroupHandle } from "../group/handle.ts";
 import { ignoreOperatingError } from "../group/ignore-operating-error.ts";
+import { type Lag, LagMonitor } from "../group/lag-monitor.ts";
 import { Peers } from "../group/peers/peers.ts";
 import type { StateMachine } from "../group/state-machine.ts";
 import { sleep } from "../ports/clock.ts";
@@ -61,6 +62,7 @@ export class NodeRuntime {
   /** False if the node has lost its log. Then another member must add it again (data-directory/new-incarnation). */
   readonly #hasIntactLog: boolean;
   readonly #identity: StoredIdentity;
+  readonly #lag: Lag;
   #marking: Promise<void> | undefined;
   #closing = false;
 
@@ -70,6 +72,7 @@ export class NodeRuntime {
     parts: {
       identity: StoredIdentity;
       peers: Peers;
+      lag: Lag;
       wal: Wal;
       recovery: WalRecovery;
       registry: GroupRegistry;
@@ -83,6 +86,7 @@ export class NodeRuntime {
     this.#identity = parts.identity;
     this.#hasIntactLog = parts.hasIntactLog;
     this.peers = parts.peers;
+    this.#lag = parts.lag;
     this.wal = parts.wal;
     this.#damage = parts.recovery.damage;
     this.#records = new Map(parts.recovery.groups);
@@ -163,6 +167,7 @@ export class NodeRuntime {
     const bootstrap = hasIntactLog ? bootstrapText(config) : undefined;
     const groups: OpenGroup[] = [];
     const stored = new StoredIdentity(ports.disk, identity);
+    const lag = scope.own(new LagMonitor(ports, config.timings.electionMs));
     const peers = new Peers(ports, {
       clusterId: clusterId(config.cluster),
       clusterName: config.cluster,
@@ -179,11 +184,11 @@ export class NodeRuntime {
       },
       removed: identity.removed,
       bootstrap: () => (groups.some(hasBootstrapped) ? undefined : bootstrap),
-      heartbeats: { everyMs: 2 * config.timings.heartbeatMs, failAfterMs: 2 * config.timings.electionMs },
+      heartbeats: { everyMs: 2 * config.timings.heartbeatMs, failAfterMs: 2 * config.timings.electionMs, lag },
     });
     scope.own(peers);
     await peers.listen(config.peerListen);
-    const parts = { identity: stored, peers, wal, recovery, registry, hasIntactLog, groups };
+    const parts = { identity: stored, peers, lag, wal, recovery, registry, hasIntactLog, groups };
     const runtime = new NodeRuntime(ports, config, { ...parts, scope: scope.move() });
     try {
       await runtime.host.removeLeftovers();
@@ -256,6 +261,7 @@ export class NodeRuntime {
       records: this.#records.get(group) ?? [],
       damage: this.#damageOf(group),
       peers: this.peers,
+      lag: this.#lag,
       bootstrap: this.#bootstrap(),
       self: {
         name: config.name,

@@ -2,6 +2,7 @@
 
 import { accessMutants } from "./access.ts";
 import { auditMutants } from "./audit.ts";
+import { availabilityMutants } from "./availability.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
 import { confinementMutants } from "./confinement.ts";
 import { fileApiMutants } from "./file-api.ts";
@@ -73,6 +74,7 @@ export const mutants: readonly Mutant[] = [
   ...removalMutants,
   ...mapreduceMutants,
   ...auditMutants,
+  ...availabilityMutants,
   ...confinementMutants,
   ...filesMutants,
   ...fileApiMutants,

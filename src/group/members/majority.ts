@@ -53,14 +53,15 @@ export class MajorityCheck {
 
   /** Called by housekeeping. */
   check(nowMs: number): void {
+    const { ports, settings } = this.#driver;
     const missing = this.#findMissing();
     if (missing === undefined) this.#rejectAtMs = undefined;
-    else this.#rejectAtMs ??= nowMs + ELECTIONS * this.#driver.settings.timings.electionMs; // majority/grace-period
+    // majority/grace-period
+    else this.#rejectAtMs ??= nowMs + ELECTIONS * settings.timings.electionMs + settings.lag.extensionMs;
     const wasLost = this.#missing.length > 0;
     const isLost = this.#rejectAtMs !== undefined && nowMs >= this.#rejectAtMs;
     this.#missing = isLost && missing !== undefined ? missing : [];
     if (wasLost === this.#missing.length > 0) return;
-    const { ports, settings } = this.#driver;
     const type = wasLost ? "majority-restored" : "majority-lost";
     ports.observer.observe({ type, level: wasLost ? "info" : "warn", group: settings.group, missing: this.#missing });
     this.#changed();

@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 import { groupId, incarnation, nodeId } from "../../base/ids.ts";
 import { FakeNetwork, FakeObserver, fakeKernels, fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { PausableClock } from "../../sim/testing/pausable-clock.ts";
 import { enrolled } from "../testing/test-enrolment.ts";
 import { ConnectionActivity, ConnectionHeartbeats } from "./connection-heartbeats.ts";
 import { Peers } from "./peers.ts";
@@ -71,12 +72,7 @@ describe("ConnectionHeartbeats", () => {
   });
 
   test("closes nothing after a pause of its own process (keepalive/pause-is-not-silence)", async () => {
-    const held = new (class extends ManualClock {
-      skewMs = 0;
-      override monotonicMs(): number {
-        return super.monotonicMs() + this.skewMs;
-      }
-    })();
+    const held = new PausableClock();
     const activity = new ConnectionActivity(held.monotonicMs());
     let given = 0;
     const watch = new ConnectionHeartbeats(held, timing, {
@@ -84,7 +80,7 @@ describe("ConnectionHeartbeats", () => {
     });
     watch.begin();
     await held.advance(900);
-    held.skewMs = 60_000; // paused for a minute between two heartbeats
+    held.pause(60_000); // paused for a minute between two heartbeats
     await held.advance(900);
     expect(given).toBe(0);
     await held.advance(400);

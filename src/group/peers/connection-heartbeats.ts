@@ -14,6 +14,7 @@
  *     responses may be waiting in its socket buffers.
  */
 import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Lag } from "../lag-monitor.ts";
 
 const BYTES_PER_MS = 1_000;
 
@@ -22,6 +23,8 @@ export interface HeartbeatTiming {
   readonly everyMs: number;
   /** The idle time after which a connection is closed; several times `everyMs`. */
   readonly failAfterMs: number;
+  /** Extends `failAfterMs` while this node is short of CPU. Default: it is never extended. */
+  readonly lag?: Pick<Lag, "extensionMs">;
 }
 
 /** The activity of one connection. */
@@ -80,6 +83,7 @@ export class ConnectionHeartbeats {
 
   /** Returns how many connections are still open. */
   #sendHeartbeats(nowMs: number, wasPaused: boolean): number {
+    const failAfterMs = this.#timing.failAfterMs + (this.#timing.lag?.extensionMs ?? 0);
     let count = 0;
     for (const link of [...this.#port.connections()]) {
       const { activity } = link;
@@ -90,7 +94,7 @@ export class ConnectionHeartbeats {
         activity.idleSinceMs = nowMs;
       }
       const idleMs = nowMs - activity.idleSinceMs;
-      if (idleMs > this.#timing.failAfterMs + activity.sentBytes / BYTES_PER_MS) {
+      if (idleMs > failAfterMs + activity.sentBytes / BYTES_PER_MS) {
         link.close(idleMs);
         continue;
       }

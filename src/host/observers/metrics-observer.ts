@@ -88,6 +88,10 @@ export class MetricsObserver implements Observer {
       case "disk-recovered":
         this.set("groupDiskStalled", event.type === "disk-stalled" ? 1 : 0, group);
         break;
+      case "cpu-starved":
+      case "cpu-recovered":
+        this.set("cpuStarved", event.type === "cpu-starved" ? 1 : 0);
+        break;
       case "event-loop-stall": {
         const cause = { cause: label(event["cause"]) };
         this.#count("stalls", 1, cause);

@@ -89,6 +89,7 @@ export interface KeyspaceRunOptions
   /** Clients read without a transaction where they can. */
   readonly readsOnce?: boolean;
   readonly network?: Scenario<KeyspaceNode>["network"];
+  readonly observe?: Scenario<KeyspaceNode>["observe"];
   /** Other engines, for example slow ones. */
   readonly engines?: (ports: Ports, node: number) => EngineOpener;
   /** Default: all queries run on the node's thread, and a scan reads each tablet sequentially. */
@@ -250,6 +251,7 @@ export function keyspaceScenario(
       : (options.faults ?? "none"),
     healWithinMs: 40_000,
     ...(options.network === undefined ? {} : { network: options.network }),
+    ...(options.observe === undefined ? {} : { observe: options.observe }),
     check: () => {
       for (const load of loads) load.check();
     },
