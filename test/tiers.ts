@@ -78,6 +78,8 @@ const slow: readonly string[] = [
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
   "src/server/{access-limits,access-matrix,access-records,job-saga-access,protocol-server,query-thread,sql-roles}.test.ts",
   "src/server/tablet-reader-thread.test.ts",
+  "src/cli/commands/session.test.ts",
+  "src/sql/execution/slow-statements.test.ts",
   "src/sim/replicated-group.test.ts",
   "src/sim/checkers/{linearizability-box,linearizability-long,txn-oracle,txn-stores}.test.ts",
   "src/sql/budget/{budget,every-function,hostile-searches}.test.ts",

@@ -5,12 +5,14 @@
  *         `node-config.ts`.
  * Source  ADR 136.
  */
-import { choiceSetting, durationSetting, type Setting } from "./setting-types.ts";
+import { choiceSetting, durationSetting, optionalDurationSetting, type Setting } from "./setting-types.ts";
 
 /** The value of each setting. Durations are in milliseconds. */
 export interface SettingValues {
   readonly "replication.dead_node_timeout": number;
   readonly "replication.factor": 1 | 3 | 5;
+  /** −1: off. */
+  readonly "sql.log_min_duration_statement": number;
 }
 
 export type SettingName = keyof SettingValues;
@@ -26,6 +28,11 @@ export const clusterSettings: { readonly [Name in SettingName]: Setting<SettingV
     default: 3,
     values: [1, 3, 5],
     description: "the number of copies of each tablet and blob",
+  }),
+  "sql.log_min_duration_statement": optionalDurationSetting({
+    min: "0",
+    max: "1d",
+    description: "SQL statements that run at least this long are logged",
   }),
 };
 

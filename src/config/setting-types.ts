@@ -53,6 +53,20 @@ export function durationSetting(
   };
 }
 
+/** A duration, or `off`, which is the default and has the value −1. */
+export function optionalDurationSetting(
+  spec: Readonly<Record<"min" | "max" | "description", string>>,
+): Setting<number> {
+  const setting = durationSetting({ ...spec, default: spec.min });
+  return {
+    ...setting,
+    default: -1,
+    expected: `off or ${setting.expected}`,
+    parse: (text) => (text === "off" ? -1 : setting.parse(text)),
+    format: (ms) => (ms < 0 ? "off" : setting.format(ms)),
+  };
+}
+
 /** One of a few values, written as `String` prints them. */
 export function choiceSetting<const Value extends string | number | boolean>(spec: {
   readonly default: NoInfer<Value>;

@@ -133,6 +133,7 @@ const rows: Readonly<Record<string, Row>> = {
   }),
   ...under(`GET ${API_PREFIX}`, {
     ca: "anonymous",
+    ...each("reader", "sessions statements"),
     ...each("tenant", "limits whoami"),
     ...each("reader", "tablets nodes transactions transactions/{} tasks console/sql"),
     // These omit what the principal may not read. See `job-saga-access.test.ts`.
@@ -149,6 +150,7 @@ const rows: Readonly<Record<string, Row>> = {
   ...under(`POST ${API_PREFIX}`, {
     ...each("anonymous", "login join"),
     "join-tokens": "administrator",
+    ...under("sessions/{}/", each("administrator", "cancel terminate")),
     ...each("tenant", "tokens/narrow console/token files/buckets"),
     "transactions/run": ["writer", put],
     ...under("transactions/", each("tenant", "begin {}/run {}/commit {}/rollback")), // see `access-limits.test.ts`

@@ -19,6 +19,7 @@ import { JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
 import { auditRoutes } from "../protocols/api/audit-routes.ts";
 import { BLOBS_PATH, serveBlobCopy } from "../protocols/api/blob-copy.ts";
 import { ClientCalls } from "../protocols/api/client-calls.ts";
+import { ClusterSessions } from "../protocols/api/cluster-sessions.ts";
 import { FILES_PATH, FileContents } from "../protocols/api/file-contents.ts";
 import { FileGuard } from "../protocols/api/file-guard.ts";
 import { JobAccess } from "../protocols/api/job-access.ts";
@@ -41,6 +42,7 @@ import { Domains } from "../protocols/s3/s3-address.ts";
 import { S3Http } from "../protocols/s3/s3-http.ts";
 import { ShortRequests } from "../protocols/s3/short-requests.ts";
 import { TrustedProxies } from "../protocols/trusted-proxies.ts";
+import type { AskPeers } from "../sql/contract/activity.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import { httpAccessOf, type Port, type Protocol, trustsHosts } from "./protocol-router.ts";
 
@@ -63,6 +65,8 @@ export interface DataServices {
   /** etcd's keys, for the console. */
   readonly store: Store;
   readonly sql: SqlServer;
+  /** Sends a request about SQL's sessions to all nodes, including this one. */
+  readonly askSqlNodes: AskPeers;
 }
 
 /** An acceptor stores no data, so it serves only etcd's API, its own status and the console's pages. */
@@ -119,10 +123,8 @@ function consolePages(port: Port): Protocol {
 }
 
 /** The JSON API, the calls of `althing/client`, and the keyspace backup. Tests omit services that they do not use. */
-export function keyspaceApi(
-  port: Port,
-  { keyspace, objects, store, sql, auditLogs, settings }: Pick<DataServices, "keyspace"> & Partial<DataServices>,
-): Protocol {
+export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace"> & Partial<DataServices>): Protocol {
+  const { keyspace, objects, store, sql, askSqlNodes, auditLogs, settings } = services;
   const { limits, observer, jobSlots, tasks } = port;
   const { service } = keyspace;
   const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
@@ -140,6 +142,7 @@ export function keyspaceApi(
   const api = new JsonApi({
     ...{ keyspace, files, jobSlots, tasks, ...shared },
     join: port.join,
+    sessions: askSqlNodes && new ClusterSessions(askSqlNodes),
     extraRoutes: [
       ...[...jobRoutes(jobs, files?.guard), ...jobPageRoutes(jobs)],
       ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),

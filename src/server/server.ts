@@ -295,16 +295,13 @@ function dataServices(
   const sqlCounts = { synchronous: 0, suspended: 0, fromTemplate: 0 };
   const catalogLeaseCounts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
   const nodes = () => node.group.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));
+  const self = node.group.nodeId;
+  const askPeers = activityCalls({ self, calls: keyspace.calls, nodes, answer: (it) => sql.answer(it) });
   const sql: LazySqlServer = scope.own(
     new LazySqlServer({
       beforeLoad: options.beforeSql,
       cancelRemote: (processId, key) => cancels.send(processId, key),
-      askPeers: activityCalls({
-        self: node.group.nodeId,
-        calls: keyspace.calls,
-        nodes,
-        answer: (it) => sql.answer(it),
-      }),
+      askPeers,
       transactions: keyspace.service,
       clock: ports.clock,
       random: ports.random,
@@ -328,6 +325,7 @@ function dataServices(
       ...budget,
       analyzeMs: options.node.timings.sqlAnalyzeMs,
       scanThreads: scanThreadsOf(options.node.limits),
+      slowStatementMs: () => node.coordination.settings.get("sql.log_min_duration_statement"),
       counts: sqlCounts,
       catalogLeaseCounts,
       pause: () => node.store.lane.pause("a query of SQL"),
@@ -348,6 +346,10 @@ function dataServices(
     runs: jobRuns,
     store,
     sql,
+    askSqlNodes: async (request, signal) => [
+      { node: self, reports: await sql.answer(request) },
+      ...(await askPeers(request, signal)),
+    ],
     sqlMemory: budget.pool,
     sqlCounts,
     catalogLeaseCounts,

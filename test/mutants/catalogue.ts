@@ -18,6 +18,7 @@ import { livenessMutants } from "./liveness.ts";
 import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { loopMutants } from "./loops.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
+import { monitoringMutants } from "./monitoring.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node.ts";
 import { objectMutants } from "./objects.ts";
@@ -75,6 +76,7 @@ export const mutants: readonly Mutant[] = [
   ...mapreduceMutants,
   ...auditMutants,
   ...availabilityMutants,
+  ...monitoringMutants,
   ...confinementMutants,
   ...filesMutants,
   ...fileApiMutants,

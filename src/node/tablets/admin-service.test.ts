@@ -361,10 +361,10 @@ describe("AdminService.checkRemovable() rejects a member", () => {
 });
 
 describe("AdminService.transactions()", () => {
-  test("asks only the tablets that some node calls busy, also while another node is dead", async () => {
+  test("asks only the tablets that some node calls busy, and names the nodes that do not respond", async () => {
     const cluster = await Cluster.found();
     cluster.busy.set(1, []).set(2, [RIGHT]);
-    await cluster.admin.transactions();
+    expect((await cluster.admin.surveyTransactions()).silentNodes).toEqual([3, UNMET]);
     expect(cluster.surveyed).toEqual([RIGHT]);
   });
 });

@@ -24,7 +24,14 @@ import type { TransactionSummary } from "../../txn/tablet/transaction-list.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import { compareAges, processOf, startOf } from "../../txn/transaction-id.ts";
 import { nodeOfProcess } from "./gateway-process.ts";
-import type { KeyspaceAdmin, NodeInfo, TabletInfo, TabletPage, TransactionInfo } from "./keyspace-admin.ts";
+import type {
+  KeyspaceAdmin,
+  NodeInfo,
+  TabletInfo,
+  TabletPage,
+  TransactionInfo,
+  TransactionSurvey,
+} from "./keyspace-admin.ts";
 import { eligibleNodes, expectNodeRecord, type NodeRecord, nodeRecord, nodeRecordUpdate } from "./node-records.ts";
 import { nodesFor, slotTable } from "./placement.ts";
 import { SplitDeclarer } from "./split-declarer.ts";
@@ -46,6 +53,8 @@ const SETTLE_MS = 5_000;
 const DONE_MS = 15_000;
 const POLL_MS = 20;
 const TRANSACTIONS = 100;
+/** A node with a long queue of waiters is often slow, too. */
+const SURVEY_MS = 2_000;
 
 export class AdminService implements KeyspaceAdmin {
   readonly #options: AdminServiceOptions;
@@ -212,27 +221,29 @@ export class AdminService implements KeyspaceAdmin {
 
   // Transactions
 
-  async transactions({ limit = TRANSACTIONS }: { readonly limit?: number } = {}): Promise<readonly TransactionInfo[]> {
-    const parts = (await this.#busyTablets()).map(async (descriptor) => {
-      const { tablet } = descriptor;
-      const bytes = await this.#callLeader(descriptor, { type: "transactions", tablet, limit }, CALL_MS);
-      return bytes === undefined ? [] : decodeSummaries(bytes);
-    });
+  async transactions(options?: { readonly limit?: number }): Promise<readonly TransactionInfo[]> {
+    return (await this.surveyTransactions(options)).transactions;
+  }
+
+  /** Asks each node for its busy tablets first, because a call to each of 10,000 leaders is too expensive to poll. */
+  async surveyTransactions({ limit = TRANSACTIONS }: { readonly limit?: number } = {}): Promise<TransactionSurvey> {
+    const { calls, nodes } = this.#options;
+    const silent = new Set<NodeId>();
+    const summariesOf = async ({ id }: Member): Promise<readonly TransactionSummary[]> => {
+      const busy = await calls.busyTablets(id, SURVEY_MS);
+      const ask = (tablet: GroupId) => calls.call([id], { type: "transactions", tablet, limit }, SURVEY_MS);
+      const parts = await Promise.all((busy ?? []).map(ask));
+      if (busy === undefined || parts.includes(undefined)) silent.add(id);
+      return parts.flatMap((bytes) => (bytes === undefined ? [] : decodeSummaries(bytes)));
+    };
+    const dataNodes = nodes().filter(({ acceptor }) => acceptor !== true);
     const found = new Map<TransactionId, TransactionInfo>();
-    for (const summary of (await Promise.all(parts)).flat()) {
+    for (const summary of (await Promise.all(dataNodes.map(summariesOf))).flat()) {
       const before = found.get(summary.transaction);
       found.set(summary.transaction, before === undefined ? infoOf(summary) : merged(before, infoOf(summary)));
     }
-    return [...found.values()].sort((a, b) => compareAges(a.transaction, b.transaction)).slice(0, limit);
-  }
-
-  /** Each node is called once, because a call to each of 10,000 leaders is too expensive for a page that polls. */
-  async #busyTablets(): Promise<readonly TabletDescriptor[]> {
-    const { calls, map, nodes } = this.#options;
-    const responses = await Promise.all(nodes().map(({ id }) => calls.busyTablets(id, CALL_MS)));
-    const { descriptors } = map();
-    const busy = new Set(responses.flat());
-    return descriptors.filter(({ tablet }) => busy.has(tablet));
+    const transactions = [...found.values()].sort((a, b) => compareAges(a.transaction, b.transaction)).slice(0, limit);
+    return { transactions, silentNodes: [...silent].sort((a, b) => a - b) };
   }
 
   async transaction(id: TransactionId): Promise<TransactionInfo | undefined> {

@@ -63,6 +63,11 @@ export interface TransactionInfo {
   readonly waitsFor: readonly { readonly transaction: TransactionId; readonly key: Uint8Array }[];
 }
 
+export interface TransactionSurvey {
+  readonly transactions: readonly TransactionInfo[];
+  readonly silentNodes: readonly NodeId[];
+}
+
 export interface KeyspaceAdmin {
   /** In key order. Empty before the keyspace was created. */
   tablets(): Promise<readonly TabletInfo[]>;
@@ -85,6 +90,8 @@ export interface KeyspaceAdmin {
 
   /** Transactions that block others or wait: flushed, sealed, prepared, staging or waiting. The oldest first. */
   transactions(options?: { readonly limit?: number }): Promise<readonly TransactionInfo[]>;
+  /** As `transactions`, with the nodes that have not responded: waits in the tablets that they lead are missing. */
+  surveyTransactions(options?: { readonly limit?: number }): Promise<TransactionSurvey>;
   /** Returns the tablets' view of one transaction, or undefined if it has ended or never existed. */
   transaction(id: TransactionId): Promise<TransactionInfo | undefined>;
   /**

@@ -143,6 +143,10 @@ export class FakeAdmin implements KeyspaceAdmin {
     return this.#respond(this.transactionViews.slice(0, limit));
   }
 
+  async surveyTransactions(options?: { readonly limit?: number }): ReturnType<KeyspaceAdmin["surveyTransactions"]> {
+    return { transactions: await this.transactions(options), silentNodes: [] };
+  }
+
   transaction(id: TransactionId): Promise<TransactionInfo | undefined> {
     return this.#respond(this.transactionViews.find(({ transaction }) => transaction === id));
   }

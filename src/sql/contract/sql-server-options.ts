@@ -64,6 +64,8 @@ export interface SqlServerOptions {
   readonly plainRows?: number;
   /** The shortest time between two automatic analyses of a table. Default 0: there are none. */
   readonly analyzeMs?: number;
+  /** Returns the current default of `log_min_duration_statement`. Default -1: no statement is logged. */
+  readonly slowStatementMs?: () => number;
   readonly batchSizes?: BatchSizes;
   /** Incremented by the sessions, for metrics. */
   readonly counts?: StatementCounts;

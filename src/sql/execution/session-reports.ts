@@ -2,10 +2,11 @@
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { LockStatus } from "../../txn/transaction-service.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import type { LockReport, SessionReport } from "../contract/activity.ts";
+import type { KeyName, LockReport, SessionReport } from "../contract/activity.ts";
 import type { AdvisoryLock } from "../services/advisory-locks.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { CATALOG_STORAGE, PREFIX_BYTES, storageOfKey } from "../storage/row-keys.ts";
+import { nameOfKey } from "./key-reports.ts";
 import { QUERY_LENGTH_MAX } from "./session-activity.ts";
 import type { SessionContext } from "./session-context.ts";
 import { wallMsOf } from "./wall-micros.ts";
@@ -68,6 +69,11 @@ function heldLocks(session: SessionContext, transaction: string | undefined): re
   return block === undefined || block.transaction.hasEnded ? locks : [...locks, ...tableLocks(session, block)];
 }
 
+function awaitedName({ services }: SessionContext, lock: LockReport, key: Uint8Array | undefined): KeyName {
+  if (lock.type === "advisory") return { object: `advisory lock ${lock.key}` };
+  return (key && nameOfKey(services, key)) ?? { object: "a row" };
+}
+
 function stateOf({ block }: SessionContext, isRunning: boolean): SessionReport["state"] {
   if (isRunning) return "active";
   if (block === undefined) return "idle";
@@ -97,9 +103,11 @@ export function reportOf(session: SessionContext, withLocks: boolean): SessionRe
     transactionAtMs: block && wallMsOf(block.startedAt),
     queryAtMs: activity.queryAtMs,
     stateAtMs: (isRunning ? undefined : activity.idleAtMs) ?? activity.queryAtMs ?? activity.startedAtMs,
+    reportedAtMs: session.services.clock.wallMs(),
     transaction,
     holders,
     blockers: waits.flatMap((wait) => wait.holders),
+    awaited: awaited && awaitedName(session, awaited, waits[0]?.key),
     locks: [...(withLocks ? heldLocks(session, transaction) : []), ...(awaited === undefined ? [] : [awaited])],
   };
 }
