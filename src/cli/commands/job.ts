@@ -1,8 +1,8 @@
 /** `althing job run | export`: runs a MapReduce job and shows its progress, or bundles it into one file. */
 
+import type { S3Access } from "../../client/s3-client.ts";
 import type { JobRunEvent } from "../../jobs/job-options.ts";
 import { runJobFile } from "../../jobs/run-job.ts";
-import type { S3Access } from "../../jobs/s3-storage.ts";
 import type { StreamingCommands } from "../../jobs/shipped-commands.ts";
 import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
