@@ -379,7 +379,7 @@ export class TabletStore implements MergeableTablet {
     const isStillValid = (): boolean =>
       this.isReady &&
       this.#pieces === pieces &&
-      request.at >= this.#horizon &&
+      (request.history?.after ?? request.at) >= this.#horizon &&
       containsRange(this.range, request.range);
     if (!isStillValid()) return undefined;
     const packed = packRange(pieces.at(request.range.from), this.#manifests.live, request, this.#latin1);
