@@ -7,7 +7,7 @@ import { copyFile, mkdir, open, readdir, stat } from "node:fs/promises";
 import path from "node:path";
 import { hasErrno } from "../host/system-error.ts";
 import { BLOBS_DIRECTORY } from "../node/files/local-blobs.ts";
-import { syncDirectory } from "./snapshot-download.ts";
+import { syncDirectory } from "./sync-directory.ts";
 
 export async function blobBytesIn(node: string): Promise<number> {
   let bytes = 0;

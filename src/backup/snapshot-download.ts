@@ -31,6 +31,7 @@ import {
 import { BlobDownload } from "./blob-download.ts";
 import { type KeyspaceCopy, openKeyspaceCopy } from "./keyspace-download.ts";
 import { describeKeyspace } from "./keyspace-rows.ts";
+import { syncDirectory } from "./sync-directory.ts";
 
 export interface DownloadOptions {
   readonly signal: AbortSignal;
@@ -175,10 +176,4 @@ async function* writing(
 
 async function writeAll(handle: FileHandle, bytes: Uint8Array): Promise<void> {
   for (let at = 0; at < bytes.length; ) at += (await handle.write(bytes, at)).bytesWritten;
-}
-
-/** Syncs a directory, which makes its entries durable. */
-export async function syncDirectory(directory: string): Promise<void> {
-  await using handle = await open(directory, "r");
-  await handle.sync();
 }

@@ -10,7 +10,7 @@
 
 import { readdir, rename, rm } from "node:fs/promises";
 import path from "node:path";
-import { syncDirectory } from "../../backup/snapshot-download.ts";
+import { syncDirectory } from "../../backup/sync-directory.ts";
 import { DEV_PROFILE_FILE } from "../../client/client-profile.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import type { DiskLock } from "../../ports/disk.ts";
