@@ -163,6 +163,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/ddl/privileges": ["src/server/sql-roles.test.ts", "src/sql/session/statements.test.ts"],
   "sql/functions/gin": ["src/sql/session/gin-indexes.test.ts"],
   "sql/functions/jsonpath-evaluation.ts": ["src/sql/budget/budget.test.ts"],
+  "sql/syntax/as-of-clause.ts": ["src/sql/session/as-of.test.ts"],
   "sql/query/bind": ["src/sql/session/statements.test.ts"],
   "sql/query/plan/barriers.ts": ["src/sql/session/statements.test.ts", "src/server/sql-roles.test.ts"],
   "sql/query/explain.ts": ["src/server/sql-roles.test.ts"],

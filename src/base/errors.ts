@@ -43,6 +43,7 @@ export const errors = {
     text: "a lock wait timed out; the transaction has changed nothing",
   },
   TXN_TIMEOUT: { retry: "safe", text: "the transaction timed out; it has changed nothing" },
+  SNAPSHOT_TOO_OLD: { retry: "never", text: "the requested time is older than the history that the cluster retains" },
   SAGA_ABORTED: { retry: "never", text: "the saga has failed, and its steps were compensated" },
   SAGA_PARKED: { retry: "safe", text: "the saga run is parked until an operator fixes the cause and resumes it" },
   JOB_FAILED: {

@@ -9,6 +9,7 @@ import { choiceSetting, durationSetting, optionalDurationSetting, type Setting }
 
 /** The value of each setting. Durations are in milliseconds. */
 export interface SettingValues {
+  readonly "gc.history": number;
   readonly "replication.dead_node_timeout": number;
   readonly "replication.factor": 1 | 3 | 5;
   /** −1: off. */
@@ -18,6 +19,12 @@ export interface SettingValues {
 export type SettingName = keyof SettingValues;
 
 export const clusterSettings: { readonly [Name in SettingName]: Setting<SettingValues[Name]> } = {
+  "gc.history": durationSetting({
+    default: "10m",
+    min: "10m",
+    max: "30d",
+    description: "how long overwritten and deleted rows can be read with AS OF SYSTEM TIME",
+  }),
   "replication.dead_node_timeout": durationSetting({
     default: "5m",
     min: "10s",

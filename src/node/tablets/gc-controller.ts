@@ -29,6 +29,8 @@ export interface GcControllerOptions {
   readonly calls: Pick<TabletCallClient, "call">;
   /** How long overwritten versions can still be read. */
   readonly historyMs: number;
+  /** Extends that time without making the rounds less frequent: how much longer the versions are retained. */
+  readonly extraHistoryMs?: () => number;
   /** Returns the oldest held snapshot. If it fails, the round removes nothing (see `#oldestHeld`). Default: none. */
   readonly held?: () => Promise<Timestamp | undefined>;
 }
@@ -109,7 +111,7 @@ export class GcController {
       now,
       this.#progress.nowMs(from),
       await this.#oldestHeld(retainedMs < historyMs),
-      retainedMs,
+      retainedMs < historyMs ? retainedMs : historyMs + (this.#options.extraHistoryMs?.() ?? 0),
     );
     // safe-point/open-runs: a sample is stored only with the responses of its round.
     safePoint.onResponses(await this.#callAll(thresholds ?? NO_THRESHOLDS));

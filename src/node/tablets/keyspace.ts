@@ -11,7 +11,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, META_GROUP, type NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
-import type { ClusterSettings } from "../../config/cluster-settings.ts";
+import { type ClusterSettings, defaultSettings } from "../../config/cluster-settings.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { type AlarmKind, RowAlarm } from "../../coordination/member-alarms.ts";
@@ -238,8 +238,19 @@ export class Keyspace {
     scope.own(new PlacementController({ ports, directory, map, meta }));
     const { historyMs } = shared.limits;
     const held = (): Promise<Timestamp | undefined> => this.#holds.oldest();
+    const extraHistoryMs = (): number => options.settings.get("gc.history") - defaultSettings.get("gc.history");
     this.#gcController = scope.own(
-      new GcController({ ports, directory, map, meta, timestamps, calls: tabletCalls, historyMs, held }),
+      new GcController({
+        ports,
+        directory,
+        map,
+        meta,
+        timestamps,
+        calls: tabletCalls,
+        historyMs,
+        extraHistoryMs,
+        held,
+      }),
     );
     this.#gcWorker = scope.own(
       new GcWorker({

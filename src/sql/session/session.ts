@@ -35,7 +35,7 @@ import { SqlError, transactionFailed } from "../sql-error.ts";
 import type { Cursor } from "../state/cursor.ts";
 import type { Portal, Prepared, RowGuard, StatementRun } from "../state/portal.ts";
 import { reportedSettings, SessionSettings } from "../state/settings.ts";
-import { endsFailure, type TransactionBlock } from "../state/transaction-block.ts";
+import { endsFailure, type PastSnapshot, type TransactionBlock } from "../state/transaction-block.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import { storageError } from "../storage/storage-errors.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
@@ -197,11 +197,11 @@ export class Session implements SqlSession, SessionContext {
     return this.#block;
   }
 
-  restartBlock(level: IsolationLevel): void {
+  restartBlock(level: IsolationLevel, past?: PastSnapshot): void {
     const before = this.begin();
     before.transaction.rollBack(); // it has done nothing
-    this.#block = this.runner.setup.newBlock(before.state.settings, before.isExplicit, level);
-    this.#block.isReadOnly = before.isReadOnly;
+    this.#block = this.runner.setup.newBlock(before.state.settings, before.isExplicit, level, past);
+    this.#block.isReadOnly = before.isReadOnly || past !== undefined;
     this.#block.isDeferrable = before.isDeferrable;
     this.#block.state = before.state; // NOTIFY does not count as a query
   }

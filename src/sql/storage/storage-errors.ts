@@ -72,6 +72,7 @@ const codes: Readonly<Record<string, string>> = {
   OUTCOME_UNKNOWN: "40003",
   TIMEOUT: "57014",
   ABORTED: "57014",
+  SNAPSHOT_TOO_OLD: "72000",
 } satisfies Partial<Record<ErrorCode, string>>;
 
 /** Converts an operational error of the lower layers. */
