@@ -9,6 +9,7 @@
  * The contents of files are downloaded last. A hold prevents their deletion from before the copy until then
  * (`fs/upkeep/holds.ts`).
  */
+
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import path from "node:path";
 import { assert } from "../base/assert.ts";
@@ -19,6 +20,7 @@ import { GrpcError } from "../client/grpc/status.ts";
 import { grpcCode } from "../coordination/grpc-code.ts";
 import { describeSnapshotFile, type SnapshotSummary } from "../coordination/snapshot-file.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
+import { syncDirectory } from "../host/sync-directory.ts";
 import {
   type BackupSummary,
   beginBackup,
@@ -31,7 +33,6 @@ import {
 import { BlobDownload } from "./blob-download.ts";
 import { type KeyspaceCopy, openKeyspaceCopy } from "./keyspace-download.ts";
 import { describeKeyspace } from "./keyspace-rows.ts";
-import { syncDirectory } from "./sync-directory.ts";
 
 export interface DownloadOptions {
   readonly signal: AbortSignal;

@@ -13,6 +13,10 @@ export { type ConsensusEngine, consensusEngines };
 export const guestAccessLevels = ["none", "data", "all"] as const;
 export type GuestAccess = (typeof guestAccessLevels)[number];
 
+/** The valid names of zones, and the same in words. The empty name is that of nodes without a zone. */
+export const ZONE_PATTERN: RegExp = /^[\w.-]{0,64}$/;
+export const ZONE_RULE = 'letters, digits, "_", "-" and ".", 64 at most';
+
 export interface InitialMember {
   readonly id: number;
   readonly name: string;

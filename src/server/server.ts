@@ -30,6 +30,7 @@ import { ClusterAudit } from "../node/cluster-audit.ts";
 import { AlthingNode } from "../node/node.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
 import { TABLET_ENGINE_DIRECTORY } from "../node/tablets/tablet-engine.ts";
+import type { TaskPorts } from "../ports/background-task.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
 import { isLoopback, parseAddress } from "../protocols/address.ts";
@@ -49,7 +50,7 @@ import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
 import { activityCalls } from "./activity-calls.ts";
 import { certificateMetrics, openCertificates } from "./certificates.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
-import { createFirstAdministrator, type FirstAdministrator } from "./first-administrator.ts";
+import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import {
   accessMetrics,
@@ -68,6 +69,7 @@ import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
 import type { DataServices } from "./protocols.ts";
 import { scanThreadsOf, sqlBudget } from "./sql-budget.ts";
 import { withoutListening } from "./without-ports.ts";
+import { publishZone } from "./zone-publisher.ts";
 
 export interface ServerOptions extends CertificateFiles {
   readonly node: NodeConfig;
@@ -84,6 +86,8 @@ export interface ServerOptions extends CertificateFiles {
   /** The public port offers TLS even without configured certificates, with one from the user's local CA. */
   readonly localTls?: boolean;
   readonly administrator?: FirstAdministrator | undefined;
+  /** The node's failure domain. Undefined: its placement record is not changed. */
+  readonly zone?: string | undefined;
   /** As in `ProtocolServerOptions`. */
   readonly domains?: readonly string[] | undefined;
   readonly trustedProxies?: readonly string[] | undefined;
@@ -170,6 +174,10 @@ export class Server {
 export async function openServer(options: ServerOptions): Promise<Server> {
   const guestAccess = guestAccessOf(options);
   const givenToken = options.adminTokenFile === undefined ? undefined : await readAdminToken(options.adminTokenFile);
+  const isNew = options.dir !== undefined && !existsSync(join(options.dir, TABLET_ENGINE_DIRECTORY));
+  if (isNew && options.administrator !== undefined && options.node.initialMembers !== undefined) {
+    firstPassword(options.administrator); // fails before a cluster forms that no user could log in to
+  }
   await using scope = new Scope();
   const metrics = new MetricsObserver({ processMetrics: options.processMetrics });
   const events = new RecentEvents(options.node.id);
@@ -177,7 +185,6 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const { cluster, id: nodeId, peerListen, limits } = options.node;
   const certificates = openCertificates({ cluster, nodeId }, { ...options, peerListen }, observer);
   const { ports: opened, engines } = await openStorage(options.dir, { observer, certificates }, scanThreadsOf(limits));
-  const isNew = options.dir !== undefined && !existsSync(join(options.dir, TABLET_ENGINE_DIRECTORY));
   if (isNew && options.expectsRows === true) prepareWriterThread();
   const network = options.listensForPeers === false ? withoutListening(opened.network) : opened.network;
   const ports = { ...opened, network: options.dev?.around(network) ?? network };
@@ -193,11 +200,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   scope.defer(recordClusterEvents(node, events));
   const data = dataServices(scope, node, ports, options);
   const sql = data?.sql;
-  if (options.administrator !== undefined && node.users !== undefined) {
-    const hasLeader = (): boolean => node.group.leader !== undefined;
-    const parts = { users: node.users, directory: node.coordination.directory, hasLeader };
-    scope.own(createFirstAdministrator(options.administrator, parts, { ...ports, tasks: node.tasks }));
-  }
+  applyConfiguration(scope, node, { ...ports, tasks: node.tasks }, options);
   if (options.listen === false) return new Server({ node, files, sql }, undefined, scope.move());
   const isRemoved = (): boolean => node.group.status().removedAsOf !== undefined;
   const adminToken =
@@ -258,6 +261,16 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
   }
   return new Server({ node, files, sql }, server, scope.move());
+}
+
+/** Starts the tasks that copy options into the replicated state. An acceptor has none. */
+function applyConfiguration(scope: Scope, node: AlthingNode, ports: TaskPorts, options: ServerOptions): void {
+  const { users, group } = node;
+  if (users === undefined) return;
+  const { directory } = node.coordination;
+  const parts = { id: group.nodeId, users, directory, hasLeader: () => group.leader !== undefined };
+  if (options.administrator !== undefined) scope.own(createFirstAdministrator(options.administrator, parts, ports));
+  if (options.zone !== undefined) scope.own(publishZone(options.zone, parts, ports));
 }
 
 /** Fails with CONFIG_INVALID. */

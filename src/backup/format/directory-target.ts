@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import { mkdir, open, readdir, rename, rm, rmdir, stat } from "node:fs/promises";
 import path from "node:path";
 import { tryMakeDirectory } from "../../host/make-directory.ts";
+import { syncDirectory } from "../../host/sync-directory.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
-import { syncDirectory } from "../sync-directory.ts";
 import { type BackupTarget, backupError, type TargetFile } from "./target.ts";
 
 const FULL = new Set(["ENOSPC", "EDQUOT", "EFBIG"]);

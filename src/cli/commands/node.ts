@@ -44,6 +44,7 @@ interface NodeFlags extends GlobalOptions {
   readonly consensus?: string;
   readonly quorums?: string;
   readonly acceptor?: boolean;
+  readonly zone?: string;
   readonly logLevel?: string;
   readonly certsDir?: string;
   readonly publicCertFile?: string;
@@ -55,6 +56,7 @@ interface NodeFlags extends GlobalOptions {
   readonly trustedProxies?: readonly string[];
   readonly guestAccess?: string;
   readonly adminTokenFile?: string;
+  readonly adminPasswordFile?: string;
   readonly jobSlots?: number;
   readonly jobConfinement?: string;
   readonly exitWithParent?: boolean;
@@ -164,7 +166,7 @@ async function serve(
 
 /** A node without job slots runs no user code. An acceptor has no data, and runs no jobs either. */
 async function openJobs(
-  { node: { id, limits }, dir, jobSlots: slots, adminTokenFile, certificates }: NodeSettings,
+  { node: { id, limits }, dir, jobSlots: slots, adminTokenFile, administrator, certificates }: NodeSettings,
   { server, log: observer, confinement }: RunningServer,
 ): Promise<JobHost | undefined> {
   const { keyspace, access } = server.node;
@@ -179,7 +181,9 @@ async function openJobs(
   const { certsDir, publicKeyFile } = certificates;
   // The key separately, because it may be a link to another directory.
   const keys = certsDir === undefined ? localAuthorityDirectories() : [certsDir, path.join(certsDir, KEY_FILE)];
-  const hidden = [dir, ...keys, publicKeyFile, adminTokenFile].filter((one) => one !== undefined);
+  const hidden = [dir, ...keys, publicKeyFile, adminTokenFile, administrator?.passwordFile].filter(
+    (one) => one !== undefined,
+  );
   const reserveBytes = JOB_RESERVES * limits.diskReserveBytes;
   return new JobHost({
     ...{ node: id, slots, hidden, ...directories, reserveBytes },

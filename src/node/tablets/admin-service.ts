@@ -14,6 +14,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
 import { defaultLimits } from "../../config/limits.ts";
+import { ZONE_PATTERN, ZONE_RULE } from "../../config/node-config.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
@@ -194,8 +195,8 @@ export class AdminService implements KeyspaceAdmin {
         `Cannot place node ${node}: its weight must be an integer number of thousandths, from 1 to 1000000`,
       );
     }
-    if (zone !== undefined && !/^[\w.-]{0,64}$/.test(zone)) {
-      throw invalid(`Cannot place node ${node}: a zone has letters, digits, "_", "-" and ".", 64 at most`);
+    if (zone !== undefined && !ZONE_PATTERN.test(zone)) {
+      throw invalid(`Cannot place node ${node}: a zone has ${ZONE_RULE}`);
     }
     await this.#changeRecord("place", node, (record) => ({ ...record, ...place }));
   }

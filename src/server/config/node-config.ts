@@ -67,6 +67,8 @@ export interface NodeConfigFile {
   readonly acceptor?: boolean;
   /** A node with a higher priority is preferred as leader. */
   readonly priority?: number;
+  /** The node's failure domain, such as a rack or an availability zone. Default: what `althing ring place` has set. */
+  readonly zone?: string;
   readonly logLevel?: LogLevel;
   /** A directory with `ca.crt`, `tls.crt` and `tls.key`. Default: `certs` in `dir` if it exists, else the local CA. */
   readonly certsDir?: string;
@@ -78,7 +80,9 @@ export interface NodeConfigFile {
   /** From `althing member add`. A node without certificates exchanges it for them. Implies `join`. */
   readonly joinToken?: string;
   /** The user that a new cluster creates, once. `althing init` writes it. */
-  readonly administrator?: FirstAdministrator;
+  readonly administrator?: Omit<FirstAdministrator, "passwordFile">;
+  /** A file with the password of that user, whose name defaults to `admin`. Only a new cluster reads it. */
+  readonly adminPasswordFile?: string;
   /** Accept clients without TLS from other machines too. */
   readonly insecure?: boolean;
   /**
@@ -124,6 +128,7 @@ export interface NodeSettings {
   readonly jobConfinement: "auto" | "off";
   readonly certificates: CertificateFiles;
   readonly joinToken: string | undefined;
+  readonly zone: string | undefined;
   readonly administrator: FirstAdministrator | undefined;
 }
 
@@ -198,7 +203,15 @@ function withAbsolutePaths(config: NodeConfigFile, base: string): NodeConfigFile
   return { ...config, ...Object.fromEntries(paths) };
 }
 
-const pathKeys = ["dir", "adminTokenFile", "certsDir", "publicCertFile", "publicKeyFile", "clientCaFile"] as const;
+const pathKeys = [
+  "dir",
+  "adminTokenFile",
+  "adminPasswordFile",
+  "certsDir",
+  "publicCertFile",
+  "publicKeyFile",
+  "clientCaFile",
+] as const;
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -224,6 +237,7 @@ const variables: Readonly<
   ALTHING_CONSENSUS: { key: "consensus", read: String },
   ALTHING_QUORUMS: { key: "quorums", read: String },
   ALTHING_ACCEPTOR: { key: "acceptor", read: readFlag },
+  ALTHING_ZONE: { key: "zone", read: String },
   ALTHING_LOG_LEVEL: { key: "logLevel", read: String },
   ALTHING_CERTS_DIR: { key: "certsDir", read: String },
   ALTHING_PUBLIC_CERT_FILE: { key: "publicCertFile", read: String },
@@ -235,6 +249,7 @@ const variables: Readonly<
   ALTHING_TRUSTED_PROXIES: { key: "trustedProxies", read: readList },
   ALTHING_GUEST_ACCESS: { key: "guestAccess", read: String },
   ALTHING_ADMIN_TOKEN_FILE: { key: "adminTokenFile", read: String },
+  ALTHING_ADMIN_PASSWORD_FILE: { key: "adminPasswordFile", read: String },
   ALTHING_JOB_SLOTS: { key: "jobSlots", read: readNumber },
   ALTHING_JOB_CONFINEMENT: { key: "jobConfinement", read: String },
 };
@@ -355,13 +370,28 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     trustedProxies: merged.trustedProxies ?? [],
     guestAccess: merged.guestAccess,
     adminTokenFile: paths.adminTokenFile,
-    // Submitting a job runs code on the nodes. Remote users may do that only if the operator opts in.
-    jobSlots: merged.jobSlots ?? (isOnLoopback(listen) ? 1 : 0),
+    jobSlots: jobSlotsOf(merged, listen),
     jobConfinement: merged.jobConfinement ?? "auto",
     certificates: { certsDir, publicCertFile, publicKeyFile, clientCaFile },
     joinToken,
-    administrator: merged.administrator,
+    zone: merged.zone,
+    administrator: administratorOf(paths),
   };
+}
+
+function administratorOf({ administrator, adminPasswordFile }: NodeConfigFile): FirstAdministrator | undefined {
+  if (adminPasswordFile === undefined) return administrator;
+  if (administrator?.passwordVerifier !== undefined) {
+    throw invalid("adminPasswordFile and administrator.passwordVerifier both set the first password", "remove one");
+  }
+  return { name: administrator?.name ?? "admin", passwordFile: adminPasswordFile };
+}
+
+/** Submitting a job runs code on the nodes. Remote users may do that only if the operator opts in. */
+function jobSlotsOf({ jobSlots }: NodeConfigFile, listen: string): number {
+  if (process.platform !== "win32") return jobSlots ?? (isOnLoopback(listen) ? 1 : 0);
+  if (jobSlots === undefined || jobSlots === 0) return 0;
+  throw invalid("a node on Windows cannot run jobs, because they need Unix sockets", "set jobSlots to 0");
 }
 
 const isOnLoopback = (listen: string): boolean => isLoopback(splitAddress(listen)?.host ?? "");
