@@ -6,7 +6,7 @@ import { fakePorts } from "../sim/testing/fake-ports.ts";
 import { publishZone } from "./zone-publisher.ts";
 
 test("publishZone() waits for a leader, replaces the zone, and keeps the rest of the record", async () => {
-  const [id, directory, ports] = [nodeId(2), new MapDirectory(), fakePorts()];
+  const [id, directory, ports] = [nodeId(2), new MapDirectory(), fakePorts({})];
   const before = { ...defaultNodeRecord, zone: "old", weight: 3_000, drained: true };
   await directory.update(nodeRecordUpdate(directory, id, before));
   let hasLeader = false;
