@@ -70,7 +70,11 @@ describeWithNeeds("deploy/helm/althing", [kubernetes, ...containers], () => {
     const login = { user: "admin", password: PASSWORD, database: "althing" };
     const client = new pg.Client({ host: engine.network.address(host), port: 7400, ssl, ...login });
     await client.connect();
-    return (await client.query(text).finally(() => client.end())).rows;
+    try {
+      return (await client.query(text)).rows;
+    } finally {
+      await client.end();
+    }
   }
 
   beforeAll(async () => {
