@@ -24,7 +24,8 @@ import { type NodeCommand, NodeProcess } from "../node-process.ts";
 
 const run = promisify(execFile);
 const dockerfile = readFileSync(join(root, "deploy/Dockerfile"), "utf8");
-const instruction = (name: string): string => new RegExp(`^${name} (.*)`, "m").exec(dockerfile)?.[1] ?? "";
+const lastStage = dockerfile.slice(dockerfile.lastIndexOf("\nFROM "));
+const instruction = (name: string): string => new RegExp(`^${name} (.*)`, "m").exec(lastStage)?.[1] ?? "";
 const [uid = 0, gid = 0] = instruction("USER").split(":").map(Number);
 
 export const containers: readonly Need[] = [
