@@ -22,12 +22,16 @@ class Lines {
     this.pulses = Array.from({ length: lines }, () => new ConnectionActivity(this.clock.monotonicMs()));
     this.#up = this.pulses.map((_, i) => i);
     this.watch = new ConnectionHeartbeats(this.clock, timing, {
+      self: nodeId(1),
+      announce: () => undefined,
       connections: () =>
         this.#up.flatMap((channel) => {
           const activity = this.pulses[channel];
           if (activity === undefined) return [];
           return {
+            peer: nodeId(channel + 2),
             activity,
+            isSending: true,
             ping: () => void this.asked.push(channel),
             close: () => {
               this.#up = this.#up.filter((up) => up !== channel);
@@ -76,7 +80,11 @@ describe("ConnectionHeartbeats", () => {
     const activity = new ConnectionActivity(held.monotonicMs());
     let given = 0;
     const watch = new ConnectionHeartbeats(held, timing, {
-      connections: () => [{ activity, ping: () => undefined, close: () => void given++ }],
+      self: nodeId(1),
+      announce: () => undefined,
+      connections: () => [
+        { peer: nodeId(2), activity, isSending: true, ping: () => undefined, close: () => void given++ },
+      ],
     });
     watch.begin();
     await held.advance(900);

@@ -78,7 +78,7 @@ const kinds = {
 } as const satisfies Record<PeerFrame["type"], number>;
 
 /** The kinds from here on belong to the connection, and to no group. */
-const CONNECTION_KINDS = 247;
+const CONNECTION_KINDS = 245;
 
 /** True for handshakes, streams, pieces, marks and heartbeats, which are lost only if the connection is. */
 export function isConnectionFrame(bytes: Uint8Array): boolean {

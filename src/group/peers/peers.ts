@@ -61,6 +61,7 @@ import {
   type RemoteProcess,
 } from "./hello.ts";
 import type { PeerAddress } from "./peer-address.ts";
+import { decodeSuspicion, encodeSuspicion, SUSPICION } from "./peer-checks.ts";
 import { PeerLink, type PeerLinkParts } from "./peer-link.ts";
 import { PeerReferences } from "./peer-references.ts";
 import {
@@ -190,7 +191,11 @@ export class Peers {
     });
     if (self.heartbeats !== undefined)
       this.#heartbeats = new ConnectionHeartbeats(ports.clock, self.heartbeats, {
+        self: self.nodeId,
         connections: () => this.#openConnections(),
+        announce: (suspect) => {
+          for (const id of this.#peers.keys()) this.#linkTo(id)?.connection.send(encodeSuspicion(suspect));
+        },
       });
   }
 
@@ -515,6 +520,7 @@ export class Peers {
     if (bytes.length === 1 && bytes[0] === PING[0]) return link.connection.send(PONG);
     if (bytes.length === 1 && bytes[0] === PONG[0]) return; // it only signals liveness
     if (bytes[0] === REMOVED_NODES) return this.exclude(decodeRemoved(bytes));
+    if (bytes[0] === SUSPICION) return this.#heartbeats?.checks.suspect(decodeSuspicion(bytes));
     const decoded = decodePeerFrame(bytes);
     if (decoded === undefined) {
       this.#ports.observer.observe({ type: "peer-frame-unknown", from: from.id, kind: bytes[0] });
@@ -533,10 +539,7 @@ export class Peers {
     return expected !== incarnation && (expected !== 0 || isReplacement(incarnation));
   }
 
-  /**
-   * keepalive/close-when-silent: monitors every open connection, but sends heartbeats only on those that carry outgoing
-   * frames. An accepted bulk connection carries outgoing replies.
-   */
+  /** keepalive/close-when-silent. An accepted bulk connection carries outgoing replies. */
   *#openConnections(): ReturnType<HeartbeatPort["connections"]> {
     for (const peer of this.#peers.values()) {
       const bulk = this.bulk.linksOf(peer.id);
@@ -547,8 +550,10 @@ export class Peers {
         if (receivedBytes > link.activity.receivedBytes) link.activity.hasReceived = true; // keepalive/time-for-bytes
         link.activity.receivedBytes = receivedBytes;
         yield {
+          peer: peer.id,
           activity: link.activity,
-          ping: () => void (isSending && link.connection.send(PING)),
+          isSending,
+          ping: () => link.connection.send(PING),
           close: (idleMs) => {
             const reason = `no message was received for ${Math.round(idleMs)} ms`;
             this.#abandon(link, reason);
