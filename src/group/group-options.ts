@@ -28,6 +28,8 @@ export interface GroupSettings {
     readonly peerAddress?: string;
   };
   readonly priority: number;
+  /** learners/voter-limit. Absent: no limit. */
+  readonly votersMax?: number | undefined;
   readonly limits: Limits;
   readonly timings: Timings;
   readonly snapshotBytesPerSecond: number;

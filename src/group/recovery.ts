@@ -147,6 +147,7 @@ function createCore(
       extensionMs: () => lag.extensionMs,
       leaseMs: timings.leaseMs,
       priority: options.priority,
+      votersMax: options.votersMax,
       uncommittedEntriesMax: limits.uncommittedEntriesMax,
       uncommittedBytesMax: limits.uncommittedBytesMax,
       inflightMessagesMax: limits.inflightMessagesMax,

@@ -11,6 +11,7 @@ import type { Limits } from "../config/limits.ts";
 import { checkNodeConfig, type NodeConfig } from "../config/node-config.ts";
 import { type Configuration, decodeConfiguration, incomingVoters } from "../consensus/contract/configuration.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
+import { withVoterLimit } from "../consensus/contract/learners.ts";
 import { type LogRecord, RecordKind } from "../consensus/contract/record.ts";
 import { paxosWith, recoverPaxos } from "../consensus/paxos/core-factory.ts";
 import { formatQuorums } from "../consensus/quorum/spec-text.ts";
@@ -225,14 +226,17 @@ export class NodeRuntime {
       readonly machine: StateMachine<Result, Query, QueryResult>;
       /** Another core of the configured consensus engine, for example with other quorums. */
       readonly core?: CoreFactory;
+      /** learners/voter-limit. Default: no limit. */
+      readonly votersMax?: number;
     },
   ): Promise<Group<Result, Query, QueryResult>> {
     assert(this.config.acceptor !== true, "an acceptor has no state machine", { group });
-    const { directory, machine } = options;
+    const { directory, machine, votersMax } = options;
     const settings = this.#settings(group, directory, options.core ?? cores[this.config.consensus]);
     // A checkpoint is older than what the lost log had acknowledged, so the node gets the state from the other members.
     if (!this.#hasIntactLog) await this.ports.disk.remove(`${directory}/checkpoint`);
-    const opened = await Group.open(this.ports, { ...settings, machine });
+    const bootstrap = settings.bootstrap && withVoterLimit(settings.bootstrap, votersMax);
+    const opened = await Group.open(this.ports, { ...settings, machine, bootstrap, votersMax });
     this.#opened(group, opened);
     return opened;
   }

@@ -13,6 +13,7 @@ import { type Incarnation, META_GROUP, type NodeId } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
 import type { AutoCompaction, NodeConfig } from "../config/node-config.ts";
 import type { Member } from "../consensus/contract/configuration.ts";
+import { META_VOTERS_MAX } from "../consensus/contract/learners.ts";
 import type { AutoCompactionMode } from "../coordination/auto-compaction.ts";
 import { Coordination } from "../coordination/coordination.ts";
 import { Store, type StoreQuery, type StoreQueryResult } from "../coordination/store/store.ts";
@@ -31,6 +32,7 @@ import { sampleResources } from "./resource-sampler.ts";
 import { noEngine, statelessStore } from "./stateless-store.ts";
 import { DamageHandler, type DamageSource, noOtherCopy, readDamageMarker, removeDamageMarker } from "./store-damage.ts";
 import { Keyspace, type KeyspaceTuning } from "./tablets/keyspace.ts";
+import { VoterController } from "./voters/voter-controller.ts";
 
 const META_DIRECTORY = "meta";
 const ENGINE_DIRECTORY = "meta/engine";
@@ -179,6 +181,7 @@ export class AlthingNode {
     let files: NodeFiles | undefined;
     let jobRuns: JobRuns | undefined;
     if (config.acceptor !== true) {
+      scope.own(new VoterController({ ports, timings: config.timings, directory, meta: group }));
       const alarmed = (alarm: number): readonly number[] => membersWithAlarm(store, alarm);
       const parts = { runtime, engines, directory, settings, timestamps, oracle, meta: group, alarmed, ...tuning };
       const opened = scope.own(await Keyspace.open(parts));
@@ -294,7 +297,11 @@ async function openMeta(
       if (runtime.hasLostLog && attempt === 1) await engines.discard(ENGINE_DIRECTORY);
       engine = await engines.open(ENGINE_DIRECTORY);
       const store = new Store({ engine, kernels: ports.kernels, clock: ports.clock, observer: ports.observer });
-      const group = await runtime.openGroup(META_GROUP, { directory: META_DIRECTORY, machine: store });
+      const group = await runtime.openGroup(META_GROUP, {
+        directory: META_DIRECTORY,
+        machine: store,
+        votersMax: META_VOTERS_MAX,
+      });
       return { engine, store, group };
     } catch (error) {
       await engine?.close();

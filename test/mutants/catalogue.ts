@@ -35,6 +35,7 @@ import { s3Mutants } from "./s3.ts";
 import { sagaMutants } from "./saga.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
+import { scaleMutants } from "./scale.ts";
 import { sqlMutants } from "./sql.ts";
 import { sqlObjectMutants } from "./sql-objects.ts";
 import { threadMutants } from "./threads.ts";
@@ -62,6 +63,7 @@ export const mutants: readonly Mutant[] = [
   ...keyspaceMutants,
   ...livenessMutants,
   ...nodeMutants,
+  ...scaleMutants,
   ...sagaMutants,
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,

@@ -35,6 +35,7 @@ function isMember({ status, isNonMember }: MemberReport): boolean {
 function roleOf({ member, status, isNonMember }: MemberReport): string {
   if (isRemoved(status)) return "removed";
   if (isNonMember === true) return "non-member";
+  if (member.isDataOnly) return "data-only";
   if (member.isLearner) return member.isAcceptor ? "acceptor, no vote" : "learner";
   if (member.isAcceptor) return "acceptor";
   if (status === undefined) return "-";

@@ -236,6 +236,8 @@ export interface CoreOptions {
   readonly leaseMs: number;
   /** A higher priority campaigns earlier; 0 is normal. */
   readonly priority: number;
+  /** learners/voter-limit. Absent: no limit. */
+  readonly votersMax?: number | undefined;
   readonly uncommittedEntriesMax: number;
   readonly uncommittedBytesMax: number;
   readonly inflightMessagesMax: number;

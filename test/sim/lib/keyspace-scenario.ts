@@ -20,6 +20,7 @@ import { type GroupId, nodeId } from "../../../src/base/ids.ts";
 import { defaultLimits } from "../../../src/config/limits.ts";
 import { type ConsensusEngine, type NodeConfig, nodeDefaults } from "../../../src/config/node-config.ts";
 import { incomingVoters } from "../../../src/consensus/contract/configuration.ts";
+import { isDataOnly } from "../../../src/consensus/contract/learners.ts";
 import type { Database } from "../../../src/database/database.ts";
 import { encodeKey } from "../../../src/database/database-key.ts";
 import { decodeValue, jsonValues } from "../../../src/database/value-codec.ts";
@@ -579,9 +580,15 @@ function declaredHere(keyspace: Keyspace, number: number): readonly (TabletRepli
 }
 
 /** True if a node whose disk was damaged or wiped has a complete copy of a group again. */
-function isIntact(number: number, { incarnation }: AlthingNode, group: Pick<AlthingNode["group"], "status">): boolean {
+function isIntact(
+  number: number,
+  { incarnation, group: meta }: AlthingNode,
+  group: Pick<AlthingNode["group"], "status">,
+): boolean {
   const { damaged, commit, configuration } = group.status();
   const member = configuration.members.find(({ id }) => id === number);
-  const isBound = member?.role === "voter" && member.incarnation === incarnation;
+  const isBound =
+    member?.incarnation === incarnation &&
+    (member.role === "voter" || (group === meta && isDataOnly(configuration, member)));
   return !damaged && isBound && commit > 0 && configuration.outgoing.length === 0;
 }
