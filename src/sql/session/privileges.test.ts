@@ -55,3 +55,11 @@ test("authority/in-plan-key: a role does not get the plan of another", async () 
   await session.run("set role clerk");
   expect(await session.run("execute q")).toEqual(["1"]);
 });
+
+test("two roles cannot have the same OID", async () => {
+  const session = await setUp();
+  await session.run("reset role; create role tenant_3523");
+  const rejection = ['42710 role "tenant_25284" would have the same OID as role "tenant_3523"'];
+  expect(await session.run("create role tenant_25284")).toEqual(rejection);
+  expect(await session.run("alter role clerk rename to tenant_25284")).toEqual(rejection);
+});

@@ -14,7 +14,7 @@ import type {
 import { isVerifier, matchesVerifier, SCRAM_SALT_BYTES, scramVerifier } from "../../../access/scram-verifier.ts";
 import type { SqlRole } from "../../../access/sql-roles.ts";
 import { PASSWORD_MAX } from "../../../access/user-rows.ts";
-import { plainRole } from "../../catalog/roles.ts";
+import { oidOfRole, plainRole } from "../../catalog/roles.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, nodesOf } from "../../syntax/node-tag.ts";
 import { requireType } from "../../values/sql-type.ts";
@@ -94,6 +94,13 @@ async function checkNewName(ddl: DdlContext, name: string): Promise<void> {
   const { roles } = ddl;
   if (name.startsWith("pg_")) throw reservedRole(name, 'Role names starting with "pg_" are reserved.');
   if (roles.catalog.role(name) !== undefined) throw new SqlError("42710", `role "${name}" already exists`);
+  const oid = oidOfRole(name);
+  const twin = roles.catalog.list().find((other) => oidOfRole(other.name) === oid);
+  if (twin !== undefined) {
+    throw new SqlError("42710", `role "${name}" would have the same OID as role "${twin.name}"`, {
+      hint: "The OID of a role is a hash of its name. Choose another name.",
+    });
+  }
   if (roles.isUnrestricted || (await usesOf(ddl, name)).length === 0) return;
   throw denied(`must be superuser to create role "${name}"`).with({
     detail: "A guest or a removed user with this name owns objects or has privileges.",
