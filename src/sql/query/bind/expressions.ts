@@ -28,6 +28,7 @@ import { bindCurrentOf } from "./current-of.ts";
 import { checkedInput, isPopulating } from "./domain-checks.ts";
 import { findColumn, findQualified, findTable, missingColumn, missingTable } from "./names.ts";
 import { bindOperation, compareRows, operation } from "./operations.ts";
+import { qualifiedOperator } from "./resolution.ts";
 import { columnOrVariable, fieldsOfType } from "./routine-variables.ts";
 import type { NameScope, ScopeTable } from "./scope.ts";
 import { bindSubscripts, fieldsOf } from "./subscripts.ts";
@@ -409,7 +410,7 @@ function bindSubquery(binding: Binding, scope: NameScope, sublink: SubLink): Exp
   if (lefts.length < columns.length) throw binding.error("42601", "subquery has too many columns", location);
   if (lefts.length > columns.length) throw binding.error("42601", "subquery has too few columns", location);
   const right = columns.map((variable) => variableOf(variable));
-  const name = operName === undefined ? "=" : nameOf(operName.at(-1));
+  const name = operName === undefined ? "=" : qualifiedOperator(operName);
   // the test runs for each row of the subquery, so its left operands are evaluated first
   const computed = lefts.map((e) =>
     some(e, ({ type }) => type === "subquery" || type === "session-call") ? e : undefined,

@@ -35,7 +35,13 @@ export function bindOperation(binding: Binding, scope: NameScope, node: A_Expr):
         return bind({ SubLink: { ...query, subLinkType: "ROWCOMPARE_SUBLINK", testexpr: lexpr as Node, operName } });
       }
       if (isRow(lexpr) && isRow(rexpr)) {
-        return compareRows(binding, name, rowParts(bind(lexpr)), rowParts(bind(rexpr)), location);
+        return compareRows(
+          binding,
+          qualifiedOperator(node.name),
+          rowParts(bind(lexpr)),
+          rowParts(bind(rexpr)),
+          location,
+        );
       }
       return operation(binding, qualifiedOperator(node.name), bind(lexpr), bind(rexpr), location);
     }
@@ -302,14 +308,24 @@ function sameLength(
  */
 export function compareRows(
   binding: Binding,
-  name: string,
+  qualifiedName: string,
   left: readonly Expression[],
   right: readonly Expression[],
   location: number | undefined,
 ): Expression {
   const [lefts, rights] = sameLength(binding, left, right, location);
-  const pair = (operator: string, i: number): Expression =>
-    operation(binding, operator, lefts[i] as Expression, rights[i] as Expression, location);
+  const name = qualifiedName.slice(qualifiedName.lastIndexOf(".") + 1);
+  const pair = (operator: string, i: number): Expression => {
+    const operands = [lefts[i], rights[i]] as [Expression, Expression]; // in bounds
+    // A printed definition names one operator for the whole row, although its built-in fields have their own.
+    const isBuiltin = lefts.length > 1 && operands.every(({ dataType }) => dataType.schema === "pg_catalog");
+    return operation(
+      binding,
+      (isBuiltin ? "" : qualifiedName.slice(0, -name.length)) + operator,
+      ...operands,
+      location,
+    );
+  };
   if (lefts.length === 1) return pair(name, 0);
   const all = (type: "and" | "or", args: readonly Expression[]): Expression => junction(binding, type, args, location);
   if (name === "=" || name === "<>") {
