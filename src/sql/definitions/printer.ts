@@ -62,9 +62,15 @@ export class Printer {
     this.#printers = printers;
     const onRelation = (range: object, oid: Oid): void => void this.relations.set(range, oid);
     const onObject = (oid: Oid): void => this.trace.object(oid);
-    const context = { ...plan, searchPath: stored.searchPath, parameterTypes: [], onRelation, onObject };
+    const context = {
+      ...plan,
+      searchPath: stored.searchPath,
+      parameterTypes: [],
+      onRelation,
+      onObject,
+      trace: this.trace,
+    };
     this.binding = new Binding(context, text, binders);
-    this.binding.trace = this.trace;
   }
 
   /** The expression of a node, after the coercion that its context applies. */

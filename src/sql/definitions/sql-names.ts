@@ -53,7 +53,7 @@ export function typeName(context: NameContext, type: SqlType, typmod = -1): stri
 }
 
 /** The schema of the function or operator `name` among `objects`, if the search path does not find it there. */
-function hiddenSchemaOf(
+export function hiddenSchemaOf(
   { catalog, searchPath }: NameContext,
   name: string,
   objects: readonly Oid[],

@@ -66,6 +66,8 @@ export interface PlanContext {
   readonly onCall?: (text: string, location: number | undefined, resolved: object | undefined) => void;
   /** Called with the resolved value of each quoted literal. */
   readonly onLiteral?: (literal: Literal) => void;
+  /** The `BindTrace` of `bind/bind-trace.ts`, for printing the statement. */
+  readonly trace?: object | undefined;
   /** The user, for current_user and related functions. */
   readonly user?: string;
   /** The privileges and policies that apply. Undefined: none do, as for the checks of foreign keys. */

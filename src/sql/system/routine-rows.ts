@@ -5,6 +5,7 @@ import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { oidOfRole } from "../catalog/roles.ts";
 import { inputTypesOf, isInput, type Routine, type SupportFunction } from "../catalog/routine.ts";
+import { planBodyStatement } from "../ddl/routines/validation.ts";
 import { expressionText } from "../definitions/expression-text.ts";
 import { standardBodyText } from "../definitions/routine-bodies.ts";
 import { fullName, stringLiteral } from "../definitions/sql-names.ts";
@@ -126,7 +127,7 @@ function definitionText(call: SystemCall, oid: Oid): string | undefined {
     `CREATE OR REPLACE ${routineKind.toUpperCase()} ${fullName(options.plan, routine)}(${functionArguments(call, row, false)})\n`,
     result === undefined ? "" : ` RETURNS ${result}\n`,
     ` LANGUAGE ${routine.language}\n${attributesText(routine)}`,
-    `${standardBodyText(options, routine) ?? `AS ${quote}$${source}${quote}$`}\n`,
+    `${standardBodyText(options, routine, planBodyStatement) ?? `AS ${quote}$${source}${quote}$`}\n`,
   ].join("");
 }
 
@@ -211,7 +212,7 @@ export const routinePart: SystemPart = {
     systemFunction("pg_get_functiondef(oid) text", definitionText),
     systemFunction("pg_get_function_sqlbody(oid) text", (call, oid: Oid) => {
       const routine = routineOf(call, oid);
-      return routine && standardBodyText(definitionOptions(call.execution), routine);
+      return routine && standardBodyText(definitionOptions(call.execution), routine, planBodyStatement);
     }),
   ],
 };

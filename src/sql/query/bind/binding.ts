@@ -85,7 +85,7 @@ export class Binding {
   readonly updatedTables: Oid[] = [];
   /** False if a constant depends on settings or the current time, so the plan is valid for one execution only. */
   isReusable = true;
-  trace: BindTrace | undefined;
+  readonly trace: BindTrace | undefined;
   /** It calls a volatile routine, which may write. */
   callsVolatile = false;
   /** The SQL functions that are being inlined, and the parameters of the innermost one. */
@@ -110,6 +110,7 @@ export class Binding {
   constructor(context: PlanContext, text: string, binders: Binders) {
     this.binders = binders;
     this.context = context;
+    this.trace = context.trace as BindTrace | undefined; // by contract
     this.catalog = context.catalog;
     this.authority = context.authority;
     this.isStored = context.isStored === true;
