@@ -67,6 +67,7 @@ const slow: readonly string[] = [
   "src/mapreduce/formats/formats.test.ts",
   "src/node/removal-recorder.test.ts",
   "src/node/files/local-blobs.test.ts",
+  "src/node/replication/placement-planner.test.ts",
   "src/protocols/listener.test.ts",
   "src/protocols/api/{response-limits,transactions}.test.ts",
   "src/protocols/grpc/{grpc-js,grpc-server}.test.ts",

@@ -3,16 +3,19 @@
 import type { Advice } from "../../src/client/health/diagnose-cluster.ts";
 import { diagnoseCluster } from "../../src/client/health/diagnose-cluster.ts";
 import type { MemberReport } from "../../src/client/health/member-report.ts";
+import { replicationAdvice } from "../../src/client/health/replication-advice.ts";
 import { tlsAdvice } from "../../src/client/health/tls-advice.ts";
+import type { ReplicationReport } from "../../src/node/replication/replication-report.ts";
 import type { ClusterView, NodeView } from "./cluster.ts";
 
-export function adviceFor({ nodes, latest }: ClusterView): readonly Advice[] {
+export function adviceFor({ nodes, latest }: ClusterView, replication?: ReplicationReport): readonly Advice[] {
   if (latest === undefined) return [];
   const run = (words: string): string => `${latest.invocation} ${words}`;
   const ofTls = nodes.flatMap(({ member, report }) =>
     report?.tls === undefined ? [] : tlsAdvice(member.name, report.tls, { nowMs: Date.now(), command: run }),
   );
-  return [...diagnoseCluster(nodes.map(reportOf), { local: run, remote: run }), ...ofTls];
+  const ofData = replication === undefined ? [] : replicationAdvice(replication, run);
+  return [...diagnoseCluster(nodes.map(reportOf), { local: run, remote: run }, replication), ...ofData, ...ofTls];
 }
 
 function reportOf({ member, report, isUp }: NodeView): MemberReport {

@@ -15,12 +15,14 @@ import { request } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
 import { linkTo, mayAdminister } from "../data/session.ts";
 import { summaryOf } from "../data/timeline.ts";
+import { useReplication } from "./replication.tsx";
 
 export function Overview(): JSX.Element {
   const view = useObservable(cluster);
   const { nodes, events, latest } = view;
+  const replication = useReplication();
   if (latest === undefined) return <p class="quiet">Connecting…</p>;
-  const problems = adviceFor(view);
+  const problems = adviceFor(view, replication.error === undefined ? replication.value : undefined);
   const leader = nodes.find(({ id }) => String(id) === latest.status.leader);
   const live = nodes.filter(({ isUp }) => isUp);
   const { requests, p50, p99 } = summaryOf(

@@ -54,6 +54,7 @@ const seeds = "test/sim/group-seeds.test.ts";
  * A module without an entry is checked by the test next to it.
  */
 export const witnesses: Readonly<Record<string, readonly string[]>> = {
+  "node/replication": ["test/sim/repair.test.ts"],
   "consensus/raft": [safety, "test/paper/raft.test.ts", "test/scenario/scenario.test.ts", seeds],
   "consensus/raft raft/one-vote-per-term": [
     safety,

@@ -28,6 +28,7 @@ import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { JobRuns } from "./jobs/job-runs.ts";
 import { clusterId, NodeRuntime } from "./node-runtime.ts";
 import { RemovalRecorder } from "./removal-recorder.ts";
+import { Replication } from "./replication/replication.ts";
 import { sampleResources } from "./resource-sampler.ts";
 import { noEngine, statelessStore } from "./stateless-store.ts";
 import { DamageHandler, type DamageSource, noOtherCopy, readDamageMarker, removeDamageMarker } from "./store-damage.ts";
@@ -62,6 +63,8 @@ export class AlthingNode {
   readonly access: Authorizer;
   /** The files of the cluster. Undefined on an acceptor. */
   readonly files: NodeFiles | undefined;
+  /** Self-repair and the replication report. Undefined on an acceptor. */
+  readonly replication: Replication | undefined;
   /** The map output of jobs. Undefined on an acceptor. */
   readonly jobRuns: JobRuns | undefined;
   /** The audit log of this node, and its rate limit of failed logins. */
@@ -84,6 +87,7 @@ export class AlthingNode {
     keyspace: Keyspace | undefined;
     access: NodeAccess;
     files: NodeFiles | undefined;
+    replication: Replication | undefined;
     jobRuns: JobRuns | undefined;
     audit: NodeAudit;
     tasks: TaskRegistry;
@@ -101,6 +105,7 @@ export class AlthingNode {
     this.users = parts.access.users;
     this.access = parts.access.access;
     this.files = parts.files;
+    this.replication = parts.replication;
     this.jobRuns = parts.jobRuns;
     this.audit = parts.audit;
     this.tasks = parts.tasks;
@@ -179,6 +184,7 @@ export class AlthingNode {
     );
     scope.own(new RemovalRecorder({ runtime, group, directory }));
     let files: NodeFiles | undefined;
+    let replication: Replication | undefined;
     let jobRuns: JobRuns | undefined;
     if (config.acceptor !== true) {
       scope.own(new VoterController({ ports, timings: config.timings, directory, meta: group }));
@@ -191,13 +197,14 @@ export class AlthingNode {
       const members = (): readonly Member[] => group.members;
       const shared = { runtime, directory, members, calls, database, tuning: tuning.files ?? {} };
       files = scope.own(await NodeFiles.open(shared));
+      replication = scope.own(new Replication({ runtime, directory, settings, meta: group, keyspace, files }));
       jobRuns = new JobRuns({ self: runtime.nodeId, calls, disk: ports.disk, clock: ports.clock });
     }
     scope.defer(() => {
       isClosing = true;
     });
     const parts = { runtime, engine, store, group, coordination, keyspace, access, files, jobRuns, audit, tasks };
-    return new AlthingNode({ ...parts, scope: scope.move() });
+    return new AlthingNode({ ...parts, replication, scope: scope.move() });
   }
 
   /** Creates the authenticator for the clients of a port. */

@@ -118,7 +118,7 @@ const rows: Readonly<Record<string, Row>> = {
   ...under("GET ", each("anonymous", "/livez /_althing/livez /readyz /_althing/readyz /health /version")),
   ...under("GET ", each("reader", "/metrics /_althing/metrics")),
   ...under("MOUNT ", {
-    ...each("anonymous", "/ /_althing"),
+    ...each("anonymous", "/ /_althing /_althing/ok-to-stop"),
     "/v3": ["reader", { key: btoa("a/key") }, "/v3/kv/range"],
   }),
   ...under(`MOUNT ${API_PREFIX}`, {
@@ -143,6 +143,8 @@ const rows: Readonly<Record<string, Row>> = {
     "jobs/{}/log": ["reader", undefined, "jobs/job/log"],
     "console/jobs/{}": ["reader", undefined, "console/jobs/job"],
     settings: "reader",
+    replication: "reader",
+    "ok-to-stop": ["reader", undefined, "ok-to-stop?nodes=1"],
     "settings/{}": ["reader", undefined, "settings/replication.factor"],
     "console/keys": ["reader", undefined, "console/keys?prefix=a/"],
     ...each("administrator", "users users/{} roles roles/{} console/leases snapshots audit audit/verify"),

@@ -14,6 +14,7 @@ import { NodeRandom } from "../host/node-random.ts";
 import { JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { ClusterAudit } from "../node/cluster-audit.ts";
 import type { JobRuns } from "../node/jobs/job-runs.ts";
+import type { Replication } from "../node/replication/replication.ts";
 import { BackgroundLane } from "../ports/background-lane.ts";
 import { JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
 import { auditRoutes } from "../protocols/api/audit-routes.ts";
@@ -25,6 +26,7 @@ import { FileGuard } from "../protocols/api/file-guard.ts";
 import { JobAccess } from "../protocols/api/job-access.ts";
 import { jobRoutes } from "../protocols/api/job-routes.ts";
 import { COPY_PATH, serveKeyspaceCopy } from "../protocols/api/keyspace-copy.ts";
+import { replicationRoutes, STOP_PROBE_PATH, serveStopProbe } from "../protocols/api/replication-routes.ts";
 import { serveRunCopy } from "../protocols/api/run-copy.ts";
 import { SagaAccess } from "../protocols/api/saga-access.ts";
 import { sagaRoutes } from "../protocols/api/saga-routes.ts";
@@ -57,6 +59,7 @@ export interface DataServices {
   readonly keyspace: KeyspaceSource;
   readonly auditLogs: ClusterAudit;
   readonly settings: ReplicatedSettings;
+  readonly replication: Replication;
   readonly objects: ObjectStore;
   /** The contents of all files, for backups. */
   readonly blobs: BlobExport;
@@ -79,6 +82,7 @@ export function dataNodeProtocols(port: Port, services: DataServices): readonly 
     ...acceptorProtocols(port),
     keyspaceApi(port, services),
     fileContents(port, services),
+    stopProbe(services),
     blobCopy(port, services),
     runCopy(port, services),
     s3(port, services),
@@ -124,7 +128,7 @@ function consolePages(port: Port): Protocol {
 
 /** The JSON API, the calls of `althing/client`, and the keyspace backup. Tests omit services that they do not use. */
 export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace"> & Partial<DataServices>): Protocol {
-  const { keyspace, objects, store, sql, askSqlNodes, auditLogs, settings } = services;
+  const { keyspace, objects, store, sql, askSqlNodes, auditLogs, settings, replication } = services;
   const { limits, observer, jobSlots, tasks } = port;
   const { service } = keyspace;
   const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
@@ -149,6 +153,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...[...sagaRoutes(sagas, ports.random), ...sagaPageRoutes(sagas, ports)],
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
       ...(settings === undefined ? [] : settingRoutes(settings)),
+      ...(replication === undefined ? [] : replicationRoutes(replication)),
       ...consoleRoutes({ store, sql, access, guard: files?.guard, dev: port.report?.dev }),
       ...(port.report === undefined ? [] : [consoleTokenRoute(port.authenticator, port.report.members)]),
     ],
@@ -184,6 +189,15 @@ export function blobCopy(port: Port, { blobs }: Pick<DataServices, "blobs">): Pr
     nonBrowserPaths: [BLOBS_PATH],
     mounts: {
       [BLOBS_PATH]: (path, request, response) => serveBlobCopy(source, path, request, response),
+    },
+  };
+}
+
+function stopProbe({ replication }: DataServices): Protocol {
+  return {
+    mounts: {
+      [STOP_PROBE_PATH]: (path, request, response) =>
+        path === STOP_PROBE_PATH && serveStopProbe(replication, request, response),
     },
   };
 }

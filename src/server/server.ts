@@ -67,6 +67,7 @@ import {
 } from "./node-metrics.ts";
 import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
 import type { DataServices } from "./protocols.ts";
+import { replicationMetrics } from "./replication-metrics.ts";
 import { scanThreadsOf, sqlBudget } from "./sql-budget.ts";
 import { withoutListening } from "./without-ports.ts";
 import { publishZone } from "./zone-publisher.ts";
@@ -254,6 +255,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   if (data !== undefined) {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
+    metrics.addSource(() => replicationMetrics(data.replication.controller));
     metrics.addSource(() => runMetrics(keyspace.runCounts));
     metrics.addSource(() => gcMetrics(keyspace.gcHorizon));
     metrics.addSource(() => readMetrics(keyspace.readCounts));
@@ -300,7 +302,8 @@ function dataServices(
   ports: Ports,
   options: ServerOptions,
 ): (DataServices & MetricSources) | undefined {
-  const { keyspace, users, files, jobRuns, store } = node;
+  const { keyspace, users, files, jobRuns, replication, store } = node;
+  if (replication === undefined) return undefined;
   if (keyspace === undefined || users === undefined || files === undefined || jobRuns === undefined) return undefined;
   const { observer } = ports;
   const parser = scope.own(new ChildStatementParser());
@@ -354,6 +357,7 @@ function dataServices(
     keyspace,
     auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),
     settings: node.coordination.settings,
+    replication,
     objects: files.objects,
     blobs: files,
     runs: jobRuns,

@@ -31,6 +31,7 @@ import { raftMembers } from "./raft-members.ts";
 import { raftReads } from "./raft-reads.ts";
 import { readMutants } from "./reads.ts";
 import { removalMutants } from "./removal.ts";
+import { replicationMutants } from "./replication.ts";
 import { s3Mutants } from "./s3.ts";
 import { sagaMutants } from "./saga.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
@@ -75,6 +76,7 @@ export const mutants: readonly Mutant[] = [
   ...accessMutants,
   ...tlsMutants,
   ...removalMutants,
+  ...replicationMutants,
   ...mapreduceMutants,
   ...auditMutants,
   ...availabilityMutants,

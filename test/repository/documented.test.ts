@@ -27,6 +27,7 @@ import {
   taskMetrics,
   transactionMetrics,
 } from "../../src/server/node-metrics.ts";
+import { replicationMetrics } from "../../src/server/replication-metrics.ts";
 import { MemoryPool } from "../../src/sql/budget/memory-pool.ts";
 import {
   misnumberedDecisions,
@@ -85,6 +86,7 @@ describe("undocumentedMetrics()", () => {
       proofs: { lease: 0, call: 0, round: 0 },
     }),
     ...taskMetrics([]),
+    ...replicationMetrics({ report: undefined, moves: { repair: 0, zone: 0, disk: 0, load: 0, bytes: 0, leaders: 0 } }),
     ...certificateMetrics({ certificates: [], reloadError: undefined }),
     ...accessMetrics(
       { events: new Map(), logins: new Map(), denials: new Map(), dropped: 0 },

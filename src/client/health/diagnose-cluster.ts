@@ -8,8 +8,10 @@ import { quorumSystem } from "../../consensus/quorum/quorum-system.ts";
 import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import type { MemberErrorCode } from "../../coordination/maintenance-service.ts";
 import type { StatusResponse } from "../../coordination/messages.ts";
+import type { ReplicationReport } from "../../node/replication/replication-report.ts";
 import { formatId } from "../etcd/format-id.ts";
 import { isRemoved, type MemberReport } from "./member-report.ts";
+import { unreachableRemedy } from "./replication-advice.ts";
 
 /** How many entries a healthy follower may lag behind during writes. */
 const LAG_MAX = 5_000;
@@ -27,7 +29,11 @@ export interface Commands {
 }
 
 /** Returns the problems, most severe first. */
-export function diagnoseCluster(reports: readonly MemberReport[], commands: Commands): readonly Advice[] {
+export function diagnoseCluster(
+  reports: readonly MemberReport[],
+  commands: Commands,
+  replication?: ReplicationReport,
+): readonly Advice[] {
   const { local: hint, remote: command } = commands;
   const advice: Advice[] = [];
   const members = reports.filter((report) => report.isNonMember !== true && !isRemoved(report.status));
@@ -58,7 +64,7 @@ export function diagnoseCluster(reports: readonly MemberReport[], commands: Comm
     if (status === undefined)
       advice.push({
         problem: `${name} is unreachable: ${unreachableReason ?? ""}`,
-        next: canRemove ? `start it, or ${command(`member remove ${formatId(member.id)}`)}` : "start it",
+        next: canRemove ? unreachableRemedy(member.id, replication, command) : "start it",
       });
     for (const [i, error] of (status?.errors ?? []).entries()) {
       const text = error.trim(); // etcd's alarm text ends in a space

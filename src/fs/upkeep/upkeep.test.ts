@@ -1,4 +1,4 @@
-/** Audits of four nodes with real blob stores. The test says what metadata name, who owns a slot, and who is absent. */
+/** Audits of four nodes with real blob stores. The test says what metadata name, who owns a slot, and who is silent. */
 import { beforeEach, describe, expect, it } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { type NodeId, nodeId } from "../../base/ids.ts";
@@ -129,7 +129,7 @@ function start(self: NodeId, one: Site): void {
     renewSession: async () => undefined,
     isHeld: async () => isHeld,
     blobBytes: 8_000,
-    tuning: { checkMs: 1_000, absentMs: 60_000, restShare: 0, listMax: 10 },
+    tuning: { checkMs: 1_000, restShare: 0, listMax: 10 },
   });
 }
 
@@ -463,16 +463,6 @@ describe("Upkeep", () => {
     site(2).fetcher.add([blob(1)]);
     await untilAudited();
     expect(placesOf(blob(1))).not.toContain(2);
-  });
-
-  it("blob-upkeep/substitute: the next node takes the place of an absent owner", async () => {
-    for (const node of [1, 2, 3]) await put(node, blob(1));
-    name(blob(1));
-    silent.add(3);
-    await clock.advance(50_000);
-    expect(placesOf(blob(1))).toEqual([1, 2, 3]);
-    await clock.advance(15_000);
-    expect(placesOf(blob(1))).toEqual([1, 2, 3, 4]);
   });
 
   it("tells what is lost after a second audit, because the file may have been deleted during the first", async () => {

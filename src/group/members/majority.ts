@@ -80,7 +80,7 @@ export class MajorityCheck {
 }
 
 /** True if the reachable nodes can elect a leader and commit; with `leads`, if they can commit. */
-function hasQuorum(configuration: Configuration, isReachable: (id: NodeId) => boolean, leads: boolean): boolean {
+export function hasQuorum(configuration: Configuration, isReachable: (id: NodeId) => boolean, leads: boolean): boolean {
   if (configuration.quorums === undefined) {
     const halves = [incomingVoters(configuration), configuration.outgoing].filter((half) => half.length > 0);
     return halves.every((half) => half.filter(isReachable).length >= majority(half.length));

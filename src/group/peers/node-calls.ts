@@ -41,6 +41,7 @@ export const CallService = {
   freshReads: 20,
   terms: 21,
   audit: 30,
+  survey: 36,
 } as const;
 export type CallService = (typeof CallService)[keyof typeof CallService];
 

@@ -20,7 +20,7 @@ import { FilesReporter } from "../../fs/upkeep/files-report.ts";
 import { type BlobExport, type Hold, Holds } from "../../fs/upkeep/holds.ts";
 import { scrubBlobs } from "../../fs/upkeep/scrubber.ts";
 import { Upkeep, type UpkeepTuning } from "../../fs/upkeep/upkeep.ts";
-import type { UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
+import type { SlotCopies, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
 import type { PeerCalls } from "../../group/peers/node-calls.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
@@ -56,6 +56,7 @@ export class NodeFiles implements BlobExport {
   readonly objects: ObjectStore;
   /** The replicas on this node's disk. */
   readonly local: LocalBlobs;
+  readonly placement: SlotPlacement;
   readonly #upkeep: Upkeep;
   readonly #reporter: FilesReporter;
   readonly #holds: Holds;
@@ -86,6 +87,7 @@ export class NodeFiles implements BlobExport {
     this.local = local;
     const { blobBytes = BLOB_BYTES_MAX, scrubBytesPerSecond = SCRUB_BYTES_PER_SECOND } = tuning;
     const placement = new SlotPlacement(directory, members);
+    this.placement = placement;
     const isConnected = (node: NodeId): boolean => peers.isConnected(node);
     const nodes = new PeerBlobs({
       self,
@@ -162,6 +164,10 @@ export class NodeFiles implements BlobExport {
   /** The state of the replicas on this node. */
   state(): Promise<UpkeepState> {
     return this.#upkeep.state();
+  }
+
+  slotCopies(): Promise<SlotCopies> {
+    return this.#upkeep.slotCopies();
   }
 
   async hold(): Promise<Hold> {

@@ -53,7 +53,6 @@ import { LeaderPlacement } from "./leader-placement.ts";
 import { LeadershipProofs, type ProvableGroup } from "./leadership-proofs.ts";
 import { eligibleNodes } from "./node-records.ts";
 import { firstSlotTable, nodesFor, slotTable, slotTableUpdate } from "./placement.ts";
-import { PlacementController } from "./placement-controller.ts";
 import { scrubSegments } from "./segment-scrubber.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
 import { serveTabletCalls } from "./tablet-call-server.ts";
@@ -112,6 +111,7 @@ export class Keyspace {
   /** Calls and streams between nodes that belong to no group. */
   readonly calls: PeerCalls;
   readonly readCounts: ReadCounts;
+  readonly controllerLimits: TabletControllerLimits;
   readonly #options: KeyspaceOptions;
   readonly #engine: TabletEngine;
   readonly #replicas: TabletReplicas<TabletService>;
@@ -155,7 +155,7 @@ export class Keyspace {
     this.#space = new RowDiskSpace({
       wal: runtime.wal,
       reserveBytes: config.limits.diskReserveBytes,
-      reusableBytes: () => this.#engine.opened?.reusableBytes() ?? 0,
+      reusableBytes: () => this.reusableBytes,
       replicas: () => this.#replicas.open,
     });
     const engine = new TabletEngine(ports, {
@@ -207,6 +207,7 @@ export class Keyspace {
     const { keyBytesMax, valueBytesMax, transactionBytesMax, writeBufferRowsMax } = config.limits;
     const limits = { ...defaultTxnLimits, keyBytesMax, valueBytesMax, transactionBytesMax };
     const controller = { ...defaultTabletControllerLimits, ...options.controller };
+    this.controllerLimits = controller;
     const shared = {
       ports,
       directory,
@@ -235,7 +236,6 @@ export class Keyspace {
       fail,
     });
     scope.own(this.#replicas);
-    scope.own(new PlacementController({ ports, directory, map, meta }));
     const { historyMs } = shared.limits;
     const held = (): Promise<Timestamp | undefined> => this.#holds.oldest();
     const extraHistoryMs = (): number => options.settings.get("gc.history") - defaultSettings.get("gc.history");
@@ -351,6 +351,19 @@ export class Keyspace {
     return members.length === 0 && !runtime.wal.hasSpace && this.#space[condition] ? [runtime.nodeId] : members;
   }
 
+  /** Free space inside the tablets' file. */
+  get reusableBytes(): number {
+    return this.#engine.opened?.reusableBytes() ?? 0;
+  }
+
+  get map(): TabletMap {
+    return this.#map;
+  }
+
+  get services(): readonly TabletService[] {
+    return this.#replicas.services;
+  }
+
   /** The descriptors in key order, as far as this node knows. */
   get descriptors(): readonly TabletDescriptor[] {
     return this.#map.descriptors;
@@ -439,8 +452,9 @@ export class Keyspace {
   }
 
   #firstTablet(members: readonly Member[]): DirectoryUpdate | undefined {
-    const { directory } = this.#options;
-    const table = slotTable(directory) ?? firstSlotTable(eligibleNodes(directory, members));
+    const { directory, settings } = this.#options;
+    const factor = settings.get("replication.factor");
+    const table = slotTable(directory) ?? firstSlotTable(eligibleNodes(directory, members), factor);
     if (table === undefined) return undefined;
     const replicas = nodesFor(table, nextTablet(directory));
     const firstMembers = members.filter(({ id }) => replicas.includes(id));

@@ -22,7 +22,7 @@ const splitFields = fields({ at: v.exactOptional(boundary) });
 const moveFields = fields({
   to: v.pipe(v.array(integer(1), "must be a list of node ids"), v.minLength(1, "must not be empty")),
 });
-const drainFields = fields({ drained: flag });
+const drainFields = fields({ drained: flag, force: v.optional(flag, false) });
 const WEIGHT = "must be a number from 0.001 to 1000";
 const placementFields = fields({
   zone: v.exactOptional(text),
@@ -107,8 +107,8 @@ export function adminRoutes(admin: KeyspaceAdmin, sessions?: ClusterSessions): r
       rule: OPERATE,
       handle: async (call) => {
         const node = nodeId(idOf(call, "node"));
-        const { drained } = parseRequest(drainFields, call.input, `drain node ${node}`);
-        await admin.drain(node, drained);
+        const { drained, force } = parseRequest(drainFields, call.input, `drain node ${node}`);
+        await admin.drain(node, drained, { force });
         return { node, drained };
       },
     },

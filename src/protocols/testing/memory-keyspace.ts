@@ -127,8 +127,8 @@ export class FakeAdmin implements KeyspaceAdmin {
     return this.#change(undefined, "move", tablet, to);
   }
 
-  drain(node: NodeId, drained: boolean): Promise<void> {
-    return this.#change(undefined, "drain", node, drained);
+  drain(node: NodeId, drained: boolean, options?: { readonly force?: boolean }): Promise<void> {
+    return this.#change(undefined, options?.force === true ? "forced drain" : "drain", node, drained);
   }
 
   place(node: NodeId, place: { readonly zone?: string; readonly weight?: number }): Promise<void> {

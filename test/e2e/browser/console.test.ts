@@ -183,6 +183,9 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const { tablets } = (await api("/_althing/v1/tablets")) as { readonly tablets: { readonly tablet: number }[] };
       await page.getByRole("row", { name: String(tablets[0]?.tablet) }).waitFor();
       await expect.poll(() => page.locator(".ranges .leads").count()).toBe(tablets.length);
+      await page.getByRole("link", { name: "Replication" }).click();
+      await page.getByRole("heading", { name: "Replication factor 3" }).waitFor();
+      await page.getByRole("row", { name: /node-1 .* live/ }).waitFor();
     });
 
     test("a blocked transaction is shown with the lock holder", async () => {

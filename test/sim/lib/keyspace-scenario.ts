@@ -328,7 +328,7 @@ async function operateOnce(
       const drained = views.filter((view) => view.drained);
       const back = drained[0];
       if (back !== undefined) await admin.drain(back.node, false);
-      else await admin.drain(random.pick(views).node, true);
+      else await admin.drain(random.pick(views).node, true, { force: true });
       return true;
     }
   }
