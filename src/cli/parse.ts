@@ -22,11 +22,11 @@ export function positiveNumber(text: string): number {
   return value;
 }
 
-const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
+const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/** The milliseconds of `500ms`, `5s`, `2m` or `1h`; a number without a unit means seconds. */
+/** The milliseconds of `500ms`, `5s`, `2m`, `1h` or `7d`; a number without a unit means seconds. */
 export function duration(text: string): number {
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)?$/.exec(text);
+  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(text);
   const ms = match === null ? Number.NaN : Number(match[1]) * (unitMs[match[2] ?? "s"] ?? Number.NaN);
   if (!Number.isFinite(ms) || ms < 1) throw new InvalidArgumentError("It must be a duration like 500ms, 5s or 2m.");
   return Math.round(ms);

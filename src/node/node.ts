@@ -212,6 +212,11 @@ export class AlthingNode {
     return this.#access.authenticator(settings);
   }
 
+  /** Encrypts stored credentials. Undefined until the node has joined its cluster. */
+  get clusterSecret(): Uint8Array | undefined {
+    return this.#runtime.identity.key?.secret;
+  }
+
   get joinTokens(): JoinTokens {
     const runtime = this.#runtime;
     const { directory } = this.coordination;

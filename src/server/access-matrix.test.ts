@@ -145,6 +145,7 @@ const rows: Readonly<Record<string, Row>> = {
     settings: "reader",
     replication: "reader",
     "ok-to-stop": ["reader", undefined, "ok-to-stop?nodes=1"],
+    ...under("backups/", each("reader", "jobs jobs/{} schedules")),
     "settings/{}": ["reader", undefined, "settings/replication.factor"],
     "console/keys": ["reader", undefined, "console/keys?prefix=a/"],
     ...each("administrator", "users users/{} roles roles/{} console/leases snapshots audit audit/verify"),
@@ -152,6 +153,7 @@ const rows: Readonly<Record<string, Row>> = {
   ...under(`POST ${API_PREFIX}`, {
     ...each("anonymous", "login join"),
     "join-tokens": "administrator",
+    ...under("backups/", each("administrator", "jobs jobs/{}/cancel schedules schedules/{}/delete")),
     ...under("sessions/{}/", each("administrator", "cancel terminate")),
     ...each("tenant", "tokens/narrow console/token files/buckets"),
     "transactions/run": ["writer", put],

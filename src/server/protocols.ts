@@ -1,4 +1,6 @@
 /** The protocols of the public port other than gRPC, and which of them a data node and an acceptor serve. */
+import { backupRoutes } from "../backup/backup-routes.ts";
+import type { NodeBackups } from "../backup/node-backups.ts";
 import { defaultTimings } from "../config/limits.ts";
 import type { ReplicatedSettings } from "../coordination/replicated-settings.ts";
 import type { Store } from "../coordination/store/store.ts";
@@ -60,6 +62,7 @@ export interface DataServices {
   readonly auditLogs: ClusterAudit;
   readonly settings: ReplicatedSettings;
   readonly replication: Replication;
+  readonly backups: NodeBackups;
   readonly objects: ObjectStore;
   /** The contents of all files, for backups. */
   readonly blobs: BlobExport;
@@ -128,7 +131,7 @@ function consolePages(port: Port): Protocol {
 
 /** The JSON API, the calls of `althing/client`, and the keyspace backup. Tests omit services that they do not use. */
 export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace"> & Partial<DataServices>): Protocol {
-  const { keyspace, objects, store, sql, askSqlNodes, auditLogs, settings, replication } = services;
+  const { keyspace, objects, store, sql, askSqlNodes, auditLogs, settings, replication, backups } = services;
   const { limits, observer, jobSlots, tasks } = port;
   const { service } = keyspace;
   const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
@@ -151,6 +154,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...[...jobRoutes(jobs, files?.guard), ...jobPageRoutes(jobs)],
       ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),
       ...[...sagaRoutes(sagas, ports.random), ...sagaPageRoutes(sagas, ports)],
+      ...(backups === undefined ? [] : backupRoutes(backups, access)),
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
       ...(settings === undefined ? [] : settingRoutes(settings)),
       ...(replication === undefined ? [] : replicationRoutes(replication)),

@@ -7,6 +7,7 @@
 import { existsSync } from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
+import { NodeBackups } from "../backup/node-backups.ts";
 import { AlthingError } from "../base/errors.ts";
 import { Scope } from "../base/scope.ts";
 import type { GuestAccess, NodeConfig } from "../config/node-config.ts";
@@ -48,6 +49,7 @@ import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
 import { activityCalls } from "./activity-calls.ts";
+import { backupMetrics } from "./backup-metrics.ts";
 import { certificateMetrics, openCertificates } from "./certificates.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
 import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
@@ -256,6 +258,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
     metrics.addSource(() => replicationMetrics(data.replication.controller));
+    metrics.addSource(() => backupMetrics(data.backups.runner, data.backups.env.counts, Date.now()));
     metrics.addSource(() => runMetrics(keyspace.runCounts));
     metrics.addSource(() => gcMetrics(keyspace.gcHorizon));
     metrics.addSource(() => readMetrics(keyspace.readCounts));
@@ -360,6 +363,7 @@ function dataServices(
     replication,
     objects: files.objects,
     blobs: files,
+    backups: scope.own(new NodeBackups({ node, keyspace, files, ports })),
     runs: jobRuns,
     store,
     sql,

@@ -15,6 +15,7 @@ import { defaultLimits, defaultTimings } from "../../src/config/limits.ts";
 import type { Setting } from "../../src/config/setting-types.ts";
 import { counters, gauges, histograms } from "../../src/host/observers/metrics.ts";
 import { Traffic } from "../../src/protocols/request-metrics.ts";
+import { backupMetrics } from "../../src/server/backup-metrics.ts";
 import { certificateMetrics } from "../../src/server/certificates.ts";
 import {
   accessMetrics,
@@ -87,6 +88,7 @@ describe("undocumentedMetrics()", () => {
     }),
     ...taskMetrics([]),
     ...replicationMetrics({ report: undefined, moves: { repair: 0, zone: 0, disk: 0, load: 0, bytes: 0, leaders: 0 } }),
+    ...backupMetrics({ state: undefined, ended: new Map() }, { writtenBytes: 0 }, 0),
     ...certificateMetrics({ certificates: [], reloadError: undefined }),
     ...accessMetrics(
       { events: new Map(), logins: new Map(), denials: new Map(), dropped: 0 },

@@ -71,7 +71,7 @@ export interface UpkeepOptions {
   /** The size of the contents that this node has released and not yet deleted. */
   readonly releasedBytes: () => number;
   /** blob-upkeep/not-while-held. Call it after the audit. */
-  readonly isHeld: () => Promise<boolean>;
+  readonly holds: () => Promise<readonly string[]>;
   readonly blobBytes: number;
   readonly tuning?: UpkeepTuning;
 }
@@ -111,6 +111,8 @@ export class Upkeep {
   #orphanBytes = 0;
   /** Orphans were skipped because of a backup (blob-upkeep/not-while-held) or a client that reads them. */
   #hasLeftOrphans = false;
+  /** blob-hold/earlier-holds-only: orphans, and the holds that existed after they were found. */
+  #held = { orphans: new Set<string>(), holds: new Set<string>() };
   /** The last audit could not record or decide everything that has to be deleted. */
   #hasMore = false;
   /** blob-upkeep/surplus: replicas that other nodes should have instead. The owners are polled until they have them. */
@@ -324,10 +326,11 @@ export class Upkeep {
   }
 
   /** A client may still read a file that was deleted: its blobs wait for the next audit, which follows soon. */
-  async #deleteOrphans({ orphans }: AuditResult): Promise<void> {
-    const { nodes, placement, store, isHeld, ports, tuning } = this.#options;
-    this.#hasLeftOrphans = orphans.length > 0; // even if the next call fails
-    if (orphans.length === 0 || (await isHeld())) return; // blob-upkeep/not-while-held
+  async #deleteOrphans({ orphans: found }: AuditResult): Promise<void> {
+    const { nodes, placement, store, ports, tuning } = this.#options;
+    this.#hasLeftOrphans = found.length > 0; // even if the next call fails
+    const orphans = found.length === 0 ? found : await this.#notHeld(found);
+    if (orphans.length === 0) return; // blob-upkeep/not-while-held
     await sleep(ports.clock, (tuning?.checkMs ?? CHECK_MS) * READER_SHARE, this.#repairTask.signal);
     const opened = await store();
     let leftBytes = 0;
@@ -340,8 +343,18 @@ export class Upkeep {
       await opened.delete(some.filter((_, index) => !busy.has(index)));
       for (const id of some) leftBytes += opened.find(id)?.bodyBytes ?? 0;
     }
+    if (orphans.length < found.length) return; // the next audit counts what is left
     this.#orphanBytes = leftBytes;
     this.#hasLeftOrphans = leftBytes > 0;
+  }
+
+  /** blob-hold/earlier-holds-only. An orphan stays one (blob-audit/orphan), so later holds do not need it. */
+  async #notHeld(orphans: readonly BlobId[]): Promise<readonly BlobId[]> {
+    const holds = await this.#options.holds();
+    const before = this.#held;
+    if (holds.some((id) => before.holds.has(id))) return [];
+    this.#held = { orphans: new Set(holds.length === 0 ? [] : orphans.map(blobIdText)), holds: new Set(holds) };
+    return holds.length === 0 ? orphans : orphans.filter((id) => before.orphans.has(blobIdText(id)));
   }
 
   /** blob-upkeep/surplus. */

@@ -42,6 +42,7 @@ export const CallService = {
   terms: 21,
   audit: 30,
   survey: 36,
+  backups: 40,
 } as const;
 export type CallService = (typeof CallService)[keyof typeof CallService];
 

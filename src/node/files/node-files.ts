@@ -107,7 +107,7 @@ export class NodeFiles implements BlobExport {
     const blobIds = new BlobIds({ db: database, clock: ports.clock, random: ports.random, node: self });
     const holds = scope.own(new Holds(database, ports));
     this.#holds = holds;
-    const isHeld = (): Promise<boolean> => holds.areAny();
+    const holdIds = (): Promise<readonly string[]> => holds.ids();
     const contents = new ReplicatedContents({
       ports,
       nodes,
@@ -116,7 +116,7 @@ export class NodeFiles implements BlobExport {
       bodies: local.bodies,
       recycle: (part) => local.readBuffers.release(part),
       report: () => reporter.report(),
-      isHeld,
+      holds: holdIds,
       ids: blobIds,
       putLocal: (blob) => nodes.put(self, blob, new AbortController().signal),
     });
@@ -151,7 +151,7 @@ export class NodeFiles implements BlobExport {
       },
       removeGarbage: () => objects.removeGarbage(),
       releasedBytes: () => contents.releases.bytes,
-      isHeld,
+      holds: holdIds,
       blobBytes,
       ...(tuning.upkeep === undefined ? {} : { tuning: tuning.upkeep }),
     });

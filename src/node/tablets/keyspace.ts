@@ -61,6 +61,7 @@ import { TabletEngine } from "./tablet-engine.ts";
 import { type TabletReplica, TabletReplicas } from "./tablet-replicas.ts";
 import { TabletRouter } from "./tablet-router.ts";
 import { TabletService } from "./tablet-service.ts";
+import { openVersions, type VersionRequest, type VersionSource } from "./version-reader.ts";
 
 /** The meta group, whose members are the cluster's nodes. */
 export interface MetaGroup extends ProvableGroup {
@@ -112,6 +113,8 @@ export class Keyspace {
   readonly calls: PeerCalls;
   readonly readCounts: ReadCounts;
   readonly controllerLimits: TabletControllerLimits;
+  /** Reads versions from a replica on this node, for a backup. */
+  readonly openVersions: (request: VersionRequest) => Promise<VersionSource>;
   readonly #options: KeyspaceOptions;
   readonly #engine: TabletEngine;
   readonly #replicas: TabletReplicas<TabletService>;
@@ -200,6 +203,8 @@ export class Keyspace {
       },
     });
     const link = options.watchedLink?.(router) ?? router;
+    const replicaAt = (key: Uint8Array) => replicaOf(map().at(key).descriptor.tablet)?.replica;
+    this.openVersions = (request) => openVersions({ ports, link, engine, replicaAt }, request);
     const recoveries = new RecoveryDriver({ link, clock, observer });
     scope.own(recoveries);
     serveTabletCalls(calls, { nodeId, replicaOf, all: () => this.#replicas.services });
@@ -367,6 +372,11 @@ export class Keyspace {
   /** The descriptors in key order, as far as this node knows. */
   get descriptors(): readonly TabletDescriptor[] {
     return this.#map.descriptors;
+  }
+
+  /** The nodes of the tablet that holds `key`. The keyspace must exist. */
+  replicasAt(key: Uint8Array): readonly NodeId[] {
+    return this.#map.at(key).descriptor.replicas;
   }
 
   get tabletCount(): number {

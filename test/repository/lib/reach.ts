@@ -6,11 +6,7 @@ import { posix } from "node:path";
 import type { Problems, Tree } from "./tree.ts";
 
 /** Modules on which the next parts will stand, with all that they import. Each leaves this list when something uses it. */
-export const builtAhead: readonly string[] = [
-  "src/sim/sim-time-zones.ts",
-  "src/backup/format/backup-collection.ts",
-  "src/backup/format/node-backends.ts",
-];
+export const builtAhead: readonly string[] = ["src/sim/sim-time-zones.ts"];
 
 /** Modules that nothing reaches, and those of `ahead` that something does. */
 export function deadModules(tree: Tree, ahead: readonly string[] = []): Problems {
