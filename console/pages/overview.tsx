@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import type { DevAction } from "../../src/protocols/console/dev-control.ts";
+import { Backups } from "../components/backups.tsx";
 import { State, Stats } from "../components/basics.tsx";
 import { EventList } from "../components/event-list.tsx";
 import { RequestCharts } from "../components/request-charts.tsx";
@@ -65,6 +66,7 @@ export function Overview(): JSX.Element {
         <h2>Nodes</h2>
         <NodeTable view={view} />
       </section>
+      <Backups />
       <EventList nodes={nodes} events={events} />
     </>
   );
