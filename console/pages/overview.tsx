@@ -59,6 +59,7 @@ export function Overview(): JSX.Element {
           ["Latency p99", p99 === null ? "–" : formatMs(p99)],
           ["etcd keys", formatCount(latest.keys)],
           ["Version", latest.version],
+          ["Cluster version", String(latest.clusterVersion ?? "–")],
         ]}
       />
       <RequestCharts view={view} nodes={nodes} />

@@ -57,7 +57,7 @@ export const errors = {
     text: "the disk returned an error; the node stops, because a later success proves nothing",
   },
   DATA_LOCKED: { retry: "safe", text: "another process holds the data directory" },
-  DATA_NEWER: { retry: "never", text: "the data directory was written by a newer version" },
+  DATA_NEWER: { retry: "never", text: "the data directory, backup or cluster requires a newer version" },
   DATA_OLDER: { retry: "never", text: "the data directory or backup has an older format that is not supported" },
   DATA_FOREIGN: { retry: "never", text: "the data directory belongs to another node or cluster" },
   DATA_CORRUPT: { retry: "never", text: "a file fails its checksum" },

@@ -24,6 +24,7 @@ import { defineSaga } from "./grammar/saga.ts";
 import { defineSetting } from "./grammar/setting.ts";
 import { defineSim } from "./grammar/sim.ts";
 import { defineSql } from "./grammar/sql.ts";
+import { defineUpgrade } from "./grammar/upgrade.ts";
 import { defineAuth, defineKey, defineRole, defineToken, defineUser } from "./grammar/users.ts";
 import { hint } from "./invocation.ts";
 import { addVerbAliases, childOf } from "./verbs.ts";
@@ -114,6 +115,7 @@ export function createProgram(): Command {
   defineDoctor(program);
   defineMember(program);
   defineSetting(program);
+  defineUpgrade(program);
   defineCert(program);
   defineTablet(program);
   defineTx(program);

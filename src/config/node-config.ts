@@ -4,6 +4,7 @@ import { nodeId } from "../base/ids.ts";
 import { memberQuorums } from "../consensus/quorum/member-quorums.ts";
 import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
 import { requireState } from "../consensus/quorum/state-quorums.ts";
+import { showVersions, supportedVersions } from "./cluster-version.ts";
 import { type ConsensusEngine, consensusEngines } from "./consensus-engine.ts";
 import { COMMAND_BYTES_MAX, defaultLimits, defaultTimings, type Limits, type Timings } from "./limits.ts";
 
@@ -62,6 +63,8 @@ export interface NodeConfig {
    * (Paxos). Must agree with its entry in `initialMembers` or, for a joining node, with the member that adds it.
    */
   readonly acceptor?: boolean;
+  /** The node behaves like a build whose newest cluster version is this one. Default: the newest that it supports. */
+  readonly clusterVersionMax?: number;
   /** A node with a higher priority campaigns earlier. */
   readonly priority: number;
   readonly limits: Limits;
@@ -109,6 +112,9 @@ export function checkNodeConfig(config: NodeConfig): void {
   // The command of a transaction is at most twice as large as its keys and values.
   if (transactionBytesMax > COMMAND_BYTES_MAX / 2)
     fail(`transactionBytesMax must be at most ${COMMAND_BYTES_MAX / 2}, not ${transactionBytesMax}`);
+  const { clusterVersionMax = supportedVersions.max } = config;
+  if (clusterVersionMax < supportedVersions.min || clusterVersionMax > supportedVersions.max)
+    fail(`clusterVersionMax must be from ${showVersions(supportedVersions)}, not ${clusterVersionMax}`);
   const initial = config.initialMembers;
   const isAcceptor = config.acceptor === true;
   const acceptors = initial?.filter((m) => m.acceptor === true) ?? [];

@@ -107,6 +107,7 @@ export const processFields: Readonly<Record<string, Check>> = {
   quorums: optional(isQuorumsText),
   acceptor: optional(isBoolean),
   priority: optional(isInteger),
+  clusterVersionMax: optional(isId),
   logLevel: optional(isOneOf(["debug", "info", "warn", "error"])),
   jobSlots: optional(isIntegerFrom(0, MAX_JOB_SLOTS)),
   jobConfinement: optional(isOneOf(["auto", "off"])),

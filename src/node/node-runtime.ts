@@ -7,6 +7,7 @@ import { Deferred } from "../base/deferred.ts";
 import { AlthingError, hasCode, isCoreError, messageOf } from "../base/errors.ts";
 import { type GroupId, META_GROUP, type NodeId, nodeId } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
+import { supportedVersions } from "../config/cluster-version.ts";
 import type { Limits } from "../config/limits.ts";
 import { checkNodeConfig, type NodeConfig } from "../config/node-config.ts";
 import { type Configuration, decodeConfiguration, incomingVoters } from "../consensus/contract/configuration.ts";
@@ -30,9 +31,10 @@ import type { Ports } from "../ports/ports.ts";
 import { Wal } from "../storage/wal/wal.ts";
 import type { WalDamage, WalRecovery } from "../storage/wal/write-ahead-log.ts";
 import { bootstrapMember } from "./bootstrap.ts";
-import { type Identity, openDataDirectory, renewIncarnation, StoredIdentity } from "./data-directory.ts";
+import { type Identity, type Owner, openDataDirectory, renewIncarnation, StoredIdentity } from "./data-directory.ts";
 import { GroupHost } from "./group-host.ts";
 import { FIRST_HOSTED_LOG, GroupRegistry } from "./group-registry.ts";
+import { VersionFloor } from "./version/version-floor.ts";
 
 const FULL_RETRY_MS = 1_000;
 const WAL_DIRECTORY = "wal";
@@ -48,6 +50,7 @@ export class NodeRuntime {
   readonly config: NodeConfig;
   readonly peers: Peers;
   readonly wal: Wal;
+  readonly floor: VersionFloor;
   /** Groups that are created and destroyed while the node runs. */
   readonly host: GroupHost;
   /** Resolves with the reason when the node cannot continue. The owner then closes it. */
@@ -72,6 +75,7 @@ export class NodeRuntime {
     config: NodeConfig,
     parts: {
       identity: StoredIdentity;
+      floor: VersionFloor;
       peers: Peers;
       lag: Lag;
       wal: Wal;
@@ -95,6 +99,8 @@ export class NodeRuntime {
     this.#scope = parts.scope;
     this.#failed = new Deferred();
     this.failed = this.#failed.promise;
+    this.floor = parts.floor;
+    void parts.floor.failed.then((error) => this.fail(error));
     this.host = new GroupHost({
       ports,
       wal: parts.wal,
@@ -132,13 +138,15 @@ export class NodeRuntime {
   }
 
   static async #openIn(scope: Scope, ports: Ports, config: NodeConfig, holds: DirectoryUse): Promise<NodeRuntime> {
-    const opened = await openDataDirectory(ports, {
+    const supported = { ...supportedVersions, max: config.clusterVersionMax ?? supportedVersions.max };
+    const owner: Owner = {
       nodeId: config.id,
       cluster: config.cluster,
       consensus: config.consensus,
       ...(config.acceptor === true ? { acceptor: true } : {}),
       ...(holds === "program-group" ? { programGroup: true } : {}),
-    });
+    };
+    const opened = await openDataDirectory(ports, owner, supported);
     scope.own(opened.lock);
     let { identity } = opened;
     let { wal, recovery } = await openWal(ports, config);
@@ -169,7 +177,9 @@ export class NodeRuntime {
     const groups: OpenGroup[] = [];
     const stored = new StoredIdentity(ports.disk, identity);
     const lag = scope.own(new LagMonitor(ports, config.timings.electionMs));
+    const floor = new VersionFloor(stored, supported);
     const peers = new Peers(ports, {
+      floor,
       clusterId: clusterId(config.cluster),
       clusterName: config.cluster,
       configuredAddress: (id) => config.initialMembers?.find((member) => member.id === id)?.address,
@@ -189,7 +199,7 @@ export class NodeRuntime {
     });
     scope.own(peers);
     await peers.listen(config.peerListen);
-    const parts = { identity: stored, peers, lag, wal, recovery, registry, hasIntactLog, groups };
+    const parts = { identity: stored, floor, peers, lag, wal, recovery, registry, hasIntactLog, groups };
     const runtime = new NodeRuntime(ports, config, { ...parts, scope: scope.move() });
     try {
       await runtime.host.removeLeftovers();

@@ -20,6 +20,7 @@ import { Store, type StoreQuery, type StoreQueryResult } from "../coordination/s
 import type { StoreResult } from "../coordination/store/store-result.ts";
 import type { GroupHandle, GroupStatus } from "../group/handle.ts";
 import { noMajorityText } from "../group/members/majority.ts";
+import { PeerCalls } from "../group/peers/node-calls.ts";
 import type { Ports } from "../ports/ports.ts";
 import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
@@ -33,6 +34,8 @@ import { sampleResources } from "./resource-sampler.ts";
 import { noEngine, statelessStore } from "./stateless-store.ts";
 import { DamageHandler, type DamageSource, noOtherCopy, readDamageMarker, removeDamageMarker } from "./store-damage.ts";
 import { Keyspace, type KeyspaceTuning } from "./tablets/keyspace.ts";
+import { COMMIT } from "./version/build.ts";
+import { ClusterVersion } from "./version/cluster-version.ts";
 import { VoterController } from "./voters/voter-controller.ts";
 
 const META_DIRECTORY = "meta";
@@ -69,6 +72,8 @@ export class AlthingNode {
   readonly jobRuns: JobRuns | undefined;
   /** The audit log of this node, and its rate limit of failed logins. */
   readonly audit: NodeAudit;
+  /** The build of this node, the cluster version and its feature gates. */
+  readonly version: ClusterVersion;
   /** The background tasks of this node. */
   readonly tasks: TaskRegistry;
   /** Resolves with the reason when the node cannot continue. The owner then closes it. */
@@ -89,6 +94,7 @@ export class AlthingNode {
     files: NodeFiles | undefined;
     replication: Replication | undefined;
     jobRuns: JobRuns | undefined;
+    version: ClusterVersion;
     audit: NodeAudit;
     tasks: TaskRegistry;
     scope: Scope;
@@ -108,6 +114,7 @@ export class AlthingNode {
     this.replication = parts.replication;
     this.jobRuns = parts.jobRuns;
     this.audit = parts.audit;
+    this.version = parts.version;
     this.tasks = parts.tasks;
     this.#scope = parts.scope;
   }
@@ -121,7 +128,7 @@ export class AlthingNode {
     hostPorts: Ports,
     engines: EngineOpener,
     config: NodeConfig,
-    tuning: KeyspaceTuning & { readonly files?: FilesTuning } = {},
+    tuning: KeyspaceTuning & { readonly files?: FilesTuning; readonly packageVersion?: string } = {},
   ): Promise<AlthingNode> {
     const tasks = new TaskRegistry();
     const ports = { ...hostPorts, tasks };
@@ -200,11 +207,18 @@ export class AlthingNode {
       replication = scope.own(new Replication({ runtime, directory, settings, meta: group, keyspace, files }));
       jobRuns = new JobRuns({ self: runtime.nodeId, calls, disk: ports.disk, clock: ports.clock });
     }
+    const { floor, peers, nodeId } = runtime;
+    const { callTimeoutMs } = config.timings;
+    const calls =
+      keyspace?.calls ??
+      scope.own(new PeerCalls({ peers, clock: ports.clock, nodeId, callTimeoutMs, members: () => group.members }));
+    const build = { version: tuning.packageVersion ?? "unknown", commit: COMMIT, clusterVersions: floor.supported };
+    const version = scope.own(new ClusterVersion({ ports, build, floor, directory, calls, peers, meta: group }));
     scope.defer(() => {
       isClosing = true;
     });
     const parts = { runtime, engine, store, group, coordination, keyspace, access, files, jobRuns, audit, tasks };
-    return new AlthingNode({ ...parts, replication, scope: scope.move() });
+    return new AlthingNode({ ...parts, replication, version, scope: scope.move() });
   }
 
   /** Creates the authenticator for the clients of a port. */

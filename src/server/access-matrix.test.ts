@@ -147,6 +147,7 @@ const rows: Readonly<Record<string, Row>> = {
     "ok-to-stop": ["reader", undefined, "ok-to-stop?nodes=1"],
     ...under("backups/", each("reader", "jobs jobs/{} schedules")),
     "settings/{}": ["reader", undefined, "settings/replication.factor"],
+    upgrade: "reader",
     "console/keys": ["reader", undefined, "console/keys?prefix=a/"],
     ...each("administrator", "users users/{} roles roles/{} console/leases snapshots audit audit/verify"),
   }),
@@ -155,6 +156,7 @@ const rows: Readonly<Record<string, Row>> = {
     "join-tokens": "administrator",
     ...under("backups/", each("administrator", "jobs jobs/{}/cancel schedules schedules/{}/delete")),
     ...under("sessions/{}/", each("administrator", "cancel terminate")),
+    "upgrade/finalize": "administrator",
     ...each("tenant", "tokens/narrow console/token files/buckets"),
     "transactions/run": ["writer", put],
     ...under("transactions/", each("tenant", "begin {}/run {}/commit {}/rollback")), // see `access-limits.test.ts`

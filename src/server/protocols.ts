@@ -17,6 +17,7 @@ import { JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { ClusterAudit } from "../node/cluster-audit.ts";
 import type { JobRuns } from "../node/jobs/job-runs.ts";
 import type { Replication } from "../node/replication/replication.ts";
+import type { ClusterVersion } from "../node/version/cluster-version.ts";
 import { BackgroundLane } from "../ports/background-lane.ts";
 import { JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
 import { auditRoutes } from "../protocols/api/audit-routes.ts";
@@ -35,6 +36,7 @@ import { sagaRoutes } from "../protocols/api/saga-routes.ts";
 import { settingRoutes } from "../protocols/api/setting-routes.ts";
 import { snapshotRoutes } from "../protocols/api/snapshot-routes.ts";
 import { TableAccess } from "../protocols/api/table-access.ts";
+import { upgradeRoutes } from "../protocols/api/upgrade-routes.ts";
 import { CONSOLE_PATH, ConsoleFiles } from "../protocols/console/console-files.ts";
 import { consoleRoutes } from "../protocols/console/console-routes.ts";
 import { consoleTokenRoute } from "../protocols/console/console-token.ts";
@@ -63,6 +65,7 @@ export interface DataServices {
   readonly settings: ReplicatedSettings;
   readonly replication: Replication;
   readonly backups: NodeBackups;
+  readonly clusterVersion: ClusterVersion;
   readonly objects: ObjectStore;
   /** The contents of all files, for backups. */
   readonly blobs: BlobExport;
@@ -131,7 +134,8 @@ function consolePages(port: Port): Protocol {
 
 /** The JSON API, the calls of `althing/client`, and the keyspace backup. Tests omit services that they do not use. */
 export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace"> & Partial<DataServices>): Protocol {
-  const { keyspace, objects, store, sql, askSqlNodes, auditLogs, settings, replication, backups } = services;
+  const { keyspace, objects, store, sql, askSqlNodes, auditLogs, clusterVersion, settings, replication, backups } =
+    services;
   const { limits, observer, jobSlots, tasks } = port;
   const { service } = keyspace;
   const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
@@ -158,6 +162,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
       ...(settings === undefined ? [] : settingRoutes(settings)),
       ...(replication === undefined ? [] : replicationRoutes(replication)),
+      ...(clusterVersion === undefined ? [] : upgradeRoutes(clusterVersion)),
       ...consoleRoutes({ store, sql, access, guard: files?.guard, dev: port.report?.dev }),
       ...(port.report === undefined ? [] : [consoleTokenRoute(port.authenticator, port.report.members)]),
     ],

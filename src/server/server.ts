@@ -71,6 +71,7 @@ import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
 import type { DataServices } from "./protocols.ts";
 import { replicationMetrics } from "./replication-metrics.ts";
 import { scanThreadsOf, sqlBudget } from "./sql-budget.ts";
+import { versionMetrics } from "./version-metrics.ts";
 import { withoutListening } from "./without-ports.ts";
 import { publishZone } from "./zone-publisher.ts";
 
@@ -191,7 +192,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   if (isNew && options.expectsRows === true) prepareWriterThread();
   const network = options.listensForPeers === false ? withoutListening(opened.network) : opened.network;
   const ports = { ...opened, network: options.dev?.around(network) ?? network };
-  const node = scope.own(await AlthingNode.open(ports, engines, options.node));
+  const node = scope.own(await AlthingNode.open(ports, engines, options.node, { packageVersion: options.version }));
   certificates.onReload = (reason) => {
     const event = { category: "admin", action: "certificates.reload", user: undefined, address: undefined } as const;
     node.audit.record({ ...event, outcome: reason === undefined ? "success" : "failure", details: { reason } });
@@ -241,7 +242,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
         health: { livez: () => [], readyz: () => node.unreadiness() },
         hasLeader: () => node.group.leader !== undefined && !isRemoved(),
         mapStatus: explainedStatus(removedNodeStatus(isRemoved), () => problemsOf(node)),
-        version: { etcdServer: ETCD_VERSION, etcdCluster: "3.4.0", althing: options.version },
+        version: { etcdServer: ETCD_VERSION, etcdCluster: "3.4.0", althing: node.version },
       },
       async () => {
         const { acceptorProtocols, dataNodeProtocols } = await import("./protocols.ts");
@@ -252,6 +253,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   metrics.addSource(() => etcdMetrics(etcdStats(node, events, server.bytes), calls));
   metrics.addSource(() => requestMetrics(traffic));
   metrics.addSource(() => certificateMetrics(certificates.report()));
+  metrics.addSource(() => versionMetrics(node.version));
   metrics.addSource(() => taskMetrics(node.tasks.list()));
   metrics.addSource(() => accessMetrics(node.audit.counts, node.access.counts));
   if (data !== undefined) {
@@ -322,6 +324,7 @@ function dataServices(
       cancelRemote: (processId, key) => cancels.send(processId, key),
       askPeers,
       transactions: keyspace.service,
+      features: node.version,
       clock: ports.clock,
       random: ports.random,
       disk: ports.disk,
@@ -365,6 +368,7 @@ function dataServices(
     blobs: files,
     backups: scope.own(new NodeBackups({ node, keyspace, files, ports })),
     runs: jobRuns,
+    clusterVersion: node.version,
     store,
     sql,
     askSqlNodes: async (request, signal) => [
@@ -436,13 +440,14 @@ function problemsOf({ group, store }: AlthingNode): KnownProblems {
 
 function reportOf(
   { node: { id, name, cluster }, version, invocation = "althing", dev, jobConfinement }: ServerOptions,
-  { coordination, store, keyspace, files }: AlthingNode,
+  { coordination, store, keyspace, files, version: clusterVersion }: AlthingNode,
   parts: Pick<NodeReportOptions, "traffic" | "events" | "tls">,
 ): NodeReportOptions {
   return {
     ...{ id, name, cluster, version, invocation, dev, jobConfinement, ...parts },
     status: () => coordination.maintenance.status(),
     members: async () => (await coordination.cluster.list({ linearizable: false })).members,
+    clusterVersion,
     keys: () => store.keyCount,
     // Not the size of the storage engine, which lags until the next checkpoint.
     rowBytes: () => [...(keyspace?.replicas ?? [])].reduce((sum, replica) => sum + replica.store.sizeBytes, 0),

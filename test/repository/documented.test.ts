@@ -29,6 +29,7 @@ import {
   transactionMetrics,
 } from "../../src/server/node-metrics.ts";
 import { replicationMetrics } from "../../src/server/replication-metrics.ts";
+import { versionMetrics } from "../../src/server/version-metrics.ts";
 import { MemoryPool } from "../../src/sql/budget/memory-pool.ts";
 import {
   misnumberedDecisions,
@@ -79,6 +80,7 @@ describe("undocumentedMetrics()", () => {
   for (const { name, type } of [
     ...requestMetrics(new Traffic()),
     ...counted,
+    ...versionMetrics({ build: { version: "", commit: "", clusterVersions: { min: 1, max: 1 } }, known: 1 }),
     ...gcMetrics(undefined),
     ...runMetrics({ transactions: 0, flushedBytes: 0, runs: 0 }),
     ...readMetrics({

@@ -9,6 +9,7 @@ import { confinementAdvice, diagnose, hintFor } from "../status/advice.ts";
 import { nodeDetails } from "../status/node-details.ts";
 import { queryMembers } from "../status/query-members.ts";
 import { queryReplication, replicationSummary } from "../status/replication.ts";
+import { upgradeAdvice } from "../status/upgrade-advice.ts";
 import { appliedBy, reportJson, reportRow, statusColumns } from "../status/view.ts";
 import { statusTasks } from "./status-tasks.ts";
 
@@ -38,6 +39,7 @@ export async function status(context: CommandContext, options: ClientOptions & {
   ];
   const warnings = [...ofTls.filter(({ isProblem }) => !isProblem), ...confinementAdvice(reports, details)];
   if (replication !== undefined) warnings.push(...replicationWarnings(replication, command));
+  warnings.push(...upgradeAdvice(details));
   const applied = appliedBy(reports);
   output.record({
     healthy: advice.length === 0,

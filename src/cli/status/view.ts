@@ -122,6 +122,8 @@ export function reportJson(
       ? {}
       : {
           version: versionOf(report, details),
+          ...details?.build,
+          clusterVersion: details?.clusterVersion,
           consensus: engineOf(report),
           ...(status.quorums === "" ? {} : { quorums: status.quorums }),
           size: sizeOf(report, details),

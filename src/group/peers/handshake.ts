@@ -33,6 +33,7 @@ import {
   type RemoteProcess,
   readHello,
   readRejection,
+  versionMismatch,
 } from "./hello.ts";
 import { decodeRemoved, encodeRemoved, REMOVED_NODES } from "./removed-nodes.ts";
 
@@ -110,7 +111,9 @@ export class Handshake {
     if (rejection !== undefined)
       return { type: "rejected", code: rejection.code, why: `the peer rejected the connection: ${rejection.why}` };
     // Later frames cannot overtake this one, except in the simulator's datagram mode.
-    return bytes[0] === READY ? accepted(state.hello) : undefined;
+    if (bytes[0] !== READY) return undefined;
+    const incompatible = versionMismatch(this.#parts.self, state.hello.process); // the floor may have risen meanwhile
+    return incompatible === undefined ? accepted(state.hello) : this.#reject(incompatible, "other");
   }
 
   #onHello(bytes: Uint8Array, key: ClusterKey | undefined, isDialled: boolean): HandshakeResult {
@@ -139,6 +142,13 @@ export class Handshake {
     if (asOf !== undefined) {
       this.#parts.send(encodeRemoved(new Map([[process.id, asOf]])));
       return { type: "removed", node: process.id, asOf };
+    }
+    self.floor?.onHello(process.id, process.versions);
+    const incompatible = versionMismatch(self, process);
+    if (incompatible !== undefined) {
+      // A dialler that is too old stops only for a hello, because a rejection does not prove the peer's cluster.
+      if (!isDialled) this.#sendHello(process.id);
+      return this.#reject(incompatible, "other");
     }
     if (isDialled) {
       this.#parts.send(Uint8Array.of(READY));

@@ -43,6 +43,7 @@ export const CallService = {
   audit: 30,
   survey: 36,
   backups: 40,
+  versions: 60,
 } as const;
 export type CallService = (typeof CallService)[keyof typeof CallService];
 

@@ -235,6 +235,12 @@ export class Peers {
     this.onRemoved?.();
   }
 
+  /** Closes the connections to nodes that do not support this cluster version. */
+  disconnectOlderThan(version: number): void {
+    const older = [...this.#links].filter(({ peer }) => peer !== undefined && peer.versions.max < version);
+    for (const link of older) this.#abandon(link, `the peer does not support cluster version ${version}`);
+  }
+
   async listen(address: string): Promise<void> {
     this.#listener = await this.#ports.network.listen(
       address,

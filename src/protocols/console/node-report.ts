@@ -11,6 +11,7 @@ import type { Member, StatusResponse } from "../../coordination/messages.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import type { Confinement } from "../../host/job-sandbox.ts";
 import type { CertificateReport } from "../../host/tls/node-certificates.ts";
+import type { ClusterVersion } from "../../node/version/cluster-version.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
 import { type HttpAccess, MONITOR } from "../http/http-access.ts";
@@ -28,6 +29,7 @@ export interface NodeReportOptions {
   readonly name: string;
   readonly cluster: string;
   readonly version: string;
+  readonly clusterVersion?: Pick<ClusterVersion, "build" | "known">;
   /** The command prefix shown in hints, such as `npx althing`. */
   readonly invocation: string;
   readonly traffic: Traffic;
@@ -95,6 +97,8 @@ export class NodeReport {
       name,
       cluster,
       version,
+      build: this.#options.clusterVersion?.build,
+      clusterVersion: this.#options.clusterVersion?.known,
       invocation,
       status,
       members,

@@ -1,5 +1,6 @@
 /** Liveness and readiness of a node, as a status code with reasons. `/health` and `/version` have etcd's format. */
 import type { ServerResponse } from "node:http";
+import type { ClusterVersion } from "../../node/version/cluster-version.ts";
 import { respondJson, respondText } from "./respond.ts";
 
 export interface HealthSource {
@@ -13,7 +14,7 @@ export interface VersionInfo {
   /** The etcd version whose behaviour this server follows, for example `3.4.31`. */
   readonly etcdServer: string;
   readonly etcdCluster: string;
-  readonly althing: string;
+  readonly althing: Pick<ClusterVersion, "build" | "known">;
 }
 
 export function respondEtcdHealth(health: HealthSource, response: ServerResponse): void {
@@ -24,7 +25,9 @@ export function respondEtcdHealth(health: HealthSource, response: ServerResponse
 
 export function respondVersion(version: VersionInfo, response: ServerResponse): void {
   const { etcdServer, etcdCluster, althing } = version;
-  respondJson(response, 200, JSON.stringify({ etcdserver: etcdServer, etcdcluster: etcdCluster, althing }));
+  const { version: release, commit, clusterVersions } = althing.build;
+  const own = { althing: release, commit, clusterVersions, clusterVersion: althing.known ?? null };
+  respondJson(response, 200, JSON.stringify({ etcdserver: etcdServer, etcdcluster: etcdCluster, ...own }));
 }
 
 export function respondReasons(reasons: readonly string[], state: "live" | "ready", response: ServerResponse): void {

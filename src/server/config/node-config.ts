@@ -69,6 +69,8 @@ export interface NodeConfigFile {
   readonly priority?: number;
   /** The node's failure domain, such as a rack or an availability zone. Default: what `althing ring place` has set. */
   readonly zone?: string;
+  /** The newest cluster version that this node accepts. Default: the newest that its build supports. */
+  readonly clusterVersionMax?: number;
   readonly logLevel?: LogLevel;
   /** A directory with `ca.crt`, `tls.crt` and `tls.key`. Default: `certs` in `dir` if it exists, else the local CA. */
   readonly certsDir?: string;
@@ -238,6 +240,7 @@ const variables: Readonly<
   ALTHING_QUORUMS: { key: "quorums", read: String },
   ALTHING_ACCEPTOR: { key: "acceptor", read: readFlag },
   ALTHING_ZONE: { key: "zone", read: String },
+  ALTHING_CLUSTER_VERSION_MAX: { key: "clusterVersionMax", read: readNumber },
   ALTHING_LOG_LEVEL: { key: "logLevel", read: String },
   ALTHING_CERTS_DIR: { key: "certsDir", read: String },
   ALTHING_PUBLIC_CERT_FILE: { key: "publicCertFile", read: String },
@@ -344,6 +347,7 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
       cluster: merged.cluster,
       consensus: merged.consensus,
       priority: merged.priority,
+      clusterVersionMax: merged.clusterVersionMax,
       autoCompaction: merged.autoCompaction,
       snapshotBytesPerSecond: merged.snapshotBytesPerSecond,
       walSegmentBytes: merged.walSegmentBytes,

@@ -496,6 +496,7 @@ async function startNode(
   // Does nothing before the first session.
   const sql = new LocalSqlServer({
     transactions: keyspace.service,
+    features: node.version,
     clock: ports.clock,
     random: ports.random,
     kernels: ports.kernels,
