@@ -51,7 +51,7 @@ export class NodeBackups {
     const env: BackupEnvironment = {
       ...{ ports, keyspace, rows, holds, backends: load },
       cluster: node.config.cluster,
-      clusterVersion: () => 1,
+      clusterVersion: () => node.version.active,
       nodes: () => meta.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id])),
       readBlob: (id) => files.readBlob(id),
       metaSnapshot: (signal) => coordination.maintenance.snapshot({ signal }),

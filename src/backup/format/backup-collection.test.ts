@@ -177,6 +177,8 @@ test("a target belongs to one cluster and one format (backup-collection/one-clus
   await expect(create("c2")).rejects.toMatchObject({ code: "DATA_FOREIGN" });
   await add(collection, 4, [["a", 1, ""]], { from: timestamp(50), to: timestamp(50), dataFormat: DATA_FORMAT + 1 });
   await expect(collection.chainFor({})).rejects.toMatchObject({ code: "DATA_NEWER" });
+  await add(collection, 5, [["a", 1, ""]], { from: timestamp(60), to: timestamp(60), clusterVersion: 1_000 });
+  await expect(collection.chainFor({})).rejects.toThrow("it has cluster version 1000, and this build supports only");
   target.files.set(MARKER_FILE, utf8('{"format":2}'));
   await expect(create("c1")).rejects.toMatchObject({ code: "DATA_NEWER" });
   target.files.delete(MARKER_FILE);

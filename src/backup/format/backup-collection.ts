@@ -12,6 +12,7 @@ import * as v from "valibot";
 import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type AlthingError, hasCode } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
+import { checkReadableVersion } from "../../config/cluster-version.ts";
 import { DATA_FORMAT } from "../../node/data-directory.ts";
 import { BackupChain, OpenBackup } from "./backup-chain.ts";
 import type { TargetAccess } from "./data-file.ts";
@@ -181,6 +182,7 @@ export class BackupCollection {
   async openBackup(manifest: Manifest): Promise<OpenBackup> {
     const { id, dataFormat } = manifest;
     if (dataFormat !== DATA_FORMAT) throw otherFormat(`backup ${id}`, "data format", dataFormat, DATA_FORMAT);
+    checkReadableVersion(`use backup ${id}`, manifest.clusterVersion);
     const contents = await this.#read(contentsSchema, contentsName(id));
     if (contents === undefined) throw damaged(`the backup file ${contentsName(id)}`, "it is missing");
     return new OpenBackup(this.access, manifest, contents);
