@@ -14,6 +14,7 @@ import type { GuestAccess, NodeConfig } from "../config/node-config.ts";
 import { ETCD_VERSION } from "../coordination/coordination.ts";
 import { AlarmType } from "../coordination/messages.ts";
 import { StoredFiles } from "../fs/files/stored-files.ts";
+import { DirectoryUsage } from "../host/directory-usage.ts";
 import type { Confinement } from "../host/job-sandbox.ts";
 import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
 import { prepareWriterThread } from "../host/lmdb/lmdb-writer.ts";
@@ -54,6 +55,8 @@ import { certificateMetrics, openCertificates } from "./certificates.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
 import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
+import { workloadReader } from "./monitoring/workload.ts";
+import { workloadMetrics } from "./monitoring/workload-metrics.ts";
 import {
   accessMetrics,
   catalogLeaseMetrics,
@@ -213,6 +216,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     observer.observe({ type: "client-certificate-rejected", level: "warn", address, why });
     node.audit.logins.failed({ protocol: "tls", method: "certificate", name: undefined, address: address ?? "" }, why);
   };
+  const disk = options.dir === undefined ? undefined : new DirectoryUsage(options.dir);
   const tls = () => ({ insecure: options.insecure, ...certificates.report() });
   const server = scope.own(
     await openProtocolServer(
@@ -224,7 +228,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
         trustedProxies: options.trustedProxies,
         authenticator: node.authenticator({ guestAccess, adminToken }),
         coordination: node.coordination,
-        report: reportOf(options, node, { traffic, events, tls }),
+        report: reportOf(options, node, { traffic, events, tls, disk }),
         traffic,
         calls,
         servesSql: data !== undefined,
@@ -252,6 +256,9 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   );
   metrics.addSource(() => etcdMetrics(etcdStats(node, events, server.bytes), calls));
   metrics.addSource(() => requestMetrics(traffic));
+  const sessions = data && (() => data.sql.sessionCounts());
+  const workload = workloadReader(scope, { node, ports, disk, sessions, connections: () => server.connections });
+  metrics.addSource(async () => workloadMetrics(await workload()));
   metrics.addSource(() => certificateMetrics(certificates.report()));
   metrics.addSource(() => versionMetrics(node.version));
   metrics.addSource(() => taskMetrics(node.tasks.list()));
@@ -294,6 +301,7 @@ function guestAccessOf({ listen, guestAccess, node }: ServerOptions): GuestAcces
 }
 
 interface MetricSources {
+  readonly sql: LazySqlServer;
   readonly keyspace: Keyspace;
   readonly sqlMemory: MemoryPool;
   readonly sqlCounts: StatementCounts;
@@ -441,7 +449,7 @@ function problemsOf({ group, store }: AlthingNode): KnownProblems {
 function reportOf(
   { node: { id, name, cluster }, version, invocation = "althing", dev, jobConfinement }: ServerOptions,
   { coordination, store, keyspace, files, version: clusterVersion }: AlthingNode,
-  parts: Pick<NodeReportOptions, "traffic" | "events" | "tls">,
+  parts: Pick<NodeReportOptions, "traffic" | "events" | "tls" | "disk">,
 ): NodeReportOptions {
   return {
     ...{ id, name, cluster, version, invocation, dev, jobConfinement, ...parts },

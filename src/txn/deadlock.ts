@@ -118,6 +118,16 @@ interface Edge {
   readonly count: number;
 }
 
+/** The waits of one gateway's transactions, for metrics. A wait is known from its first report on (`BLOCKED_MS`). */
+export interface WaitCounts {
+  readonly waiting: number;
+  readonly longestMs: number;
+  /** Since the start. */
+  readonly waits: number;
+  readonly waitedMs: number;
+  readonly deadlocks: number;
+}
+
 const NOTHING: readonly DeadlockEffect[] = [];
 
 export class DeadlockDetector {
@@ -126,6 +136,7 @@ export class DeadlockDetector {
   readonly #waits = new Map<TransactionId, { readonly locks: OwnLocks; readonly edges: Map<string, Edge> }>();
   readonly #seen = new Set<string>();
   #rounds = 0;
+  readonly #totals = { waits: 0, waitedMs: 0, deadlocks: 0 };
 
   constructor(options: DeadlockOptions = defaultDeadlockOptions) {
     this.#options = options;
@@ -155,7 +166,9 @@ export class DeadlockDetector {
         return this.#probed(message, nowMs);
       case "victim": {
         const { transaction, cycle } = message;
-        return this.#waitsNow(transaction, nowMs).length === 0 ? NOTHING : [{ type: "abort", transaction, cycle }];
+        if (this.#waitsNow(transaction, nowMs).length === 0) return NOTHING;
+        this.#totals.deadlocks++;
+        return [{ type: "abort", transaction, cycle }];
       }
     }
   }
@@ -173,6 +186,8 @@ export class DeadlockDetector {
     const count = (before?.count ?? 0) + 1;
     const firstSeenMs = before?.firstSeenMs ?? nowMs;
     waits.edges.set(name, { key, strength, holders, isQueued, firstSeenMs, lastSeenMs: nowMs, count });
+    if (before === undefined) this.#totals.waits++;
+    this.#totals.waitedMs += before === undefined ? BLOCKED_MS : nowMs - before.lastSeenMs;
     const round = ++this.#rounds;
     // Each report also checks one holder, whatever its age: it may have ended.
     const checked = holders[count % holders.length];
@@ -231,6 +246,16 @@ export class DeadlockDetector {
     const message: DeadlockMessage = { type: "victim", transaction: youngest, cycle };
     if (this.#waits.has(youngest)) return this.#message(message, nowMs);
     return [{ type: "message", process: processOf(youngest), message }];
+  }
+
+  counts(nowMs: number): WaitCounts {
+    let [waiting, longestMs] = [0, 0];
+    for (const transaction of this.#waits.keys()) {
+      const edges = this.#waitsNow(transaction, nowMs);
+      if (edges.length > 0) waiting++;
+      for (const { firstSeenMs } of edges) longestMs = Math.max(longestMs, nowMs - firstSeenMs + BLOCKED_MS);
+    }
+    return { ...this.#totals, waiting, longestMs };
   }
 
   waitsOf(transaction: TransactionId, nowMs: number): LockStatus["waits"] {

@@ -17,6 +17,7 @@ import { counters, gauges, histograms } from "../../src/host/observers/metrics.t
 import { Traffic } from "../../src/protocols/request-metrics.ts";
 import { backupMetrics } from "../../src/server/backup-metrics.ts";
 import { certificateMetrics } from "../../src/server/certificates.ts";
+import { workloadMetrics } from "../../src/server/monitoring/workload-metrics.ts";
 import {
   accessMetrics,
   catalogLeaseMetrics,
@@ -91,6 +92,7 @@ describe("undocumentedMetrics()", () => {
     ...taskMetrics([]),
     ...replicationMetrics({ report: undefined, moves: { repair: 0, zone: 0, disk: 0, load: 0, bytes: 0, leaders: 0 } }),
     ...backupMetrics({ state: undefined, ended: new Map() }, { writtenBytes: 0 }, 0),
+    ...workloadMetrics({}),
     ...certificateMetrics({ certificates: [], reloadError: undefined }),
     ...accessMetrics(
       { events: new Map(), logins: new Map(), denials: new Map(), dropped: 0 },

@@ -17,6 +17,8 @@ export interface NodeDetails {
   readonly rowBytes: number;
   /** The node's replicas of file contents. */
   readonly fileBytes: number;
+  /** The disk space of its data directory. */
+  readonly diskBytes?: number | undefined;
   readonly tls?: TlsReport | undefined;
   /** Absent if the node runs no jobs. `reason`: why its type is `none`. */
   readonly jobConfinement?: { readonly type: string; readonly reason: string | null } | undefined;
@@ -28,6 +30,7 @@ const schema = v.object({
   clusterVersion: v.optional(v.number()),
   rowBytes: v.number(),
   fileBytes: v.number(),
+  diskBytes: v.optional(v.number()),
   tls: v.optional(
     v.object({
       insecure: v.boolean(),

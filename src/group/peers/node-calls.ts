@@ -38,6 +38,7 @@ export const CallService = {
   jobRuns: 5,
   sessionCancels: 6,
   sqlActivity: 7,
+  clock: 8,
   freshReads: 20,
   terms: 21,
   audit: 30,

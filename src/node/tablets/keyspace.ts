@@ -405,6 +405,11 @@ export class Keyspace {
     return this.#gcController.horizon;
   }
 
+  /** The lock waits of this gateway's transactions. */
+  get waitCounts(): Gateway["waitCounts"] {
+    return this.#gateway.waitCounts;
+  }
+
   /** The number of open transactions whose gateway is this node. */
   get openTransactions(): number {
     return this.#gateway.open;

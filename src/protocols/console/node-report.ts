@@ -9,6 +9,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Member, StatusResponse } from "../../coordination/messages.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
+import type { DirectoryUsage } from "../../host/directory-usage.ts";
 import type { Confinement } from "../../host/job-sandbox.ts";
 import type { CertificateReport } from "../../host/tls/node-certificates.ts";
 import type { ClusterVersion } from "../../node/version/cluster-version.ts";
@@ -41,6 +42,8 @@ export interface NodeReportOptions {
   readonly rowBytes: () => number;
   /** Bytes of file contents on this node. */
   readonly fileBytes: () => Promise<number>;
+  /** Absent if the node has no data directory. */
+  readonly disk?: DirectoryUsage | undefined;
   readonly tls?: () => CertificateReport & { readonly insecure: boolean };
   readonly dev?: DevControl | undefined;
   /** Absent if the node runs no jobs. */
@@ -106,6 +109,7 @@ export class NodeReport {
       keys: this.#options.keys(),
       rowBytes: this.#options.rowBytes(),
       fileBytes: await this.#options.fileBytes(),
+      diskBytes: (await this.#options.disk?.get())?.totalBytes,
       tls: this.#options.tls?.(),
       jobConfinement: confinement && {
         type: confinement.type,

@@ -50,6 +50,15 @@ export type LockReport = { readonly mode: string; readonly isGranted: boolean } 
   | { readonly type: "advisory"; readonly key: string }
 );
 
+/** The sessions of one node, for metrics. */
+export interface SessionCounts {
+  readonly states: Readonly<Record<"active" | "idle" | "idle_in_transaction", number>>;
+  readonly oldestTransactionMs: number;
+  /** Since the node's start. */
+  readonly opened: number;
+  readonly slowStatements: number;
+}
+
 /** Counted by one node since its start. */
 export interface DatabaseReport {
   readonly database: number;

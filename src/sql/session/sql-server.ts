@@ -13,7 +13,7 @@ import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
 import { cleanDroppedStorages } from "../catalog/dropped-storages.ts";
 import { MemoryRoles } from "../catalog/memory-roles.ts";
 import { RoleCatalog } from "../catalog/roles.ts";
-import type { ActivityRequest } from "../contract/activity.ts";
+import type { ActivityRequest, SessionCounts } from "../contract/activity.ts";
 import { outlineOf, type RelationOutline } from "../contract/outline.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../contract/sql-session.ts";
@@ -23,6 +23,7 @@ import { defaultEnvironment } from "../execution/default-environment.ts";
 import { PlanCache } from "../execution/plan-cache.ts";
 import { RowNumbers } from "../execution/row-numbers.ts";
 import type { SharedServices } from "../execution/session-context.ts";
+import { sessionCounts } from "../execution/session-reports.ts";
 import { StatementCache } from "../execution/statement-cache.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
 import { LongTransactions } from "../services/long-transactions.ts";
@@ -155,6 +156,10 @@ export class LocalSqlServer implements SqlServer {
   /** The reports of this node, for the activity views of another. */
   answer(request: ActivityRequest): readonly unknown[] {
     return answerActivity(this.#services, request);
+  }
+
+  sessionCounts(): SessionCounts {
+    return sessionCounts(this.#services);
   }
 
   async close(): Promise<void> {
