@@ -69,7 +69,9 @@ tests:
     interval: 1m
     input_series:
       - { series: 'althing_gc_horizon_age_seconds{job="althing-bad"}', values: 100000x20 }
-      - { series: 'althing_gc_horizon_age_seconds{job="althing-ok"}', values: 1200x20 }
+      - { series: 'althing_gc_horizon_age_seconds{job="althing-ok"}', values: 100000x20 }
+      - { series: 'althing_gc_history_seconds{job="althing-bad"}', values: 600x20 }
+      - { series: 'althing_gc_history_seconds{job="althing-ok"}', values: 86400x20 }
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="AlthingGarbageCollectionStalled",alertstate="firing"})
         eval_time: 19m

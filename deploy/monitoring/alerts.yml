@@ -49,7 +49,7 @@ groups:
           summary: "{{ $labels.instance }} lacks {{ $value }} copies of file contents."
           runbook: docs/guide/runbook.md#althingfilesunderreplicated
       - alert: AlthingGarbageCollectionStalled
-        expr: max by (job, namespace) (althing_gc_horizon_age_seconds) > 26 * 3600
+        expr: max by (job, namespace) (althing_gc_horizon_age_seconds - 3 * althing_gc_history_seconds) > 26 * 3600
         for: 15m
         labels: { severity: warning }
         annotations:

@@ -13,7 +13,7 @@ import { defineBackup, defineRecover, defineRestore } from "./grammar/backup.ts"
 import { defineCert, defineInit } from "./grammar/certs.ts";
 import { defineDoctor, defineMember, defineStatus } from "./grammar/cluster.ts";
 import { common, oneShot } from "./grammar/command.ts";
-import { defineSession } from "./grammar/diagnostics.ts";
+import { defineDebug, defineSession } from "./grammar/diagnostics.ts";
 import { defineFs } from "./grammar/files.ts";
 import { defineJob } from "./grammar/job.ts";
 import { defineDb, defineTablet, defineTx } from "./grammar/keyspace.ts";
@@ -120,6 +120,7 @@ export function createProgram(): Command {
   defineTablet(program);
   defineTx(program);
   defineSession(program);
+  defineDebug(program);
   defineUser(program);
   defineRole(program);
   defineKey(program);

@@ -1,8 +1,8 @@
 /**
  * Measures the disk space that a data directory occupies, as `du` does, and the size of its file system.
  *
- * directory-usage/bounded-cost. Measurements take at most 1 % of the time, however often they are requested, and no
- *     caller waits for one longer than `WAIT_MS`.
+ * directory-usage/bounded-cost. At most 200 files are examined each second on average, however often a measurement is
+ *     requested, and no caller waits for one longer than `WAIT_MS`.
  */
 import { lstat, readdir, statfs } from "node:fs/promises";
 import { join } from "node:path";
@@ -16,6 +16,7 @@ export interface DiskUsage {
 }
 
 const WAIT_MS = 500;
+const FILE_MS = 5;
 const BLOCK_BYTES = 512;
 
 export class DirectoryUsage {
@@ -36,12 +37,12 @@ export class DirectoryUsage {
   }
 
   async #measure(): Promise<void> {
-    const fromMs = performance.now();
+    this.#nextMs = performance.now() + FILE_MS;
     try {
       const parts: Record<string, number> = {};
       for (const entry of await readdir(this.#directory, { withFileTypes: true })) {
         const part = entry.isDirectory() ? entry.name : "other";
-        parts[part] = (parts[part] ?? 0) + (await allocated(join(this.#directory, entry.name)));
+        parts[part] = (parts[part] ?? 0) + (await this.#allocated(join(this.#directory, entry.name)));
       }
       const { blocks, bsize } = await statfs(this.#directory);
       const totalBytes = Object.values(parts).reduce((sum, bytes) => sum + bytes, 0);
@@ -49,16 +50,16 @@ export class DirectoryUsage {
     } catch {
       this.#last = undefined; // the node reports a failing disk itself
     }
-    this.#nextMs = fromMs + 100 * (performance.now() - fromMs);
     this.#measuring = undefined;
   }
-}
 
-/** One operation at a time, so that the node's own I/O does not queue behind it. A file may be deleted meanwhile. */
-async function allocated(path: string): Promise<number> {
-  const stats = await lstat(path).catch(() => undefined);
-  let bytes = (stats?.blocks ?? 0) * BLOCK_BYTES;
-  if (stats?.isDirectory() === true)
-    for (const name of await readdir(path).catch(() => [])) bytes += await allocated(join(path, name));
-  return bytes;
+  /** One operation at a time, so that the node's own I/O does not queue behind it. A file may be deleted meanwhile. */
+  async #allocated(path: string): Promise<number> {
+    this.#nextMs += FILE_MS;
+    const stats = await lstat(path).catch(() => undefined);
+    let bytes = (stats?.blocks ?? 0) * BLOCK_BYTES;
+    if (stats?.isDirectory() === true)
+      for (const name of await readdir(path).catch(() => [])) bytes += await this.#allocated(join(path, name));
+    return bytes;
+  }
 }

@@ -134,6 +134,7 @@ const rows: Readonly<Record<string, Row>> = {
   ...under(`GET ${API_PREFIX}`, {
     ca: "anonymous",
     ...each("reader", "sessions statements"),
+    debug: "administrator",
     ...each("tenant", "limits whoami"),
     ...each("reader", "tablets nodes transactions transactions/{} tasks console/sql"),
     // These omit what the principal may not read. See `job-saga-access.test.ts`.

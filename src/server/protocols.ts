@@ -50,6 +50,7 @@ import { ShortRequests } from "../protocols/s3/short-requests.ts";
 import { TrustedProxies } from "../protocols/trusted-proxies.ts";
 import type { AskPeers } from "../sql/contract/activity.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
+import { debugRoute } from "./monitoring/debug-route.ts";
 import { httpAccessOf, type Port, type Protocol, trustsHosts } from "./protocol-router.ts";
 
 /** The share of `connectionsMax` that SQL may use. Its sessions are never evicted for a new connection. */
@@ -163,6 +164,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...(settings === undefined ? [] : settingRoutes(settings)),
       ...(replication === undefined ? [] : replicationRoutes(replication)),
       ...(clusterVersion === undefined ? [] : upgradeRoutes(clusterVersion)),
+      ...(port.debug === undefined ? [] : [debugRoute(port.debug, port.metrics)]),
       ...consoleRoutes({ store, sql, access, guard: files?.guard, dev: port.report?.dev }),
       ...(port.report === undefined ? [] : [consoleTokenRoute(port.authenticator, port.report.members)]),
     ],

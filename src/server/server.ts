@@ -24,6 +24,7 @@ import { nodeTimeZones } from "../host/node-time-zones.ts";
 import { fanOut } from "../host/observers/fan-out.ts";
 import { MetricsObserver } from "../host/observers/metrics-observer.ts";
 import { rateLimited } from "../host/observers/rate-limited.ts";
+import { RecentLog } from "../host/observers/recent-log.ts";
 import { siblingModule } from "../host/sibling-module.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
 import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
@@ -188,7 +189,8 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   await using scope = new Scope();
   const metrics = new MetricsObserver({ processMetrics: options.processMetrics });
   const events = new RecentEvents(options.node.id);
-  const observer = fanOut(rateLimited(options.observer), metrics, events);
+  const log = new RecentLog();
+  const observer = fanOut(rateLimited(fanOut(options.observer, log)), metrics, events);
   const { cluster, id: nodeId, peerListen, limits } = options.node;
   const certificates = openCertificates({ cluster, nodeId }, { ...options, peerListen }, observer);
   const { ports: opened, engines } = await openStorage(options.dir, { observer, certificates }, scanThreadsOf(limits));
@@ -238,6 +240,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
         jobSlots: options.jobSlots,
         jobConfinement: options.jobConfinement,
         tasks: node.tasks,
+        debug: { config: options.node, log },
         join: { tokens: node.joinTokens, ca: () => certificates.ca },
         observer,
         lane: node.store.lane,

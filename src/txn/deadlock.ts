@@ -32,7 +32,6 @@
 import { keyName } from "./key-name.ts";
 import type { LockStrength, TransactionId } from "./tablet-protocol.ts";
 import { compareAges, processOf } from "./transaction-id.ts";
-import type { LockStatus } from "./transaction-service.ts";
 
 /** deadlock/confirmed-edge: a transaction's locks as its own gateway knows them. */
 export interface OwnLocks {
@@ -251,15 +250,17 @@ export class DeadlockDetector {
   counts(nowMs: number): WaitCounts {
     let [waiting, longestMs] = [0, 0];
     for (const transaction of this.#waits.keys()) {
-      const edges = this.#waitsNow(transaction, nowMs);
+      const edges = this.waitsOf(transaction);
       if (edges.length > 0) waiting++;
       for (const { firstSeenMs } of edges) longestMs = Math.max(longestMs, nowMs - firstSeenMs + BLOCKED_MS);
     }
     return { ...this.#totals, waiting, longestMs };
   }
 
-  waitsOf(transaction: TransactionId, nowMs: number): LockStatus["waits"] {
-    return this.#waitsNow(transaction, nowMs);
+  /** For display. A wait is shown as long as its request is pending, even if an overloaded tablet reports it late. */
+  waitsOf(transaction: TransactionId): readonly Edge[] {
+    const waits = this.#waits.get(transaction);
+    return [...(waits?.edges.values() ?? [])].filter(({ key }) => waits?.locks.requestedLock(key) !== undefined);
   }
 
   #waitsNow(transaction: TransactionId, nowMs: number): readonly Edge[] {

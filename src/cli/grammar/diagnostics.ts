@@ -1,4 +1,4 @@
-/** The grammar of `session`. */
+/** The grammar of `session` and `debug`. */
 import type { Command } from "commander";
 import { integerIn } from "../parse.ts";
 import { clientCommand, group, oneShot } from "./command.ts";
@@ -21,4 +21,11 @@ export function defineSession(program: Command): void {
     .description("list the statements with the highest total time (needs the extension pg_stat_statements)")
     .option("--limit <count>", "print at most this many statements", integerIn(1), 20)
     .action(oneShot(async () => (await import("../commands/session.ts")).top));
+}
+
+export function defineDebug(program: Command): void {
+  clientCommand(group(program, "debug", "collect information for a bug report").command("bundle"))
+    .description("write the logs, metrics and state of all nodes to an archive, without credentials or stored data")
+    .argument("[file]", "a new file (default: althing-debug-TIME.tar.gz)")
+    .action(oneShot(async () => (await import("../commands/debug.ts")).bundle));
 }

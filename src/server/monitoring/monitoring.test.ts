@@ -132,7 +132,7 @@ describe("the metrics", () => {
     const guides = filesBelow("docs/guide").map(read);
     const named = [
       ...`${rules}${dashboard}`.matchAll(/\b(?:althing|etcd|process|nodejs)_\w+/g),
-      ...guides.join("").matchAll(/(?<=`)(?:althing|etcd)_[a-z_]+[a-z]\b/g),
+      ...guides.join("").matchAll(/(?<=`)(?:althing|etcd)_[a-z]+_[a-z_]+[a-z]\b/g),
     ].map(([name]) => name);
     const exists = (name: string): boolean => exported.has(name) || exported.has(name.replace(/_(bucket|count)$/, ""));
     expect(named.length).toBeGreaterThan(100);

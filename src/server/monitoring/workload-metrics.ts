@@ -13,13 +13,14 @@ export interface Workload {
   readonly sessions?: SessionCounts | undefined;
   readonly waits?: WaitCounts | undefined;
   readonly census?: Census | undefined;
+  readonly historyMs?: number | undefined;
   readonly clockOffsetMs?: number | undefined;
 }
 
 type Samples = SampledMetric["samples"];
 
 const single = (value: number | undefined): Samples => (value === undefined ? [] : [{ value }]);
-const seconds = (ms: number | undefined): Samples => single(ms && ms / 1_000);
+const seconds = (ms: number | undefined): Samples => (ms === undefined ? [] : single(ms / 1_000));
 const by = (label: string, values: Readonly<Record<string, number>> = {}, others: SampleLabels = {}): Samples =>
   Object.entries(values).map(([name, value]) => ({ labels: { ...others, [label]: name }, value }));
 
@@ -28,7 +29,7 @@ function metric(name: string, help: string, samples: Samples): SampledMetric {
 }
 
 export function workloadMetrics(workload: Workload): readonly SampledMetric[] {
-  const { disk, tablets, connections, sessions, waits, census, clockOffsetMs } = workload;
+  const { disk, tablets, connections, sessions, waits, census, historyMs, clockOffsetMs } = workload;
   const sagaRuns = [...(census?.sagas ?? [])].flatMap(([namespace, runs]) =>
     by("status", runs, { saga_namespace: namespace }),
   );
@@ -38,6 +39,7 @@ export function workloadMetrics(workload: Workload): readonly SampledMetric[] {
     metric("althing_tablet_replicas", "Tablet replicas on this node.", single(tablets?.replicas)),
     metric("althing_tablet_leaders", "Tablets that this node leads.", single(tablets?.leaders)),
     metric("althing_tablet_bytes", "Rows and index entries in its replicas.", single(tablets?.bytes)),
+    metric("althing_gc_history_seconds", "The cluster setting gc.history.", seconds(historyMs)),
     metric("althing_connections", "Open client connections of all protocols.", single(connections?.open)),
     metric("althing_connections_limit", "The limit for them.", single(connections?.max)),
     metric("althing_sql_sessions", "SQL sessions of this node, by state.", by("state", sessions?.states)),

@@ -30,6 +30,7 @@ export function workloadReader(scope: Scope, sources: WorkloadSources): () => Pr
     return {
       disk,
       clockOffsetMs,
+      historyMs: keyspace && node.coordination.settings.get("gc.history"),
       tablets: keyspace && tabletsOf(keyspace),
       connections: { open: sources.connections(), max: node.config.limits.connectionsMax },
       sessions: sources.sessions?.(),

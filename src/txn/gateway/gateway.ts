@@ -144,7 +144,7 @@ export class Gateway implements TransactionService {
       recentTimestamp: () => (clock.monotonicMs() - this.#respondedMs < RECENT_MS ? this.#newest : undefined),
       register: (transaction, start, options) => this.#register(transaction, start, options),
       unblocked: (transaction, key) => void this.#detector.step({ type: "unblocked", transaction, key }),
-      waitsOf: (transaction) => this.#detector.waitsOf(transaction, clock.monotonicMs()),
+      waitsOf: (transaction) => this.#detector.waitsOf(transaction),
       ended: (transaction) => this.#ended(transaction),
       send: (transaction, effect) => this.#send(transaction, effect),
       respondNow: ({ key, request }) => {
