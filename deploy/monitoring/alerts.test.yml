@@ -45,6 +45,26 @@ tests:
       - expr: count by (job) (ALERTS{alertname="AlthingRequestErrors",alertstate="firing"})
         eval_time: 19m
         exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingTabletsUnavailable
+    interval: 1m
+    input_series:
+      - { series: 'althing_replication_tablets{job="althing-bad",state="unavailable"}', values: 2x10 }
+      - { series: 'althing_replication_tablets{job="althing-ok",state="unavailable"}', values: 0x10 }
+      - { series: 'althing_replication_tablets{job="althing-bad",state="under_replicated"}', values: 0x10 }
+      - { series: 'althing_replication_tablets{job="althing-ok",state="under_replicated"}', values: 2x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingTabletsUnavailable",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingTabletsUnderReplicated
+    interval: 1m
+    input_series:
+      - { series: 'althing_replication_tablets{job="althing-bad",state="under_replicated"}', values: 2x40 }
+      - { series: 'althing_replication_tablets{job="althing-ok",state="under_replicated"}', values: 2x20 0x20 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingTabletsUnderReplicated",alertstate="firing"})
+        eval_time: 39m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
   - name: AlthingFilesLost
     interval: 1m
     input_series:
@@ -64,6 +84,24 @@ tests:
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="AlthingFilesUnderReplicated",alertstate="firing"})
         eval_time: 39m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingBackupFailing
+    interval: 1m
+    input_series:
+      - { series: 'althing_backup_schedule_consecutive_failures{job="althing-bad",schedule="daily"}', values: 2x10 }
+      - { series: 'althing_backup_schedule_consecutive_failures{job="althing-ok",schedule="daily"}', values: 1x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingBackupFailing",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingBackupTooOld
+    interval: 1m
+    input_series:
+      - { series: 'althing_backup_last_success_timestamp_seconds{job="althing-bad",schedule="daily"}', values: -94000x10 }
+      - { series: 'althing_backup_last_success_timestamp_seconds{job="althing-ok",schedule="daily"}', values: -86400x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingBackupTooOld",alertstate="firing"})
+        eval_time: 9m
         exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
   - name: AlthingGarbageCollectionStalled
     interval: 1m
@@ -217,4 +255,26 @@ tests:
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="AlthingLoginsThrottled",alertstate="firing"})
         eval_time: 19m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingMixedVersions
+    interval: 1m
+    input_series:
+      - { series: 'althing_build_info{job="althing-bad",instance="1",version="1"}', values: 1x260 }
+      - { series: 'althing_build_info{job="althing-ok",instance="1",version="1"}', values: 1x260 }
+      - { series: 'althing_build_info{job="althing-bad",instance="2",version="2"}', values: 1x260 }
+      - { series: 'althing_build_info{job="althing-ok",instance="2",version="1"}', values: 1x260 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingMixedVersions",alertstate="firing"})
+        eval_time: 250m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingUpgradeNotFinalized
+    interval: 1m
+    input_series:
+      - { series: 'althing_cluster_version_supported{job="althing-bad",bound="max"}', values: 2x1460 }
+      - { series: 'althing_cluster_version_supported{job="althing-ok",bound="max"}', values: 2x1460 }
+      - { series: 'althing_cluster_version{job="althing-bad"}', values: 1x1460 }
+      - { series: 'althing_cluster_version{job="althing-ok"}', values: 2x1460 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingUpgradeNotFinalized",alertstate="firing"})
+        eval_time: 1450m
         exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]

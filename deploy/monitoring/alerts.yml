@@ -34,6 +34,20 @@ groups:
           runbook: docs/guide/runbook.md#althingrequesterrors
   - name: althing-data
     rules:
+      - alert: AlthingTabletsUnavailable
+        expr: max by (job, namespace) (althing_replication_tablets{state="unavailable"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} tablets have no majority, so their rows cannot be read or written."
+          runbook: docs/guide/runbook.md#althingtabletsunavailable
+      - alert: AlthingTabletsUnderReplicated
+        expr: max by (job, namespace) (althing_replication_tablets{state="under_replicated"}) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} tablets have too few copies."
+          runbook: docs/guide/runbook.md#althingtabletsunderreplicated
       - alert: AlthingFilesLost
         expr: max by (job, namespace) (althing_files_lost_parts) > 0
         for: 5m
@@ -48,6 +62,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lacks {{ $value }} copies of file contents."
           runbook: docs/guide/runbook.md#althingfilesunderreplicated
+      - alert: AlthingBackupFailing
+        expr: max by (job, namespace, schedule) (althing_backup_schedule_consecutive_failures) >= 2
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The last {{ $value }} backups of the schedule {{ $labels.schedule }} have failed."
+          runbook: docs/guide/runbook.md#althingbackupfailing
+      - alert: AlthingBackupTooOld
+        expr: |
+          time() - max by (job, namespace, schedule) (althing_backup_last_success_timestamp_seconds{schedule!=""}) > 26 * 3600
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The last backup of the schedule {{ $labels.schedule }} is {{ $value | humanizeDuration }} old."
+          runbook: docs/guide/runbook.md#althingbackuptooold
       - alert: AlthingGarbageCollectionStalled
         expr: max by (job, namespace) (althing_gc_horizon_age_seconds - 3 * althing_gc_history_seconds) > 26 * 3600
         for: 15m
@@ -161,3 +190,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is rejecting repeated failed {{ $labels.protocol }} logins."
           runbook: docs/guide/runbook.md#althingloginsthrottled
+      - alert: AlthingMixedVersions
+        expr: count by (job, namespace) (count by (job, namespace, version, commit) (althing_build_info)) > 1
+        for: 4h
+        labels: { severity: warning }
+        annotations:
+          summary: "The nodes have run {{ $value }} different builds for hours."
+          runbook: docs/guide/runbook.md#althingmixedversions
+      - alert: AlthingUpgradeNotFinalized
+        expr: |
+          min by (job, namespace) (althing_cluster_version_supported{bound="max"}) > max by (job, namespace) (althing_cluster_version)
+        for: 1d
+        labels: { severity: info }
+        annotations:
+          summary: "All nodes have supported a newer cluster version for a day."
+          runbook: docs/guide/runbook.md#althingupgradenotfinalized

@@ -23,7 +23,16 @@ import { VERSION } from "../version.ts";
 
 const TIMEOUT_MS = 10_000;
 /** The paths of the JSON API that describe the whole cluster. */
-const CLUSTER_PATHS = ["nodes", "tablets", "transactions", "sessions", "statements", "settings"];
+const CLUSTER_PATHS = [
+  "nodes",
+  "tablets",
+  "transactions",
+  "sessions",
+  "statements",
+  "settings",
+  "replication",
+  "upgrade",
+];
 
 const anyObject = v.looseObject({});
 const debugResponse = v.object({ process: anyObject, config: anyObject, log: v.array(anyObject), metrics: v.string() });
