@@ -72,6 +72,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchTls } = await import("./tls.ts");
     await benchTls(args);
   },
+  scale: async (args) => {
+    const { benchScale } = await import("./scale.ts");
+    await benchScale(args);
+  },
   sim: async (args) => {
     const { benchSim } = await import("./sim.ts");
     await benchSim(args);

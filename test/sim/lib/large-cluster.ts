@@ -21,6 +21,7 @@ import { NodeMeter } from "./metered-node.ts";
 export interface LargeNode {
   readonly node: AlthingNode;
   readonly keyspace: Keyspace;
+  readonly database: Keyspace["database"];
   readonly sql: SqlServer;
   readonly stopped: Promise<unknown>;
   close(): Promise<void>;
@@ -103,7 +104,7 @@ async function startNode(ports: Ports, config: NodeConfig, tuning: KeyspaceTunin
     await sql.close();
     await node.close();
   };
-  return { node, keyspace, sql, stopped: node.failed, close };
+  return { node, keyspace, database: keyspace.database, sql, stopped: node.failed, close };
 }
 
 /** Runs `work` on a node that must respond. */
