@@ -1,4 +1,4 @@
-/** The metrics of self-repair. The gauges describe the whole cluster, and only the leader of the meta group has them. */
+/** The metrics of self-repair. The gauges describe the whole cluster, and only the meta leader has them. */
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 import type { Replication } from "../node/replication/replication.ts";
 import type { ReplicationCounts } from "../node/replication/replication-report.ts";

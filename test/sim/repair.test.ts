@@ -17,6 +17,7 @@ const tuning = { controller: {}, files: { blobBytes: 8_192, upkeep: { checkMs: 1
 const network = { datagram: undefined };
 const keys = (count: number): string[] => Array.from({ length: count }, (_, i) => `k${String(i).padStart(2, "0")}`);
 const FILES = 12;
+const isLong = process.env["ALTHING_LONG"] === "1";
 
 async function at<T>(client: Client, node: number, work: (node: KeyspaceNode) => Promise<T>): Promise<T> {
   const call = await client.call(node, work, { timeoutMs: 20_000 });
@@ -76,7 +77,7 @@ async function blobCopies(client: Client, nodes: readonly number[]): Promise<num
   return sum;
 }
 
-test.each(["raft", "paxos"] as const)(
+test.each(isLong ? (["raft", "paxos"] as const) : (["raft"] as const))(
   "%s: a dead node is replaced across zones while the meta leader changes, and gets its share back",
   async (consensus) => {
     const zones = ["a", "b", "c", "a", "b"];
@@ -103,7 +104,7 @@ test.each(["raft", "paxos"] as const)(
       }
       await reportWhen(client, 12_000, (now) => isWhole(now) && now.nodes[4]?.replicas === 0);
       for (const { replicas } of await at(client, 1, async ({ keyspace }) => keyspace.descriptors))
-        expect(replicas.map((id) => zones[id - 1]).sort()).toEqual(["a", "b", "c"]);
+        expect(replicas.map((id) => zones[id - 1] ?? "").sort()).toEqual(["a", "b", "c"]);
       expect(await blobCopies(client, [1, 2, 3, 4])).toBe(3 * FILES);
       expect(await stop(client, 3)).toEqual([]);
 
@@ -193,7 +194,7 @@ test("leaders are spread by load, replicas by bytes, and a nearly full node shed
   });
 });
 
-const seeds = Array.from({ length: process.env["ALTHING_LONG"] === "1" ? 60 : 2 }, (_, i) => i + 1);
+const seeds = Array.from({ length: isLong ? 60 : 2 }, (_, i) => i + 1);
 
 test.each(seeds)("seed %i: the factor and the zones change under load and faults", async (seed) => {
   const operations = async (client: Client): Promise<void> => {

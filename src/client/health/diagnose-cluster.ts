@@ -11,7 +11,7 @@ import type { StatusResponse } from "../../coordination/messages.ts";
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
 import { formatId } from "../etcd/format-id.ts";
 import { isRemoved, type MemberReport } from "./member-report.ts";
-import { unreachableRemedy } from "./replication-advice.ts";
+import { unreachableRemedy } from "./unreachable-remedy.ts";
 
 /** How many entries a healthy follower may lag behind during writes. */
 const LAG_MAX = 5_000;

@@ -5,11 +5,8 @@
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
 import { formatId } from "../etcd/format-id.ts";
 import type { Advice } from "./diagnose-cluster.ts";
+import { ADD, type Command, canRepair } from "./unreachable-remedy.ts";
 
-/** Formats a command that connects to the cluster being checked. */
-type Command = (args: string) => string;
-
-const ADD = "member add NAME --peer HOST:PORT";
 const LISTED_MAX = 5;
 
 /** The problems, most severe first. */
@@ -64,26 +61,6 @@ export function replicationWarnings(
   if (tablets.total === 0 || nodes.length === 1 || nodes.length >= factor) return warnings;
   const problem = `the replication factor is ${factor}, but only ${nodes.length} nodes store data`;
   return [...warnings, { problem, next: command(ADD) }];
-}
-
-/** What to do about an unreachable member. The commands are accepted in this order, without `--force`. */
-export function unreachableRemedy(id: bigint, report: ReplicationReport | undefined, command: Command): string {
-  const [drain, remove] = [command(`member drain ${formatId(id)}`), command(`member remove ${formatId(id)}`)];
-  const node = report?.nodes.find((one) => BigInt(one.node) === id);
-  if (report === undefined || node === undefined) return `start it, or ${remove}`;
-  const hasTarget = canRepair(report);
-  const ownsBlobs =
-    report.blobs.total > 0 && !node.drained && !(node.state === "dead" && hasTarget && report.factor > 1);
-  if (node.replicas === 0 && !ownsBlobs) return `start it, or ${remove}`;
-  if (report.tablets.unavailable + report.blobs.unavailable > 0) return "start it";
-  if (node.drained) return `start it, or ${remove} when its data has been re-replicated`;
-  if (hasTarget) return `start it; if it is lost, ${drain}, and then ${remove}`;
-  return `start it; if it is lost, ${command(ADD)}, then ${drain}, and then ${remove}`;
-}
-
-/** Whether enough nodes can hold the copies. */
-function canRepair({ nodes, copiesWanted }: ReplicationReport): boolean {
-  return nodes.filter(({ state, drained }) => state === "live" && !drained).length >= copiesWanted;
 }
 
 function repairAdvice(report: ReplicationReport, command: Command): string {

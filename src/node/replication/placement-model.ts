@@ -139,7 +139,7 @@ export class PlacementModel {
     const perZone = new Map<string, number>();
     return [...this.nodes.values()]
       .filter((node) => this.hasRoom(node, 0, isRepair) && this.hasBudget(node))
-      .sort((a, b) => level(a) - level(b) || a.id - b.id)
+      .sort((a, b) => level(a) - level(b))
       .filter(({ zone }) => {
         const rank = perZone.get(zone) ?? 0;
         perZone.set(zone, rank + 1);

@@ -225,7 +225,7 @@ class Planner {
   #balance(level: (node: ModelNode) => number, pass: (from: ModelNode) => boolean): void {
     const sources = [...this.#model.nodes.values()].filter((node) => node.state === "live" && !node.drained);
     while (this.#moves.size < MOVES_MAX) {
-      const from = sources.sort((a, b) => level(a) - level(b) || b.id - a.id).at(-1);
+      const from = sources.sort((a, b) => (level(a) === level(b) ? b.id - a.id : level(a) - level(b))).at(-1);
       if (from === undefined) return;
       if (!pass(from)) sources.pop();
     }

@@ -113,7 +113,8 @@ function surveyTablets({ descriptors, reports }: SurveyInput): readonly Surveyed
     const leader = leaders.get(descriptor.tablet);
     const isCurrent = (node: NodeId): boolean =>
       leader?.members.some(({ id, state }) => id === node && state === "current") ?? true;
-    return { descriptor, leader, copies: holders.get(descriptor.tablet)?.filter(isCurrent) ?? [] }; // survey/real-copies
+    const copies = holders.get(descriptor.tablet)?.filter(isCurrent) ?? []; // survey/real-copies
+    return { descriptor, leader, copies };
   });
 }
 
