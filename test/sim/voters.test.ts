@@ -64,7 +64,7 @@ describe.each(["raft", "paxos"] as const)("voters on %s", (consensus) => {
       const isSpread = (voters: readonly number[]): boolean => voters.map((id) => zones[id - 1]).join("") === "aabbc";
       await untilVoters(client, 1, isSpread);
       await at(client, 1, ({ node }) => node.group.transferLeader(nodeId(9)));
-      await at(client, 1, ({ keyspace }) => keyspace.admin.drain(nodeId(9), true));
+      await at(client, 1, ({ keyspace }) => keyspace.admin.drain(nodeId(9), true, { force: true }));
       await untilVoters(client, 1, (voters) => !voters.includes(9));
       const settled = await votersAt(client, 1);
       expect(settled.slice(-2)).toEqual([7, 8]);
