@@ -3,6 +3,8 @@
  * meta group, and publishes the manifest. Every data file is a checkpoint.
  *
  * backup-job/all-referenced-blobs. A chain has every blob that any of its versions references.
+ * backup-job/same-files. An attempt publishes only files that are checkpoints. So a deposed leader that still writes
+ *     the manifest names the same files as its successor, and neither deletes a file that the other one needs.
  * backup-job/meta-after-rows. The meta group is copied after the timestamp was taken. A transaction in the backup may
  *     depend on an etcd key, such as the revision of a lock, and that key is then in the backup too.
  */
@@ -30,6 +32,11 @@ import { WorkerPool } from "./worker-pool.ts";
 export type BackupResult = Manifest & { readonly warning: string | null };
 
 type Plan = Pick<Manifest, "parent" | "from" | "to">;
+
+interface SavedMeta {
+  readonly files: readonly DataFile[];
+  readonly revision: number;
+}
 
 const BLOBS_PER_FILE_MAX = 1_000;
 /** A run that starts a moment earlier than yesterday's must still be the full one. */
@@ -109,7 +116,7 @@ class BackupRun {
     });
     const blobs = await this.#copyBlobs(plan, data);
     const dropped = await droppedRanges(data, this.#pause);
-    const { files: meta, revision } = await this.#copyMeta();
+    const { files: meta, revision } = (this.#saved.get("meta") as SavedMeta | undefined) ?? (await this.#copyMeta());
     const sum = (files: readonly DataFile[], field: "bytes" | "rawBytes" | "count"): number =>
       files.reduce((total, file) => total + file[field], 0);
     const all = [...rows, ...blobs, ...meta];
@@ -194,7 +201,7 @@ class BackupRun {
   }
 
   /** backup-job/meta-after-rows */
-  async #copyMeta(): Promise<{ readonly files: readonly DataFile[]; readonly revision: number }> {
+  async #copyMeta(): Promise<SavedMeta> {
     const [env, job] = [this.#env, this.#job];
     const files: DataFile[] = [];
     let [revision, doneBytes] = [0, 0];
@@ -215,6 +222,7 @@ class BackupRun {
       if (file.rawBytes >= env.limits.fileBytes) await finish();
     }
     await finish();
+    await job.checkpoint("meta", { files, revision }); // backup-job/same-files
     return { files, revision };
   }
 

@@ -108,8 +108,8 @@ export class BackupRows {
     return all(reader, "schedule", scheduleSchema);
   }
 
-  holds(): Promise<readonly HoldRow[]> {
-    return all(this.db, "hold", holdSchema);
+  holds(reader: Reader<JsonCompatible> = this.db): Promise<readonly HoldRow[]> {
+    return all(reader, "hold", holdSchema);
   }
 
   /** Differs between a cluster and one that was restored or recovered from it. */

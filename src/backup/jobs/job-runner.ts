@@ -107,9 +107,10 @@ export class JobRunner {
     const { rows, jobs: store, holds, hasKeyspace, ports } = this.#options;
     if (!this.#isLeader || !hasKeyspace()) return "idle";
     const running = [...this.#runs];
-    // The holds first: one that is read belongs to a job that the later scan finds.
-    const held = await rows.holds();
-    const [jobs, schedules] = [await rows.jobs(), await rows.schedules()];
+    // One snapshot: a hold from before its deadline was set, with its job already ended, would count as abandoned.
+    const [held, jobs, schedules] = await rows.db.snapshot(
+      async (reader) => [await rows.holds(reader), await rows.jobs(reader), await rows.schedules(reader)] as const,
+    );
     // The metrics must show a failing schedule even if the writes below fail.
     if (this.#isLeader) this.state = { jobs, schedules, holds: held };
     const kept = await holds.maintain(held, jobs, schedules);
