@@ -1,6 +1,7 @@
 /** Backups on one node: wires the job runner, the worker that writes data files, and the operations of the API. */
 import { AssertionError } from "../base/assert.ts";
 import { EMPTY_BYTES, fromUtf8, utf8 } from "../base/bytes.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
 import type { BlobExport } from "../fs/upkeep/holds.ts";
 import { CallService } from "../group/peers/node-calls.ts";
 import type { AlthingNode } from "../node/node.ts";
@@ -78,9 +79,17 @@ export class NodeBackups {
     calls.handle(CallService.backups, (request) => this.#serve(request));
   }
 
-  /** Initializes an empty target, or checks that it is this cluster's. Fails as `BackupCollection.create` does. */
+  /** Initializes an empty target, or checks that it is this cluster's. Fails with REQUEST_INVALID. */
   async prepareTarget(target: string, secrets: JobSecrets): Promise<void> {
-    await (await this.#load()).prepareTarget(this.env, { target, secrets });
+    try {
+      await (await this.#load()).prepareTarget(this.env, { target, secrets });
+    } catch (cause) {
+      if (!(cause instanceof AlthingError) || hasCode(cause, "GROUP_NO_LEADER") || hasCode(cause, "ABORTED"))
+        throw cause;
+      // With the target's own code, a client would take the error for one of the cluster, and try another node.
+      const { message, next } = jobErrorOf(cause);
+      throw new AlthingError("REQUEST_INVALID", next === null ? message : `${message}; ${next}`, { cause });
+    }
   }
 
   close(): void {
