@@ -32,7 +32,7 @@ const git = (...args: readonly string[]): string => execFileSync("git", args, { 
 
 function earlierCommit(): string {
   const [tag = ""] = git("tag", "--merged", "HEAD^", "--sort=-version:refname", "--list", "v*").split("\n");
-  return process.env["ALTHING_UPGRADE_FROM"] ?? (tag || git("log", "-1", "--format=%H", "--", formatsPath));
+  return process.env["ALTHING_UPGRADE_FROM"] ?? (tag === "" ? git("log", "-1", "--format=%H", "--", formatsPath) : tag);
 }
 
 async function buildEarlier(): Promise<Release> {
@@ -95,7 +95,7 @@ test("a cluster under load is upgraded, rolled back, upgraded and finalized, and
     stderr: expect.stringMatching(/node 3 \(.*\) supports only .*; nothing was changed/),
   });
   await restart(third, current);
-  expect((await upgrade("status")).stdout).toContain(`upgrade finalize\` activates version ${supportedVersions.max}`);
+  expect((await upgrade("status")).stdout).toContain(`upgrade finalize activates version ${supportedVersions.max}`);
   for (const node of cluster.nodes) await restart(node, earlier);
   for (const node of cluster.nodes.toReversed()) await restart(node, current);
   expect(await upgrade("finalize")).toMatchObject({ code: 0, stdout: expect.stringMatching(/version \d+ is active/) });
