@@ -30,6 +30,7 @@ import {
 
 const MAX_NAME_LENGTH = 128;
 const MAX_JOB_SLOTS = 64;
+const MAX_SHUTDOWN_MS = 3_600_000;
 
 const isId = isIntegerFrom(1);
 
@@ -109,6 +110,8 @@ export const processFields: Readonly<Record<string, Check>> = {
   priority: optional(isInteger),
   clusterVersionMax: optional(isId),
   logLevel: optional(isOneOf(["debug", "info", "warn", "error"])),
+  shutdownDelayMs: optional(isIntegerFrom(0, MAX_SHUTDOWN_MS)),
+  shutdownGraceMs: optional(isIntegerFrom(0, MAX_SHUTDOWN_MS)),
   jobSlots: optional(isIntegerFrom(0, MAX_JOB_SLOTS)),
   jobConfinement: optional(isOneOf(["auto", "off"])),
   snapshotBytesPerSecond: optional(isIntegerFrom(1)),

@@ -366,6 +366,12 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
 
   // ---------------------------------------------------------------- closing
 
+  /** Transfers the leadership, if this node has it, to the most up-to-date voter. A failure is not reported. */
+  async handOver(): Promise<void> {
+    const isSkipped = this.#quiescence.isQuiescent && this.#quiescence.isSaturated; // as in `close`
+    if (this.isLeader && !this.#driver.closed && !isSkipped) await this.#admin.handOver();
+  }
+
   /** `isNodeClosing`: closing the connections will notify the other replicas, so a saturated node wakes none. */
   async close({ isNodeClosing = false }: { readonly isNodeClosing?: boolean } = {}): Promise<void> {
     if (this.#driver.closed) return;

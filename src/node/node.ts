@@ -28,6 +28,7 @@ import { askMember } from "./ask-member.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { JobRuns } from "./jobs/job-runs.ts";
 import { clusterId, NodeRuntime } from "./node-runtime.ts";
+import { Readiness } from "./readiness.ts";
 import { RemovalRecorder } from "./removal-recorder.ts";
 import { Replication } from "./replication/replication.ts";
 import { sampleResources } from "./resource-sampler.ts";
@@ -41,7 +42,7 @@ import { VoterController } from "./voters/voter-controller.ts";
 const META_DIRECTORY = "meta";
 const ENGINE_DIRECTORY = "meta/engine";
 
-type MetaGroup = GroupHandle<StoreResult, StoreQuery, StoreQueryResult>;
+type MetaGroup = GroupHandle<StoreResult, StoreQuery, StoreQueryResult> & { handOver?(): Promise<void> };
 
 export interface AlthingNodeStatus {
   readonly id: NodeId;
@@ -68,6 +69,8 @@ export class AlthingNode {
   readonly files: NodeFiles | undefined;
   /** Self-repair and the replication report. Undefined on an acceptor. */
   readonly replication: Replication | undefined;
+  /** Whether SQL and files can be served. Undefined on an acceptor. */
+  readonly readiness: Readiness | undefined;
   /** The map output of jobs. Undefined on an acceptor. */
   readonly jobRuns: JobRuns | undefined;
   /** The audit log of this node, and its rate limit of failed logins. */
@@ -82,6 +85,7 @@ export class AlthingNode {
   readonly #runtime: NodeRuntime;
   readonly #engine: Engine;
   readonly #scope: Scope;
+  #isShuttingDown = false;
 
   private constructor(parts: {
     runtime: NodeRuntime;
@@ -93,6 +97,7 @@ export class AlthingNode {
     access: NodeAccess;
     files: NodeFiles | undefined;
     replication: Replication | undefined;
+    readiness: Readiness | undefined;
     jobRuns: JobRuns | undefined;
     version: ClusterVersion;
     audit: NodeAudit;
@@ -112,6 +117,7 @@ export class AlthingNode {
     this.access = parts.access.access;
     this.files = parts.files;
     this.replication = parts.replication;
+    this.readiness = parts.readiness;
     this.jobRuns = parts.jobRuns;
     this.audit = parts.audit;
     this.version = parts.version;
@@ -192,6 +198,7 @@ export class AlthingNode {
     scope.own(new RemovalRecorder({ runtime, group, directory }));
     let files: NodeFiles | undefined;
     let replication: Replication | undefined;
+    let readiness: Readiness | undefined;
     let jobRuns: JobRuns | undefined;
     if (config.acceptor !== true) {
       scope.own(new VoterController({ ports, timings: config.timings, directory, meta: group }));
@@ -205,6 +212,7 @@ export class AlthingNode {
       const shared = { runtime, directory, members, calls, database, tuning: tuning.files ?? {} };
       files = scope.own(await NodeFiles.open(shared));
       replication = scope.own(new Replication({ runtime, directory, settings, meta: group, keyspace, files }));
+      readiness = scope.own(readinessOf(runtime, group, opened, files));
       jobRuns = new JobRuns({ self: runtime.nodeId, calls, disk: ports.disk, clock: ports.clock });
     }
     const { floor, peers, nodeId } = runtime;
@@ -219,6 +227,7 @@ export class AlthingNode {
     });
     const parts = { runtime, engine, store, group, coordination, keyspace, access, files, jobRuns, audit, tasks };
     return new AlthingNode({ ...parts, replication, version, scope: scope.move() });
+    return new AlthingNode({ ...parts, readiness, scope: scope.move() });
   }
 
   /** Creates the authenticator for the clients of a port. */
@@ -257,8 +266,9 @@ export class AlthingNode {
     return this.#runtime.identity.incarnation;
   }
 
-  /** The reasons why this node should not get requests now. Empty: it is ready. */
+  /** The reasons why this node should get no requests now, not even for etcd's keys. `readiness` has further checks. */
   unreadiness(): readonly string[] {
+    if (this.#isShuttingDown) return ["this node is shutting down"];
     const { removedAsOf, damaged, missing } = this.group.status();
     if (removedAsOf !== undefined) return ["this node was removed from the cluster"];
     if (this.config.acceptor === true) return ["this node is an acceptor and holds no state to serve"];
@@ -282,6 +292,12 @@ export class AlthingNode {
       keys: this.store.keyCount,
       engine: this.#engine.size(),
     };
+  }
+
+  /** Makes the node unready, and passes the leadership of the meta group on. The node continues to serve. */
+  async beginShutdown(): Promise<void> {
+    this.#isShuttingDown = true;
+    await this.group.handOver?.();
   }
 
   /** Transfers the leadership, completes pending requests, writes a checkpoint, and closes the files. */
@@ -335,6 +351,17 @@ async function openMeta(
       await discard(error);
     }
   }
+}
+
+function readinessOf({ ports, peers }: NodeRuntime, meta: MetaGroup, keyspace: Keyspace, files: NodeFiles): Readiness {
+  return new Readiness({
+    clock: ports.clock,
+    meta,
+    nodes: () => files.placement.allNodes,
+    isReachable: (node) => node === meta.nodeId || peers.isConnected(node),
+    tablets: () => keyspace.descriptors,
+    copiesNeeded: () => files.placement.copiesNeeded,
+  });
 }
 
 function membersWithAlarm(store: Store, type: number): readonly number[] {

@@ -111,6 +111,9 @@ function etcdGateway(port: Port): Protocol {
   });
   return {
     mounts: { "/v3": (path, request, response) => gateway.serve(path, request, response) },
+    drain: (stage) => {
+      if (stage === "port-closed") gateway.close(); // ends the watches
+    },
     close: () => gateway.close(),
   };
 }
@@ -177,6 +180,10 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       [CALLS_PATH]: (_, request, response) => calls.serve(request, response),
       [API_PREFIX]: (path, request, response) => api.serve(path, request, response),
     },
+    drain: (stage) => {
+      if (stage === "draining") transactions.drain();
+    },
+    openTransactions: () => transactions.size,
     close: () => {
       transactions.close();
       calls.close();
@@ -261,5 +268,12 @@ function postgresql(port: Port, { sql }: DataServices): Protocol {
     startMs: timings.detectionMs ?? 10_000,
     sessionsMax: Math.ceil(limits.connectionsMax * SESSIONS_SHARE),
   });
-  return { postgresql: server, close: () => server.close() };
+  return {
+    postgresql: server,
+    drain: (stage) => {
+      if (stage === "port-closed") server.drain();
+      if (stage === "ending") server.endSessions();
+    },
+    close: () => server.close(),
+  };
 }

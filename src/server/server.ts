@@ -173,6 +173,21 @@ export class Server {
     return this.node.failed;
   }
 
+  /** The first step of a graceful shutdown: `readyz` fails from now on, and all clients are still served. */
+  async beginShutdown(): Promise<void> {
+    this.#server?.announceShutdown();
+    await this.node.beginShutdown();
+  }
+
+  /**
+   * The second step, before `close`. Waits up to `graceMs` for this node's clients, and as long again for the row locks
+   * that the clients of other nodes hold here. Tablet leaders move last, because other nodes would soon move them back.
+   */
+  async drain(graceMs: number): Promise<void> {
+    await this.#server?.drain(graceMs);
+    await this.node.keyspace?.handOver(graceMs);
+  }
+
   async close(): Promise<void> {
     await this.#scope.close();
   }
@@ -246,7 +261,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
         lane: node.store.lane,
         ...(node.store.readers === undefined ? {} : { readers: node.store.readers }),
         metrics: () => metrics.collect(),
-        health: { livez: () => [], readyz: () => node.unreadiness() },
+        health: { livez: () => [], readyz: () => node.unreadiness(), dataChecks: () => node.readiness?.checks() ?? [] },
         hasLeader: () => node.group.leader !== undefined && !isRemoved(),
         mapStatus: explainedStatus(removedNodeStatus(isRemoved), () => problemsOf(node)),
         version: { etcdServer: ETCD_VERSION, etcdCluster: "3.4.0", althing: node.version },
@@ -496,5 +511,7 @@ function sample(metrics: MetricsObserver, node: AlthingNode): void {
   metrics.set("groupAppliedIndex", group.applied, labels);
   metrics.set("groupPendingCommands", group.pendingCommands, labels);
   metrics.set("groupSessions", group.sessions, labels);
+  const isReady = node.unreadiness().length === 0 && node.readiness?.checks().every(({ isOk }) => isOk) === true;
+  metrics.set("ready", isReady ? 1 : 0);
   metrics.set("walHasSpace", group.diskFull ? 0 : 1);
 }

@@ -5,6 +5,7 @@
 
 import { rm } from "node:fs/promises";
 import path from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { notifySystemd, startWatchdog } from "../../host/sd-notify.ts";
 import { localAuthorityDirectories } from "../../host/tls/local-authority.ts";
 import { KEY_FILE } from "../../host/tls/node-certificates.ts";
@@ -59,6 +60,8 @@ interface NodeFlags extends GlobalOptions {
   readonly adminPasswordFile?: string;
   readonly jobSlots?: number;
   readonly jobConfinement?: string;
+  readonly shutdownDelayMs?: number;
+  readonly shutdownGraceMs?: number;
   readonly exitWithParent?: boolean;
 }
 
@@ -81,6 +84,9 @@ export async function node(context: CommandContext, flags: NodeFlags): Promise<E
   }
 }
 
+/** The defaults of a node that `althing dev` runs: a user is waiting for it to stop. */
+const SUPERVISED: NodeConfigFile = { shutdownDelayMs: 0, shutdownGraceMs: 1_000 };
+
 /** Precedence: flags, then environment, then file, then defaults. */
 export async function settingsOf(
   flags: NodeFlags,
@@ -88,7 +94,7 @@ export async function settingsOf(
   warn: (text: string) => void,
 ): Promise<NodeSettings> {
   const { config: fileFlag, json: _json, quiet: _quiet, initialCluster, ...others } = flags;
-  const { exitWithParent: _parent, localTls: _tls, ...plain } = others;
+  const { exitWithParent, localTls: _tls, ...plain } = others;
   const fromFlags = parseNodeConfig(
     {
       ...plain,
@@ -106,6 +112,7 @@ export async function settingsOf(
     fromFlags,
     fromEnvironment.config,
     ...(file === undefined ? [] : [await readConfigFile(file)]),
+    ...(exitWithParent === true ? [SUPERVISED] : []),
   ];
   return completeSettings(layers);
 }
@@ -130,6 +137,8 @@ async function serve(
     });
     const { server, log } = running;
     const jobs = await openJobs(settings, running);
+    let closingJobs: Promise<void> | undefined;
+    const closeJobs = async (): Promise<void> => await (closingJobs ??= jobs?.close());
     try {
       const { address, peerAddress } = server;
       emit({ event: "ready", id: settings.node.id, pid: process.pid, address, peerAddress });
@@ -151,10 +160,19 @@ async function serve(
       }
       emit({ event: "draining" });
       if (isTerminal) context.output.note("Shutting down; signal again to stop immediately");
-      else log.observe({ type: "draining", level: "info" });
+      else
+        log.observe({
+          type: "draining",
+          level: "info",
+          delayMs: settings.shutdownDelayMs,
+          graceMs: settings.shutdownGraceMs,
+        });
       await notifySystemd("STOPPING=1");
+      await Promise.all([server.beginShutdown(), sleep(settings.shutdownDelayMs)]);
+      await closeJobs(); // its worker is a client too
+      await server.drain(settings.shutdownGraceMs);
     } finally {
-      await jobs?.close();
+      await closeJobs();
       await server.close();
     }
     return "success";

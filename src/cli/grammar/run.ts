@@ -71,6 +71,16 @@ export function defineNode(program: Command): void {
       integerIn(0, 64),
     )
     .option("--job-confinement <mode>", "auto: run tasks in a sandbox if this machine can (default); off: never")
+    .option(
+      "--shutdown-delay-ms <ms>",
+      "after SIGTERM, fail readyz for this long while still serving clients (default: 5000, or 0 on loopback)",
+      integerIn(0, 3_600_000),
+    )
+    .option(
+      "--shutdown-grace-ms <ms>",
+      "then wait at most this long for open transactions and requests (default: 15000)",
+      integerIn(0, 3_600_000),
+    )
     .addOption(new Option("--local-tls", "offer TLS to clients with a certificate from the local CA").hideHelp())
     .addOption(new Option("--exit-with-parent", "exit when stdin closes").hideHelp())
     .action(server(async () => (await import("../commands/node.ts")).node));

@@ -143,6 +143,11 @@ export const gauges = {
     help: "1 while the oldest open disk write is older than the limit at which a leader resigns.",
     labels: ["group"],
   },
+  ready: {
+    name: "althing_ready",
+    help: "1 while readyz succeeds, else 0. Always 0 on an acceptor.",
+    labels: [],
+  },
   cpuStarved: {
     name: "althing_cpu_starved",
     help: "1 while the event loop is repeatedly late by half an election timeout, so that failure timeouts are extended.",

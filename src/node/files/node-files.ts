@@ -2,6 +2,7 @@
  * The file system on one node: its blobs, access to the blobs of other nodes, and file contents on top.
  * Owns    wiring the components. `fs/README.md` describes each.
  */
+
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";

@@ -58,6 +58,7 @@ import { TabletCallClient } from "./tablet-call-client.ts";
 import { serveTabletCalls } from "./tablet-call-server.ts";
 import { defaultTabletControllerLimits, type TabletControllerLimits } from "./tablet-controller.ts";
 import { TabletEngine } from "./tablet-engine.ts";
+import { handOverTablets } from "./tablet-handover.ts";
 import { type TabletReplica, TabletReplicas } from "./tablet-replicas.ts";
 import { TabletRouter } from "./tablet-router.ts";
 import { TabletService } from "./tablet-service.ts";
@@ -421,6 +422,11 @@ export class Keyspace {
       this.#bootstrap = undefined;
     });
     return this.#bootstrap;
+  }
+
+  /** Before a shutdown: moves the leaders to other nodes, and waits up to `graceMs` for their row locks. */
+  async handOver(graceMs: number): Promise<void> {
+    await handOverTablets(this.#replicas.services, this.#options.runtime.ports.clock, graceMs);
   }
 
   async close(): Promise<void> {

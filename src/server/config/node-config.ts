@@ -104,6 +104,10 @@ export interface NodeConfigFile {
   readonly jobSlots?: number;
   /** `off`: tasks run without a sandbox, and only administrators may submit jobs. Default `auto`. */
   readonly jobConfinement?: "auto" | "off";
+  /** After SIGTERM, `readyz` fails for this long while clients are still served. Default 5,000, or 0 on loopback. */
+  readonly shutdownDelayMs?: number;
+  /** After that delay, the longest wait for open transactions and requests. Default 15,000. */
+  readonly shutdownGraceMs?: number;
   readonly autoCompaction?: AutoCompaction;
   readonly snapshotBytesPerSecond?: number;
   readonly walSegmentBytes?: number;
@@ -128,6 +132,8 @@ export interface NodeSettings {
   readonly adminTokenFile?: string | undefined;
   readonly jobSlots: number;
   readonly jobConfinement: "auto" | "off";
+  readonly shutdownDelayMs: number;
+  readonly shutdownGraceMs: number;
   readonly certificates: CertificateFiles;
   readonly joinToken: string | undefined;
   readonly zone: string | undefined;
@@ -253,6 +259,8 @@ const variables: Readonly<
   ALTHING_GUEST_ACCESS: { key: "guestAccess", read: String },
   ALTHING_ADMIN_TOKEN_FILE: { key: "adminTokenFile", read: String },
   ALTHING_ADMIN_PASSWORD_FILE: { key: "adminPasswordFile", read: String },
+  ALTHING_SHUTDOWN_DELAY_MS: { key: "shutdownDelayMs", read: readNumber },
+  ALTHING_SHUTDOWN_GRACE_MS: { key: "shutdownGraceMs", read: readNumber },
   ALTHING_JOB_SLOTS: { key: "jobSlots", read: readNumber },
   ALTHING_JOB_CONFINEMENT: { key: "jobConfinement", read: String },
 };
@@ -376,6 +384,9 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     adminTokenFile: paths.adminTokenFile,
     jobSlots: jobSlotsOf(merged, listen),
     jobConfinement: merged.jobConfinement ?? "auto",
+    // No load balancer probes a node on loopback.
+    shutdownDelayMs: merged.shutdownDelayMs ?? (isOnLoopback(listen) ? 0 : 5_000),
+    shutdownGraceMs: merged.shutdownGraceMs ?? 15_000,
     certificates: { certsDir, publicCertFile, publicKeyFile, clientCaFile },
     joinToken,
     zone: merged.zone,

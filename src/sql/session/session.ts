@@ -37,7 +37,7 @@ import type { Portal, Prepared, RowGuard, StatementRun } from "../state/portal.t
 import { reportedSettings, SessionSettings } from "../state/settings.ts";
 import { endsFailure, type PastSnapshot, type TransactionBlock } from "../state/transaction-block.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
-import { storageError } from "../storage/storage-errors.ts";
+import { storageError, withoutTimeout } from "../storage/storage-errors.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { PreparedStatements, refreshParameters, storePrepared } from "../utility/prepared-statements.ts";
 import { runUtility } from "../utility/utility.ts";
@@ -570,12 +570,13 @@ export class Session implements SqlSession, SessionContext {
 
   #errorOf(thrown: unknown): SqlError {
     const error = withoutHiddenRows(thrown, this);
+    const hasTimeout = this.settings.timeouts.statementMs > 0; // before the rollback undoes SET LOCAL
     this.fail();
-    if (isCoreError(error)) return storageError(error);
+    if (isCoreError(error)) return hasTimeout ? storageError(error) : withoutTimeout(storageError(error));
     if (!(error instanceof SqlError)) return limitErrorOf(error) ?? internalError(this, error);
     // A transaction that had not started yet ends with a cancellation.
     if (error.sqlState === "57014" || error.sqlState === "25P02") this.check();
-    return error;
+    return hasTimeout ? error : withoutTimeout(error);
   }
 
   /** The statement may be waiting for a lock. If it is between two calls, its next call fails (`check`). */
