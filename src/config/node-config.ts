@@ -65,6 +65,8 @@ export interface NodeConfig {
   readonly acceptor?: boolean;
   /** The node behaves like a build whose newest cluster version is this one. Default: the newest that it supports. */
   readonly clusterVersionMax?: number;
+  /** False: a cut link is not bypassed through a third node, so that simulations show its effects. Default true. */
+  readonly usesRelays?: boolean;
   /** A node with a higher priority campaigns earlier. */
   readonly priority: number;
   readonly limits: Limits;

@@ -194,6 +194,7 @@ export class NodeRuntime {
         keep: (key) => stored.storeKey(key),
       },
       removed: identity.removed,
+      usesRelays: config.usesRelays ?? true,
       bootstrap: () => (groups.some(hasBootstrapped) ? undefined : bootstrap),
       heartbeats: { everyMs: 2 * config.timings.heartbeatMs, failAfterMs: 2 * config.timings.electionMs, lag },
     });

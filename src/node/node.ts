@@ -226,8 +226,7 @@ export class AlthingNode {
       isClosing = true;
     });
     const parts = { runtime, engine, store, group, coordination, keyspace, access, files, jobRuns, audit, tasks };
-    return new AlthingNode({ ...parts, replication, version, scope: scope.move() });
-    return new AlthingNode({ ...parts, readiness, scope: scope.move() });
+    return new AlthingNode({ ...parts, replication, readiness, version, scope: scope.move() });
   }
 
   /** Creates the authenticator for the clients of a port. */
@@ -259,6 +258,11 @@ export class AlthingNode {
   /** `host:port` of the peer port. */
   get peerAddress(): string {
     return this.#runtime.peers.address ?? this.config.peerListen;
+  }
+
+  /** The nodes that this one reaches only through a third node, because the direct link is cut. */
+  get relayedPeers(): readonly NodeId[] {
+    return this.#runtime.peers.relayed;
   }
 
   /** The id of this node's data directory. It changes after the disk was lost. */

@@ -512,6 +512,7 @@ function sample(metrics: MetricsObserver, node: AlthingNode): void {
   metrics.set("groupPendingCommands", group.pendingCommands, labels);
   metrics.set("groupSessions", group.sessions, labels);
   const isReady = node.unreadiness().length === 0 && node.readiness?.checks().every(({ isOk }) => isOk) === true;
+  metrics.set("peersRelayed", node.relayedPeers.length);
   metrics.set("ready", isReady ? 1 : 0);
   metrics.set("walHasSpace", group.diskFull ? 0 : 1);
 }

@@ -531,6 +531,7 @@ describe.skipIf(isAsked).each(upperLayerEngines)(
           }
         },
         network: calm,
+        usesRelays: false,
         faults: [
           {
             type: "partition",

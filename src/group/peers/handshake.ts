@@ -11,7 +11,8 @@
  *   ready                                 →
  *
  * handshake/certified-id. A hello or an invitation counts only if the peer's certificate names this cluster and the id
- *     that the peer claims. So a node cannot vote or acknowledge for another one.
+ *     that the peer claims. So a node cannot vote or acknowledge for another one. On a relayed connection, which
+ *     is accepted only while there is no direct one, the relay has checked the certificate (relay/named-by-the-relay).
  * handshake/same-cluster. Both data directories have the same cluster identity. A certificate cannot show this: it also
  *     fits a data directory of an earlier cluster with the same name.
  * handshake/key-required. A node without a key completes no handshake, so it receives no frames.

@@ -148,6 +148,11 @@ export const gauges = {
     help: "1 while readyz succeeds, else 0. Always 0 on an acceptor.",
     labels: [],
   },
+  peersRelayed: {
+    name: "althing_peers_relayed",
+    help: "Nodes that this node reaches only through a third node. 0 unless a link is cut.",
+    labels: [],
+  },
   cpuStarved: {
     name: "althing_cpu_starved",
     help: "1 while the event loop is repeatedly late by half an election timeout, so that failure timeouts are extended.",

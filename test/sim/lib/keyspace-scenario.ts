@@ -90,6 +90,8 @@ export interface KeyspaceRunOptions
   /** Clients read without a transaction where they can. */
   readonly readsOnce?: boolean;
   readonly network?: Scenario<KeyspaceNode>["network"];
+  /** False: a cut link stays cut. Default true. */
+  readonly usesRelays?: boolean;
   readonly observe?: Scenario<KeyspaceNode>["observe"];
   /** Other engines, for example slow ones. */
   readonly engines?: (ports: Ports, node: number) => EngineOpener;
@@ -544,6 +546,7 @@ export function configOf(id: number, nodes: number, options: KeyspaceRunOptions)
   const address = (member: number): string => `node-${member}:7401`;
   return {
     ...nodeDefaults,
+    usesRelays: options.usesRelays ?? true,
     id,
     name: `node-${id}`,
     peerListen: address(id),

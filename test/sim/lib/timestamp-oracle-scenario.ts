@@ -322,6 +322,7 @@ function configOf(id: number, { nodes, consensus, lease = false }: OracleOptions
   const address = (member: number): string => `node-${member}:7401`;
   return {
     ...nodeDefaults,
+    usesRelays: false,
     id,
     name: `node-${id}`,
     peerListen: address(id),
