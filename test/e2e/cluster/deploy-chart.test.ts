@@ -45,12 +45,11 @@ describeWithNeeds("deploy/helm/althing", [kubernetes, ...containers], () => {
 
   async function start(ordinal: number, host: number): Promise<void> {
     const path = `/api/v1/namespaces/db/pods/althing-${ordinal}`;
-    const metadata = { name: `machine-${ordinal}`, labels: { "topology.kubernetes.io/zone": `zone-${ordinal % 3}` } };
-    await plane.api.call("POST", "/api/v1/nodes", { metadata });
     await until(path, LIMIT_MS, async () => ((await plane.api.call("GET", path)).status === 200 ? true : undefined));
-    const binding = { metadata: { name: `althing-${ordinal}` }, target: { name: metadata.name } };
+    const binding = { metadata: { name: `althing-${ordinal}` }, target: { kind: "Node", name: `machine-${ordinal}` } };
     await plane.api.call("POST", `${path}/binding`, binding);
     const pod = JSON.parse((await plane.api.call("GET", path)).text) as Pod;
+    expect(pod.metadata.labels).toHaveProperty(["topology.kubernetes.io/zone"]);
     pods[ordinal] = await runPod(plane, engine, pod, host);
     await expect.poll(() => pods[ordinal]?.probe("startupProbe"), { timeout: LIMIT_MS, interval: 250 }).toBe(true);
     // As in a real cluster, a name resolves only after its pod has started.
@@ -92,6 +91,10 @@ describeWithNeeds("deploy/helm/althing", [kubernetes, ...containers], () => {
       tls: { caFile: certificates.caFile, ...certificates.user("kubernetes") },
       flags: ["--feature-gates=PodTopologyLabelsAdmission=true", "--enable-admission-plugins=PodTopologyLabels"],
     });
+    for (const ordinal of [0, 1, 2, 3]) {
+      const labels = { "topology.kubernetes.io/zone": `zone-${ordinal % 3}` };
+      await plane.api.call("POST", "/api/v1/nodes", { metadata: { name: `machine-${ordinal}`, labels } });
+    }
   }, 1_200_000);
 
   afterEach(({ task }) => {
