@@ -21,6 +21,7 @@ import { defineKv } from "./grammar/kv.ts";
 import { defineRing } from "./grammar/ring.ts";
 import { defineDemo, defineDev, defineNode } from "./grammar/run.ts";
 import { defineSaga } from "./grammar/saga.ts";
+import { defineScrub } from "./grammar/scrub.ts";
 import { defineSetting } from "./grammar/setting.ts";
 import { defineSim } from "./grammar/sim.ts";
 import { defineSql } from "./grammar/sql.ts";
@@ -118,6 +119,7 @@ export function createProgram(): Command {
   defineUpgrade(program);
   defineCert(program);
   defineTablet(program);
+  defineScrub(program);
   defineTx(program);
   defineSession(program);
   defineDebug(program);

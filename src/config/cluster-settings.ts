@@ -13,6 +13,9 @@ export interface SettingValues {
   readonly "replication.dead_node_timeout": number;
   readonly "replication.factor": 1 | 3 | 5;
   /** −1: off. */
+  readonly "scrub.interval": number;
+  readonly "scrub.mib_per_second": number;
+  /** −1: off. */
   readonly "sql.log_min_duration_statement": number;
 }
 
@@ -35,6 +38,15 @@ export const clusterSettings: { readonly [Name in SettingName]: Setting<SettingV
     default: 3,
     values: [1, 3, 5],
     description: "the number of copies of each tablet and blob",
+  }),
+  "scrub.interval": {
+    ...optionalDurationSetting({ min: "1m", max: "365d", description: "the pause between two scrubs of all tablets" }),
+    default: 24 * 3_600_000,
+  },
+  "scrub.mib_per_second": choiceSetting({
+    default: 8,
+    values: [1, 2, 4, 8, 16, 32, 64, 128],
+    description: "how fast a node reads a tablet for the scrub",
   }),
   "sql.log_min_duration_statement": optionalDurationSetting({
     min: "0",

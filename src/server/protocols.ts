@@ -17,6 +17,7 @@ import { JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { ClusterAudit } from "../node/cluster-audit.ts";
 import type { JobRuns } from "../node/jobs/job-runs.ts";
 import type { Replication } from "../node/replication/replication.ts";
+import type { TabletScrub } from "../node/scrub/tablet-scrub.ts";
 import type { ClusterVersion } from "../node/version/cluster-version.ts";
 import { BackgroundLane } from "../ports/background-lane.ts";
 import { JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
@@ -33,6 +34,7 @@ import { replicationRoutes, STOP_PROBE_PATH, serveStopProbe } from "../protocols
 import { serveRunCopy } from "../protocols/api/run-copy.ts";
 import { SagaAccess } from "../protocols/api/saga-access.ts";
 import { sagaRoutes } from "../protocols/api/saga-routes.ts";
+import { scrubRoutes } from "../protocols/api/scrub-routes.ts";
 import { settingRoutes } from "../protocols/api/setting-routes.ts";
 import { snapshotRoutes } from "../protocols/api/snapshot-routes.ts";
 import { TableAccess } from "../protocols/api/table-access.ts";
@@ -67,6 +69,7 @@ export interface DataServices {
   readonly replication: Replication;
   readonly backups: NodeBackups;
   readonly clusterVersion: ClusterVersion;
+  readonly scrub: TabletScrub;
   readonly objects: ObjectStore;
   /** The contents of all files, for backups. */
   readonly blobs: BlobExport;
@@ -138,8 +141,19 @@ function consolePages(port: Port): Protocol {
 
 /** The JSON API, the calls of `althing/client`, and the keyspace backup. Tests omit services that they do not use. */
 export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace"> & Partial<DataServices>): Protocol {
-  const { keyspace, objects, store, sql, askSqlNodes, auditLogs, clusterVersion, settings, replication, backups } =
-    services;
+  const {
+    keyspace,
+    objects,
+    store,
+    sql,
+    askSqlNodes,
+    auditLogs,
+    clusterVersion,
+    scrub,
+    settings,
+    replication,
+    backups,
+  } = services;
   const { limits, observer, jobSlots, tasks } = port;
   const { service } = keyspace;
   const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
@@ -164,6 +178,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...[...sagaRoutes(sagas, ports.random), ...sagaPageRoutes(sagas, ports)],
       ...(backups === undefined ? [] : backupRoutes(backups, access)),
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
+      ...(scrub === undefined ? [] : scrubRoutes(scrub)),
       ...(settings === undefined ? [] : settingRoutes(settings)),
       ...(replication === undefined ? [] : replicationRoutes(replication)),
       ...(clusterVersion === undefined ? [] : upgradeRoutes(clusterVersion)),

@@ -74,6 +74,7 @@ import {
 import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
 import type { DataServices } from "./protocols.ts";
 import { replicationMetrics } from "./replication-metrics.ts";
+import { scrubMetrics } from "./scrub-metrics.ts";
 import { scanThreadsOf, sqlBudget } from "./sql-budget.ts";
 import { versionMetrics } from "./version-metrics.ts";
 import { withoutListening } from "./without-ports.ts";
@@ -288,6 +289,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     metrics.addSource(() => backupMetrics(data.backups.runner, data.backups.env.counts, Date.now()));
     metrics.addSource(() => runMetrics(keyspace.runCounts));
     metrics.addSource(() => gcMetrics(keyspace.gcHorizon));
+    metrics.addSource(() => scrubMetrics(keyspace.scrub.known, keyspace.rebuiltReplicas));
     metrics.addSource(() => readMetrics(keyspace.readCounts));
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
@@ -390,6 +392,7 @@ function dataServices(
     auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),
     settings: node.coordination.settings,
     replication,
+    scrub: keyspace.scrub,
     objects: files.objects,
     blobs: files,
     backups: scope.own(new NodeBackups({ node, keyspace, files, ports })),

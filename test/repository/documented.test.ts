@@ -30,6 +30,7 @@ import {
   transactionMetrics,
 } from "../../src/server/node-metrics.ts";
 import { replicationMetrics } from "../../src/server/replication-metrics.ts";
+import { scrubMetrics } from "../../src/server/scrub-metrics.ts";
 import { versionMetrics } from "../../src/server/version-metrics.ts";
 import { MemoryPool } from "../../src/sql/budget/memory-pool.ts";
 import {
@@ -93,6 +94,7 @@ describe("undocumentedMetrics()", () => {
     ...replicationMetrics({ report: undefined, moves: { repair: 0, zone: 0, disk: 0, load: 0, bytes: 0, leaders: 0 } }),
     ...backupMetrics({ state: undefined, ended: new Map() }, { writtenBytes: 0 }, 0),
     ...workloadMetrics({}),
+    ...scrubMetrics({ running: null, last: null }, {}),
     ...certificateMetrics({ certificates: [], reloadError: undefined }),
     ...accessMetrics(
       { events: new Map(), logins: new Map(), denials: new Map(), dropped: 0 },

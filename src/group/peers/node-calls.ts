@@ -45,6 +45,7 @@ export const CallService = {
   survey: 36,
   backups: 40,
   versions: 60,
+  scrub: 50,
 } as const;
 export type CallService = (typeof CallService)[keyof typeof CallService];
 

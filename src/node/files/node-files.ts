@@ -27,6 +27,7 @@ import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { BlobStore } from "../../storage/blobs/blob-store.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
+import { ScrubCursor } from "../scrub/scrub-cursor.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 import { serveBlobs } from "./blob-server.ts";
 import { LocalBlobs, type LocalBlobsOptions } from "./local-blobs.ts";
@@ -158,7 +159,8 @@ export class NodeFiles implements BlobExport {
     });
     scope.own(upkeep);
     this.#upkeep = upkeep;
-    scope.own(scrubBlobs({ ports, store, bytesPerSecond: scrubBytesPerSecond }));
+    const cursor = new ScrubCursor(ports, "blob-scrub-cursor");
+    scope.own(scrubBlobs({ ports, store, bytesPerSecond: scrubBytesPerSecond, cursor }));
     serveBlobs({ calls, local, nodes, fail: (error) => runtime.fail(error) });
   }
 

@@ -39,6 +39,9 @@ import type {
 } from "../../txn/transaction-service.ts";
 import { defaultTxnLimits } from "../../txn/txn-limits.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
+import { ReplicaChecker } from "../scrub/replica-checker.ts";
+import { scrubSegments } from "../scrub/segment-scrubber.ts";
+import { TabletScrub } from "../scrub/tablet-scrub.ts";
 import { AdminService } from "./admin-service.ts";
 import { FollowerSnapshots } from "./follower-snapshots.ts";
 import { FreshReadClient } from "./fresh-read-client.ts";
@@ -53,7 +56,6 @@ import { LeaderPlacement } from "./leader-placement.ts";
 import { LeadershipProofs, type ProvableGroup } from "./leadership-proofs.ts";
 import { eligibleNodes } from "./node-records.ts";
 import { firstSlotTable, nodesFor, slotTable, slotTableUpdate } from "./placement.ts";
-import { scrubSegments } from "./segment-scrubber.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
 import { serveTabletCalls } from "./tablet-call-server.ts";
 import { defaultTabletControllerLimits, type TabletControllerLimits } from "./tablet-controller.ts";
@@ -116,6 +118,7 @@ export class Keyspace {
   readonly controllerLimits: TabletControllerLimits;
   /** Reads versions from a replica on this node, for a backup. */
   readonly openVersions: (request: VersionRequest) => Promise<VersionSource>;
+  readonly scrub: TabletScrub;
   readonly #options: KeyspaceOptions;
   readonly #engine: TabletEngine;
   readonly #replicas: TabletReplicas<TabletService>;
@@ -168,6 +171,7 @@ export class Keyspace {
       isAlone: () => this.#holdsOnlyCopy(),
       hasSpaceForDeleted: (bytes) => this.#space.hasSpaceForDeleted(bytes),
       isSpaceLow: () => this.#space.isLow,
+      onTabletDamage: (tablets, { message }) => tablets.every((id) => this.#replicas.rebuild(id, "checksum", message)),
       onSegmentWork: () => this.#gcWorker.wake(),
       fail,
     });
@@ -269,6 +273,9 @@ export class Keyspace {
     );
     const holdsOnlyCopy = (): boolean => this.#holdsOnlyCopy();
     scope.own(scrubSegments({ ports, engine, holdsOnlyCopy, intervalMs: 6 * historyMs }));
+    const scrubbing = { ports, calls, settings: options.settings };
+    scope.own(new ReplicaChecker({ ...scrubbing, engine, replicas: this.#replicas }));
+    this.scrub = scope.own(new TabletScrub({ ...scrubbing, directory, map, meta }));
     const commit = { ...defaultCoordinatorOptions, form: options.commitForm ?? "staged" };
     const { pageRowsMax = defaultTransactionOptions.pageRowsMax } = options;
     const bufferBytesMax = Math.ceil(transactionBytesMax / 4);
@@ -291,6 +298,11 @@ export class Keyspace {
     this.checkRemovable = (member) => admin.checkRemovable(member);
     this.database = openDatabase(this.service, ports);
     this.#holds = new SnapshotHolds(this.database, ports);
+  }
+
+  /** For metrics: the damaged replicas since the start, by reason. */
+  get rebuiltReplicas(): Readonly<Record<string, number>> {
+    return this.#replicas.rebuilt;
   }
 
   /** For metrics. Undefined: this node has no tablets. */
