@@ -37,6 +37,8 @@ const quick: readonly string[] = [
 const slow: readonly string[] = [
   "lab/lab.test.ts",
   "src/althing.test.ts",
+  "src/backup/restore/restore.test.ts",
+  "src/sql/restore/sql-restore.test.ts",
   "src/backup/{etcd-file,recovered-node,restored-keyspace,restored-node,saved-files}.test.ts",
   "src/cli/commands/{completion,fs,keyspace}.test.ts",
   "src/cli/dev/cluster.test.ts",

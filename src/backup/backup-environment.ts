@@ -1,8 +1,10 @@
 /** What backup and restore jobs use of their node. `node-backups.ts` provides it. */
 import type { NodeId } from "../base/ids.ts";
 import type { SnapshotResponse } from "../coordination/messages.ts";
+import type { RestoredBuckets } from "../fs/objects/bucket-restore.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
 import type { Ports } from "../ports/ports.ts";
+import type { SqlRestorer } from "../sql/contract/sql-restore.ts";
 import type { BlobId } from "../storage/blobs/blob-id.ts";
 import type { BackupCodec } from "./format/frames.ts";
 import type { OpenTarget } from "./format/target.ts";
@@ -19,6 +21,11 @@ export interface BackupLimits {
   readonly retryMs: number;
 }
 
+export interface RestoreDestinations {
+  readonly sql: () => Promise<SqlRestorer>;
+  readonly buckets: RestoredBuckets;
+}
+
 export interface BackupEnvironment {
   readonly ports: Pick<Ports, "clock" | "observer">;
   readonly cluster: string;
@@ -32,6 +39,8 @@ export interface BackupEnvironment {
   readonly holds: HistoryHolds;
   readonly backends: () => Promise<{ readonly openTarget: OpenTarget; readonly codec: BackupCodec }>;
   readonly limits: BackupLimits;
+  /** Undefined: the node runs no restores. */
+  readonly destinations: RestoreDestinations | undefined;
   readonly counts: { writtenBytes: number };
   /** Aborts when the node closes. */
   readonly closing: AbortSignal;

@@ -6,6 +6,7 @@ import { backupKind, prepareTarget } from "./create/backup-job.ts";
 import { doWork } from "./create/backup-worker.ts";
 import { nodeCodec, openTarget } from "./format/node-backends.ts";
 import type { JobKind } from "./jobs/job-run.ts";
+import { restoreKind } from "./restore/restore-job.ts";
 
 export interface JobCode extends Awaited<ReturnType<BackupEnvironment["backends"]>> {
   readonly kinds: Readonly<Record<string, (env: BackupEnvironment) => JobKind>>;
@@ -15,6 +16,6 @@ export interface JobCode extends Awaited<ReturnType<BackupEnvironment["backends"
 }
 
 export const jobCode: JobCode = {
-  kinds: { backup: backupKind },
+  kinds: { backup: backupKind, restore: restoreKind },
   ...{ prepareTarget, doWork, openTarget, codec: nodeCodec, calendar: cronCalendar },
 };

@@ -22,6 +22,7 @@ export interface NodeBackupsOptions {
   readonly keyspace: Keyspace;
   readonly files: Pick<BlobExport, "readBlob">;
   readonly ports: Ports;
+  readonly destinations?: BackupEnvironment["destinations"];
   /** For simulations. Default: directories, S3 and native compression. */
   readonly load?: () => Promise<JobCode>;
   readonly limits?: Partial<BackupLimits>;
@@ -43,14 +44,22 @@ export class NodeBackups {
   readonly #load: () => Promise<JobCode>;
   readonly #closing = new AbortController();
 
-  constructor({ node, keyspace, files, ports: hostPorts, load = loadJobCode, limits }: NodeBackupsOptions) {
+  constructor({
+    node,
+    keyspace,
+    files,
+    ports: hostPorts,
+    load = loadJobCode,
+    limits,
+    destinations,
+  }: NodeBackupsOptions) {
     const ports = { ...hostPorts, tasks: node.tasks };
     const { group: meta, coordination } = node;
     const { calls } = keyspace;
     const rows = new BackupRows(keyspace.database, ports, () => node.clusterSecret);
     const holds = new HistoryHolds(rows, keyspace.service, ports.clock);
     const env: BackupEnvironment = {
-      ...{ ports, keyspace, rows, holds, backends: load },
+      ...{ ports, keyspace, rows, holds, destinations, backends: load },
       cluster: node.config.cluster,
       clusterVersion: () => node.version.active,
       nodes: () => meta.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id])),

@@ -129,13 +129,17 @@ export interface Restored {
 
 /** Fails with errors of `openBackup`, `readSnapshotFile`, the engine and the disk. Partial results are not removed. */
 export async function restoreNodes({ file, ...plan }: RestorePlan): Promise<Restored> {
+  return await createCluster({ ...plan, content: await fileContent(file) });
+}
+
+/** Fails as `openBackup` does. */
+export async function fileContent(file: string): Promise<ClusterContent> {
   const { snapshot, keyspace, blobs } = await openBackup(file);
-  const content: ClusterContent = {
+  return {
     snapshot,
     rows: keyspace && rowsIn(keyspace),
     blobs: blobs && ((visit) => readBlobs(blobs(), visit)),
   };
-  return await createCluster({ ...plan, content });
 }
 
 /** Fails with errors of the content, the engine and the disk. Partial results are not removed. */

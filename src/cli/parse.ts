@@ -80,3 +80,13 @@ export const showTime = (ms: number): string => new Date(ms).toISOString().slice
 export function commaList(text: string, previous: readonly string[] = []): readonly string[] {
   return [...previous, ...text.split(",").map((one) => one.trim())];
 }
+
+/** Returns milliseconds since 1970. A time without an offset is in UTC, as `showTime` prints it. */
+export function pointInTime(text: string): number {
+  const [, day, time, hours, minutes = "00"] =
+    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(?:Z|UTC|([+-]\d\d)(?::?(\d\d))?)?$/.exec(text) ?? [];
+  const ms = Date.parse(`${day ?? ""}T${time ?? ""}${hours === undefined ? "Z" : `${hours}:${minutes}`}`);
+  // February 30 would be a day in March.
+  if (ms >= 0 && ms < 2 ** 43 && showTime(Date.parse(day ?? "")).startsWith(day ?? "")) return ms;
+  throw new InvalidArgumentError('Expected a time such as "2026-03-01 09:30:00" (UTC) or 2026-03-01T10:30:00+01:00.');
+}

@@ -20,7 +20,7 @@ import {
 import type { Setting } from "../config/setting-types.ts";
 import type { Directory } from "./directory.ts";
 
-const SETTING_PREFIX = "setting/";
+export const SETTING_PREFIX = "setting/";
 
 /** A setting for operators. Values are in their canonical text. */
 export interface SettingInfo {

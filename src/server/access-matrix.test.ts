@@ -156,7 +156,7 @@ const rows: Readonly<Record<string, Row>> = {
   ...under(`POST ${API_PREFIX}`, {
     ...each("anonymous", "login join"),
     "join-tokens": "administrator",
-    ...under("backups/", each("administrator", "jobs jobs/{}/cancel schedules schedules/{}/delete")),
+    ...under("backups/", each("administrator", "jobs jobs/{}/cancel restores schedules schedules/{}/delete")),
     ...under("sessions/{}/", each("administrator", "cancel terminate")),
     "upgrade/finalize": "administrator",
     ...each("tenant", "tokens/narrow console/token files/buckets"),

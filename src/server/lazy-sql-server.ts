@@ -1,6 +1,7 @@
 /** Loads SQL for the first client. Otherwise most of a node's startup time would go to modules it may never use. */
 import type { ActivityRequest, SessionCounts } from "../sql/contract/activity.ts";
 import type { RelationOutline } from "../sql/contract/outline.ts";
+import type { SqlRestorer } from "../sql/contract/sql-restore.ts";
 import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../sql/contract/sql-session.ts";
 import type { LocalSqlServer } from "../sql/session/sql-server.ts";
@@ -31,6 +32,10 @@ export class LazySqlServer implements SqlServer {
 
   async outline(database: string): Promise<readonly RelationOutline[]> {
     return await (await this.#load()).outline(database);
+  }
+
+  async restorer(): Promise<SqlRestorer> {
+    return await (await this.#load()).restorer();
   }
 
   async open(options: SqlSessionOptions): Promise<SqlSession> {

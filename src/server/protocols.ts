@@ -1,6 +1,7 @@
 /** The protocols of the public port other than gRPC, and which of them a data node and an acceptor serve. */
 import { backupRoutes } from "../backup/backup-routes.ts";
 import type { NodeBackups } from "../backup/node-backups.ts";
+import { restoreRoute } from "../backup/restore/restore-routes.ts";
 import { defaultTimings } from "../config/limits.ts";
 import type { ReplicatedSettings } from "../coordination/replicated-settings.ts";
 import type { Store } from "../coordination/store/store.ts";
@@ -176,7 +177,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...[...jobRoutes(jobs, files?.guard), ...jobPageRoutes(jobs)],
       ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),
       ...[...sagaRoutes(sagas, ports.random), ...sagaPageRoutes(sagas, ports)],
-      ...(backups === undefined ? [] : backupRoutes(backups, access)),
+      ...(backups === undefined ? [] : [...backupRoutes(backups, access), restoreRoute(backups, access)]),
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
       ...(scrub === undefined ? [] : scrubRoutes(scrub)),
       ...(settings === undefined ? [] : settingRoutes(settings)),

@@ -395,7 +395,15 @@ function dataServices(
     scrub: keyspace.scrub,
     objects: files.objects,
     blobs: files,
-    backups: scope.own(new NodeBackups({ node, keyspace, files, ports })),
+    backups: scope.own(
+      new NodeBackups({
+        node,
+        keyspace,
+        files,
+        ports,
+        destinations: { sql: () => sql.restorer(), buckets: files.objects },
+      }),
+    ),
     runs: jobRuns,
     clusterVersion: node.version,
     store,

@@ -1,6 +1,6 @@
 /** The grammar of `backup`, `restore` and `recover`. */
 import type { Command } from "commander";
-import { duration, integerIn } from "../parse.ts";
+import { duration, integerIn, pointInTime } from "../parse.ts";
 import { clientCommand, common, consensusOption, group, oneShot } from "./command.ts";
 
 const TARGET =
@@ -72,9 +72,27 @@ export function defineBackup(program: Command): void {
 }
 
 export function defineRestore(program: Command): void {
-  common(program.command("restore"))
+  const restore = group(program, "restore", "restore a table, a database, a bucket or a whole cluster from backups");
+  const pointFlags = (command: Command): Command =>
+    targetFlags(command)
+      .option("--at <time>", 'the point in time, such as "2026-03-01 09:30:00" (UTC), or with an offset', pointInTime)
+      .option("--backup <id>", "the backup (default: the one that covers --at, or the newest)");
+  const online = (kind: "table" | "database" | "bucket", name: string): Command =>
+    pointFlags(clientCommand(restore.command(kind)))
+      .description(`restore one ${kind} into the running cluster, as a job`)
+      .argument("<target>", TARGET)
+      .argument("<name>", name)
+      .option("--as <name>", `the name of the new ${kind} (default: the old one, which must not be in use)`)
+      .option("--detach", "print the id of the job, and do not wait")
+      .action(oneShot(async () => (await import("../commands/restore-job.ts"))[kind]));
+  online("table", "the table in the backup, as TABLE or SCHEMA.TABLE")
+    .option("--database <name>", "its database in the backup", "althing")
+    .option("--into-database <name>", "the database that receives it (default: the same)");
+  online("database", "the database in the backup");
+  online("bucket", "the bucket in the backup");
+  pointFlags(common(restore.command("cluster", { isDefault: true })))
     .description("create the data directories of a new cluster from a backup")
-    .argument("<file>", "a file from `althing backup` or `etcdctl snapshot save`; etcd's own snapshots work too")
+    .argument("<source>", "a directory or s3://BUCKET/PREFIX with backups, or a file from `etcdctl snapshot save`")
     .option("--dir <directory>", "the directory for node-1, node-2 …; it must be missing or empty", ".althing")
     .option("--initial-cluster <list>", "the members, as 1=HOST:PEERPORT,2=HOST:PEERPORT (default: a local cluster)")
     .option("--cluster <name>", "the new cluster's name (default: restored- with a random suffix)")

@@ -14,6 +14,7 @@ import { BlobIds } from "../../fs/contents/blob-ids.ts";
 import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
+import type { RestoredBuckets } from "../../fs/objects/bucket-restore.ts";
 import { type ObjectStoreTuning, openObjectStore } from "../../fs/objects/database-object-store.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { references } from "../../fs/objects/references.ts";
@@ -55,7 +56,7 @@ export interface NodeFilesOptions {
 export class NodeFiles implements BlobExport {
   readonly contents: ContentStore & Pick<BlobExport, "readBlob">;
   /** Buckets and objects. */
-  readonly objects: ObjectStore;
+  readonly objects: ObjectStore & RestoredBuckets;
   /** The replicas on this node's disk. */
   readonly local: LocalBlobs;
   readonly placement: SlotPlacement;

@@ -6,6 +6,7 @@
  *     60 00000000 · 00000000 · OID           a database
  *     60 00000000 · fffffff0 · …             catalog leases (`lease-rows.ts`)
  *     60 00000000 · fffffff1 · …             table statistics (`statistics/statistics-store.ts`)
+ *     60 00000000 · fffffff2 · …             restores from backups (`restore/staged-rows.ts`)
  *     60 00000000 · ffffffff · storage id    a dropped or temporary storage (`dropped-storages.ts`)
  *
  * catalog/own-snapshot. A statement uses the catalog of its own snapshot: it reads the header at the snapshot, and the
@@ -211,7 +212,11 @@ export class CatalogStore {
     transaction: SqlTransaction,
     names: readonly string[],
     owner: string,
-    contents: { readonly header: CatalogHeader; readonly objects: readonly CatalogObject[] },
+    contents: {
+      readonly header: CatalogHeader;
+      readonly objects: readonly CatalogObject[];
+      readonly attributes?: Omit<SqlDatabase, "oid" | "name">;
+    },
   ): Promise<boolean> {
     const statement = transaction.statement();
     const [bytes] = await statement.getLocked([headerKey(CLUSTER)], "update");
@@ -220,7 +225,10 @@ export class CatalogStore {
     statement.update(headerKey(CLUSTER), encodeCatalogValue({ ...header, nextOid: header.nextOid + names.length }));
     for (const [i, name] of names.entries()) {
       const oid = header.nextOid + i;
-      statement.update(objectKey(CLUSTER, oid), encodeCatalogValue({ oid, name, owner } satisfies SqlDatabase));
+      statement.update(
+        objectKey(CLUSTER, oid),
+        encodeCatalogValue({ ...contents.attributes, oid, name, owner } satisfies SqlDatabase),
+      );
       statement.update(headerKey(oid), encodeCatalogValue(contents.header));
       for (const object of contents.objects) statement.update(objectKey(oid, object.oid), encodeObject(object));
     }

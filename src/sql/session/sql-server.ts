@@ -15,6 +15,7 @@ import { MemoryRoles } from "../catalog/memory-roles.ts";
 import { RoleCatalog } from "../catalog/roles.ts";
 import type { ActivityRequest, SessionCounts } from "../contract/activity.ts";
 import { outlineOf, type RelationOutline } from "../contract/outline.ts";
+import type { SqlRestorer } from "../contract/sql-restore.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../contract/sql-session.ts";
 import { LogLanes } from "../dml/change-log.ts";
@@ -26,6 +27,7 @@ import type { SharedServices } from "../execution/session-context.ts";
 import { sessionCounts } from "../execution/session-reports.ts";
 import { StatementCache } from "../execution/statement-cache.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
+import { SqlRestore } from "../restore/sql-restore.ts";
 import { LongTransactions } from "../services/long-transactions.ts";
 import { NodeActivity } from "../services/node-activity.ts";
 import { Notifications } from "../services/notifications.ts";
@@ -109,6 +111,11 @@ export class LocalSqlServer implements SqlServer {
     const { store, analyzer } = this.#services;
     await analyzer.open(oid);
     return outlineOf(await store.current(oid), analyzer.statistics(oid));
+  }
+
+  async restorer(): Promise<SqlRestorer> {
+    await this.#whenReady();
+    return new SqlRestore(this.#services);
   }
 
   async open(options: SqlSessionOptions): Promise<SqlSession> {
