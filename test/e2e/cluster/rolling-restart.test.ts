@@ -117,75 +117,83 @@ test("a session in constant use ends after a transaction, not within one", { tim
   await stopped;
 });
 
-whenInstalled(existsSync(psql), "psql, of Debian's postgresql", () => {
-  test("a rolling restart under load fails no request", { timeout: 5 * LIMIT_MS }, async () => {
-    await using cluster = await start(3, 300);
-    const { nodes } = cluster;
-    for (const node of nodes) await untilReady(node);
-    const pools = nodes.map((node) => {
-      const pool = new pg.Pool({ connectionString: urlOf(node), max: 2, maxLifetimeSeconds: 2 });
-      return pool.on("error", () => undefined); // an idle connection was closed
-    });
-    const stores = nodes.map(
-      ({ endpoint }) =>
-        new S3Client({
-          ...{ endpoint: `http://${endpoint}`, region: "us-east-1", forcePathStyle: true, maxAttempts: 1 },
-          credentials: { accessKeyId: "guest", secretAccessKey: "guest" },
-          signer: { sign: async (request) => request }, // a guest does not sign
-        }),
-    );
-    const sql = (text: string): Promise<pg.QueryResult> => atAnyHost(pools, 0, (pool) => pool.query(text));
-    await sql("create table counter (id int primary key, n int); insert into counter select generate_series(0, 3), 0");
-    await atAnyHost(stores, 0, (s3) => s3.send(new CreateBucketCommand({ Bucket: "load" })));
+// Takes more than a minute.
+if (process.env["ALTHING_LONG"] === "1") {
+  whenInstalled(existsSync(psql), "psql, of Debian's postgresql", () => {
+    test("a rolling restart under load fails no request", { timeout: 5 * LIMIT_MS }, async () => {
+      await using cluster = await start(3, 300);
+      const { nodes } = cluster;
+      for (const node of nodes) await untilReady(node);
+      const pools = nodes.map((node) => {
+        const pool = new pg.Pool({ connectionString: urlOf(node), max: 2, maxLifetimeSeconds: 2 });
+        return pool.on("error", () => undefined); // an idle connection was closed
+      });
+      const stores = nodes.map(
+        ({ endpoint }) =>
+          new S3Client({
+            ...{ endpoint: `http://${endpoint}`, region: "us-east-1", forcePathStyle: true, maxAttempts: 1 },
+            credentials: { accessKeyId: "guest", secretAccessKey: "guest" },
+            signer: { sign: async (request) => request }, // a guest does not sign
+          }),
+      );
+      const sql = (text: string): Promise<pg.QueryResult> => atAnyHost(pools, 0, (pool) => pool.query(text));
+      await sql(
+        "create table counter (id int primary key, n int); insert into counter select generate_series(0, 3), 0",
+      );
+      await atAnyHost(stores, 0, (s3) => s3.send(new CreateBucketCommand({ Bucket: "load" })));
 
-    const increment = (id: number): string => `update counter set n = n + 1 where id = ${id}`;
-    const transaction = (id: number) => async (): Promise<void> => {
-      const client = await atAnyHost(pools, id, (pool) => pool.connect());
+      const increment = (id: number): string => `update counter set n = n + 1 where id = ${id}`;
+      const transaction = (id: number) => async (): Promise<void> => {
+        const client = await atAnyHost(pools, id, (pool) => pool.connect());
+        try {
+          await client.query("begin");
+          await client.query(increment(id));
+          await sleep(10); // holds the row lock
+          await client.query("commit");
+        } finally {
+          client.release();
+        }
+      };
+      const object = async (round: number): Promise<void> => {
+        const at = { Bucket: "load", Key: "größe" };
+        const body = `${round}`.padEnd(round % 2 === 0 ? 100 : 300_000, "x"); // in its row, and as a blob
+        await atAnyHost(stores, round, (s3) => s3.send(new PutObjectCommand({ ...at, Body: body })));
+        const { Body } = await atAnyHost(stores, round + 1, (s3) => s3.send(new GetObjectCommand(at)));
+        if ((await Body?.transformToString()) !== body) throw new Error("the object has other contents");
+      };
+      const libpq = (): Promise<unknown> => run(psql, ["-X", urlOf(...nodes), "-c", increment(3)]);
+
+      const failures: string[] = [];
+      const clients = [transaction(0), transaction(1), transaction(2), libpq, object].map((step) => ({
+        step,
+        done: 0,
+      }));
+      let isLoading = true;
+      const loads = clients.map(async (client, number) => {
+        for (; isLoading; client.done++)
+          await client.step(client.done).catch((error: unknown) => failures.push(`client ${number}: ${String(error)}`));
+      });
+      const progress = async (): Promise<void> => {
+        const before = clients.map(({ done }) => done);
+        const hasAll = async () => clients.every(({ done }, i) => done > (before[i] ?? 0) + 3) || undefined;
+        await until("requests of every client", LIMIT_MS, hasAll);
+      };
       try {
-        await client.query("begin");
-        await client.query(increment(id));
-        await sleep(10); // holds the row lock
-        await client.query("commit");
+        for (const node of nodes) {
+          await progress();
+          await node.process.stop(2 * LIMIT_MS);
+          await progress();
+          node.process.start();
+          await untilReady(node);
+        }
       } finally {
-        client.release();
+        isLoading = false;
+        await Promise.all(loads);
       }
-    };
-    const object = async (round: number): Promise<void> => {
-      const at = { Bucket: "load", Key: "größe" };
-      const body = `${round}`.padEnd(round % 2 === 0 ? 100 : 300_000, "x"); // in its row, and as a blob
-      await atAnyHost(stores, round, (s3) => s3.send(new PutObjectCommand({ ...at, Body: body })));
-      const { Body } = await atAnyHost(stores, round + 1, (s3) => s3.send(new GetObjectCommand(at)));
-      if ((await Body?.transformToString()) !== body) throw new Error("the object has other contents");
-    };
-    const libpq = (): Promise<unknown> => run(psql, ["-X", urlOf(...nodes), "-c", increment(3)]);
-
-    const failures: string[] = [];
-    const clients = [transaction(0), transaction(1), transaction(2), libpq, object].map((step) => ({ step, done: 0 }));
-    let isLoading = true;
-    const loads = clients.map(async (client, number) => {
-      for (; isLoading; client.done++)
-        await client.step(client.done).catch((error: unknown) => failures.push(`client ${number}: ${String(error)}`));
+      expect(failures).toEqual([]);
+      const { rows } = await sql("select n from counter order by id");
+      expect(rows).toEqual(clients.slice(0, 4).map(({ done }) => ({ n: done })));
+      await Promise.all(pools.map((pool) => pool.end()));
     });
-    const progress = async (): Promise<void> => {
-      const before = clients.map(({ done }) => done);
-      const hasAll = async () => clients.every(({ done }, i) => done > (before[i] ?? 0) + 3) || undefined;
-      await until("requests of every client", LIMIT_MS, hasAll);
-    };
-    try {
-      for (const node of nodes) {
-        await progress();
-        await node.process.stop(2 * LIMIT_MS);
-        await progress();
-        node.process.start();
-        await untilReady(node);
-      }
-    } finally {
-      isLoading = false;
-      await Promise.all(loads);
-    }
-    expect(failures).toEqual([]);
-    const { rows } = await sql("select n from counter order by id");
-    expect(rows).toEqual(clients.slice(0, 4).map(({ done }) => ({ n: done })));
-    await Promise.all(pools.map((pool) => pool.end()));
   });
-});
+}
