@@ -61,7 +61,7 @@ export class SharedEngine implements EngineReader {
   readonly segments: SegmentStore;
   /** True while the disk is nearly full (compaction/spares-low-disk). */
   readonly isSpaceLow: () => boolean;
-  /** Returns true if the tablets will be rebuilt, so that the engine remains in use (shared-engine/damage-has-owners). */
+  /** Returns true if the tablets will be rebuilt and the engine remains in use (shared-engine/damage-has-owners). */
   onTabletDamage: ((tablets: readonly GroupId[], error: AlthingError) => boolean) | undefined;
   #isReporting = true;
   readonly #engine: Engine;

@@ -88,7 +88,8 @@ export class TabletScrub {
   /** The status according to this node's copy of the directory. */
   get known(): ScrubStatus {
     const bytes = this.#options.directory.get(ENTRY)?.bytes;
-    return bytes === undefined ? { running: null, last: null } : (JSON.parse(fromUtf8(bytes)) as ScrubStatus); // `#save`
+    if (bytes === undefined) return { running: null, last: null };
+    return JSON.parse(fromUtf8(bytes)) as ScrubStatus; // `#save` wrote it
   }
 
   /** The current status. Fails as `Directory.refresh` does. */

@@ -41,7 +41,8 @@ export function partsOfTable(old: CatalogVersion, table: Table): TableParts {
     const constraints = it.constraints.filter((constraint) => {
       if (announced?.constraints.includes(constraint.oid) === true) return false;
       if ("index" in constraint) return indexes.some(({ oid }) => oid === constraint.index);
-      if (constraint.type !== "foreign-key" || oids.has(constraint.parent)) return true; // restored-table/no-outside-keys
+      // restored-table/no-outside-keys
+      if (constraint.type !== "foreign-key" || oids.has(constraint.parent)) return true;
       const parent = old.tableOf(constraint.parent)?.name ?? "";
       if (it.oid === table.oid || constraint.inheritedFrom === undefined)
         warnings.push(`The foreign key "${constraint.name}" to table "${parent}" was not restored`);
