@@ -1,7 +1,7 @@
 /** Cluster problems and their remedies, computed by the same rules as `althing status`. */
 
 import type { Advice } from "../../src/client/health/diagnose-cluster.ts";
-import { diagnoseCluster } from "../../src/client/health/diagnose-cluster.ts";
+import { diagnoseCluster, lacksQuorum } from "../../src/client/health/diagnose-cluster.ts";
 import type { MemberReport } from "../../src/client/health/member-report.ts";
 import { replicationAdvice } from "../../src/client/health/replication-advice.ts";
 import { tlsAdvice } from "../../src/client/health/tls-advice.ts";
@@ -14,8 +14,9 @@ export function adviceFor({ nodes, latest }: ClusterView, replication?: Replicat
   const ofTls = nodes.flatMap(({ member, report }) =>
     report?.tls === undefined ? [] : tlsAdvice(member.name, report.tls, { nowMs: Date.now(), command: run }),
   );
-  const ofData = replication === undefined ? [] : replicationAdvice(replication, run);
-  return [...diagnoseCluster(nodes.map(reportOf), { local: run, remote: run }, replication), ...ofData, ...ofTls];
+  const reports = nodes.map(reportOf);
+  const ofData = replication === undefined || lacksQuorum(reports) ? [] : replicationAdvice(replication, run);
+  return [...diagnoseCluster(reports, { local: run, remote: run }, replication), ...ofData, ...ofTls];
 }
 
 function reportOf({ member, report, isUp }: NodeView): MemberReport {

@@ -28,6 +28,23 @@ export interface Commands {
   readonly remote: (args: string) => string;
 }
 
+function reachabilityOf(reports: readonly MemberReport[]) {
+  const members = reports.filter((report) => report.isNonMember !== true && !isRemoved(report.status));
+  const reachable = members.flatMap((report) =>
+    report.status === undefined ? [] : [{ ...report, status: report.status }],
+  );
+  const voters = members.filter((report) => !report.member.isLearner);
+  const shortfall = quorumShortfall(
+    voters,
+    reachable.find(({ status }) => status.leader !== 0n)?.status ?? reachable[0]?.status,
+  );
+  return { members, reachable, voters, shortfall };
+}
+
+/** Without a quorum no member can be added, drained or removed. */
+export const lacksQuorum = (reports: readonly MemberReport[]): boolean =>
+  reachabilityOf(reports).shortfall !== undefined;
+
 /** Returns the problems, most severe first. */
 export function diagnoseCluster(
   reports: readonly MemberReport[],
@@ -36,16 +53,8 @@ export function diagnoseCluster(
 ): readonly Advice[] {
   const { local: hint, remote: command } = commands;
   const advice: Advice[] = [];
-  const members = reports.filter((report) => report.isNonMember !== true && !isRemoved(report.status));
-  const reachable = members.flatMap((report) =>
-    report.status === undefined ? [] : [{ ...report, status: report.status }],
-  );
-  const voters = members.filter((report) => !report.member.isLearner);
+  const { members, reachable, voters, shortfall } = reachabilityOf(reports);
   const votersUp = voters.filter((report) => report.status !== undefined).length;
-  const shortfall = quorumShortfall(
-    voters,
-    reachable.find(({ status }) => status.leader !== 0n)?.status ?? reachable[0]?.status,
-  );
   const leaderless = !reachable.some(({ status }) => status.leader !== 0n);
   if (shortfall !== undefined) {
     advice.push({
