@@ -144,7 +144,7 @@ export const gauges = {
     labels: ["group"],
   },
   ready: {
-    name: "althing_ready",
+    name: "althing_node_ready",
     help: "1 while readyz succeeds, else 0. Always 0 on an acceptor.",
     labels: [],
   },
