@@ -3,6 +3,7 @@
 import { accessMutants } from "./access.ts";
 import { auditMutants } from "./audit.ts";
 import { availabilityMutants } from "./availability.ts";
+import { backupMutants } from "./backups.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
 import { confinementMutants } from "./confinement.ts";
 import { fileApiMutants } from "./file-api.ts";
@@ -73,6 +74,7 @@ export const mutants: readonly Mutant[] = [
   ...objectMutants,
   ...fileSpaceMutants,
   ...fileSnapshotMutants,
+  ...backupMutants,
   ...accessMutants,
   ...tlsMutants,
   ...removalMutants,
