@@ -13,6 +13,7 @@ import { ByteReader, ByteWriter, EMPTY_BYTES, equalBytes } from "../base/bytes.t
 import { INSPECT_UNITS, ROW_UNITS, type SliceMeter } from "../base/slices.ts";
 import { TIMESTAMP_MAX, type Timestamp, timestamp } from "../base/timestamp.ts";
 import type { Kernels } from "../ports/kernels.ts";
+import type { EngineReader } from "../storage/engine/engine.ts";
 import type { ReaderWork, ReaderWorks } from "../storage/engine/reader-work.ts";
 import { type OpenedRange, openExportedRange } from "./exported-range.ts";
 import { rangesOverlap } from "./key-range.ts";
@@ -65,12 +66,22 @@ export const exportVersions: ReaderWork = function* ([head = EMPTY_BYTES, export
   const { kernels, meter } = context;
   const input = new ByteReader(head);
   const limits = { upTo: timestamp(input.u53()), pageBytes: input.varint() };
-  const opened = openExportedRange(new ByteReader(exported), context.rows, kernels);
+  const opened = openExportedRange(new ByteReader(exported), withCopies(context.rows), kernels);
   const { segment, rows, more } = yield* new PageWriter(opened, limits, kernels).write(meter);
   const out = new ByteWriter().varint(rows);
   yield (more === undefined ? out.u8(0) : out.u8(1).bytes(more.key).u53(more.upTo)).finish();
   yield segment;
 };
+
+/** A view caches the results of `get`, and a reader thread overwrites them with its next read. */
+const withCopies = (engine: EngineReader): EngineReader => ({
+  get: (key) => {
+    const value = engine.get(key);
+    return value && new Uint8Array(value);
+  },
+  range: (range) => engine.range(range),
+  readPart: (...part) => engine.readPart(...part),
+});
 
 export const versionExportWorks: ReaderWorks = { [VERSION_EXPORT]: exportVersions };
 

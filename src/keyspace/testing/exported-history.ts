@@ -38,7 +38,27 @@ function expectedRows(naive: NaiveTablet, range: KeyRange, { at, history, exclud
   return rows;
 }
 
-function readPage({ bytes }: ExportedRange, limits: PageLimits, rows: EngineReader): VersionPage {
+/** As in a reader thread, the result of `get` is overwritten by the next read. */
+function withSharedBuffer(engine: EngineReader): EngineReader {
+  let last: Uint8Array | undefined;
+  return {
+    get: (key) => {
+      last?.fill(0xff);
+      last = engine.get(key)?.slice();
+      return last;
+    },
+    *range(range) {
+      for (const row of engine.range(range)) {
+        last?.fill(0xff);
+        yield row;
+      }
+    },
+    readPart: (...part) => engine.readPart(...part),
+  };
+}
+
+function readPage({ bytes }: ExportedRange, limits: PageLimits, engine: EngineReader): VersionPage {
+  const rows = withSharedBuffer(engine);
   const parts: Uint8Array[] = [];
   for (const part of exportVersions([encodeLimits(limits), bytes], { rows, kernels: nodeKernels, meter: unlimited }))
     if (part !== undefined) parts.push(part);
