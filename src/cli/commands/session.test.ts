@@ -7,8 +7,6 @@ import { SecuredNode } from "../../server/testing/secured-node.ts";
 import type { CliResult } from "../testing/run-cli.ts";
 import { runInProcess } from "../testing/run-in-process.ts";
 
-vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 });
-
 const events: ObservedEvent[] = [];
 let node: SecuredNode;
 let admin: pg.Client;

@@ -15,8 +15,6 @@ import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { SecuredNode } from "../testing/secured-node.ts";
 import { countRuns } from "./run-counts.ts";
 
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 60_000 });
-
 const dir = mkdtempSync(join(tmpdir(), "althing-monitoring-"));
 const read = (path: string): string => readFileSync(join(root, path), "utf8");
 const rules = read("deploy/monitoring/alerts.yml");

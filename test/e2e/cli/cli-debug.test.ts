@@ -71,4 +71,4 @@ test("has the state of all nodes that respond (bundle/best-effort), and no secre
   expect((await run("debug", "bundle", "b.tar.gz")).code).toBe(3);
   expect(tar("-xzOf", "b.tar.gz", "--wildcards", "*/log.jsonl")).toContain('"slow-statement"');
   await Promise.allSettled([holder.end(), waiter.end()]);
-}, 240_000);
+});
