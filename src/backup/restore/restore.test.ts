@@ -191,7 +191,9 @@ test("bad input fails with its cause, and leaves nothing", async () => {
         ),
       );
     await write(1);
-    return await failure(...args).finally(() => write(0));
+    const message = await failure(...args);
+    await write(0);
+    return message;
   };
   expect(await damaged("rows", ...table)).toMatch(/backup file .*rows-/);
   expect(await damaged("blobs", "bucket", at("backups"), "photos", "--at", timeWithFiles)).toMatch(

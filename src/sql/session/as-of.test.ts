@@ -1,5 +1,6 @@
 // AS OF SYSTEM TIME on in-memory tablets, whose timestamps are the monotonic clock.
 import { beforeAll, describe, expect, test } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
 import { loadParser } from "../syntax/parse-statement.ts";
 import { MemoryServer, type TestSession } from "./testing/memory-server.ts";
 
@@ -55,6 +56,28 @@ describe("AS OF SYSTEM TIME", () => {
     expect(await a.run("table t")).toEqual(['42P01 relation "t" does not exist']);
     const { columns } = await server.until(a.session.prepare("p", `select * from t ${first} where id = $1`, []));
     expect(columns?.map(({ name }) => name)).toEqual(["id", "name"]);
+  });
+
+  test("the statements of the guide undo a DELETE", async () => {
+    const { server, a, mark } = await start();
+    const before = await mark();
+    await a.run("delete from t where id = 1; update t set name = 'new'; create temporary table old_t (like t)");
+    const copy = async (): Promise<void> => {
+      const chunks: Uint8Array[] = [];
+      for await (const out of a.session.query(`COPY ( SELECT * FROM t ${before} ) TO STDOUT`)) {
+        if (out.type !== "copy-out") continue;
+        for (let lines = await out.next(); lines !== undefined; lines = await out.next())
+          for (const line of lines) if (typeof line === "string") chunks.push(utf8(line));
+      }
+      for await (const into of a.session.query("COPY old_t FROM STDIN")) {
+        if (into.type !== "copy-in") continue;
+        for (const chunk of chunks) await into.write(chunk);
+        await into.finish();
+      }
+    };
+    await server.until(copy());
+    await a.run("insert into t overriding system value select * from old_t on conflict do nothing");
+    expect(await a.run("table t")).toEqual(["1|Zoë\n2|new"]);
   });
 
   test("past-catalog/todays-privileges", async () => {
