@@ -570,7 +570,8 @@ export class Session implements SqlSession, SessionContext {
 
   #errorOf(thrown: unknown): SqlError {
     const error = withoutHiddenRows(thrown, this);
-    const hasTimeout = this.settings.timeouts.statementMs > 0; // before the rollback undoes SET LOCAL
+    // Before the rollback undoes SET LOCAL
+    const hasTimeout = this.budget.hasTimeout || this.settings.timeouts.statementMs > 0;
     this.fail();
     if (isCoreError(error)) return hasTimeout ? storageError(error) : withoutTimeout(storageError(error));
     if (!(error instanceof SqlError)) return limitErrorOf(error) ?? internalError(this, error);
