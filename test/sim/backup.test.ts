@@ -277,5 +277,6 @@ test("a schedule keeps whole chains, and releases its history when it keeps fail
     expect([next?.parent, next?.from]).toEqual([null, next?.to]);
     expect(await world.call(client, ({ env }) => env.rows.holds())).toEqual([]);
   });
-  await world.run(2, { ...calm, loads: [story], durationMs: 105_000 });
+  // The test counts runs and seconds. Another leader would have another clock, and would skip timestamps.
+  await world.run(2, { ...calm, nodes: 1, loads: [story], durationMs: 105_000 });
 });
