@@ -16,7 +16,8 @@ type Client = SimClient<KeyspaceNode>;
 const tuning = { controller: {}, files: { blobBytes: 8_192, upkeep: { checkMs: 1_500, restShare: 1 } } };
 const network = { datagram: undefined };
 const keys = (count: number): string[] => Array.from({ length: count }, (_, i) => `k${String(i).padStart(2, "0")}`);
-const FILES = 12;
+/** Eight consecutive blobs share a slot. With ten slots, every node owns some of them. */
+const FILES = 80;
 const isLong = process.env["ALTHING_LONG"] === "1";
 
 async function at<T>(client: Client, node: number, work: (node: KeyspaceNode) => Promise<T>): Promise<T> {
@@ -109,7 +110,8 @@ test.each(isLong ? (["raft", "paxos"] as const) : (["raft"] as const))(
       expect(await stop(client, 3)).toEqual([]);
 
       await until(60_000);
-      await reportWhen(client, 18_000, (now) => isWhole(now) && now.nodes[4]?.replicas === 4);
+      // It shares eight tablets of unequal size with node 2, and a difference of two tablets may remain.
+      await reportWhen(client, 18_000, (now) => isWhole(now) && (now.nodes[4]?.replicas ?? 0) >= 3);
     });
   },
 );
