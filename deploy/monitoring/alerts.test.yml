@@ -23,6 +23,15 @@ tests:
       - expr: count by (job) (ALERTS{alertname="AlthingNoLeader",alertstate="firing"})
         eval_time: 5m
         exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingNodeNotReady
+    interval: 1m
+    input_series:
+      - { series: 'althing_node_ready{job="althing-bad"}', values: 0x10 }
+      - { series: 'althing_node_ready{job="althing-ok"}', values: 1x7 0 0 0 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingNodeNotReady",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
   - name: AlthingFrequentElections
     interval: 1m
     input_series:
@@ -33,6 +42,15 @@ tests:
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="AlthingFrequentElections",alertstate="firing"})
         eval_time: 29m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingLinkDown
+    interval: 1m
+    input_series:
+      - { series: 'althing_peers_relayed{job="althing-bad"}', values: 1x10 }
+      - { series: 'althing_peers_relayed{job="althing-ok"}', values: 0x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingLinkDown",alertstate="firing"})
+        eval_time: 9m
         exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
   - name: AlthingRequestErrors
     interval: 1m
@@ -84,6 +102,15 @@ tests:
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="AlthingFilesUnderReplicated",alertstate="firing"})
         eval_time: 39m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingReplicasInconsistent
+    interval: 1m
+    input_series:
+      - { series: 'althing_scrub_inconsistent_tablets{job="althing-bad"}', values: 1x10 }
+      - { series: 'althing_scrub_inconsistent_tablets{job="althing-ok"}', values: 0x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingReplicasInconsistent",alertstate="firing"})
+        eval_time: 9m
         exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
   - name: AlthingBackupFailing
     interval: 1m

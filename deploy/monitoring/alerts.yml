@@ -17,6 +17,13 @@ groups:
         annotations:
           summary: "No reachable node leads the cluster, so requests fail."
           runbook: docs/guide/runbook.md#althingnoleader
+      - alert: AlthingNodeNotReady
+        expr: althing_node_ready == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} runs, but cannot serve clients."
+          runbook: docs/guide/runbook.md#althingnodenotready
       - alert: AlthingFrequentElections
         expr: |
           max by (job, namespace) (increase(etcd_server_leader_changes_seen_total[15m]) and althing_wal_has_space) >= 5
@@ -25,6 +32,13 @@ groups:
         annotations:
           summary: "The leader has changed {{ $value | humanize }} times in 15 minutes."
           runbook: docs/guide/runbook.md#althingfrequentelections
+      - alert: AlthingLinkDown
+        expr: althing_peers_relayed > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} reaches a peer only through a third node."
+          runbook: docs/guide/runbook.md#althinglinkdown
       - alert: AlthingRequestErrors
         expr: rate(althing_request_errors_total[5m]) > 0.01 * rate(althing_request_seconds_count[5m])
         for: 10m
@@ -62,6 +76,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lacks {{ $value }} copies of file contents."
           runbook: docs/guide/runbook.md#althingfilesunderreplicated
+      - alert: AlthingReplicasInconsistent
+        expr: max by (job, namespace) (althing_scrub_inconsistent_tablets) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The replicas of {{ $value }} tablets differ, and no majority agrees."
+          runbook: docs/guide/runbook.md#althingreplicasinconsistent
       - alert: AlthingBackupFailing
         expr: max by (job, namespace, schedule) (althing_backup_schedule_consecutive_failures) >= 2
         for: 5m
