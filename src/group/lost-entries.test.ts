@@ -2,7 +2,6 @@
  * An interrupted repair, with the real log and the real core: a node with lost entries must not forget that it has lost
  * them.
  */
-
 import { expect, test } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import { incarnation, logIndex, nodeId, term } from "../base/ids.ts";
@@ -16,7 +15,6 @@ import { Wal } from "../storage/wal/wal.ts";
 import { Group } from "./group.ts";
 import { Peers } from "./peers/peers.ts";
 import { GROUP, memberOf } from "./testing/group-rig.ts";
-import { noLag } from "./testing/no-lag.ts";
 import { enrolled } from "./testing/test-enrolment.ts";
 
 const ONE = term(1);
@@ -72,7 +70,6 @@ async function runNode(
     limits: defaultLimits,
     timings: defaultTimings,
     snapshotBytesPerSecond: 1,
-    lag: noLag,
     fatal: (error) => {
       throw error;
     },

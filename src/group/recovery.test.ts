@@ -1,5 +1,4 @@
 /** How a group judges damage in its log, before its core exists. `test/sim/group-faults.test.ts` tests the repair. */
-
 import { describe, expect, test } from "vitest";
 import { groupId, incarnation, logIndex, nodeId, term } from "../base/ids.ts";
 import { defaultLimits, defaultTimings } from "../config/limits.ts";
@@ -13,7 +12,6 @@ import { ManualClock } from "../sim/testing/manual-clock.ts";
 import type { SlotLog, WalDamage } from "../storage/wal/write-ahead-log.ts";
 import { Peers } from "./peers/peers.ts";
 import { recoverGroup } from "./recovery.ts";
-import { noLag } from "./testing/no-lag.ts";
 import { enrolled } from "./testing/test-enrolment.ts";
 
 const GROUP = groupId(1);
@@ -72,7 +70,6 @@ async function recover(
     limits: defaultLimits,
     timings: defaultTimings,
     snapshotBytesPerSecond: 1,
-    lag: noLag,
     fatal: () => undefined,
     machine: new AppendMachine(),
     core: (options, recovered, nowMs) => {

@@ -30,12 +30,11 @@ export interface Measure {
 
 type Pause = () => Promise<void>;
 
-/** Each step yields the cost of what it has read, in bytes. Throws DATA_CORRUPT. */
-export function* digestSteps(
+export async function digestOf(
   view: StateView,
-  range: KeyRange | undefined,
-  kernels: Pick<Kernels, "crc32">,
-): Generator<number, TabletDigest> {
+  options: { readonly range: KeyRange | undefined; readonly kernels: Kernels; readonly pause: Pause },
+): Promise<TabletDigest> {
+  const { range, kernels, pause } = options;
   let [crc, rows, bytes] = [0, 0, 0];
   let out = new ByteWriter(BATCH_BYTES);
   let inBatch = 0;
@@ -53,7 +52,7 @@ export function* digestSteps(
     }
     if (row !== undefined && ++inBatch < BATCH_ROWS && out.length < BATCH_BYTES) continue;
     sum();
-    yield BATCH_BYTES;
+    await pause();
   }
   sum();
   return { crc, rows, bytes };

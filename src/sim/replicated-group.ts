@@ -125,7 +125,6 @@ function configOf(id: number, nodes: number, options: NodeOptions): NodeConfig {
   const address = (node: number): string => `n${node}:1`;
   return {
     ...nodeDefaults,
-    usesRelays: false,
     id,
     name: `n${id}`,
     peerListen: address(id),

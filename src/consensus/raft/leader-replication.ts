@@ -115,7 +115,7 @@ export class LeaderReplication {
       return;
     }
     state.heartbeatDueMs = nowMs + options.heartbeatMs;
-    this.#reads.heartbeat(state);
+    this.#reads.beginRound(state);
     for (const [peer, p] of state.progress) {
       const sinceMs = p.pendingSinceMs;
       const timeoutMs = p.state === "probe" ? 2 * options.heartbeatMs : 2 * options.electionMs;

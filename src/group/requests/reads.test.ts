@@ -2,7 +2,6 @@
  * Local reads while a snapshot replaces the state. `group.test.ts` and the simulator's group tests test the read
  * levels.
  */
-
 import { expect, test } from "vitest";
 import type { AlthingError } from "../../base/errors.ts";
 import { groupId, incarnation, type LogIndex, logIndex, nodeId, term } from "../../base/ids.ts";
@@ -15,7 +14,6 @@ import type { SlotLog } from "../../storage/wal/write-ahead-log.ts";
 import { CoreDriver } from "../driver.ts";
 import type { CallOptions } from "../handle.ts";
 import { Peers } from "../peers/peers.ts";
-import { noLag } from "../testing/no-lag.ts";
 import { enrolled } from "../testing/test-enrolment.ts";
 import { Reads } from "./reads.ts";
 
@@ -101,7 +99,6 @@ function rig() {
     limits: defaultLimits,
     timings: defaultTimings,
     snapshotBytesPerSecond: 1_000,
-    lag: noLag,
     fatal: (error: unknown) => expect.unreachable(String(error)),
   };
   const state = { applied: logIndex(5), isComplete: true };

@@ -8,21 +8,19 @@ import * as v from "valibot";
 import { AlthingError } from "../../base/errors.ts";
 import { groupId, nodeId } from "../../base/ids.ts";
 import type { TabletChange } from "../../keyspace/tablet-descriptor.ts";
-import type { KeyspaceAdmin, NodeInfo, TabletInfo } from "../../node/tablets/keyspace-admin.ts";
+import type { KeyspaceAdmin, NodeInfo, TabletInfo, TransactionInfo } from "../../node/tablets/keyspace-admin.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import { parseTransactionId } from "../../txn/transaction-id.ts";
 import { MONITOR, OPERATE } from "../http/http-access.ts";
-import type { ClusterSessions } from "./cluster-sessions.ts";
 import { boundary, fields, flag, integer, integerText, none, parseRequest, text } from "./fields.ts";
 import { keyToJson } from "./keys-json.ts";
 import { type ApiCall, type ApiRoute, idOf, type JsonObject } from "./route.ts";
-import { transactionsJson } from "./transaction-json.ts";
 
 const splitFields = fields({ at: v.exactOptional(boundary) });
 const moveFields = fields({
   to: v.pipe(v.array(integer(1), "must be a list of node ids"), v.minLength(1, "must not be empty")),
 });
-const drainFields = fields({ drained: flag, force: v.optional(flag, false) });
+const drainFields = fields({ drained: flag });
 const WEIGHT = "must be a number from 0.001 to 1000";
 const placementFields = fields({
   zone: v.exactOptional(text),
@@ -33,7 +31,7 @@ const DEFAULT_WEIGHT = 1_000;
 const pageFields = fields({ offset: v.exactOptional(integerText(0)), limit: v.exactOptional(integerText(1)) });
 const listFields = fields({ limit: v.exactOptional(integerText(1)) });
 
-export function adminRoutes(admin: KeyspaceAdmin, sessions?: ClusterSessions): readonly ApiRoute[] {
+export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
   return [
     {
       method: "GET",
@@ -107,8 +105,8 @@ export function adminRoutes(admin: KeyspaceAdmin, sessions?: ClusterSessions): r
       rule: OPERATE,
       handle: async (call) => {
         const node = nodeId(idOf(call, "node"));
-        const { drained, force } = parseRequest(drainFields, call.input, `drain node ${node}`);
-        await admin.drain(node, drained, { force });
+        const { drained } = parseRequest(drainFields, call.input, `drain node ${node}`);
+        await admin.drain(node, drained);
         return { node, drained };
       },
     },
@@ -134,10 +132,9 @@ export function adminRoutes(admin: KeyspaceAdmin, sessions?: ClusterSessions): r
       method: "GET",
       path: "transactions",
       rule: MONITOR,
-      handle: async ({ input, signal }) => {
+      handle: async ({ input }) => {
         const options = parseRequest(listFields, input, "list the transactions");
-        const { transactions, silentNodes } = await admin.surveyTransactions(options);
-        return { transactions: await transactionsJson(transactions, sessions, signal), silentNodes };
+        return { transactions: (await admin.transactions(options)).map(transactionJson) };
       },
     },
     {
@@ -148,8 +145,7 @@ export function adminRoutes(admin: KeyspaceAdmin, sessions?: ClusterSessions): r
         const id = transactionOf(call);
         parseRequest(none, call.input, `look up transaction ${id}`);
         const found = await admin.transaction(id);
-        const [json] = await transactionsJson(found === undefined ? [] : [found], sessions, call.signal);
-        if (json !== undefined) return json;
+        if (found !== undefined) return transactionJson(found);
         throw new AlthingError("NOT_FOUND", `Cannot find transaction ${id}: it has ended, or never existed`);
       },
     },
@@ -195,4 +191,13 @@ function changeJson(change: TabletChange): JsonObject {
 
 function nodeJson({ drained, weight, ...view }: NodeInfo): JsonObject {
   return { ...view, weight: weight / DEFAULT_WEIGHT, drained };
+}
+
+function transactionJson({ anchor, keys, waitsFor, ...view }: TransactionInfo): JsonObject {
+  return {
+    ...view,
+    anchor: anchor === undefined ? null : keyToJson(anchor),
+    keys: keys.map(keyToJson),
+    waitsFor: waitsFor.map(({ transaction, key }) => ({ transaction, key: keyToJson(key) })),
+  };
 }

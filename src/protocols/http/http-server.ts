@@ -17,14 +17,7 @@ import { http } from "../../host/node-http.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Service, Traffic } from "../request-metrics.ts";
 import { apiFailure, respondFailure } from "./api-error.ts";
-import {
-  type HealthSource,
-  respondEtcdHealth,
-  respondReadiness,
-  respondReasons,
-  respondVersion,
-  type VersionInfo,
-} from "./health.ts";
+import { type HealthSource, respondEtcdHealth, respondReasons, respondVersion, type VersionInfo } from "./health.ts";
 import { type HttpAccess, MONITOR } from "./http-access.ts";
 import { checkOrigin, SAME_ORIGIN_ONLY } from "./origin-guard.ts";
 import { setRequestTimeout } from "./request-timeout.ts";
@@ -81,8 +74,6 @@ export class HttpServer {
   /** The number of requests in progress on each connection. */
   readonly #requests = new WeakMap<Socket, number>();
   readonly #apiSockets = new WeakSet<Socket>();
-  readonly #newestResponses = new WeakMap<Socket, ServerResponse>();
-  #keepsAlive = true;
 
   constructor(options: HttpServerOptions) {
     this.#options = options;
@@ -131,15 +122,9 @@ export class HttpServer {
     this.take(socket);
   }
 
-  /** Before a shutdown: every further response announces that its connection closes. */
-  endKeepAlive(): void {
-    this.#keepsAlive = false;
-  }
-
-  /** Closes a connection of this server if it has no request in progress. No shutdown waits for a long poll. */
+  /** Closes a connection of this server if it has no request in progress. */
   closeIfIdle(socket: Socket): boolean {
-    const response = this.#keepsAlive ? undefined : this.#newestResponses.get(socket);
-    if (this.#requests.get(socket) !== 0 && (response === undefined || !longPolls.has(response))) return false;
+    if (this.#requests.get(socket) !== 0) return false;
     socket.destroy();
     return true;
   }
@@ -155,8 +140,6 @@ export class HttpServer {
     this.#requests.set(socket, (this.#requests.get(socket) ?? 0) + 1);
     response.once("close", () => this.#requests.set(socket, (this.#requests.get(socket) ?? 1) - 1));
     response.on("error", () => undefined);
-    this.#newestResponses.set(socket, response);
-    if (!this.#keepsAlive) response.setHeader("connection", "close");
     const url = request.url ?? "/";
     const query = url.indexOf("?");
     const path = query === -1 ? url : url.slice(0, query);
@@ -239,7 +222,7 @@ export class HttpServer {
       case "livez":
         return (response) => respondReasons(health.livez(), "live", response);
       case "readyz":
-        return (response) => respondReadiness(health, response);
+        return (response) => respondReasons(health.readyz(), "ready", response);
       case "health":
         return (response) => respondEtcdHealth(health, response);
       case "version":

@@ -51,8 +51,7 @@ export class SecuredNode {
     try {
       const adminTokenFile = join(directory, "admin.token");
       const token = await openAdminToken(adminTokenFile);
-      const clientUrls = typeof options.listen === "string" ? [`http://${options.listen}`] : [];
-      const member = { id: 1, name: "node-1", clientUrls };
+      const member = { id: 1, name: "node-1", clientUrls: [] };
       const server = await openServer({
         node: {
           ...{ ...nodeDefaults, ...member, limits, timings },

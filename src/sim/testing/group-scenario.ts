@@ -59,7 +59,6 @@ export function configOf(node: number, founders: number, settings: Settings = {}
   }));
   return {
     ...nodeDefaults,
-    usesRelays: false,
     ...rest,
     acceptor: acceptors.includes(node),
     id: node,

@@ -23,7 +23,6 @@ import {
   type CatalogStore,
   decodeHeader,
   encodeCatalogValue,
-  encodeObject,
   garbageKey,
   headerKey,
   objectKey,
@@ -183,7 +182,7 @@ export class CatalogChange {
     this.#change(shared);
     this.#changeTemporary(objects.filter(isTemporary));
     for (const object of shared) {
-      this.statement.update(objectKey(this.database, object.oid), encodeObject(object));
+      this.statement.update(objectKey(this.database, object.oid), encodeCatalogValue(object));
     }
   }
 

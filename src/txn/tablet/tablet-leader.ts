@@ -481,7 +481,6 @@ export class TabletLeader {
       case "flush":
       case "forbid":
       case "collect":
-      case "scrub":
       case "clear-range":
         return;
     }

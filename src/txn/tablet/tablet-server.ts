@@ -83,8 +83,6 @@ export interface TabletServerOptions {
   readonly limits?: TxnLimits;
   /** Shared by all tablets of the node. Default: this tablet has its own. */
   readonly recoveries?: RecoveryDriver;
-  /** Gets the errors of reads. Returns true if the replica is damaged and will be rebuilt. Otherwise they propagate. */
-  readonly contains?: (error: unknown) => boolean;
 }
 
 /** Commands that no leader has to evaluate: they may be applied in any term. */
@@ -246,12 +244,7 @@ export class TabletServer {
     const { leader } = this.#lifecycle;
     if (this.#behindLarge !== undefined || leader?.term !== term) return undefined;
     this.#lastRequestMs = this.#options.clock.monotonicMs();
-    try {
-      return leader.readNow(request);
-    } catch (error) {
-      this.#contain(error);
-      return undefined;
-    }
+    return leader.readNow(request);
   }
 
   /** tablet-server/proved-timestamp: a proof of leadership in `term` has succeeded, and began after `at` was issued. */
@@ -274,12 +267,7 @@ export class TabletServer {
     const nowMs = this.#options.clock.monotonicMs();
     if (!this.lockGate.admits(request.transaction, nowMs)) return undefined;
     if (request.type === "locked-read" && request.needsProof && !this.#options.group.mayReadNow()) return undefined;
-    let response: TabletResponse | undefined;
-    try {
-      response = this.#lifecycle.leader?.lockNow(request, nowMs);
-    } catch (error) {
-      this.#contain(error);
-    }
+    const response = this.#lifecycle.leader?.lockNow(request, nowMs);
     if (response === undefined) return undefined;
     this.#lastRequestMs = nowMs;
     this.#tickWithin(LOCK_TICK_MS, nowMs);
@@ -343,16 +331,6 @@ export class TabletServer {
     this.#rejectQueue(CLOSED);
     this.#options.machine.listener = undefined;
     if (this.#options.recoveries === undefined) this.#recoveries.close();
-  }
-
-  /** Closes the server of a damaged replica. Every caller gets its response now, and can turn to the next leader. */
-  abort(): void {
-    this.close();
-    for (const call of this.#calls.all()) this.#calls.respond(call, isRead(call.request) ? CLOSED : UNKNOWN);
-  }
-
-  #contain(error: unknown): void {
-    if (this.#options.contains?.(error) !== true) throw error;
   }
 
   // Requests
@@ -437,11 +415,7 @@ export class TabletServer {
     this.#term = term;
     const nowMs = clock.monotonicMs();
     this.#stuck.end();
-    try {
-      if (term !== undefined) this.#stuck.begin(nowMs);
-    } catch (error) {
-      this.#contain(error);
-    }
+    if (term !== undefined) this.#stuck.begin(nowMs);
     this.#tickForStuck(nowMs);
   }
 
@@ -457,11 +431,7 @@ export class TabletServer {
   }
 
   #step(leader: TabletLeader, event: LeaderEvent): void {
-    try {
-      for (const effect of leader.step(event)) this.#runEffect(leader, effect);
-    } catch (error) {
-      this.#contain(error);
-    }
+    for (const effect of leader.step(event)) this.#runEffect(leader, effect);
   }
 
   #runEffect(leader: TabletLeader, effect: LeaderEffect): void {
@@ -536,11 +506,7 @@ export class TabletServer {
     this.#tick?.timer.cancel();
     const timer = clock.timer(delayMs, () => {
       this.#tick = undefined;
-      try {
-        this.#ticked(clock.monotonicMs());
-      } catch (error) {
-        this.#contain(error);
-      }
+      this.#ticked(clock.monotonicMs());
     });
     this.#tick = { timer, atMs };
   }

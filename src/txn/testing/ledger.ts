@@ -155,7 +155,6 @@ export class Ledger {
       case "forbid":
       case "collect":
       case "clear-range":
-      case "scrub":
       case "split":
         return;
     }

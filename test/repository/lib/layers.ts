@@ -50,7 +50,6 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["execution"],
     ["threads"],
     ["schema-change"],
-    ["restore"],
     ["system"],
     ["utility"],
     ["routines"],

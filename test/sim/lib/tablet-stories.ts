@@ -83,7 +83,6 @@ export function splitOfGivenUpTablet(consensus: ConsensusEngine): KeyspaceRunOpt
       await split("c");
     },
     network: { datagram: undefined },
-    usesRelays: false,
     faults: [
       {
         type: "partition",
