@@ -24,6 +24,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchConnections } = await import("./connections.ts");
     await benchConnections(args);
   },
+  backup: async (args) => {
+    const { benchBackup } = await import("./backup.ts");
+    await benchBackup(args);
+  },
   snapshot: async (args) => {
     const { benchSnapshot } = await import("./snapshot.ts");
     await benchSnapshot(args);
@@ -67,6 +71,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
   tls: async (args) => {
     const { benchTls } = await import("./tls.ts");
     await benchTls(args);
+  },
+  scale: async (args) => {
+    const { benchScale } = await import("./scale.ts");
+    await benchScale(args);
   },
   sim: async (args) => {
     const { benchSim } = await import("./sim.ts");

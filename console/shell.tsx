@@ -20,6 +20,7 @@ import { Login } from "./pages/login.tsx";
 import { NodePage } from "./pages/node.tsx";
 import { Overview } from "./pages/overview.tsx";
 import { Sagas } from "./pages/sagas.tsx";
+import { Sessions } from "./pages/sessions.tsx";
 import { Sql } from "./pages/sql.tsx";
 import { Users } from "./pages/users.tsx";
 
@@ -40,6 +41,7 @@ const pages: readonly Page[] = [
   { name: "sagas", title: "Sagas", Content: Sagas },
   { name: "users", title: "Users", Content: Users, needs: "users" },
   { name: "audit", title: "Audit", Content: Audit, needs: "audit" },
+  { name: "sessions", title: "Sessions", Content: Sessions, needs: "monitor" },
 ];
 
 /** Reached from the overview's node table, so it has no entry in the navigation. */

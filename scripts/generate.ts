@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { apiPage, apiPagePath } from "./lib/api-page.ts";
 import { errorsPage, errorsPagePath } from "./lib/errors-page.ts";
+import { formatsPath, refreshedFormats } from "./lib/formats.ts";
 import { kernelCode, kernelCodePath } from "./lib/kernel-code.ts";
 import { root } from "./lib/repository.ts";
 import { s3Page, s3PagePath } from "./lib/s3-page.ts";
@@ -11,6 +12,7 @@ import { sqlPage, sqlPagePath } from "./lib/sql-page.ts";
 const generators = new Map<string, readonly [path: string, content: () => string]>([
   ["api", [apiPagePath, apiPage]],
   ["errors", [errorsPagePath, errorsPage]],
+  ["formats", [formatsPath, refreshedFormats]],
   ["kernel", [kernelCodePath, kernelCode]],
   ["s3", [s3PagePath, s3Page]],
   ["sql", [sqlPagePath, sqlPage]],

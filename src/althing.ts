@@ -38,7 +38,7 @@ export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from ".
 export type { Sql, SqlOptions, SqlRows, SqlTransactionOptions } from "./client/sql/sql.ts";
 export type { SqlParameter } from "./client/sql/sql-values.ts";
 export { EtcdError } from "./coordination/etcd-error.ts";
-export type { Database, DatabaseTransaction } from "./database/database-api.ts";
+export type { Database, DatabaseTransaction, SnapshotOptions } from "./database/database-api.ts";
 export type { Key } from "./database/database-key.ts";
 export type { LockOptions, Reader, ScanOptions } from "./database/database-transaction.ts";
 export type { KeyChange, KeyWatch } from "./database/key-watch.ts";

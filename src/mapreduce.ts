@@ -23,8 +23,8 @@ import { type InlineOptions, type InlineResult, runInline } from "./mapreduce/in
 import type { Job } from "./mapreduce/job.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
+export type { S3Access } from "./client/s3-client.ts";
 export type { JobResult, JobRunEvent, RunJobOptions } from "./jobs/job-options.ts";
-export type { S3Access } from "./jobs/s3-storage.ts";
 export {
   type Aggregate,
   collect,

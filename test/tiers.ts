@@ -37,6 +37,8 @@ const quick: readonly string[] = [
 const slow: readonly string[] = [
   "lab/lab.test.ts",
   "src/althing.test.ts",
+  "src/backup/restore/restore.test.ts",
+  "src/sql/restore/sql-restore.test.ts",
   "src/backup/{etcd-file,recovered-node,restored-keyspace,restored-node,saved-files}.test.ts",
   "src/cli/commands/{completion,fs,keyspace}.test.ts",
   "src/cli/dev/cluster.test.ts",
@@ -67,6 +69,7 @@ const slow: readonly string[] = [
   "src/mapreduce/formats/formats.test.ts",
   "src/node/removal-recorder.test.ts",
   "src/node/files/local-blobs.test.ts",
+  "src/node/replication/placement-planner.test.ts",
   "src/protocols/listener.test.ts",
   "src/protocols/api/{response-limits,transactions}.test.ts",
   "src/protocols/grpc/{grpc-js,grpc-server}.test.ts",
@@ -78,6 +81,8 @@ const slow: readonly string[] = [
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
   "src/server/{access-limits,access-matrix,access-records,job-saga-access,protocol-server,query-thread,sql-roles}.test.ts",
   "src/server/tablet-reader-thread.test.ts",
+  "src/cli/commands/session.test.ts",
+  "src/sql/execution/slow-statements.test.ts",
   "src/sim/replicated-group.test.ts",
   "src/sim/checkers/{linearizability-box,linearizability-long,txn-oracle,txn-stores}.test.ts",
   "src/sql/budget/{budget,every-function,hostile-searches}.test.ts",
@@ -112,7 +117,7 @@ const slow: readonly string[] = [
  * layers above consensus are the same for both engines, and the simulator runs both under faults every time.
  */
 const long: readonly string[] = [
-  "test/e2e/*/{rig-*,paxos-*,applications,engine-churn,kubernetes,unread-responses}.test.ts",
+  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,engine-churn,kubernetes,resize,unread-responses,upgrade}.test.ts",
 ];
 
 /** Names with which a test file registers tests only where a system package is installed. */

@@ -32,6 +32,8 @@ export interface NodeReport {
   readonly name: string;
   readonly cluster: string;
   readonly version: string;
+  readonly build?: { readonly commit: string };
+  readonly clusterVersion?: number;
   readonly invocation: string;
   readonly status: Plain<StatusResponse>;
   readonly members: readonly Plain<Member>[];

@@ -1,5 +1,7 @@
 /** Formats etcd keys and database keys for display. */
+
 import type { KeyJson } from "../../src/protocols/api/keys-json.ts";
+import type { KeyName } from "../../src/sql/contract/activity.ts";
 
 const strict = new TextDecoder("utf-8", { fatal: true });
 
@@ -24,3 +26,6 @@ export function formatKey(key: KeyJson): string {
     return key.tuple.map((part) => (typeof part === "string" ? part : JSON.stringify(part))).join(" / ");
   return "base64" in key ? `base64 ${key.base64}` : `stored ${key.stored}`;
 }
+
+export const formatKeyName = ({ object, row }: KeyName): string =>
+  row === undefined ? object : `row ${row} of ${object}`;

@@ -14,6 +14,7 @@ export function statusOf({ id, report, isUp }: NodeView, { latest }: ClusterView
 
 export function roleOf({ id, member }: NodeView, { latest }: ClusterView): string {
   if (String(id) === latest?.status.leader) return "leader";
+  if (member.isDataOnly) return "data-only";
   if (member.isLearner) return "learner";
   return member.isAcceptor ? "acceptor" : "follower";
 }

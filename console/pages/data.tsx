@@ -5,6 +5,7 @@ import { useObservable } from "../data/observable.ts";
 import { hrefOf, route } from "../data/route.ts";
 import { Keys } from "./keys.tsx";
 import { Leases } from "./leases.tsx";
+import { Replication } from "./replication.tsx";
 import { Tablets } from "./tablets.tsx";
 import { Transactions } from "./waits.tsx";
 
@@ -16,6 +17,7 @@ const views: readonly {
   { name: "keys", title: "Keys", render: (prefix) => <Keys key={prefix} prefix={prefix} /> },
   { name: "leases", title: "Leases and locks", render: () => <Leases /> },
   { name: "tablets", title: "Tablets", render: () => <Tablets /> },
+  { name: "replication", title: "Replication", render: () => <Replication /> },
   { name: "transactions", title: "Transactions", render: () => <Transactions /> },
 ];
 

@@ -38,6 +38,7 @@ export function NodePage(): JSX.Element {
             ["Disk free", report.diskFreeBytes === undefined ? "–" : formatBytes(report.diskFreeBytes)],
             ["Uptime", formatDuration(report.upMs)],
             ["Version", report.version],
+            ["Commit", report.build?.commit ?? "–"],
           ]}
         />
       )}

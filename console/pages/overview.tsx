@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import type { DevAction } from "../../src/protocols/console/dev-control.ts";
+import { Backups } from "../components/backups.tsx";
 import { State, Stats } from "../components/basics.tsx";
 import { EventList } from "../components/event-list.tsx";
 import { RequestCharts } from "../components/request-charts.tsx";
@@ -15,12 +16,14 @@ import { request } from "../data/request.ts";
 import { hrefOf } from "../data/route.ts";
 import { linkTo, mayAdminister } from "../data/session.ts";
 import { summaryOf } from "../data/timeline.ts";
+import { useReplication } from "./replication.tsx";
 
 export function Overview(): JSX.Element {
   const view = useObservable(cluster);
   const { nodes, events, latest } = view;
+  const replication = useReplication();
   if (latest === undefined) return <p class="quiet">Connecting…</p>;
-  const problems = adviceFor(view);
+  const problems = adviceFor(view, replication.error === undefined ? replication.value : undefined);
   const leader = nodes.find(({ id }) => String(id) === latest.status.leader);
   const live = nodes.filter(({ isUp }) => isUp);
   const { requests, p50, p99 } = summaryOf(
@@ -56,6 +59,7 @@ export function Overview(): JSX.Element {
           ["Latency p99", p99 === null ? "–" : formatMs(p99)],
           ["etcd keys", formatCount(latest.keys)],
           ["Version", latest.version],
+          ["Cluster version", String(latest.clusterVersion ?? "–")],
         ]}
       />
       <RequestCharts view={view} nodes={nodes} />
@@ -63,6 +67,7 @@ export function Overview(): JSX.Element {
         <h2>Nodes</h2>
         <NodeTable view={view} />
       </section>
+      <Backups />
       <EventList nodes={nodes} events={events} />
     </>
   );

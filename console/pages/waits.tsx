@@ -1,22 +1,11 @@
 /** Transactions that are blocked on a lock or unresolved. */
 import type { JSX } from "preact";
-import type { KeyJson } from "../../src/protocols/api/keys-json.ts";
+import type { TransactionJson, WaitJson } from "../../src/protocols/api/transaction-json.ts";
 import { Alert, ConfirmButton } from "../components/basics.tsx";
 import { formatDuration } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
-import { formatKey } from "../data/names.ts";
+import { formatKey, formatKeyName } from "../data/names.ts";
 import { request } from "../data/request.ts";
-
-/** A row of `GET /_althing/v1/transactions`. */
-interface TransactionRow {
-  readonly transaction: string;
-  /** Unix time in microseconds. */
-  readonly began: number;
-  readonly gateway: number;
-  readonly state: string;
-  readonly keys: readonly KeyJson[];
-  readonly waitsFor: readonly { readonly transaction: string; readonly key: KeyJson }[];
-}
 
 /** Longer than the default interval, because each poll scans every tablet leader. */
 const POLL_MS = 4_000;
@@ -25,8 +14,13 @@ const KEYS_SHOWN = 3;
 /** Abbreviates a transaction id. */
 const short = (id: string): string => id.slice(0, 12);
 
+function formatWait({ transaction, session, key, name }: WaitJson): string {
+  const holder = session === undefined ? short(transaction) : `session ${session.pid} of ${session.user}`;
+  return `${holder} on ${name === undefined ? formatKey(key) : formatKeyName(name)}`;
+}
+
 export function Transactions(): JSX.Element {
-  const { value, error, refresh } = usePolling<{ readonly transactions: readonly TransactionRow[] }>(
+  const { value, error, refresh } = usePolling<{ readonly transactions: readonly TransactionJson[] }>(
     "transactions?limit=100",
     { intervalMs: POLL_MS },
   );
@@ -65,9 +59,7 @@ export function Transactions(): JSX.Element {
                   <td>{state}</td>
                   <td class="number">{formatDuration(Math.max(0, Date.now() - began / 1_000))}</td>
                   <td class="number">{gateway}</td>
-                  <td>
-                    {waitsFor.map(({ transaction: other, key }) => `${short(other)} on ${formatKey(key)}`).join(", ")}
-                  </td>
+                  <td>{waitsFor.map(formatWait).join(", ")}</td>
                   <td class="key">
                     {keys.slice(0, KEYS_SHOWN).map(formatKey).join(", ")}
                     {keys.length > KEYS_SHOWN && " …"}

@@ -121,6 +121,7 @@ function configOf(id: number, size: number): NodeConfig {
   const member = (number: number) => ({ id: number, name: `n${number}`, address: `n${number}:1`, clientUrls: [] });
   return {
     ...nodeDefaults,
+    usesRelays: false,
     id,
     name: `n${id}`,
     peerListen: `n${id}:1`,

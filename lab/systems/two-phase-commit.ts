@@ -4,13 +4,14 @@
  * Source  Gray 1978 (two phases); Gray & Lamport 2006, section 4 (each vote is in a replicated log, so other nodes can
  *         finish the transaction).
  */
+
 import { EMPTY_BYTES, equalBytes } from "../../src/base/bytes.ts";
 import { type GroupId, nodeId } from "../../src/base/ids.ts";
+import { defaultSettings } from "../../src/config/cluster-settings.ts";
 import { decodeKey, encodeKey } from "../../src/database/database-key.ts";
 import { jsonText, jsonValues } from "../../src/database/value-codec.ts";
 import { containsKey } from "../../src/keyspace/key-range.ts";
 import type { AlthingNode } from "../../src/node/node.ts";
-import { REPLICAS } from "../../src/node/tablets/placement.ts";
 import type { TabletReplica } from "../../src/node/tablets/tablet-replicas.ts";
 import { valueOf } from "../../src/txn/tablet/stored-value.ts";
 import type { TabletLink } from "../../src/txn/tablet-link.ts";
@@ -242,7 +243,9 @@ async function prepare(client: ClusterClient): Promise<void> {
 
 /** Makes `wanted` the preferred leader of an account's tablet and transfers leadership to it immediately. */
 async function lead(client: ClusterClient, account: Account, wanted: number): Promise<void> {
-  const order = Array.from({ length: REPLICAS }, (_, i) => nodeId(((wanted - 1 + i) % client.nodes) + 1));
+  const order = Array.from({ length: defaultSettings.get("replication.factor") }, (_, i) =>
+    nodeId(((wanted - 1 + i) % client.nodes) + 1),
+  );
   await callUntilSuccess(client, wanted, async (node) => {
     const tablet = tabletOf(node, account);
     if (tablet !== undefined) await node.keyspace?.admin.move(tablet, order);

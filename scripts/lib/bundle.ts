@@ -7,6 +7,7 @@
  * that all commands need, code that the node shares with its clients, and the rest of the node. The modules of other
  * commands stay in small chunks, because each command needs only a few of them.
  */
+import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { build, type Plugin, type Rolldown } from "vite";
@@ -54,12 +55,14 @@ const bundledPackages = [
 export async function makeBundle(): Promise<void> {
   rmSync(join(root, bundleFolder), { recursive: true, force: true });
   const packages = new Set<string>();
+  const define = { ALTHING_COMMIT: JSON.stringify(currentCommit()) };
   for (const [name, path] of Object.entries(bundleEntries)) {
     const isLocalNode = name === "local-node";
     const isEmbedded = isLocalNode || name === "served-node";
     const codeSplitting = name === "main" ? { groups: commandGroups() } : isEmbedded && { groups: localNodeGroups };
     await build({
       root,
+      define,
       configFile: false,
       publicDir: false,
       logLevel: "warn",
@@ -92,6 +95,12 @@ export async function makeBundle(): Promise<void> {
     });
   }
   writeLicenses(bundleFolder, packages);
+}
+
+/** For `src/node/version/build.ts`. A source tree without Git has none. */
+function currentCommit(): string {
+  const { status, stdout } = spawnSync("git", ["rev-parse", "--short=8", "HEAD"], { cwd: root, encoding: "utf8" });
+  return status === 0 ? stdout.trim() : "unknown";
 }
 
 /** Writes the licenses of the bundled packages, for redistribution. */

@@ -54,6 +54,7 @@ const seeds = "test/sim/group-seeds.test.ts";
  * A module without an entry is checked by the test next to it.
  */
 export const witnesses: Readonly<Record<string, readonly string[]>> = {
+  "node/replication": ["test/sim/repair.test.ts"],
   "consensus/raft": [safety, "test/paper/raft.test.ts", "test/scenario/scenario.test.ts", seeds],
   "consensus/raft raft/one-vote-per-term": [
     safety,
@@ -122,6 +123,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "host/network/peer-tls.ts": ["src/host/network/peer-tls.test.ts"],
   "host/tls": ["src/host/tls/node-certificates.test.ts"],
   "host/tls/tls-acceptor.ts": ["src/protocols/client-tls.test.ts", "src/host/network/peer-tls.test.ts"],
+  "server/client-drain.ts": ["test/e2e/cluster/rolling-restart.test.ts"],
   "server/first-administrator.ts": ["src/server/first-administrator.test.ts"],
   "host/network/unauthenticated-connections.ts": ["src/host/network/peer-tls.test.ts"],
   "group/peers/peers.ts": ["src/group/peers/peers.test.ts", ...scenarios("lost-disk-wiped-disk-is-a-stranger")],
@@ -155,6 +157,8 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   database: ["src/database/database.test.ts"],
   "sql/extensions": ["src/sql/extensions/extensions.test.ts"],
   "sql/execution/cluster-activity.ts": ["src/sql/session/activity.test.ts", "test/e2e/sql/sql-activity.test.ts"],
+  "protocols/api/cluster-sessions.ts": ["src/cli/commands/session.test.ts", "test/e2e/sql/sql-activity.test.ts"],
+  "server/monitoring/run-census.ts": ["src/server/monitoring/monitoring.test.ts"],
   "sql/services/statement-statistics.ts": ["src/sql/session/activity.test.ts"],
   "sql/ddl/domains.ts": ["src/sql/session/domains.test.ts"],
   "sql/ddl/drop-objects.ts": ["src/sql/session/domains.test.ts", "src/sql/session/statements.test.ts"],
@@ -162,6 +166,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/ddl/privileges": ["src/server/sql-roles.test.ts", "src/sql/session/statements.test.ts"],
   "sql/functions/gin": ["src/sql/session/gin-indexes.test.ts"],
   "sql/functions/jsonpath-evaluation.ts": ["src/sql/budget/budget.test.ts"],
+  "sql/syntax/as-of-clause.ts": ["src/sql/session/as-of.test.ts"],
   "sql/query/bind": ["src/sql/session/statements.test.ts"],
   "sql/query/plan/barriers.ts": ["src/sql/session/statements.test.ts", "src/server/sql-roles.test.ts"],
   "sql/query/explain.ts": ["src/server/sql-roles.test.ts"],
@@ -306,6 +311,13 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   backup: ["test/e2e/cli/cli-backup.test.ts"],
   "client/files": ["src/cli/commands/fs.test.ts"],
   "cli/backup": ["test/e2e/cli/cli-backup.test.ts"],
+  "backup/format": ["src/backup/format/backup-collection.test.ts", "test/sim/backup.test.ts"],
+  "backup/jobs": ["test/sim/backup.test.ts"],
+  "backup/create": ["test/sim/backup.test.ts", "test/e2e/cli/cli-backup-jobs.test.ts"],
+  "backup/backup-routes.ts": ["test/e2e/cli/cli-backup-jobs.test.ts"],
+  "backup/restore": ["src/backup/restore/restore.test.ts"],
+  "sql/restore": ["src/sql/restore/sql-restore.test.ts"],
+  "fs/objects/bucket-restore.ts": ["src/backup/restore/restore.test.ts"],
   "backup/saved-blobs.ts": ["src/backup/saved-files.test.ts"],
   "backup/blob-download.ts": ["src/backup/saved-files.test.ts"],
   "cli/commands": ["test/e2e/cli/cli-cluster.test.ts"],

@@ -5,9 +5,9 @@
 import { constants } from "node:fs";
 import { copyFile, mkdir, open, readdir, stat } from "node:fs/promises";
 import path from "node:path";
+import { syncDirectory } from "../host/sync-directory.ts";
 import { hasErrno } from "../host/system-error.ts";
 import { BLOBS_DIRECTORY } from "../node/files/local-blobs.ts";
-import { syncDirectory } from "./snapshot-download.ts";
 
 export async function blobBytesIn(node: string): Promise<number> {
   let bytes = 0;

@@ -15,10 +15,12 @@
  */
 import { isAccessRow } from "../access/user-rows.ts";
 import { assert } from "../base/assert.ts";
+import { EMPTY_BYTES } from "../base/bytes.ts";
 import { type Timestamp, timestamp } from "../base/timestamp.ts";
 import type { Configuration } from "../consensus/contract/configuration.ts";
 import type { LogStart } from "../consensus/contract/core.ts";
 import type { DirectoryUpdate } from "../coordination/directory.ts";
+import { SETTING_PREFIX } from "../coordination/replicated-settings.ts";
 import { encodeDirectoryUpdate } from "../coordination/store/command.ts";
 import { DIRECTORY_CHANGES_MAX } from "../coordination/store/directory-state.ts";
 import type { Store } from "../coordination/store/store.ts";
@@ -40,7 +42,7 @@ import { defaultNodeRecord } from "../node/tablets/node-records.ts";
 import { firstSlotTable, nodesFor, SLOTS_NAME } from "../node/tablets/placement.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { EngineOpener } from "../storage/engine/engine.ts";
-import { strengthByte } from "../txn/tablet/stored-value.ts";
+import { IngestWriter, rowRule } from "../txn/ingest-writer.ts";
 import { TabletMachine } from "../txn/tablet/tablet-machine.ts";
 import { firstCheckpointMeta, noChildren } from "./first-checkpoint-meta.ts";
 import type { KeyspaceRows } from "./keyspace-rows.ts";
@@ -49,14 +51,18 @@ import type { KeyspaceRows } from "./keyspace-rows.ts";
 const TABLETS_DIRECTORY = "tablets";
 const ENGINE_DIRECTORY = "tablets/engine";
 const BATCH_BYTES = 16 * 1024 * 1024;
+/** The rows are written as sorted runs of one segment each. */
+const SEGMENT_BYTES = 1024 * 1024;
+const RUN = "restore";
+const PUT = rowRule({ strength: "update" });
 const FIRST_EPOCH = 1;
 
-/** Removes everything but the users and roles from the tablet directory. Returns true if there were tablets. */
+/** Removes everything but the users, roles and settings from the tablet directory. True: there were tablets. */
 export function clearDirectory(store: Store, point: ApplyPoint): boolean {
   const hadTablets = store.directory.list(TABLET_PREFIX).length > 0;
   const removed = store.directory
     .list("")
-    .filter(({ name }) => !isAccessRow(name))
+    .filter(({ name }) => !isAccessRow(name) && !name.startsWith(SETTING_PREFIX))
     .map(({ name }) => ({ name, bytes: undefined }));
   changeAll(store, point, removed);
   return hadTablets;
@@ -177,19 +183,26 @@ function openTablet(
   const machine = new TabletMachine({ store, children: noChildren });
   // restore/equal-replicas
   const meta = firstCheckpointMeta(machine, { ...start, configuration: { members, outgoing: [] } });
+  const newWriter = (): IngestWriter => new IngestWriter(kernels, SEGMENT_BYTES + 64 * 1024);
+  let writer = newWriter();
+  const flush = (): void => {
+    if (writer.rows === 0) return;
+    store.addToRun(RUN, { segment: writer.finish().segment, range, firstSequence: 0, meta: EMPTY_BYTES });
+    store.commitRun(RUN, at);
+    writer = newWriter();
+  };
   return {
     range,
     get unsavedBytes() {
       return store.durable.dirtyBytes();
     },
-    put: (key, value) => store.putVersion(key, { timestamp: at, value: storedValue(value) }),
-    save: () => store.durable.checkpoint(meta),
+    put: (key, value) => {
+      writer.put(key, 0, key.length, value, 0, value.length, PUT);
+      if (writer.bytes >= SEGMENT_BYTES) flush();
+    },
+    save: () => {
+      flush();
+      return store.durable.checkpoint(meta);
+    },
   };
-}
-
-function storedValue(value: Uint8Array): Uint8Array {
-  const stored = new Uint8Array(1 + value.length);
-  stored[0] = strengthByte({ strength: "update" });
-  stored.set(value, 1);
-  return stored;
 }

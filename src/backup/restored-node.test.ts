@@ -41,7 +41,11 @@ async function save(store: Store, file: string): Promise<void> {
 /** Saves a store that has reserved timestamps up to `bound`. */
 async function backUp(file: string, bound: number): Promise<void> {
   const store = newStore();
-  if (bound > 0) store.apply(command(CommandTag.timestamps, TimestampReservation, { term: 1, upTo: bound }), POINT);
+  if (bound > 0)
+    store.apply(
+      command(CommandTag.timestamps, TimestampReservation, { term: 1, upTo: bound, isConfirmed: false }),
+      POINT,
+    );
   await save(store, file);
 }
 

@@ -34,6 +34,7 @@ import { defaultLimits } from "../config/limits.ts";
 import { type ConsensusEngine, type InitialMember, nodeDefaults } from "../config/node-config.ts";
 import type { Configuration } from "../consensus/contract/configuration.ts";
 import type { LogStart } from "../consensus/contract/core.ts";
+import { META_VOTERS_MAX, withVoterLimit } from "../consensus/contract/learners.ts";
 import { chainHash } from "../consensus/contract/record.ts";
 import { startRecord } from "../consensus/contract/start-record.ts";
 import type { Directory } from "../coordination/directory.ts";
@@ -128,13 +129,17 @@ export interface Restored {
 
 /** Fails with errors of `openBackup`, `readSnapshotFile`, the engine and the disk. Partial results are not removed. */
 export async function restoreNodes({ file, ...plan }: RestorePlan): Promise<Restored> {
+  return await createCluster({ ...plan, content: await fileContent(file) });
+}
+
+/** Fails as `openBackup` does. */
+export async function fileContent(file: string): Promise<ClusterContent> {
   const { snapshot, keyspace, blobs } = await openBackup(file);
-  const content: ClusterContent = {
+  return {
     snapshot,
     rows: keyspace && rowsIn(keyspace),
     blobs: blobs && ((visit) => readBlobs(blobs(), visit)),
   };
-  return await createCluster({ ...plan, content });
 }
 
 /** Fails with errors of the content, the engine and the disk. Partial results are not removed. */
@@ -169,7 +174,7 @@ export async function createCluster(plan: NewClusterPlan): Promise<Restored> {
     plan.signal?.throwIfAborted();
     plan.onProgress?.(member, 0);
     lacksKeyspace = await restoreState({ ports, engines }, plan, { start, wallUs, member, moveKeys });
-    await beginLog(ports, start);
+    await beginLog(ports, metaStart(start));
     const { removed = new Map() } = plan;
     await markJoined(ports.disk, removed.size === 0 ? identity : { ...identity, removed }); // restore/marked-joined
     await ports.disk.syncDirectory("");
@@ -192,6 +197,11 @@ function configurationOf(members: readonly (InitialMember & { readonly incarnati
       })),
     outgoing: [],
   };
+}
+
+/** In `start` all nodes are voters, as they are in their tablets. The meta group has a limit. */
+function metaStart(start: LogStart): LogStart {
+  return { ...start, configuration: withVoterLimit(start.configuration, META_VOTERS_MAX) };
 }
 
 async function openSite(directory: string): Promise<DirectorySite> {
@@ -250,7 +260,7 @@ async function restoreState(
   }
   if (plan.keepHistory !== true) store.endHistory(store.revision + REVISIONS_SKIPPED); // restore/revision-bump
   store.apply(command(CommandTag.timestampsRestored, TimestampsRestored, { wallUs }), point);
-  await store.durable.checkpoint(firstCheckpointMeta(store, start));
+  await store.durable.checkpoint(firstCheckpointMeta(store, metaStart(start)));
   await disk.syncDirectory(META_DIRECTORY);
   return hadTablets && content.rows === undefined;
 }

@@ -9,6 +9,7 @@
  * The contents of files are downloaded last. A hold prevents their deletion from before the copy until then
  * (`fs/upkeep/holds.ts`).
  */
+
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import path from "node:path";
 import { assert } from "../base/assert.ts";
@@ -19,6 +20,7 @@ import { GrpcError } from "../client/grpc/status.ts";
 import { grpcCode } from "../coordination/grpc-code.ts";
 import { describeSnapshotFile, type SnapshotSummary } from "../coordination/snapshot-file.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
+import { syncDirectory } from "../host/sync-directory.ts";
 import {
   type BackupSummary,
   beginBackup,
@@ -175,10 +177,4 @@ async function* writing(
 
 async function writeAll(handle: FileHandle, bytes: Uint8Array): Promise<void> {
   for (let at = 0; at < bytes.length; ) at += (await handle.write(bytes, at)).bytesWritten;
-}
-
-/** Syncs a directory, which makes its entries durable. */
-export async function syncDirectory(directory: string): Promise<void> {
-  await using handle = await open(directory, "r");
-  await handle.sync();
 }

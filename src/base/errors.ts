@@ -43,6 +43,7 @@ export const errors = {
     text: "a lock wait timed out; the transaction has changed nothing",
   },
   TXN_TIMEOUT: { retry: "safe", text: "the transaction timed out; it has changed nothing" },
+  SNAPSHOT_TOO_OLD: { retry: "never", text: "the requested time is older than the history that the cluster retains" },
   SAGA_ABORTED: { retry: "never", text: "the saga has failed, and its steps were compensated" },
   SAGA_PARKED: { retry: "safe", text: "the saga run is parked until an operator fixes the cause and resumes it" },
   JOB_FAILED: {
@@ -56,7 +57,7 @@ export const errors = {
     text: "the disk returned an error; the node stops, because a later success proves nothing",
   },
   DATA_LOCKED: { retry: "safe", text: "another process holds the data directory" },
-  DATA_NEWER: { retry: "never", text: "the data directory was written by a newer version" },
+  DATA_NEWER: { retry: "never", text: "the data directory, backup or cluster requires a newer version" },
   DATA_OLDER: { retry: "never", text: "the data directory or backup has an older format that is not supported" },
   DATA_FOREIGN: { retry: "never", text: "the data directory belongs to another node or cluster" },
   DATA_CORRUPT: { retry: "never", text: "a file fails its checksum" },

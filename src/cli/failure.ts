@@ -59,6 +59,7 @@ const exitOfCode: Readonly<Record<ErrorCode, ExitName>> = {
   TXN_DEADLOCK: "conflict",
   TXN_LOCK_TIMEOUT: "conflict",
   TXN_TIMEOUT: "timeout",
+  SNAPSHOT_TOO_OLD: "failure",
   SAGA_ABORTED: "failure",
   SAGA_PARKED: "conflict",
   JOB_FAILED: "failure",

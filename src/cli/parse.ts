@@ -22,11 +22,11 @@ export function positiveNumber(text: string): number {
   return value;
 }
 
-const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
+const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/** The milliseconds of `500ms`, `5s`, `2m` or `1h`; a number without a unit means seconds. */
+/** The milliseconds of `500ms`, `5s`, `2m`, `1h` or `7d`; a number without a unit means seconds. */
 export function duration(text: string): number {
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)?$/.exec(text);
+  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(text);
   const ms = match === null ? Number.NaN : Number(match[1]) * (unitMs[match[2] ?? "s"] ?? Number.NaN);
   if (!Number.isFinite(ms) || ms < 1) throw new InvalidArgumentError("It must be a duration like 500ms, 5s or 2m.");
   return Math.round(ms);
@@ -79,4 +79,14 @@ export const showTime = (ms: number): string => new Date(ms).toISOString().slice
 /** A flag that may be repeated, or have several values separated by commas. */
 export function commaList(text: string, previous: readonly string[] = []): readonly string[] {
   return [...previous, ...text.split(",").map((one) => one.trim())];
+}
+
+/** Returns milliseconds since 1970. A time without an offset is in UTC, as `showTime` prints it. */
+export function pointInTime(text: string): number {
+  const [, day, time, hours, minutes = "00"] =
+    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(?:Z|UTC|([+-]\d\d)(?::?(\d\d))?)?$/.exec(text) ?? [];
+  const ms = Date.parse(`${day ?? ""}T${time ?? ""}${hours === undefined ? "Z" : `${hours}:${minutes}`}`);
+  // February 30 would be a day in March.
+  if (ms >= 0 && ms < 2 ** 43 && showTime(Date.parse(day ?? "")).startsWith(day ?? "")) return ms;
+  throw new InvalidArgumentError('Expected a time such as "2026-03-01 09:30:00" (UTC) or 2026-03-01T10:30:00+01:00.');
 }

@@ -40,6 +40,7 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
     ...settings.certificates,
     localTls: hooks.localTls,
     administrator: settings.administrator,
+    zone: settings.zone,
     domains: settings.domains,
     trustedProxies: settings.trustedProxies,
     guestAccess: settings.guestAccess,

@@ -4,6 +4,7 @@ import { nodeId } from "../base/ids.ts";
 import { memberQuorums } from "../consensus/quorum/member-quorums.ts";
 import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
 import { requireState } from "../consensus/quorum/state-quorums.ts";
+import { showVersions, supportedVersions } from "./cluster-version.ts";
 import { type ConsensusEngine, consensusEngines } from "./consensus-engine.ts";
 import { COMMAND_BYTES_MAX, defaultLimits, defaultTimings, type Limits, type Timings } from "./limits.ts";
 
@@ -12,6 +13,10 @@ export { type ConsensusEngine, consensusEngines };
 /** The permissions of clients without credentials. `data`: all data, but neither job submission nor administration. */
 export const guestAccessLevels = ["none", "data", "all"] as const;
 export type GuestAccess = (typeof guestAccessLevels)[number];
+
+/** The valid names of zones, and the same in words. The empty name is that of nodes without a zone. */
+export const ZONE_PATTERN: RegExp = /^[\w.-]{0,64}$/;
+export const ZONE_RULE = 'letters, digits, "_", "-" and ".", 64 at most';
 
 export interface InitialMember {
   readonly id: number;
@@ -58,6 +63,10 @@ export interface NodeConfig {
    * (Paxos). Must agree with its entry in `initialMembers` or, for a joining node, with the member that adds it.
    */
   readonly acceptor?: boolean;
+  /** The node behaves like a build whose newest cluster version is this one. Default: the newest that it supports. */
+  readonly clusterVersionMax?: number;
+  /** False: a cut link is not bypassed through a third node, so that simulations show its effects. Default true. */
+  readonly usesRelays?: boolean;
   /** A node with a higher priority campaigns earlier. */
   readonly priority: number;
   readonly limits: Limits;
@@ -105,6 +114,9 @@ export function checkNodeConfig(config: NodeConfig): void {
   // The command of a transaction is at most twice as large as its keys and values.
   if (transactionBytesMax > COMMAND_BYTES_MAX / 2)
     fail(`transactionBytesMax must be at most ${COMMAND_BYTES_MAX / 2}, not ${transactionBytesMax}`);
+  const { clusterVersionMax = supportedVersions.max } = config;
+  if (clusterVersionMax < supportedVersions.min || clusterVersionMax > supportedVersions.max)
+    fail(`clusterVersionMax must be from ${showVersions(supportedVersions)}, not ${clusterVersionMax}`);
   const initial = config.initialMembers;
   const isAcceptor = config.acceptor === true;
   const acceptors = initial?.filter((m) => m.acceptor === true) ?? [];

@@ -6,7 +6,7 @@
 import { AlthingError } from "../base/errors.ts";
 import { parseQuorums } from "../consensus/quorum/spec-text.ts";
 import { defaultLimits, defaultTimings } from "./limits.ts";
-import { consensusEngines, guestAccessLevels } from "./node-config.ts";
+import { consensusEngines, guestAccessLevels, ZONE_PATTERN, ZONE_RULE } from "./node-config.ts";
 import {
   type Check,
   checkOptions,
@@ -30,6 +30,7 @@ import {
 
 const MAX_NAME_LENGTH = 128;
 const MAX_JOB_SLOTS = 64;
+const MAX_SHUTDOWN_MS = 3_600_000;
 
 const isId = isIntegerFrom(1);
 
@@ -37,6 +38,11 @@ const isName: Check = (value, at) => {
   isString(value, at);
   if (String(value).length <= MAX_NAME_LENGTH) return;
   throw new OptionError(at, `${at} must have at most ${MAX_NAME_LENGTH} characters`);
+};
+
+const isZone: Check = (value, at) => {
+  isString(value, at);
+  if (!ZONE_PATTERN.test(String(value))) throw new OptionError(at, `${at} must have ${ZONE_RULE}`);
 };
 
 /** Checks only the notation. `checkNodeConfig` checks that the quorums are safe for the members. */
@@ -79,6 +85,8 @@ export const processFields: Readonly<Record<string, Check>> = {
   name: optional(isName),
   cluster: optional(isName),
   adminTokenFile: optional(isPath),
+  adminPasswordFile: optional(isPath),
+  zone: optional(isZone),
   joinToken: optional(isString),
   administrator: optional(hasFields({ name: isName, passwordVerifier: optional(isString) })),
   listen: optional(isAddress),
@@ -100,7 +108,10 @@ export const processFields: Readonly<Record<string, Check>> = {
   quorums: optional(isQuorumsText),
   acceptor: optional(isBoolean),
   priority: optional(isInteger),
+  clusterVersionMax: optional(isId),
   logLevel: optional(isOneOf(["debug", "info", "warn", "error"])),
+  shutdownDelayMs: optional(isIntegerFrom(0, MAX_SHUTDOWN_MS)),
+  shutdownGraceMs: optional(isIntegerFrom(0, MAX_SHUTDOWN_MS)),
   jobSlots: optional(isIntegerFrom(0, MAX_JOB_SLOTS)),
   jobConfinement: optional(isOneOf(["auto", "off"])),
   snapshotBytesPerSecond: optional(isIntegerFrom(1)),

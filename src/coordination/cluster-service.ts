@@ -3,6 +3,7 @@ import { assert } from "../base/assert.ts";
 import { AlthingError } from "../base/errors.ts";
 import { type NodeId, nodeId } from "../base/ids.ts";
 import type { Member as GroupMember } from "../consensus/contract/configuration.ts";
+import { isAtVoterLimit, isDataOnly, META_VOTERS_MAX } from "../consensus/contract/learners.ts";
 import { memberQuorums } from "../consensus/quorum/member-quorums.ts";
 import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
 import { formatQuorums } from "../consensus/quorum/spec-text.ts";
@@ -49,7 +50,7 @@ export class ClusterService {
   /**
    * Adds a member. Its node must then be started with the id in the response. The member begins as a learner, so that
    * adding it never costs the group its quorum. When it has caught up, it is promoted to voter automatically, unless
-   * the request was for a learner.
+   * the request was for a learner, or the group has enough voters (learners/voter-limit).
    */
   async add(request: MemberAddRequest, options?: CallOptions): Promise<MemberAddResponse> {
     const address = this.#addressOf(request.peerUrls);
@@ -85,6 +86,7 @@ export class ClusterService {
       clientUrls: [],
       isLearner: true,
       isAcceptor: request.isAcceptor,
+      isDataOnly: false,
     };
     return { ...response, member };
   }
@@ -156,6 +158,13 @@ export class ClusterService {
       request.id,
       (members, found) => {
         if (found.role !== "learner") throw new EtcdError("MEMBER_NOT_LEARNER");
+        const { configuration } = this.#store.handle.status();
+        if ((quorums.quorums?.type ?? "majority") === "majority" && isAtVoterLimit(configuration, META_VOTERS_MAX)) {
+          throw new AlthingError(
+            "MEMBERSHIP_REJECTED",
+            `Cannot promote member ${found.id}: the cluster has ${META_VOTERS_MAX} voters, and chooses them itself; nothing was changed; drain a voter to replace it`,
+          );
+        }
         return members.map((one) => (one.id === found.id ? { ...one, role: "voter", promote: false } : one));
       },
       { ...options, ...quorums },
@@ -214,6 +223,7 @@ export class ClusterService {
   }
 
   #response(): { readonly header: MemberListResponse["header"]; readonly members: readonly Member[] } {
+    const { configuration } = this.#store.handle.status();
     const members = this.#members.map(
       (member): Member => ({
         id: BigInt(member.id),
@@ -222,6 +232,7 @@ export class ClusterService {
         clientUrls: [...member.clientUrls],
         isLearner: member.role === "learner",
         isAcceptor: member.acceptor === true,
+        isDataOnly: isDataOnly(configuration, member),
       }),
     );
     // The members do not belong to a revision of the store. etcd sends 0 too.

@@ -446,6 +446,7 @@ describe("Cluster", () => {
       clientUrls: [],
       isLearner: true,
       isAcceptor: false,
+      isDataOnly: false,
     });
     expect(f.group.members.find((member) => member.id === 2)).toMatchObject({ promote: true });
     expect(added.members.map((member) => member.id)).toEqual([1n, 2n]);

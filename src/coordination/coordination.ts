@@ -24,8 +24,10 @@ import { LockService } from "./lock-service.ts";
 import { MaintenanceService } from "./maintenance-service.ts";
 import { MemberAlarms } from "./member-alarms.ts";
 import { ReplicatedDirectory } from "./replicated-directory.ts";
+import { ReplicatedSettings } from "./replicated-settings.ts";
 import { type CoordinationHandle, ReplicatedStore } from "./replicated-store.ts";
 import type { Store } from "./store/store.ts";
+import { confirmClock } from "./timestamps/clock-quorum.ts";
 import { TimestampOracle } from "./timestamps/timestamp-oracle.ts";
 import { TimestampRequests } from "./timestamps/timestamp-requests.ts";
 import { WatchHub } from "./watch/watch-hub.ts";
@@ -78,7 +80,9 @@ export class Coordination {
   readonly timestamps: TimestampRequests;
   /** The cluster's own records, such as where the tablets are. They are not part of etcd's protocol either. */
   readonly directory: ReplicatedDirectory;
+  readonly settings: ReplicatedSettings;
   readonly #vouch: CoordinationOptions["vouch"];
+  readonly #clock: Ports["clock"];
   readonly #lessor: Lessor;
   readonly #autoCompaction: AutoCompaction;
   /** This node's oracle. It issues timestamps only while the node leads. */
@@ -138,10 +142,19 @@ export class Coordination {
     this.cluster = new ClusterService(replicated, options.mayLeave);
     this.maintenance = new MaintenanceService(replicated, { version: ETCD_VERSION, kernels });
     this.#autoCompaction = new AutoCompaction(ports, replicated, options.autoCompaction ?? { type: "off" });
+    this.#clock = clock;
     this.alarms = new MemberAlarms(ports, replicated);
-    this.oracle = new TimestampOracle({ handle, store, clock, proof: readLevel, attemptMs });
+    this.oracle = new TimestampOracle({
+      handle,
+      store,
+      clock,
+      proof: readLevel,
+      attemptMs,
+      confirmClock: () => confirmClock(handle, clock),
+    });
     this.timestamps = new TimestampRequests({ handle, oracle: this.oracle, clock, callTimeoutMs, attemptMs });
     this.directory = new ReplicatedDirectory(handle, store);
+    this.settings = new ReplicatedSettings(this.directory);
     this.#stopListening = store.listen({
       published: () => undefined,
       replaced: () => this.kv.driveCompaction(),
@@ -175,6 +188,8 @@ export class Coordination {
             return await this.oracle.take(call.count, { ...caller, term: call.term });
           case "learner-ready":
             return this.cluster.learnerReady(call.member) ? 1 : 0;
+          case "clock":
+            return Math.floor(this.#clock.wallMs());
           case "vouch":
             return (await this.#vouch?.(call.claim)) === true ? 1 : 0;
           default:

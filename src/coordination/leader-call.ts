@@ -15,6 +15,8 @@ export type LeaderCall =
   | { readonly type: "learner-ready"; readonly member: number }
   /** Requests `count` consecutive timestamps. `term`: the caller's term at the time of sending. */
   | { readonly type: "timestamps"; readonly count: number; readonly term: number }
+  /** The leader asks for a voter's wall clock, in milliseconds. */
+  | { readonly type: "clock" }
   /** An acceptor asks whether a client's credentials are valid. Any member with state responds. */
   | { readonly type: "vouch"; readonly claim: Uint8Array };
 
@@ -39,6 +41,8 @@ export function encodeLeaderCall(call: LeaderCall): Uint8Array {
       return tagged(3, Learner.encode(call, 1));
     case "timestamps":
       return tagged(4, Count.encode(call, 1));
+    case "clock":
+      return Uint8Array.of(6);
     case "vouch":
       return concatBytes([Uint8Array.of(5), call.claim]);
   }
@@ -61,6 +65,8 @@ export function decodeLeaderCall(bytes: Uint8Array): LeaderCall {
     }
     case 5:
       return { type: "vouch", claim: body };
+    case 6:
+      return { type: "clock" };
     default:
       throw new BytesError(`unknown call ${bytes[0]}`);
   }

@@ -297,6 +297,8 @@ export const Member = message({
   isLearner: field(5, "bool", "isLearner"),
   /** Not in etcd: the member stores the log but not the state (Paxos). */
   isAcceptor: field(1_000, "bool", "isAcceptor"),
+  /** Not in etcd: a learner only because the cluster has enough voters. It may replace one at any time. */
+  isDataOnly: field(1_001, "bool", "isDataOnly"),
 });
 export type Member = Infer<typeof Member>;
 

@@ -26,7 +26,7 @@ export interface Database<V = JsonCompatible> extends Reader<V> {
    */
   transaction<R>(work: (tx: DatabaseTransaction<V>) => R | Promise<R>, options?: TransactionOptions): Promise<R>;
   /** Runs `work` on a consistent, read-only snapshot. It takes no locks and does not block writers. */
-  snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, options?: WaitOptions): Promise<R>;
+  snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, options?: SnapshotOptions): Promise<R>;
   /** Returns the value, or undefined if the key does not exist. */
   get<T extends V = V>(key: Key, options?: WaitOptions): Promise<T | undefined>;
   /** Returns one value for each key, all from one snapshot. */
@@ -57,6 +57,15 @@ export interface Database<V = JsonCompatible> extends Reader<V> {
   watch(listener: (change: KeyChange) => void): KeyWatch;
   /** Returns a view of the same database that encodes values with `codec`. */
   withValues<T>(codec: ValueCodec<T>): Database<T>;
+}
+
+/** The options of `snapshot`. */
+export interface SnapshotOptions extends WaitOptions {
+  /**
+   * Reads the data as it was at this time. Fails with REQUEST_INVALID for a time in the future. Reads fail with
+   * SNAPSHOT_TOO_OLD if the time is older than the cluster setting `gc.history` allows. Default: now.
+   */
+  readonly asOf?: Date;
 }
 
 /**

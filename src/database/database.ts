@@ -16,6 +16,7 @@ import { DatabaseTransaction, type Entry, type Reader, type ScanOptions, scanOpt
 import { type Guard, GuardedWrites } from "./guarded-writes.ts";
 import { KeyUpdates } from "./key-updates.ts";
 import { type KeyChange, KeyWatch } from "./key-watch.ts";
+import { pastTimestamp, transactionsAt } from "./past-reads.ts";
 import { type KeyAccess, keyIn, partsIn } from "./reserved-rows.ts";
 import { SpeculativeReads } from "./speculative-reads.ts";
 import { checkSize, TransactionCalls } from "./transaction-calls.ts";
@@ -110,9 +111,19 @@ class RunnerDatabase<V> implements Database<V> {
     return this.#runner.run((calls) => work(new DatabaseTransaction(calls, this.#codec, this.#access)), options);
   }
 
-  async snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, options?: WaitOptions): Promise<R> {
-    checkKnownOptions("read a snapshot", options, waitOptionNames);
-    return await this.#run(work, { ...options, ...SNAPSHOT });
+  async snapshot<R>(work: (snapshot: Reader<V>) => R | Promise<R>, allOptions: api.SnapshotOptions = {}): Promise<R> {
+    checkKnownOptions("read a snapshot", allOptions, ["asOf", ...waitOptionNames]);
+    const { asOf, ...options } = allOptions;
+    if (asOf === undefined) return await this.#run(work, { ...options, ...SNAPSHOT });
+    const ms = typeof asOf?.getTime === "function" ? asOf.getTime() : Number.NaN;
+    if (Number.isNaN(ms)) throw invalid("read a snapshot", "asOf must be a valid Date");
+    const { service } = this.#runner;
+    const at = await this.#runner.run(() => pastTimestamp(service, this.#ports.clock, ms * 1_000), options);
+    const runner = new TransactionRunner(transactionsAt(service, at), this.#ports);
+    return await new RunnerDatabase(runner, this.#updates, this.#codec, this.#ports, this.#access).snapshot(
+      work,
+      options,
+    );
   }
 
   get<T extends V = V>(key: Key, options?: WaitOptions): Promise<T | undefined> {

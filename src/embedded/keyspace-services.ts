@@ -1,7 +1,7 @@
 /** `node.keyspace`: the operations of `KeyspaceAdmin`, with `signal` and `timeoutMs`. */
 import type { GroupId, NodeId } from "../base/ids.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
-import type { KeyspaceAdmin, TabletPage } from "../node/tablets/keyspace-admin.ts";
+import type { DrainOptions, KeyspaceAdmin, TabletPage } from "../node/tablets/keyspace-admin.ts";
 import type { Clock } from "../ports/clock.ts";
 import { type WaitOptions, waitOptionNames, withDeadline } from "../ports/deadline.ts";
 import type { TransactionId } from "../txn/tablet-protocol.ts";
@@ -16,7 +16,7 @@ export interface KeyspaceServices {
   split(tablet: GroupId, at: Uint8Array | undefined, options?: WaitOptions): Result<"split">;
   merge(tablet: GroupId, options?: WaitOptions): Result<"merge">;
   move(tablet: GroupId, to: readonly NodeId[], options?: WaitOptions): Result<"move">;
-  drain(node: NodeId, drained: boolean, options?: WaitOptions): Result<"drain">;
+  drain(node: NodeId, drained: boolean, options?: WaitOptions & DrainOptions): Result<"drain">;
   place(node: NodeId, place: Parameters<KeyspaceAdmin["place"]>[1], options?: WaitOptions): Result<"place">;
   transactions(options?: WaitOptions & { readonly limit?: number }): Result<"transactions">;
   transaction(id: TransactionId, options?: WaitOptions): Result<"transaction">;
@@ -51,7 +51,8 @@ export function keyspaceServices(send: (call: KeyspaceCall) => Promise<unknown>,
     split: (tablet, at, options) => call("split", [tablet, at], options),
     merge: (tablet, options) => call("merge", [tablet], options),
     move: (tablet, to, options) => call("move", [tablet, to], options),
-    drain: (node, drained, options) => call("drain", [node, drained], options),
+    drain: (node, drained, options) =>
+      call("drain", [node, drained, { force: options?.force ?? false }], options, ["force"]),
     place: (node, place, options) => call("place", [node, place], options),
     transactions: (options) =>
       call("transactions", options?.limit === undefined ? [] : [{ limit: options.limit }], options, ["limit"]),

@@ -11,6 +11,7 @@
  */
 import { AssertionError } from "../base/assert.ts";
 import { BytesError } from "../base/bytes.ts";
+import { hasCode } from "../base/errors.ts";
 import type { LogIndex } from "../base/ids.ts";
 import { SliceMeter, type Steps } from "../base/slices.ts";
 import type { LogRecord } from "../consensus/contract/record.ts";
@@ -28,6 +29,8 @@ export interface ApplierPort {
   applied(entry: LogRecord): void;
   /** Some entries were applied. More may be queued for the next event-loop iteration. */
   advanced(): void;
+  /** The machine has read corrupt data in the middle of an entry. Applying is paused, so no checkpoint saves that. */
+  corrupted(error: unknown): void;
   /** True once applying has stopped. */
   isClosed(): boolean;
 }
@@ -154,6 +157,12 @@ export class Applier {
       this.#steps = hasEnded ? undefined : steps;
       return hasEnded;
     } catch (error) {
+      if (hasCode(error, "DATA_CORRUPT")) {
+        this.#steps = undefined;
+        this.pause();
+        this.#port.corrupted(error);
+        return false;
+      }
       if (!(error instanceof BytesError)) throw error;
       throw new AssertionError("a committed entry can be read", { index: entry.index, why: error.message });
     }

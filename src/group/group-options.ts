@@ -6,6 +6,7 @@ import type { CoreFactory } from "../consensus/contract/core.ts";
 import type { LogRecord } from "../consensus/contract/record.ts";
 import type { SlotLog, WalDamage } from "../storage/wal/write-ahead-log.ts";
 import type { AwakeGroups } from "./awake-groups.ts";
+import type { Lag } from "./lag-monitor.ts";
 import type { Peers } from "./peers/peers.ts";
 import type { StateMachine } from "./state-machine.ts";
 
@@ -18,6 +19,7 @@ export interface GroupSettings {
   readonly incarnation: Incarnation;
   readonly wal: SlotLog;
   readonly peers: Peers;
+  readonly lag: Lag;
   /** Name and client addresses of this node. If the member list differs, this node notifies the leader. */
   readonly self: {
     readonly name: string;
@@ -26,6 +28,8 @@ export interface GroupSettings {
     readonly peerAddress?: string;
   };
   readonly priority: number;
+  /** learners/voter-limit. Absent: no limit. */
+  readonly votersMax?: number | undefined;
   readonly limits: Limits;
   readonly timings: Timings;
   readonly snapshotBytesPerSecond: number;

@@ -75,6 +75,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
       replica,
       applied: (entry) => this.#checkpoints.entryApplied(entry),
       advanced: () => this.#advanced(),
+      corrupted: (error) => this.#driver.failed(error),
       isClosed: () => this.#driver.closed,
     });
     this.#leaderTracker = new LeaderTracker(this.#driver, {
@@ -365,6 +366,12 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
   }
 
   // ---------------------------------------------------------------- closing
+
+  /** Transfers the leadership, if this node has it, to the most up-to-date voter. A failure is not reported. */
+  async handOver(): Promise<void> {
+    const isSkipped = this.#quiescence.isQuiescent && this.#quiescence.isSaturated; // as in `close`
+    if (this.isLeader && !this.#driver.closed && !isSkipped) await this.#admin.handOver();
+  }
 
   /** `isNodeClosing`: closing the connections will notify the other replicas, so a saturated node wakes none. */
   async close({ isNodeClosing = false }: { readonly isNodeClosing?: boolean } = {}): Promise<void> {

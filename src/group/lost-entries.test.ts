@@ -2,6 +2,7 @@
  * An interrupted repair, with the real log and the real core: a node with lost entries must not forget that it has lost
  * them.
  */
+
 import { expect, test } from "vitest";
 import { utf8 } from "../base/bytes.ts";
 import { incarnation, logIndex, nodeId, term } from "../base/ids.ts";
@@ -15,6 +16,7 @@ import { Wal } from "../storage/wal/wal.ts";
 import { Group } from "./group.ts";
 import { Peers } from "./peers/peers.ts";
 import { GROUP, memberOf } from "./testing/group-rig.ts";
+import { noLag } from "./testing/no-lag.ts";
 import { enrolled } from "./testing/test-enrolment.ts";
 
 const ONE = term(1);
@@ -70,6 +72,7 @@ async function runNode(
     limits: defaultLimits,
     timings: defaultTimings,
     snapshotBytesPerSecond: 1,
+    lag: noLag,
     fatal: (error) => {
       throw error;
     },

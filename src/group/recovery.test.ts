@@ -1,4 +1,5 @@
 /** How a group judges damage in its log, before its core exists. `test/sim/group-faults.test.ts` tests the repair. */
+
 import { describe, expect, test } from "vitest";
 import { groupId, incarnation, logIndex, nodeId, term } from "../base/ids.ts";
 import { defaultLimits, defaultTimings } from "../config/limits.ts";
@@ -12,6 +13,7 @@ import { ManualClock } from "../sim/testing/manual-clock.ts";
 import type { SlotLog, WalDamage } from "../storage/wal/write-ahead-log.ts";
 import { Peers } from "./peers/peers.ts";
 import { recoverGroup } from "./recovery.ts";
+import { noLag } from "./testing/no-lag.ts";
 import { enrolled } from "./testing/test-enrolment.ts";
 
 const GROUP = groupId(1);
@@ -70,6 +72,7 @@ async function recover(
     limits: defaultLimits,
     timings: defaultTimings,
     snapshotBytesPerSecond: 1,
+    lag: noLag,
     fatal: () => undefined,
     machine: new AppendMachine(),
     core: (options, recovered, nowMs) => {

@@ -128,7 +128,7 @@ function createCore(
   start: LogStart,
   damagedUpTo: LogIndex | undefined,
 ): ConsensusCore {
-  const { damage, group, limits, records, timings, wal } = options;
+  const { damage, group, lag, limits, records, timings, wal } = options;
   const lostVoteTerm = findLostVote(damage);
   const recovered: Recovered = {
     start,
@@ -144,8 +144,10 @@ function createCore(
       incarnation: options.incarnation,
       heartbeatMs: timings.heartbeatMs,
       electionMs: timings.electionMs,
+      extensionMs: () => lag.extensionMs,
       leaseMs: timings.leaseMs,
       priority: options.priority,
+      votersMax: options.votersMax,
       uncommittedEntriesMax: limits.uncommittedEntriesMax,
       uncommittedBytesMax: limits.uncommittedBytesMax,
       inflightMessagesMax: limits.inflightMessagesMax,

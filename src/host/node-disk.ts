@@ -14,19 +14,7 @@
  * next seconds go through the thread pool. Large writes always do, and cold ones may bypass the page cache
  * (`direct-writes.ts`).
  */
-import {
-  close,
-  constants,
-  fdatasync,
-  fstat,
-  fsync,
-  ftruncate,
-  open,
-  read,
-  readSync,
-  writev,
-  writevSync,
-} from "node:fs";
+import { close, constants, fdatasync, fstat, ftruncate, open, read, readSync, writev, writevSync } from "node:fs";
 import { readdir, rename, rmdir, statfs, unlink } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { promisify } from "node:util";
@@ -38,6 +26,7 @@ import { DirectWrites } from "./direct-writes.ts";
 import { diskError, errnoOf } from "./disk-error.ts";
 import { lockFile } from "./lock-file.ts";
 import { makeDirectory, tryMakeDirectory } from "./make-directory.ts";
+import { syncDirectory } from "./sync-directory.ts";
 
 const SYNC_WRITE_BYTES_MAX = 128 * 1024;
 const SLOW_WRITE_MS = 10;
@@ -52,7 +41,6 @@ const ZEROES_PER_BATCH = 16;
 
 const openFd = promisify(open);
 const closeFd = promisify(close);
-const fsyncFd = promisify(fsync);
 const fdatasyncFd = promisify(fdatasync);
 const ftruncateFd = promisify(ftruncate);
 const fstatFd = promisify(fstat);
@@ -135,12 +123,7 @@ export class NodeDisk implements Disk {
   async syncDirectory(directory: string): Promise<void> {
     failIfLatched(this.#health);
     try {
-      const fd = await openFd(this.#resolve(directory), constants.O_RDONLY | constants.O_DIRECTORY);
-      try {
-        await fsyncFd(fd);
-      } finally {
-        await closeFd(fd);
-      }
+      await syncDirectory(this.#resolve(directory));
     } catch (error) {
       throw latch(this.#health, `sync the directory ${directory}`, error);
     }

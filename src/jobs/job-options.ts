@@ -1,8 +1,8 @@
 /** The options, events and result of a job run. They are shared by local runs and runs on a cluster. */
 import type { AccessKey } from "../client/request-signer.ts";
+import type { S3Access } from "../client/s3-client.ts";
 import type { Counters } from "../mapreduce/engine/task.ts";
 import type { StageProgress } from "../mapreduce/master/stage-run.ts";
-import type { S3Access } from "./s3-storage.ts";
 
 export interface RunJobOptions {
   /** Files, directories or glob patterns such as `logs/*.gz`, for a job that does not name its input. */

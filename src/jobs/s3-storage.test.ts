@@ -8,11 +8,12 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { openHttpFiles } from "../client/http-files.ts";
+import { addressOf, type S3Access } from "../client/s3-client.ts";
 import type { Files } from "../fs/files/files.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../protocols/testing/memory-keyspace.ts";
 import { S3Rig } from "../protocols/testing/s3-rig.ts";
 import { runJobFile } from "./run-job.ts";
-import { addressOf, type S3Access, S3Storage } from "./s3-storage.ts";
+import { S3Storage } from "./s3-storage.ts";
 
 const ODD = "in/a b+ü&(1)?.txt";
 

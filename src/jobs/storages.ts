@@ -8,10 +8,10 @@
 import { resolve } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 import type { Credentials } from "../client/credentials.ts";
+import type { S3Access } from "../client/s3-client.ts";
 import type { Files } from "../fs/files/files.ts";
 import { type JobStorage, type StorageLocation, TABLE } from "../mapreduce/job-storage.ts";
 import { LocalStorage } from "./local-storage.ts";
-import type { S3Access } from "./s3-storage.ts";
 
 /** How to reach the cluster. Without URLs there is only this machine. */
 export interface ClusterAccess {

@@ -24,11 +24,11 @@ import { LayeredView } from "./runs/layered-view.ts";
 import { decodeManifest, encodeManifest, type Manifest, segmentsOf } from "./runs/manifest.ts";
 import { type RowBatch, scanBatches } from "./runs/row-batch.ts";
 import { Segment, type SegmentSource } from "./runs/segment.ts";
-import { oldestOf, SegmentList } from "./runs/segment-list.ts";
+import { newestOf, oldestOf, SegmentList } from "./runs/segment-list.ts";
 import { segmentKey, TabletKeys } from "./stored-keys.ts";
 import { timestampOf, versionOf } from "./stored-version.ts";
 import type { TabletPiece } from "./tablet-piece.ts";
-import type { Version } from "./tablet-state.ts";
+import type { Version, VersionReader } from "./tablet-state.ts";
 import { TabletView } from "./tablet-view.ts";
 import { type VersionEntry, versionAt } from "./version-chain.ts";
 
@@ -47,6 +47,14 @@ export interface ExportRequest {
   readonly at: Timestamp;
   /** Maximum keys copied per memtable; at least 1. The range is truncated if there are more. */
   readonly unflushedKeysMax: number;
+  /** Default: only the versions that are visible at `at` are exported. */
+  readonly history?: History;
+}
+
+/** The versions in (after, at] are exported, and with `withBase` also those that are visible at `after`. */
+export interface History {
+  readonly after: Timestamp;
+  readonly withBase: boolean;
 }
 
 type Latin1 = (bytes: Uint8Array) => string;
@@ -57,11 +65,15 @@ const UNFLUSHED_BYTES_MAX = 1024 * 1024;
 export function packRange(
   piece: TabletPiece,
   manifest: Manifest,
-  { range: { from, to: requested }, at, unflushedKeysMax }: ExportRequest,
+  { range: { from, to: requested }, at, unflushedKeysMax, history }: ExportRequest,
   latin1: Latin1,
 ): Omit<ExportedRange, "isStillValid"> {
   let to = compareEnds(requested, piece.range.to) <= 0 ? requested : piece.range.to;
-  const parts = manifest.committed.layersIn({ from, to }).flatMap((layer) => layer.filter((p) => oldestOf(p) <= at));
+  const unchangedUpTo = history?.withBase === false ? history.after : -1; // version-export/skips-unchanged
+  const parts = manifest.committed
+    .layersIn({ from, to })
+    .flatMap((layer) => layer.filter((part) => oldestOf(part) <= at && newestOf(part) > unchangedUpTo));
+  const mayHaveEntries = piece.newest > unchangedUpTo;
   // An unsaved segment is copied, so the range ends before each one that does not have its first key.
   for (const part of parts)
     if (part.segment.unsaved !== undefined && compareBytes(part.from, from) > 0 && compareEnds(part.from, to) < 0)
@@ -69,7 +81,7 @@ export function packRange(
   const unflushed: VersionEntry[] = [];
   let bytes = 0;
   // The oldest first, because a version of a newer memtable replaces one with the same timestamp.
-  for (const { versions } of piece.layers.toReversed()) {
+  for (const { versions } of mayHaveEntries ? piece.layers.toReversed() : []) {
     const cursor = versions.cursor(latin1(from), to === undefined ? undefined : latin1(to));
     const bytesMax = bytes + UNFLUSHED_BYTES_MAX;
     for (let keys = 0; cursor.current !== undefined; keys++, cursor.advance()) {
@@ -77,15 +89,23 @@ export function packRange(
         to = cursor.current.key;
         break;
       }
-      const entry = versionAt(cursor.current, at);
-      if (entry === undefined) continue;
-      unflushed.push(entry);
-      bytes += entry.key.length + entry.stored.length + 8;
+      const chain: VersionEntry[] = [];
+      for (let entry = versionAt(cursor.current, at); entry !== undefined; entry = entry.older) {
+        if (entry.timestamp > unchangedUpTo) chain.push(entry);
+        if (entry.timestamp <= (history?.after ?? at)) break;
+      }
+      for (const entry of chain.reverse()) {
+        unflushed.push(entry);
+        bytes += entry.key.length + entry.stored.length + 8;
+      }
     }
   }
   const range = { from, to };
   const out = new ByteWriter(bytes + 256).varint(piece.keys.storageId).varint(piece.keys.tablet).u53(at);
   encodeRange(out, range);
+  out.u8(Number(mayHaveEntries));
+  if (history === undefined) out.u8(0);
+  else out.u8(1).u53(history.after).u8(Number(history.withBase));
   const committed = new SegmentList(parts.filter((part) => compareEnds(part.from, to) < 0));
   const exported = { committed, runs: [], cleared: manifest.cleared };
   const unsaved = [...segmentsOf(exported)].filter((segment) => segment.unsaved !== undefined);
@@ -98,6 +118,14 @@ export function packRange(
 
 /** The rows of an exported range. Reading them throws DATA_CORRUPT. */
 export interface OpenedRange {
+  readonly range: KeyRange;
+  readonly at: Timestamp;
+  readonly history: History | undefined;
+  /** The two sources of versions. The entries have no horizon. */
+  readonly entries: VersionReader;
+  readonly manifest: Manifest;
+  /** False: no entry is part of the history. */
+  readonly mayHaveEntries: boolean;
   /** The keys in order, including deleted ones. */
   rows(): Iterable<readonly [key: Uint8Array, version: Version]>;
   batches(): Iterable<RowBatch>;
@@ -113,6 +141,8 @@ export function openExportedRange(
   const keys = new TabletKeys(input.varint(), groupId(input.varint()));
   const at = timestamp(input.u53());
   const range = decodeRange(input);
+  const mayHaveEntries = input.u8() === 1;
+  const history = input.u8() === 0 ? undefined : { after: timestamp(input.u53()), withBase: input.u8() === 1 };
   const unsaved = new Map<number, Uint8Array>();
   for (let left = input.varint(); left > 0; left--) unsaved.set(input.varint(), input.bytes());
   const source: SegmentSource = {
@@ -130,6 +160,7 @@ export function openExportedRange(
   }
   const entries = new TabletView({ range, horizon: TIMESTAMP_ZERO, layers: [unflushed], engine, keys, latin1 });
   return {
+    ...{ range, at, history, entries, manifest, mayHaveEntries },
     // With `at` as the horizon, cleared ranges apply, and no version that is visible at `at` is hidden.
     rows: () => new LayeredView(entries, manifest, at).scan(range, { at, withDeleted: true }),
     batches: () => scanBatches(entries.scan(range, { at, withDeleted: true }), manifest, range, at),

@@ -8,6 +8,8 @@
  *     So no id is allocated twice, whatever a crash leaves behind.
  * shared-engine/tombstone-last. A range tombstone names ranges of the engine that no tablet reads any more. They are
  *     deleted in bounded steps, and the tombstone last.
+ * shared-engine/damage-has-owners. A row or a segment that fails its checksum is reported with the tablets that use
+ *     it. Any other corruption, such as that of the engine's tree or of a head, concerns the whole engine.
  *
  * Example of a range tombstone: this node destroys its replica of tablet 1000, which has 1 GB of rows under storage id
  * 7. Deleting them all in one write would block the other tablets for seconds. Instead
@@ -36,6 +38,7 @@ import {
   tombstonesSpan,
 } from "./stored-keys.ts";
 import { decodeHead, type TabletHead } from "./tablet-head.ts";
+import { TabletPieces } from "./tablet-pieces.ts";
 
 /** Waiting batches are merged until they have this many writes. */
 const MERGED_WRITES_MAX = 16_384;
@@ -58,8 +61,11 @@ export class SharedEngine implements EngineReader {
   readonly segments: SegmentStore;
   /** True while the disk is nearly full (compaction/spares-low-disk). */
   readonly isSpaceLow: () => boolean;
+  /** Returns true if the tablets will be rebuilt and the engine remains in use (shared-engine/damage-has-owners). */
+  onTabletDamage: ((tablets: readonly GroupId[], error: AlthingError) => boolean) | undefined;
+  #isReporting = true;
   readonly #engine: Engine;
-  /** Called once, for the first corruption (DATA_CORRUPT) that a read or a write encounters. */
+  /** Called once, for the first corruption (DATA_CORRUPT) that is not left to `onTabletDamage`. */
   readonly #damaged: (error: AlthingError) => void;
   #damage: AlthingError | undefined;
   readonly #queue: Waiting[] = [];
@@ -125,25 +131,35 @@ export class SharedEngine implements EngineReader {
     try {
       return this.#engine.get(key);
     } catch (error) {
-      throw this.#failed(error);
+      throw this.#readFailed(error, { from: key, to: successor(key) });
     }
   }
 
   range(range: EngineRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]> {
-    return this.#guarded(this.#engine.range(range));
+    return this.#guarded(this.#engine.range(range), range);
   }
 
   readPart(key: Uint8Array, offset: number, length: number, buffer?: Uint8Array): Uint8Array {
     try {
       return this.#engine.readPart(key, offset, length, buffer);
     } catch (error) {
-      throw this.#failed(error);
+      throw this.corrupted(error, nodeKeyNumber(key));
     }
   }
 
-  /** Reports corruption that the caller has found in a large value. Returns the error. */
-  corrupted(error: AlthingError): unknown {
-    return this.#failed(error);
+  /** Reports corruption that the caller has found in a segment. Returns the error. */
+  corrupted(error: unknown, segment: number): unknown {
+    return this.#failed(error, () => this.segments.usersOf(segment));
+  }
+
+  /** Runs `read`, whose caller handles DATA_CORRUPT itself: no listener is called. */
+  withoutReports<T>(read: () => T): T {
+    this.#isReporting = false;
+    try {
+      return read();
+    } finally {
+      this.#isReporting = true;
+    }
   }
 
   snapshot(): EngineSnapshot {
@@ -153,27 +169,43 @@ export class SharedEngine implements EngineReader {
         try {
           return snapshot.get(key);
         } catch (error) {
-          throw this.#failed(error);
+          throw this.#readFailed(error, { from: key, to: successor(key) });
         }
       },
-      range: (range) => this.#guarded(snapshot.range(range)),
+      range: (range) => this.#guarded(snapshot.range(range), range),
       readPart: (key, offset, length) => this.readPart(key, offset, length),
       close: () => snapshot.close(),
     };
   }
 
   *#guarded(
-    range: Iterable<readonly [key: Uint8Array, value: Uint8Array]>,
+    rows: Iterable<readonly [key: Uint8Array, value: Uint8Array]>,
+    range: EngineRange,
   ): Generator<readonly [key: Uint8Array, value: Uint8Array], void, undefined> {
     try {
-      yield* range;
+      yield* rows;
     } catch (error) {
-      throw this.#failed(error);
+      throw this.#readFailed(error, range);
     }
   }
 
-  #failed(error: unknown): unknown {
-    if (hasCode(error, "DATA_CORRUPT") && this.#damage === undefined) {
+  /** shared-engine/damage-has-owners. A read of a tablet stays within its own spans. */
+  #readFailed(error: unknown, { from, to }: EngineRange): unknown {
+    if (!isChecksumError(error) || from === undefined || to === undefined || storageIdOf(from) === 0)
+      return this.#failed(error);
+    const overlaps = (spans: readonly EngineSpan[]): boolean =>
+      spans.some((span) => compareBytes(span.from, to) < 0 && compareBytes(from, span.to) < 0);
+    return this.#failed(error, () => {
+      const owners = this.tablets().filter((head) => overlaps(TabletPieces.fromHead(head).spans()));
+      const isGarbage = [...this.#tombstones.values()].some(overlaps);
+      return owners.length > 0 || isGarbage ? owners.map(({ tablet }) => tablet) : undefined;
+    });
+  }
+
+  #failed(error: unknown, owners?: () => readonly GroupId[] | undefined): unknown {
+    if (hasCode(error, "DATA_CORRUPT") && this.#damage === undefined && this.#isReporting) {
+      const tablets = this.onTabletDamage && owners?.();
+      if (tablets !== undefined && this.onTabletDamage?.(tablets, error) === true) return error;
       this.#damage = error;
       this.#damaged(error);
     }
@@ -312,16 +344,24 @@ export class SharedEngine implements EngineReader {
     for (const span of spans) {
       let last: Uint8Array | undefined;
       let bytes = 0;
-      for (const [key, value] of this.range({ ...span, limit: GC_KEYS })) {
-        last = key;
-        bytes += value.length;
-        if (bytes > GC_BYTES) break;
+      try {
+        for (const [key, value] of this.#engine.range({ ...span, limit: GC_KEYS })) {
+          last = key;
+          bytes += value.length;
+          if (bytes > GC_BYTES) break;
+        }
+      } catch (error) {
+        if (!isChecksumError(error)) throw this.#failed(error);
+        if (last === undefined) return span; // no read gets past this row, and a deletion reads no values
       }
       if (last !== undefined) return { from: span.from, to: successor(last) };
     }
     return undefined;
   }
 }
+
+/** Whether one value has failed its checksum, as opposed to the structure of the engine. */
+const isChecksumError = (error: unknown): boolean => hasCode(error, "DATA_CORRUPT") && "key" in error.details;
 
 function encodeTombstone(spans: readonly EngineSpan[]): Uint8Array {
   const out = new ByteWriter(256).varint(spans.length);

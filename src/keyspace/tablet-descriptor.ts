@@ -24,7 +24,7 @@ export interface TabletDescriptor {
   readonly epoch: number;
   /** The nodes that are to hold replicas, the preferred leader first. The leader changes the members to match. */
   readonly replicas: readonly NodeId[];
-  /** An operator has placed the tablet, so it does not move when the slot table changes. */
+  /** An operator has placed the tablet, so it moves only off nodes that are drained, dead or removed. */
   readonly pinned: boolean;
   /** An operator has split off its right neighbour, so they are not merged automatically (CockroachDB's sticky bit). */
   readonly hasStickyEnd: boolean;

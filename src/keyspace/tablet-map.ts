@@ -58,7 +58,8 @@ export interface DescribedLocation {
 }
 
 export const TABLET_PREFIX = "tablet/";
-const NEXT_NAME = "next-tablet";
+/** The entry exists as soon as there is a tablet. */
+export const NEXT_NAME = "next-tablet";
 /** Smaller ids are reserved for groups that Althing itself opens. */
 export const FIRST_TABLET: GroupId = groupId(1_000);
 const ID_DIGITS = 16;

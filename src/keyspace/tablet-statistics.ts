@@ -30,11 +30,12 @@ export interface Measure {
 
 type Pause = () => Promise<void>;
 
-export async function digestOf(
+/** Each step yields the cost of what it has read, in bytes. Throws DATA_CORRUPT. */
+export function* digestSteps(
   view: StateView,
-  options: { readonly range: KeyRange | undefined; readonly kernels: Kernels; readonly pause: Pause },
-): Promise<TabletDigest> {
-  const { range, kernels, pause } = options;
+  range: KeyRange | undefined,
+  kernels: Pick<Kernels, "crc32">,
+): Generator<number, TabletDigest> {
   let [crc, rows, bytes] = [0, 0, 0];
   let out = new ByteWriter(BATCH_BYTES);
   let inBatch = 0;
@@ -52,7 +53,7 @@ export async function digestOf(
     }
     if (row !== undefined && ++inBatch < BATCH_ROWS && out.length < BATCH_BYTES) continue;
     sum();
-    await pause();
+    yield BATCH_BYTES;
   }
   sum();
   return { crc, rows, bytes };

@@ -61,8 +61,15 @@ import { TabletPiece } from "./tablet-piece.ts";
 import { TabletPieces } from "./tablet-pieces.ts";
 import { type PendingSplit, type TabletSplit, writeChild } from "./tablet-split.ts";
 import type { MergeableTablet, MergedRow, RowSpace, Version, VersionScanOptions } from "./tablet-state.ts";
-import { digestOf, type Measure, measureOf, type TabletDigest } from "./tablet-statistics.ts";
-import { contentBytesOf, decodeTablet, encodeTablet, packTablet, unpackTablet } from "./tablet-stream.ts";
+import { digestSteps, type Measure, measureOf, type TabletDigest } from "./tablet-statistics.ts";
+import {
+  contentBytesOf,
+  decodeTablet,
+  encodeTablet,
+  packTablet,
+  type StateView,
+  unpackTablet,
+} from "./tablet-stream.ts";
 import type { ContentView } from "./tablet-view.ts";
 
 export interface TabletStoreOptions {
@@ -379,7 +386,7 @@ export class TabletStore implements MergeableTablet {
     const isStillValid = (): boolean =>
       this.isReady &&
       this.#pieces === pieces &&
-      request.at >= this.#horizon &&
+      (request.history?.after ?? request.at) >= this.#horizon &&
       containsRange(this.range, request.range);
     if (!isStillValid()) return undefined;
     const packed = packRange(pieces.at(request.range.from), this.#manifests.live, request, this.#latin1);
@@ -487,10 +494,15 @@ export class TabletStore implements MergeableTablet {
 
   // Snapshots
 
+  /** The replicated state as it is now. The caller closes it. Throws GROUP_OVERLOADED if too many are open. */
+  freezeState(): { readonly state: StateView; readonly close: () => void } {
+    const { view, close } = this.#freeze();
+    return { state: stateViewOf(view, this.#visibleManifest), close };
+  }
+
   /** A frozen state. The caller closes it. */
   snapshot(): MachineSnapshot {
-    const { view, close } = this.#freeze();
-    const state = stateViewOf(view, this.#visibleManifest);
+    const { state, close } = this.freezeState();
     return { chunks: () => encodeTablet(state, this.#kernels, this.#pause), close };
   }
 
@@ -641,13 +653,12 @@ export class TabletStore implements MergeableTablet {
 
   /** A checksum of the replicated state, or of the versions and intents in `range`. Equal for equal states. */
   async digest(range?: KeyRange): Promise<TabletDigest> {
-    const { view, close } = this.#freeze();
+    const { state, close } = this.freezeState();
     try {
-      return await digestOf(stateViewOf(view, this.#visibleManifest), {
-        range,
-        kernels: this.#kernels,
-        pause: this.#pause,
-      });
+      for (const steps = digestSteps(state, range, this.#kernels); ; await this.#pause()) {
+        const step = steps.next();
+        if (step.done === true) return step.value;
+      }
     } finally {
       close();
     }

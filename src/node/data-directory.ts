@@ -10,8 +10,8 @@
  *
  * data-directory/key-written-once. The cluster's key (`group/peers/cluster-key.ts`) is written once and never changes.
  *
- * data-directory/format-checked-first. A directory of another format is rejected before anything in it is written, even
- *     the lock files.
+ * data-directory/format-checked-first. A directory of another format, or of a cluster version that this build does not
+ *     support, is rejected before anything in it is written, even the lock files.
  *
  * Example for data-directory/new-incarnation: node 3 votes for node 1 in term 5, and then its log is lost, but not its
  * identity file. If it came back with its old identity and an empty log, it could vote for node 2 in term 5 as well,
@@ -22,6 +22,7 @@ import { assert } from "../base/assert.ts";
 import { BytesError, fromUtf8, hexOf, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { type Incarnation, incarnation, logIndex, nodeId as nodeIdOf } from "../base/ids.ts";
+import { checkReadableVersion, supportedVersions, type VersionRange } from "../config/cluster-version.ts";
 import { type ConsensusEngine, consensusEngines } from "../config/node-config.ts";
 import { type ClusterKey, fromHex, IDENTITY_BYTES, SECRET_BYTES } from "../group/peers/cluster-key.ts";
 import type { RemovedList } from "../group/peers/removed-nodes.ts";
@@ -50,6 +51,10 @@ export interface Identity {
   readonly key?: ClusterKey;
   /** Other nodes that were removed from the cluster (`removal-recorder.ts`). Absent: none. */
   readonly removed?: RemovedList;
+  /** The node's floor (`version/version-floor.ts`). Absent: it has not stored one yet. */
+  readonly clusterVersion?: number;
+  /** Until then: the newest version of the build that created the directory, which may have stored such formats. */
+  readonly createdForVersion?: number;
 }
 
 /** The identity of an open data directory. Changes are written sequentially, so that none undoes another. */
@@ -77,8 +82,16 @@ export class StoredIdentity {
   }
 
   storeRemoved(removed: RemovedList): Promise<void> {
+    return this.#set({ removed });
+  }
+
+  storeClusterVersion(clusterVersion: number): Promise<void> {
+    return this.#set({ clusterVersion });
+  }
+
+  #set(fields: Partial<Identity>): Promise<void> {
     return this.#change(async (identity) => {
-      const changed: Identity = { ...identity, removed };
+      const changed: Identity = { ...identity, ...fields };
       await writeIdentity(this.#disk, changed);
       return changed;
     });
@@ -93,15 +106,19 @@ export class StoredIdentity {
   }
 }
 
-type Owner = Pick<Identity, "nodeId" | "cluster" | "consensus" | "acceptor" | "programGroup">;
+export type Owner = Pick<Identity, "nodeId" | "cluster" | "consensus" | "acceptor" | "programGroup">;
 type DirectoryPorts = { readonly disk: Disk; readonly random: Random };
 type LockedDirectory = { readonly identity: Identity; readonly lock: DiskLock };
 
 /** Locks the directory, and reads or creates its identity. Fails with DATA_LOCKED and the other `DATA_` codes. */
-export async function openDataDirectory(ports: DirectoryPorts, owner: Owner): Promise<LockedDirectory> {
-  const lock = await lockDirectory(ports.disk);
+export async function openDataDirectory(
+  ports: DirectoryPorts,
+  owner: Owner,
+  supported: VersionRange = supportedVersions,
+): Promise<LockedDirectory> {
+  const lock = await lockDirectory(ports.disk, supported);
   try {
-    const stored = await readIdentity(ports.disk);
+    const stored = await readIdentity(ports.disk, supported);
     if (stored !== undefined) {
       const why = mismatchOf(stored, owner);
       if (why !== undefined) throw new AlthingError("DATA_FOREIGN", `Cannot use the data directory: ${why}`);
@@ -111,6 +128,7 @@ export async function openDataDirectory(ports: DirectoryPorts, owner: Owner): Pr
       ...owner,
       incarnation: incarnation(2 + 2 * ports.random.below(0x7fff_ffff_fffe)),
       joined: false,
+      ...(owner.programGroup === true ? {} : { createdForVersion: supported.max }),
     };
     await writeIdentity(ports.disk, identity);
     return { identity, lock };
@@ -178,8 +196,8 @@ export async function storeKey(disk: Disk, identity: Identity, key: ClusterKey):
 }
 
 /** The caller reads the identity again, because another process may change it until the lock is held. */
-async function lockDirectory(disk: Disk): Promise<DiskLock> {
-  await readIdentity(disk); // data-directory/format-checked-first
+async function lockDirectory(disk: Disk, supported?: VersionRange): Promise<DiskLock> {
+  await readIdentity(disk, supported); // data-directory/format-checked-first
   return await disk.lock("lock");
 }
 
@@ -194,12 +212,21 @@ export function checkDataFormat(format: number): void {
   throw new AlthingError(code, `Cannot use the data directory: ${why}; nothing was changed; ${next}`);
 }
 
-async function readIdentity(disk: Disk): Promise<Identity | undefined> {
-  const bytes = await readSmallFile(disk, FILE, FILE_BYTES_MAX);
-  return bytes && parseIdentity(fromUtf8(bytes));
+/** Fails as `checkDataFormat` does, unless the cluster version in an identity file is supported. */
+export function checkDataVersion(
+  { clusterVersion, createdForVersion }: Pick<Identity, "clusterVersion" | "createdForVersion">,
+  supported: VersionRange = supportedVersions,
+): void {
+  const version = clusterVersion ?? createdForVersion;
+  if (version !== undefined) checkReadableVersion("use the data directory", version, { supported });
 }
 
-function parseIdentity(text: string): Identity {
+async function readIdentity(disk: Disk, supported?: VersionRange): Promise<Identity | undefined> {
+  const bytes = await readSmallFile(disk, FILE, FILE_BYTES_MAX);
+  return bytes && parseIdentity(fromUtf8(bytes), supported);
+}
+
+function parseIdentity(text: string, supported?: VersionRange): Identity {
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -211,6 +238,12 @@ function parseIdentity(text: string): Identity {
   const format = field("format");
   const hasFormat = typeof format === "number" && format >= 1;
   if (hasFormat) checkDataFormat(format);
+  const [clusterVersion, createdForVersion] = [field("clusterVersion"), field("createdForVersion")];
+  const versions = {
+    ...(typeof clusterVersion === "number" ? { clusterVersion } : {}),
+    ...(typeof createdForVersion === "number" ? { createdForVersion } : {}),
+  };
+  checkDataVersion(versions, supported);
   const id = field("nodeId");
   const cluster = field("cluster");
   const data = field("incarnation");
@@ -237,6 +270,7 @@ function parseIdentity(text: string): Identity {
     ...identity,
     ...(field("acceptor") === true ? { acceptor: true } : {}),
     ...(field("programGroup") === true ? { programGroup: true } : {}),
+    ...versions,
     ...parseKey(field("clusterIdentity"), field("clusterSecret")),
     ...parseRemoved(field("removedNodes")),
   };
@@ -282,6 +316,8 @@ async function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
     programGroup,
     ...keys,
     removedNodes,
+    clusterVersion: identity.clusterVersion,
+    createdForVersion: identity.createdForVersion,
   };
   await replaceFile(disk, FILE, utf8(`${JSON.stringify({ format: DATA_FORMAT, ...fields }, null, 2)}\n`));
 }

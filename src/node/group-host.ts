@@ -67,6 +67,8 @@ export interface HostOptions<Result, Query, QueryResult> {
   /** As in `GroupSettings`. */
   readonly holders?: () => readonly NodeId[];
   readonly mayPostponeWake?: boolean;
+  /** Gets the errors that would stop the node. Returns true if the caller destroys this replica instead. */
+  readonly contains?: (error: unknown) => boolean;
   /** Called as soon as the group is open, including for groups that the host opens automatically (`onUnknownGroup`). */
   opened?(group: Group<Result, Query, QueryResult>): void;
 }
@@ -227,6 +229,9 @@ export class GroupHost {
     }
     const opened = await Group.open(ports, {
       ...base,
+      fatal: (error) => {
+        if (options.contains?.(error) !== true) base.fatal(error);
+      },
       wal: log,
       records,
       damage: [...damage, ...asDamage(group, replica.promises)],

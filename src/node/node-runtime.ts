@@ -7,10 +7,12 @@ import { Deferred } from "../base/deferred.ts";
 import { AlthingError, hasCode, isCoreError, messageOf } from "../base/errors.ts";
 import { type GroupId, META_GROUP, type NodeId, nodeId } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
+import { supportedVersions } from "../config/cluster-version.ts";
 import type { Limits } from "../config/limits.ts";
 import { checkNodeConfig, type NodeConfig } from "../config/node-config.ts";
 import { type Configuration, decodeConfiguration, incomingVoters } from "../consensus/contract/configuration.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
+import { withVoterLimit } from "../consensus/contract/learners.ts";
 import { type LogRecord, RecordKind } from "../consensus/contract/record.ts";
 import { paxosWith, recoverPaxos } from "../consensus/paxos/core-factory.ts";
 import { formatQuorums } from "../consensus/quorum/spec-text.ts";
@@ -21,6 +23,7 @@ import { Group } from "../group/group.ts";
 import type { RecoveryOptions } from "../group/group-options.ts";
 import type { GroupHandle } from "../group/handle.ts";
 import { ignoreOperatingError } from "../group/ignore-operating-error.ts";
+import { type Lag, LagMonitor } from "../group/lag-monitor.ts";
 import { Peers } from "../group/peers/peers.ts";
 import type { StateMachine } from "../group/state-machine.ts";
 import { sleep } from "../ports/clock.ts";
@@ -28,9 +31,10 @@ import type { Ports } from "../ports/ports.ts";
 import { Wal } from "../storage/wal/wal.ts";
 import type { WalDamage, WalRecovery } from "../storage/wal/write-ahead-log.ts";
 import { bootstrapMember } from "./bootstrap.ts";
-import { type Identity, openDataDirectory, renewIncarnation, StoredIdentity } from "./data-directory.ts";
+import { type Identity, type Owner, openDataDirectory, renewIncarnation, StoredIdentity } from "./data-directory.ts";
 import { GroupHost } from "./group-host.ts";
 import { FIRST_HOSTED_LOG, GroupRegistry } from "./group-registry.ts";
+import { VersionFloor } from "./version/version-floor.ts";
 
 const FULL_RETRY_MS = 1_000;
 const WAL_DIRECTORY = "wal";
@@ -46,6 +50,7 @@ export class NodeRuntime {
   readonly config: NodeConfig;
   readonly peers: Peers;
   readonly wal: Wal;
+  readonly floor: VersionFloor;
   /** Groups that are created and destroyed while the node runs. */
   readonly host: GroupHost;
   /** Resolves with the reason when the node cannot continue. The owner then closes it. */
@@ -61,6 +66,7 @@ export class NodeRuntime {
   /** False if the node has lost its log. Then another member must add it again (data-directory/new-incarnation). */
   readonly #hasIntactLog: boolean;
   readonly #identity: StoredIdentity;
+  readonly #lag: Lag;
   #marking: Promise<void> | undefined;
   #closing = false;
 
@@ -69,7 +75,9 @@ export class NodeRuntime {
     config: NodeConfig,
     parts: {
       identity: StoredIdentity;
+      floor: VersionFloor;
       peers: Peers;
+      lag: Lag;
       wal: Wal;
       recovery: WalRecovery;
       registry: GroupRegistry;
@@ -83,6 +91,7 @@ export class NodeRuntime {
     this.#identity = parts.identity;
     this.#hasIntactLog = parts.hasIntactLog;
     this.peers = parts.peers;
+    this.#lag = parts.lag;
     this.wal = parts.wal;
     this.#damage = parts.recovery.damage;
     this.#records = new Map(parts.recovery.groups);
@@ -90,6 +99,8 @@ export class NodeRuntime {
     this.#scope = parts.scope;
     this.#failed = new Deferred();
     this.failed = this.#failed.promise;
+    this.floor = parts.floor;
+    void parts.floor.failed.then((error) => this.fail(error));
     this.host = new GroupHost({
       ports,
       wal: parts.wal,
@@ -127,13 +138,15 @@ export class NodeRuntime {
   }
 
   static async #openIn(scope: Scope, ports: Ports, config: NodeConfig, holds: DirectoryUse): Promise<NodeRuntime> {
-    const opened = await openDataDirectory(ports, {
+    const supported = { ...supportedVersions, max: config.clusterVersionMax ?? supportedVersions.max };
+    const owner: Owner = {
       nodeId: config.id,
       cluster: config.cluster,
       consensus: config.consensus,
       ...(config.acceptor === true ? { acceptor: true } : {}),
       ...(holds === "program-group" ? { programGroup: true } : {}),
-    });
+    };
+    const opened = await openDataDirectory(ports, owner, supported);
     scope.own(opened.lock);
     let { identity } = opened;
     let { wal, recovery } = await openWal(ports, config);
@@ -163,7 +176,10 @@ export class NodeRuntime {
     const bootstrap = hasIntactLog ? bootstrapText(config) : undefined;
     const groups: OpenGroup[] = [];
     const stored = new StoredIdentity(ports.disk, identity);
+    const lag = scope.own(new LagMonitor(ports, config.timings.electionMs));
+    const floor = new VersionFloor(stored, supported);
     const peers = new Peers(ports, {
+      floor,
       clusterId: clusterId(config.cluster),
       clusterName: config.cluster,
       configuredAddress: (id) => config.initialMembers?.find((member) => member.id === id)?.address,
@@ -178,12 +194,13 @@ export class NodeRuntime {
         keep: (key) => stored.storeKey(key),
       },
       removed: identity.removed,
+      usesRelays: config.usesRelays ?? true,
       bootstrap: () => (groups.some(hasBootstrapped) ? undefined : bootstrap),
-      heartbeats: { everyMs: 2 * config.timings.heartbeatMs, failAfterMs: 2 * config.timings.electionMs },
+      heartbeats: { everyMs: 2 * config.timings.heartbeatMs, failAfterMs: 2 * config.timings.electionMs, lag },
     });
     scope.own(peers);
     await peers.listen(config.peerListen);
-    const parts = { identity: stored, peers, wal, recovery, registry, hasIntactLog, groups };
+    const parts = { identity: stored, floor, peers, lag, wal, recovery, registry, hasIntactLog, groups };
     const runtime = new NodeRuntime(ports, config, { ...parts, scope: scope.move() });
     try {
       await runtime.host.removeLeftovers();
@@ -220,14 +237,17 @@ export class NodeRuntime {
       readonly machine: StateMachine<Result, Query, QueryResult>;
       /** Another core of the configured consensus engine, for example with other quorums. */
       readonly core?: CoreFactory;
+      /** learners/voter-limit. Default: no limit. */
+      readonly votersMax?: number;
     },
   ): Promise<Group<Result, Query, QueryResult>> {
     assert(this.config.acceptor !== true, "an acceptor has no state machine", { group });
-    const { directory, machine } = options;
+    const { directory, machine, votersMax } = options;
     const settings = this.#settings(group, directory, options.core ?? cores[this.config.consensus]);
     // A checkpoint is older than what the lost log had acknowledged, so the node gets the state from the other members.
     if (!this.#hasIntactLog) await this.ports.disk.remove(`${directory}/checkpoint`);
-    const opened = await Group.open(this.ports, { ...settings, machine });
+    const bootstrap = settings.bootstrap && withVoterLimit(settings.bootstrap, votersMax);
+    const opened = await Group.open(this.ports, { ...settings, machine, bootstrap, votersMax });
     this.#opened(group, opened);
     return opened;
   }
@@ -256,6 +276,7 @@ export class NodeRuntime {
       records: this.#records.get(group) ?? [],
       damage: this.#damageOf(group),
       peers: this.peers,
+      lag: this.#lag,
       bootstrap: this.#bootstrap(),
       self: {
         name: config.name,

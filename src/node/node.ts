@@ -13,12 +13,14 @@ import { type Incarnation, META_GROUP, type NodeId } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
 import type { AutoCompaction, NodeConfig } from "../config/node-config.ts";
 import type { Member } from "../consensus/contract/configuration.ts";
+import { META_VOTERS_MAX } from "../consensus/contract/learners.ts";
 import type { AutoCompactionMode } from "../coordination/auto-compaction.ts";
 import { Coordination } from "../coordination/coordination.ts";
 import { Store, type StoreQuery, type StoreQueryResult } from "../coordination/store/store.ts";
 import type { StoreResult } from "../coordination/store/store-result.ts";
 import type { GroupHandle, GroupStatus } from "../group/handle.ts";
 import { noMajorityText } from "../group/members/majority.ts";
+import { PeerCalls } from "../group/peers/node-calls.ts";
 import type { Ports } from "../ports/ports.ts";
 import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
@@ -26,16 +28,21 @@ import { askMember } from "./ask-member.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { JobRuns } from "./jobs/job-runs.ts";
 import { clusterId, NodeRuntime } from "./node-runtime.ts";
+import { Readiness } from "./readiness.ts";
 import { RemovalRecorder } from "./removal-recorder.ts";
+import { Replication } from "./replication/replication.ts";
 import { sampleResources } from "./resource-sampler.ts";
 import { noEngine, statelessStore } from "./stateless-store.ts";
 import { DamageHandler, type DamageSource, noOtherCopy, readDamageMarker, removeDamageMarker } from "./store-damage.ts";
 import { Keyspace, type KeyspaceTuning } from "./tablets/keyspace.ts";
+import { COMMIT } from "./version/build.ts";
+import { ClusterVersion } from "./version/cluster-version.ts";
+import { VoterController } from "./voters/voter-controller.ts";
 
 const META_DIRECTORY = "meta";
 const ENGINE_DIRECTORY = "meta/engine";
 
-type MetaGroup = GroupHandle<StoreResult, StoreQuery, StoreQueryResult>;
+type MetaGroup = GroupHandle<StoreResult, StoreQuery, StoreQueryResult> & { handOver?(): Promise<void> };
 
 export interface AlthingNodeStatus {
   readonly id: NodeId;
@@ -60,10 +67,16 @@ export class AlthingNode {
   readonly access: Authorizer;
   /** The files of the cluster. Undefined on an acceptor. */
   readonly files: NodeFiles | undefined;
+  /** Self-repair and the replication report. Undefined on an acceptor. */
+  readonly replication: Replication | undefined;
+  /** Whether SQL and files can be served. Undefined on an acceptor. */
+  readonly readiness: Readiness | undefined;
   /** The map output of jobs. Undefined on an acceptor. */
   readonly jobRuns: JobRuns | undefined;
   /** The audit log of this node, and its rate limit of failed logins. */
   readonly audit: NodeAudit;
+  /** The build of this node, the cluster version and its feature gates. */
+  readonly version: ClusterVersion;
   /** The background tasks of this node. */
   readonly tasks: TaskRegistry;
   /** Resolves with the reason when the node cannot continue. The owner then closes it. */
@@ -72,6 +85,7 @@ export class AlthingNode {
   readonly #runtime: NodeRuntime;
   readonly #engine: Engine;
   readonly #scope: Scope;
+  #isShuttingDown = false;
 
   private constructor(parts: {
     runtime: NodeRuntime;
@@ -82,7 +96,10 @@ export class AlthingNode {
     keyspace: Keyspace | undefined;
     access: NodeAccess;
     files: NodeFiles | undefined;
+    replication: Replication | undefined;
+    readiness: Readiness | undefined;
     jobRuns: JobRuns | undefined;
+    version: ClusterVersion;
     audit: NodeAudit;
     tasks: TaskRegistry;
     scope: Scope;
@@ -99,8 +116,11 @@ export class AlthingNode {
     this.users = parts.access.users;
     this.access = parts.access.access;
     this.files = parts.files;
+    this.replication = parts.replication;
+    this.readiness = parts.readiness;
     this.jobRuns = parts.jobRuns;
     this.audit = parts.audit;
+    this.version = parts.version;
     this.tasks = parts.tasks;
     this.#scope = parts.scope;
   }
@@ -114,7 +134,7 @@ export class AlthingNode {
     hostPorts: Ports,
     engines: EngineOpener,
     config: NodeConfig,
-    tuning: KeyspaceTuning & { readonly files?: FilesTuning } = {},
+    tuning: KeyspaceTuning & { readonly files?: FilesTuning; readonly packageVersion?: string } = {},
   ): Promise<AlthingNode> {
     const tasks = new TaskRegistry();
     const ports = { ...hostPorts, tasks };
@@ -165,7 +185,7 @@ export class AlthingNode {
         },
       }),
     );
-    const { directory, timestamps, oracle } = coordination;
+    const { directory, settings, timestamps, oracle } = coordination;
     const access = scope.own(
       new NodeAccess({
         directory: config.acceptor === true ? undefined : directory,
@@ -177,10 +197,13 @@ export class AlthingNode {
     );
     scope.own(new RemovalRecorder({ runtime, group, directory }));
     let files: NodeFiles | undefined;
+    let replication: Replication | undefined;
+    let readiness: Readiness | undefined;
     let jobRuns: JobRuns | undefined;
     if (config.acceptor !== true) {
+      scope.own(new VoterController({ ports, timings: config.timings, directory, meta: group }));
       const alarmed = (alarm: number): readonly number[] => membersWithAlarm(store, alarm);
-      const parts = { runtime, engines, directory, timestamps, oracle, meta: group, alarmed, ...tuning };
+      const parts = { runtime, engines, directory, settings, timestamps, oracle, meta: group, alarmed, ...tuning };
       const opened = scope.own(await Keyspace.open(parts));
       keyspace = opened;
       for (const kind of opened.alarms) coordination.alarms.add(kind);
@@ -188,18 +211,32 @@ export class AlthingNode {
       const members = (): readonly Member[] => group.members;
       const shared = { runtime, directory, members, calls, database, tuning: tuning.files ?? {} };
       files = scope.own(await NodeFiles.open(shared));
+      replication = scope.own(new Replication({ runtime, directory, settings, meta: group, keyspace, files }));
+      readiness = scope.own(readinessOf(runtime, group, opened, files));
       jobRuns = new JobRuns({ self: runtime.nodeId, calls, disk: ports.disk, clock: ports.clock });
     }
+    const { floor, peers, nodeId } = runtime;
+    const { callTimeoutMs } = config.timings;
+    const calls =
+      keyspace?.calls ??
+      scope.own(new PeerCalls({ peers, clock: ports.clock, nodeId, callTimeoutMs, members: () => group.members }));
+    const build = { version: tuning.packageVersion ?? "unknown", commit: COMMIT, clusterVersions: floor.supported };
+    const version = scope.own(new ClusterVersion({ ports, build, floor, directory, calls, peers, meta: group }));
     scope.defer(() => {
       isClosing = true;
     });
     const parts = { runtime, engine, store, group, coordination, keyspace, access, files, jobRuns, audit, tasks };
-    return new AlthingNode({ ...parts, scope: scope.move() });
+    return new AlthingNode({ ...parts, replication, readiness, version, scope: scope.move() });
   }
 
   /** Creates the authenticator for the clients of a port. */
   authenticator(settings: EntranceSettings): Authenticator {
     return this.#access.authenticator(settings);
+  }
+
+  /** Encrypts stored credentials. Undefined until the node has joined its cluster. */
+  get clusterSecret(): Uint8Array | undefined {
+    return this.#runtime.identity.key?.secret;
   }
 
   get joinTokens(): JoinTokens {
@@ -223,13 +260,19 @@ export class AlthingNode {
     return this.#runtime.peers.address ?? this.config.peerListen;
   }
 
+  /** The nodes that this one reaches only through a third node, because the direct link is cut. */
+  get relayedPeers(): readonly NodeId[] {
+    return this.#runtime.peers.relayed;
+  }
+
   /** The id of this node's data directory. It changes after the disk was lost. */
   get incarnation(): Incarnation {
     return this.#runtime.identity.incarnation;
   }
 
-  /** The reasons why this node should not get requests now. Empty: it is ready. */
+  /** The reasons why this node should get no requests now, not even for etcd's keys. `readiness` has further checks. */
   unreadiness(): readonly string[] {
+    if (this.#isShuttingDown) return ["this node is shutting down"];
     const { removedAsOf, damaged, missing } = this.group.status();
     if (removedAsOf !== undefined) return ["this node was removed from the cluster"];
     if (this.config.acceptor === true) return ["this node is an acceptor and holds no state to serve"];
@@ -253,6 +296,12 @@ export class AlthingNode {
       keys: this.store.keyCount,
       engine: this.#engine.size(),
     };
+  }
+
+  /** Makes the node unready, and passes the leadership of the meta group on. The node continues to serve. */
+  async beginShutdown(): Promise<void> {
+    this.#isShuttingDown = true;
+    await this.group.handOver?.();
   }
 
   /** Transfers the leadership, completes pending requests, writes a checkpoint, and closes the files. */
@@ -294,7 +343,11 @@ async function openMeta(
       if (runtime.hasLostLog && attempt === 1) await engines.discard(ENGINE_DIRECTORY);
       engine = await engines.open(ENGINE_DIRECTORY);
       const store = new Store({ engine, kernels: ports.kernels, clock: ports.clock, observer: ports.observer });
-      const group = await runtime.openGroup(META_GROUP, { directory: META_DIRECTORY, machine: store });
+      const group = await runtime.openGroup(META_GROUP, {
+        directory: META_DIRECTORY,
+        machine: store,
+        votersMax: META_VOTERS_MAX,
+      });
       return { engine, store, group };
     } catch (error) {
       await engine?.close();
@@ -302,6 +355,17 @@ async function openMeta(
       await discard(error);
     }
   }
+}
+
+function readinessOf({ ports, peers }: NodeRuntime, meta: MetaGroup, keyspace: Keyspace, files: NodeFiles): Readiness {
+  return new Readiness({
+    clock: ports.clock,
+    meta,
+    nodes: () => files.placement.allNodes,
+    isReachable: (node) => node === meta.nodeId || peers.isConnected(node),
+    tablets: () => keyspace.descriptors,
+    copiesNeeded: () => files.placement.copiesNeeded,
+  });
 }
 
 function membersWithAlarm(store: Store, type: number): readonly number[] {

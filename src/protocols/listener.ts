@@ -76,6 +76,8 @@ export class Listener {
   readonly #unserved = new Set<Socket>();
   /** The TLS socket on top of a TCP socket. The servers get the former, and the limits here count the latter. */
   readonly #encrypted = new WeakMap<Socket, Socket>();
+  /** Each socket's bytes at the last `closeQuiet`. */
+  readonly #transferred = new WeakMap<Socket, number>();
   /** Totals of closed connections. */
   #received = 0;
   #sent = 0;
@@ -119,9 +121,27 @@ export class Listener {
     return { received, sent };
   }
 
+  /** Accepts no more connections. The open ones continue. */
+  stopListening(): void {
+    if (this.#server.listening) this.#server.close();
+  }
+
+  /**
+   * Closes the connections that are not in use and have transferred nothing since the previous call. Their clients are
+   * the least likely to be sending a request at this moment.
+   */
+  closeQuiet(): void {
+    for (const socket of this.#sockets.keys()) {
+      const bytes = socket.bytesRead + socket.bytesWritten;
+      if (this.#transferred.get(socket) !== bytes) this.#transferred.set(socket, bytes);
+      else if (this.#unserved.has(socket)) socket.destroy();
+      else this.#options.closeIfIdle?.(this.#encrypted.get(socket) ?? socket);
+    }
+  }
+
   /** Accepts no more connections, and closes those without a server. The others are closed by their servers. */
   stopAccepting(): void {
-    if (this.#server.listening) this.#server.close();
+    this.stopListening();
     for (const socket of this.#unserved) socket.destroy();
   }
 

@@ -152,15 +152,21 @@ export class SlotTable implements Placement {
     return this.nextFor(applyChanges(this.nodes, changes));
   }
 
-  /** Like `next`, for a complete new list of nodes. */
-  nextFor(specs: readonly NodeSpec[]): SlotPlan {
+  /** Like `next`, for a complete list of nodes. With another number of `replicas`, `moves` omits added copies. */
+  nextFor(specs: readonly NodeSpec[], replicas: number = this.replicas): SlotPlan {
     const nodes = checkNodes(specs);
-    const { slots, replicas, minZones, seed } = this.#settings;
+    const { slots, minZones, seed } = this.#settings;
     const options = { nodes, slots, replicas, seed, ...(minZones === 0 ? {} : { minZones }) };
     const settings = checkSettings(options, nodes);
     const indexes = new Map(nodes.map(({ id }, index) => [id, index]));
     const renumbered = this.nodes.map(({ id }) => indexes.get(id) ?? NO_NODE);
-    const before = this.#owners.map((node) => renumbered[node] ?? NO_NODE);
+    const before = new Uint16Array(slots * replicas).fill(NO_NODE);
+    for (let slot = 0; slot < slots; slot++) {
+      const old = this.#owners.subarray(slot * this.replicas, (slot + 1) * this.replicas);
+      const now = old.map((node) => renumbered[node] ?? NO_NODE);
+      const kept = replicas < this.replicas ? now.filter((node) => node !== NO_NODE).subarray(0, replicas) : now;
+      before.set(kept, slot * replicas);
+    }
     const owners = computeOwners(nodes, settings, requiredZones(settings, nodes), before);
     const table = new SlotTable(options, owners);
     return { table, ...movesBetween(this, table) };

@@ -118,7 +118,7 @@ const rows: Readonly<Record<string, Row>> = {
   ...under("GET ", each("anonymous", "/livez /_althing/livez /readyz /_althing/readyz /health /version")),
   ...under("GET ", each("reader", "/metrics /_althing/metrics")),
   ...under("MOUNT ", {
-    ...each("anonymous", "/ /_althing"),
+    ...each("anonymous", "/ /_althing /_althing/ok-to-stop"),
     "/v3": ["reader", { key: btoa("a/key") }, "/v3/kv/range"],
   }),
   ...under(`MOUNT ${API_PREFIX}`, {
@@ -133,6 +133,8 @@ const rows: Readonly<Record<string, Row>> = {
   }),
   ...under(`GET ${API_PREFIX}`, {
     ca: "anonymous",
+    ...each("reader", "sessions statements"),
+    debug: "administrator",
     ...each("tenant", "limits whoami"),
     ...each("reader", "tablets nodes transactions transactions/{} tasks console/sql"),
     // These omit what the principal may not read. See `job-saga-access.test.ts`.
@@ -141,12 +143,22 @@ const rows: Readonly<Record<string, Row>> = {
     "jobs/{}": ["reader", undefined, "jobs/job"],
     "jobs/{}/log": ["reader", undefined, "jobs/job/log"],
     "console/jobs/{}": ["reader", undefined, "console/jobs/job"],
+    scrub: "reader",
+    settings: "reader",
+    replication: "reader",
+    "ok-to-stop": ["reader", undefined, "ok-to-stop?nodes=1"],
+    ...under("backups/", each("reader", "jobs jobs/{} schedules")),
+    "settings/{}": ["reader", undefined, "settings/replication.factor"],
+    upgrade: "reader",
     "console/keys": ["reader", undefined, "console/keys?prefix=a/"],
     ...each("administrator", "users users/{} roles roles/{} console/leases snapshots audit audit/verify"),
   }),
   ...under(`POST ${API_PREFIX}`, {
     ...each("anonymous", "login join"),
     "join-tokens": "administrator",
+    ...under("backups/", each("administrator", "jobs jobs/{}/cancel restores schedules schedules/{}/delete")),
+    ...under("sessions/{}/", each("administrator", "cancel terminate")),
+    "upgrade/finalize": "administrator",
     ...each("tenant", "tokens/narrow console/token files/buckets"),
     "transactions/run": ["writer", put],
     ...under("transactions/", each("tenant", "begin {}/run {}/commit {}/rollback")), // see `access-limits.test.ts`
@@ -158,6 +170,9 @@ const rows: Readonly<Record<string, Row>> = {
     "users/{}/password": ["administrator", { password: "new" }],
     ...each(["administrator", { permissions: permissionsOf(["users cluster"]) }], "users/{}/grant roles/{}/grant"),
     ...each(["administrator", grant], "users/{}/revoke roles/{}/revoke"),
+    "scrub/run": ["administrator", {}],
+    "settings/{}/set": ["administrator", { value: "3" }, "settings/replication.factor/set"],
+    "settings/{}/reset": ["administrator", {}, "settings/replication.factor/reset"],
     "console/sql": ["reader", { text: "select 1" }],
     "console/versions": ["reader", file],
     "job-uploads": ["writer", staging],

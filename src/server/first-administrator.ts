@@ -1,18 +1,31 @@
 /**
- * Creates the administrator that `althing init` has written into the configuration of a new cluster's nodes.
+ * Creates the administrator that the configuration of a new cluster's nodes names.
  *
  * first-administrator/once. The user is created only in a cluster that has never had one. A later start restores
  *     neither a removed administrator nor an old password.
  */
+import { PASSWORD_MAX } from "../access/user-rows.ts";
 import type { Users } from "../access/users.ts";
 import { hasCode } from "../base/errors.ts";
 import type { Directory } from "../coordination/directory.ts";
+import { fileError, readPrivateFile } from "../host/private-file.ts";
 import { BackgroundTask, type TaskPorts } from "../ports/background-task.ts";
 
 export interface FirstAdministrator {
   readonly name: string;
   /** A SCRAM-SHA-256 verifier in PostgreSQL's format. Default: the user has only a client certificate. */
   readonly passwordVerifier?: string;
+  /** A file with the password, instead of the verifier. It may be deleted once the user exists. */
+  readonly passwordFile?: string;
+}
+
+/** The password or its verifier; undefined if there is none. Fails with CONFIG_INVALID if the file is unusable. */
+export function firstPassword({ passwordVerifier, passwordFile }: FirstAdministrator): string | undefined {
+  if (passwordFile === undefined) return passwordVerifier;
+  const password = readPrivateFile("password file", passwordFile).replace(/\r?\n$/, "");
+  if (password.length > 0 && password.length <= PASSWORD_MAX) return password;
+  const reason = `a password has 1 to ${PASSWORD_MAX} characters`;
+  throw fileError("password file", passwordFile, reason, "write the administrator's password into it");
 }
 
 const MARKER = "first-administrator";
@@ -20,7 +33,7 @@ const MARKER = "first-administrator";
 const POLL_MS = 100;
 
 export function createFirstAdministrator(
-  { name, passwordVerifier: password }: FirstAdministrator,
+  administrator: FirstAdministrator,
   node: { readonly users: Users; readonly directory: Directory; readonly hasLeader: () => boolean },
   ports: TaskPorts,
 ): BackgroundTask {
@@ -33,6 +46,7 @@ export function createFirstAdministrator(
       await directory.refresh({ signal });
       if (directory.get(MARKER) !== undefined) return "done"; // first-administrator/once
       if (users.list({ limit: 1 }).length === 0) {
+        const [name, password] = [administrator.name, firstPassword(administrator)];
         await users
           .create({ name, isAdmin: true, permissions: [], ...(password === undefined ? {} : { password }) })
           .catch((error: unknown) => {

@@ -1,6 +1,7 @@
 /** Loads SQL for the first client. Otherwise most of a node's startup time would go to modules it may never use. */
-import type { ActivityRequest } from "../sql/contract/activity.ts";
+import type { ActivityRequest, SessionCounts } from "../sql/contract/activity.ts";
 import type { RelationOutline } from "../sql/contract/outline.ts";
+import type { SqlRestorer } from "../sql/contract/sql-restore.ts";
 import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../sql/contract/sql-session.ts";
 import type { LocalSqlServer } from "../sql/session/sql-server.ts";
@@ -12,6 +13,7 @@ interface LazySqlOptions extends SqlServerOptions {
 export class LazySqlServer implements SqlServer {
   readonly #options: LazySqlOptions;
   #server: Promise<LocalSqlServer> | undefined;
+  #loaded: LocalSqlServer | undefined;
 
   constructor(options: LazySqlOptions) {
     this.#options = options;
@@ -20,7 +22,7 @@ export class LazySqlServer implements SqlServer {
   #load(): Promise<LocalSqlServer> {
     if (this.#server === undefined) this.#options.beforeLoad?.();
     return (this.#server ??= import("../sql/session/sql-server.ts").then(
-      (module) => new module.LocalSqlServer(this.#options),
+      (module) => (this.#loaded = new module.LocalSqlServer(this.#options)),
     ));
   }
 
@@ -30,6 +32,10 @@ export class LazySqlServer implements SqlServer {
 
   async outline(database: string): Promise<readonly RelationOutline[]> {
     return await (await this.#load()).outline(database);
+  }
+
+  async restorer(): Promise<SqlRestorer> {
+    return await (await this.#load()).restorer();
   }
 
   async open(options: SqlSessionOptions): Promise<SqlSession> {
@@ -46,6 +52,11 @@ export class LazySqlServer implements SqlServer {
   /** If the server is not loaded, it has nothing to report. */
   async answer(request: ActivityRequest): Promise<readonly unknown[]> {
     return (await this.#server)?.answer(request) ?? [];
+  }
+
+  sessionCounts(): SessionCounts {
+    const states = { active: 0, idle: 0, idle_in_transaction: 0 };
+    return this.#loaded?.sessionCounts() ?? { states, oldestTransactionMs: 0, opened: 0, slowStatements: 0 };
   }
 
   /** If the server is not loaded, there is no session to cancel. */

@@ -9,6 +9,7 @@ import type { AccessCounts } from "../access/authorizer.ts";
 import { grpcCode } from "../coordination/grpc-code.ts";
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 import { histogramSamples } from "../host/observers/sampled-metrics.ts";
+import type { GcHorizon } from "../node/tablets/gc-progress.ts";
 import type { ReadCounts } from "../node/tablets/keyspace.ts";
 import type { TaskStatus } from "../ports/task-registry.ts";
 import type { CallCounts, MethodCounts } from "../protocols/grpc/call-counts.ts";
@@ -36,7 +37,7 @@ export interface EtcdStats {
   readonly version: string;
 }
 
-const one = (name: string, type: "counter" | "gauge", help: string, value: number): SampledMetric => ({
+const one = (name: string, type: SampledMetric["type"], help: string, value: number): SampledMetric => ({
   name,
   type,
   help,
@@ -54,8 +55,9 @@ export function etcdMetrics(stats: EtcdStats, calls: CallCounts): readonly Sampl
       "Leader changes that this node has seen.",
       stats.leaderChanges,
     ),
-    one("etcd_server_proposals_committed_total", "gauge", "The commit index of the log.", stats.committed),
-    one("etcd_server_proposals_applied_total", "gauge", "The applied index of the log.", stats.applied),
+    // Untyped, because etcd has given these gauges the suffix of counters.
+    one("etcd_server_proposals_committed_total", "untyped", "The commit index of the log.", stats.committed),
+    one("etcd_server_proposals_applied_total", "untyped", "The applied index of the log.", stats.applied),
     one("etcd_server_proposals_pending", "gauge", "Writes of this node that wait for their result.", stats.pending),
     one("etcd_mvcc_db_total_size_in_bytes", "gauge", "Size of the store's file.", stats.fileBytes),
     one(
@@ -64,7 +66,7 @@ export function etcdMetrics(stats: EtcdStats, calls: CallCounts): readonly Sampl
       "Bytes of the store's file that hold data.",
       stats.usedBytes,
     ),
-    one("etcd_debugging_mvcc_keys_total", "gauge", "Keys in the store.", stats.keys),
+    one("etcd_debugging_mvcc_keys_total", "untyped", "Keys in the store.", stats.keys),
     one(
       "etcd_network_client_grpc_received_bytes_total",
       "counter",
@@ -178,6 +180,14 @@ export function runMetrics({
       "Uncommitted runs of large transactions in this node's tablet replicas.",
       runs,
     ),
+  ];
+}
+
+export function gcMetrics(gc: GcHorizon | undefined): readonly SampledMetric[] {
+  const { horizon = 0, ageMs = 0 } = gc ?? {};
+  return [
+    one("althing_gc_horizon_timestamp_seconds", "gauge", "The GC horizon, or 0 if there is none.", horizon / 1e6),
+    one("althing_gc_horizon_age_seconds", "gauge", "How long old row versions have been retained.", ageMs / 1_000),
   ];
 }
 

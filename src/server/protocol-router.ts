@@ -9,6 +9,7 @@ import type { etcdServices } from "../protocols/etcd/services.ts";
 import { HttpAccess } from "../protocols/http/http-access.ts";
 import { fixedPaths, HttpServer, type HttpServerOptions } from "../protocols/http/http-server.ts";
 import { TrustedProxies } from "../protocols/trusted-proxies.ts";
+import type { DrainStage } from "./client-drain.ts";
 import type { ProtocolServerOptions } from "./protocol-server-options.ts";
 
 /** The state that all protocols of the port share. */
@@ -37,8 +38,12 @@ export interface Protocol extends Pick<HttpServerOptions, "nonBrowserPaths" | "u
   /** The routes below `mounts`, as `METHOD PATH`, if the protocol has a table of them. */
   readonly routes?: readonly string[];
   /** Gets HTTP/1.1 connections first, and passes to `http` those that it does not serve. */
-  readonly beforeHttp?: (http: SocketHandler) => SocketHandler & { close(): void };
+  readonly beforeHttp?: (http: SocketHandler) => SocketHandler & { endKeepAlive(): void; close(): void };
   readonly postgresql?: SocketHandler;
+  /** Called at each stage of a graceful shutdown, before `close`. */
+  drain?(stage: DrainStage): void;
+  /** The open transactions that outlive a connection, so that their clients need the port. Default 0. */
+  openTransactions?(): number;
   close?(): Promise<void> | void;
 }
 
@@ -50,6 +55,8 @@ export interface ProtocolRouter {
   api(socket: Socket): void;
   postgresql(socket: Socket): void;
   closeIfIdle(socket: Socket): boolean;
+  drain(stage: DrainStage): void;
+  openTransactions(): number;
   close(): Promise<void>;
 }
 
@@ -88,6 +95,12 @@ export function routeProtocols(port: Port, protocols: readonly Protocol[]): Prot
     api: (socket) => http.takeForApi(socket),
     postgresql: (socket) => postgresql?.take(socket),
     closeIfIdle: (socket) => [front, http, postgresql].some((handler) => handler?.closeIfIdle(socket) === true),
+    drain: (stage) => {
+      front?.endKeepAlive();
+      http.endKeepAlive();
+      for (const protocol of protocols) protocol.drain?.(stage);
+    },
+    openTransactions: () => protocols.reduce((sum, protocol) => sum + (protocol.openTransactions?.() ?? 0), 0),
     close: async () => {
       const closing = protocols.map(async (protocol) => await protocol.close?.());
       front?.close();

@@ -15,6 +15,7 @@ import type { StatusMapper } from "../protocols/grpc/status-mapping.ts";
 import type { HealthSource, VersionInfo } from "../protocols/http/health.ts";
 import type { Traffic } from "../protocols/request-metrics.ts";
 import type { ReaderLane } from "../storage/engine/reader-lane.ts";
+import type { DebugSources } from "./monitoring/debug-route.ts";
 
 export interface ProtocolServerOptions {
   /** `host:port`; port 0 picks a free one. */
@@ -46,6 +47,8 @@ export interface ProtocolServerOptions {
   readonly loadsOnDemand?: boolean;
   /** The background tasks of the node, for the JSON API. */
   readonly tasks?: TaskRegistry;
+  /** For the debug bundle. Default: the node serves none of it. */
+  readonly debug?: DebugSources;
   /** Default: the node serves no join tokens. */
   readonly join?: JoinService;
   readonly limits: Limits;

@@ -27,7 +27,11 @@ async function open(options: TestServerOptions = {}): Promise<void> {
     limits: { ...defaultLimits, requestBytesMax: 100_000, pendingBytesMax: 4_000_000 },
     metrics: async () => ({ contentType: "text/plain; version=0.0.4", text: "althing_up 1\n" }),
     health: { livez: () => [], readyz: () => reasons },
-    version: { etcdServer: "3.4.31", etcdCluster: "3.4.0", althing: "0.1.0" },
+    version: {
+      etcdServer: "3.4.31",
+      etcdCluster: "3.4.0",
+      althing: { build: { version: "0.1.0", commit: "5d1c0a7e", clusterVersions: { min: 1, max: 2 } }, known: 1 },
+    },
     ...options,
   });
 }
@@ -552,6 +556,9 @@ describe("HTTP", () => {
     expect(parsed((await call("GET", "/version?x=1")).text)).toMatchObject({
       etcdserver: "3.4.31",
       etcdcluster: "3.4.0",
+      commit: "5d1c0a7e",
+      clusterVersions: { min: 1, max: 2 },
+      clusterVersion: 1,
     });
     expect((await call("POST", "/version")).status).toBe(405);
     const lost = await call("GET", "/nope");

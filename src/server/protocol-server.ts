@@ -13,6 +13,7 @@ import { etcdServices } from "../protocols/etcd/services.ts";
 import { GrpcServer } from "../protocols/grpc/grpc-server.ts";
 import { healthService } from "../protocols/grpc/health-service.ts";
 import { Listener } from "../protocols/listener.ts";
+import { drainClients } from "./client-drain.ts";
 import type { Port, Protocol, ProtocolRouter } from "./protocol-router.ts";
 import type { ProtocolServerOptions } from "./protocol-server-options.ts";
 
@@ -26,6 +27,10 @@ export interface ProtocolServer {
   readonly bytes: { readonly received: number; readonly sent: number };
   /** Serves the JSON API on a connection that the caller has accepted, and will close. */
   serveApi(socket: Socket): void;
+  /** Begins a graceful shutdown. All clients are still served, but HTTP connections are no longer kept alive. */
+  announceShutdown(): void;
+  /** Waits up to `graceMs` for the clients to leave (`client-drain.ts`). `close` must follow. */
+  drain(graceMs: number): Promise<void>;
   /** Stops accepting, ends the streams, waits up to `graceMs` (default 1 s) for calls, and closes all connections. */
   close(options?: { readonly graceMs?: number }): Promise<void>;
 }
@@ -122,6 +127,8 @@ export async function openProtocolServer(
       return listener.bytes;
     },
     serveApi: (socket) => dispatch("api", socket),
+    announceShutdown: () => router?.drain("announced"),
+    drain: (graceMs) => drainClients({ listener, grpc, router: () => router }, graceMs),
     close: ({ graceMs = 1_000 } = {}) => (closing ??= close(graceMs)),
   };
 }

@@ -1,5 +1,9 @@
 /** The protocols of the public port other than gRPC, and which of them a data node and an acceptor serve. */
+import { backupRoutes } from "../backup/backup-routes.ts";
+import type { NodeBackups } from "../backup/node-backups.ts";
+import { restoreRoute } from "../backup/restore/restore-routes.ts";
 import { defaultTimings } from "../config/limits.ts";
+import type { ReplicatedSettings } from "../coordination/replicated-settings.ts";
 import type { Store } from "../coordination/store/store.ts";
 import { type Database, openDatabase } from "../database/database.ts";
 import { API_PREFIX, CALLS_PATH, RUNS_PATH } from "../database/remote/api-path.ts";
@@ -13,21 +17,29 @@ import { NodeRandom } from "../host/node-random.ts";
 import { JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { ClusterAudit } from "../node/cluster-audit.ts";
 import type { JobRuns } from "../node/jobs/job-runs.ts";
+import type { Replication } from "../node/replication/replication.ts";
+import type { TabletScrub } from "../node/scrub/tablet-scrub.ts";
+import type { ClusterVersion } from "../node/version/cluster-version.ts";
 import { BackgroundLane } from "../ports/background-lane.ts";
 import { JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
 import { auditRoutes } from "../protocols/api/audit-routes.ts";
 import { BLOBS_PATH, serveBlobCopy } from "../protocols/api/blob-copy.ts";
 import { ClientCalls } from "../protocols/api/client-calls.ts";
+import { ClusterSessions } from "../protocols/api/cluster-sessions.ts";
 import { FILES_PATH, FileContents } from "../protocols/api/file-contents.ts";
 import { FileGuard } from "../protocols/api/file-guard.ts";
 import { JobAccess } from "../protocols/api/job-access.ts";
 import { jobRoutes } from "../protocols/api/job-routes.ts";
 import { COPY_PATH, serveKeyspaceCopy } from "../protocols/api/keyspace-copy.ts";
+import { replicationRoutes, STOP_PROBE_PATH, serveStopProbe } from "../protocols/api/replication-routes.ts";
 import { serveRunCopy } from "../protocols/api/run-copy.ts";
 import { SagaAccess } from "../protocols/api/saga-access.ts";
 import { sagaRoutes } from "../protocols/api/saga-routes.ts";
+import { scrubRoutes } from "../protocols/api/scrub-routes.ts";
+import { settingRoutes } from "../protocols/api/setting-routes.ts";
 import { snapshotRoutes } from "../protocols/api/snapshot-routes.ts";
 import { TableAccess } from "../protocols/api/table-access.ts";
+import { upgradeRoutes } from "../protocols/api/upgrade-routes.ts";
 import { CONSOLE_PATH, ConsoleFiles } from "../protocols/console/console-files.ts";
 import { consoleRoutes } from "../protocols/console/console-routes.ts";
 import { consoleTokenRoute } from "../protocols/console/console-token.ts";
@@ -39,7 +51,9 @@ import { Domains } from "../protocols/s3/s3-address.ts";
 import { S3Http } from "../protocols/s3/s3-http.ts";
 import { ShortRequests } from "../protocols/s3/short-requests.ts";
 import { TrustedProxies } from "../protocols/trusted-proxies.ts";
+import type { AskPeers } from "../sql/contract/activity.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
+import { debugRoute } from "./monitoring/debug-route.ts";
 import { httpAccessOf, type Port, type Protocol, trustsHosts } from "./protocol-router.ts";
 
 /** The share of `connectionsMax` that SQL may use. Its sessions are never evicted for a new connection. */
@@ -52,6 +66,11 @@ const REGION = "us-east-1";
 export interface DataServices {
   readonly keyspace: KeyspaceSource;
   readonly auditLogs: ClusterAudit;
+  readonly settings: ReplicatedSettings;
+  readonly replication: Replication;
+  readonly backups: NodeBackups;
+  readonly clusterVersion: ClusterVersion;
+  readonly scrub: TabletScrub;
   readonly objects: ObjectStore;
   /** The contents of all files, for backups. */
   readonly blobs: BlobExport;
@@ -60,6 +79,8 @@ export interface DataServices {
   /** etcd's keys, for the console. */
   readonly store: Store;
   readonly sql: SqlServer;
+  /** Sends a request about SQL's sessions to all nodes, including this one. */
+  readonly askSqlNodes: AskPeers;
 }
 
 /** An acceptor stores no data, so it serves only etcd's API, its own status and the console's pages. */
@@ -72,6 +93,7 @@ export function dataNodeProtocols(port: Port, services: DataServices): readonly 
     ...acceptorProtocols(port),
     keyspaceApi(port, services),
     fileContents(port, services),
+    stopProbe(services),
     blobCopy(port, services),
     runCopy(port, services),
     s3(port, services),
@@ -93,6 +115,9 @@ function etcdGateway(port: Port): Protocol {
   });
   return {
     mounts: { "/v3": (path, request, response) => gateway.serve(path, request, response) },
+    drain: (stage) => {
+      if (stage === "port-closed") gateway.close(); // ends the watches
+    },
     close: () => gateway.close(),
   };
 }
@@ -116,10 +141,20 @@ function consolePages(port: Port): Protocol {
 }
 
 /** The JSON API, the calls of `althing/client`, and the keyspace backup. Tests omit services that they do not use. */
-export function keyspaceApi(
-  port: Port,
-  { keyspace, objects, store, sql, auditLogs }: Pick<DataServices, "keyspace"> & Partial<DataServices>,
-): Protocol {
+export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace"> & Partial<DataServices>): Protocol {
+  const {
+    keyspace,
+    objects,
+    store,
+    sql,
+    askSqlNodes,
+    auditLogs,
+    clusterVersion,
+    scrub,
+    settings,
+    replication,
+    backups,
+  } = services;
   const { limits, observer, jobSlots, tasks } = port;
   const { service } = keyspace;
   const transactions = new OpenTransactions({ clock: new NodeClock(), openMax: limits.openTransactionsMax });
@@ -137,11 +172,18 @@ export function keyspaceApi(
   const api = new JsonApi({
     ...{ keyspace, files, jobSlots, tasks, ...shared },
     join: port.join,
+    sessions: askSqlNodes && new ClusterSessions(askSqlNodes),
     extraRoutes: [
       ...[...jobRoutes(jobs, files?.guard), ...jobPageRoutes(jobs)],
       ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),
       ...[...sagaRoutes(sagas, ports.random), ...sagaPageRoutes(sagas, ports)],
+      ...(backups === undefined ? [] : [...backupRoutes(backups, access), restoreRoute(backups, access)]),
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
+      ...(scrub === undefined ? [] : scrubRoutes(scrub)),
+      ...(settings === undefined ? [] : settingRoutes(settings)),
+      ...(replication === undefined ? [] : replicationRoutes(replication)),
+      ...(clusterVersion === undefined ? [] : upgradeRoutes(clusterVersion)),
+      ...(port.debug === undefined ? [] : [debugRoute(port.debug, port.metrics)]),
       ...consoleRoutes({ store, sql, access, guard: files?.guard, dev: port.report?.dev }),
       ...(port.report === undefined ? [] : [consoleTokenRoute(port.authenticator, port.report.members)]),
     ],
@@ -154,6 +196,10 @@ export function keyspaceApi(
       [CALLS_PATH]: (_, request, response) => calls.serve(request, response),
       [API_PREFIX]: (path, request, response) => api.serve(path, request, response),
     },
+    drain: (stage) => {
+      if (stage === "draining") transactions.drain();
+    },
+    openTransactions: () => transactions.size,
     close: () => {
       transactions.close();
       calls.close();
@@ -177,6 +223,15 @@ export function blobCopy(port: Port, { blobs }: Pick<DataServices, "blobs">): Pr
     nonBrowserPaths: [BLOBS_PATH],
     mounts: {
       [BLOBS_PATH]: (path, request, response) => serveBlobCopy(source, path, request, response),
+    },
+  };
+}
+
+function stopProbe({ replication }: DataServices): Protocol {
+  return {
+    mounts: {
+      [STOP_PROBE_PATH]: (path, request, response) =>
+        path === STOP_PROBE_PATH && serveStopProbe(replication, request, response),
     },
   };
 }
@@ -229,5 +284,12 @@ function postgresql(port: Port, { sql }: DataServices): Protocol {
     startMs: timings.detectionMs ?? 10_000,
     sessionsMax: Math.ceil(limits.connectionsMax * SESSIONS_SHARE),
   });
-  return { postgresql: server, close: () => server.close() };
+  return {
+    postgresql: server,
+    drain: (stage) => {
+      if (stage === "port-closed") server.drain();
+      if (stage === "ending") server.endSessions();
+    },
+    close: () => server.close(),
+  };
 }

@@ -7,12 +7,14 @@
 import { existsSync } from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
+import { NodeBackups } from "../backup/node-backups.ts";
 import { AlthingError } from "../base/errors.ts";
 import { Scope } from "../base/scope.ts";
 import type { GuestAccess, NodeConfig } from "../config/node-config.ts";
 import { ETCD_VERSION } from "../coordination/coordination.ts";
 import { AlarmType } from "../coordination/messages.ts";
 import { StoredFiles } from "../fs/files/stored-files.ts";
+import { DirectoryUsage } from "../host/directory-usage.ts";
 import type { Confinement } from "../host/job-sandbox.ts";
 import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
 import { prepareWriterThread } from "../host/lmdb/lmdb-writer.ts";
@@ -22,6 +24,7 @@ import { nodeTimeZones } from "../host/node-time-zones.ts";
 import { fanOut } from "../host/observers/fan-out.ts";
 import { MetricsObserver } from "../host/observers/metrics-observer.ts";
 import { rateLimited } from "../host/observers/rate-limited.ts";
+import { RecentLog } from "../host/observers/recent-log.ts";
 import { siblingModule } from "../host/sibling-module.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
 import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
@@ -30,6 +33,7 @@ import { ClusterAudit } from "../node/cluster-audit.ts";
 import { AlthingNode } from "../node/node.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
 import { TABLET_ENGINE_DIRECTORY } from "../node/tablets/tablet-engine.ts";
+import type { TaskPorts } from "../ports/background-task.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
 import { isLoopback, parseAddress } from "../protocols/address.ts";
@@ -47,15 +51,19 @@ import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
 import { memoryEngineOpener } from "../storage/engine/memory-engine.ts";
 import { activityCalls } from "./activity-calls.ts";
+import { backupMetrics } from "./backup-metrics.ts";
 import { certificateMetrics, openCertificates } from "./certificates.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
-import { createFirstAdministrator, type FirstAdministrator } from "./first-administrator.ts";
+import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
+import { workloadReader } from "./monitoring/workload.ts";
+import { workloadMetrics } from "./monitoring/workload-metrics.ts";
 import {
   accessMetrics,
   catalogLeaseMetrics,
   type EtcdStats,
   etcdMetrics,
+  gcMetrics,
   readMetrics,
   requestMetrics,
   runMetrics,
@@ -65,8 +73,12 @@ import {
 } from "./node-metrics.ts";
 import { openProtocolServer, type ProtocolServer } from "./protocol-server.ts";
 import type { DataServices } from "./protocols.ts";
+import { replicationMetrics } from "./replication-metrics.ts";
+import { scrubMetrics } from "./scrub-metrics.ts";
 import { scanThreadsOf, sqlBudget } from "./sql-budget.ts";
+import { versionMetrics } from "./version-metrics.ts";
 import { withoutListening } from "./without-ports.ts";
+import { publishZone } from "./zone-publisher.ts";
 
 export interface ServerOptions extends CertificateFiles {
   readonly node: NodeConfig;
@@ -83,6 +95,8 @@ export interface ServerOptions extends CertificateFiles {
   /** The public port offers TLS even without configured certificates, with one from the user's local CA. */
   readonly localTls?: boolean;
   readonly administrator?: FirstAdministrator | undefined;
+  /** The node's failure domain. Undefined: its placement record is not changed. */
+  readonly zone?: string | undefined;
   /** As in `ProtocolServerOptions`. */
   readonly domains?: readonly string[] | undefined;
   readonly trustedProxies?: readonly string[] | undefined;
@@ -160,6 +174,21 @@ export class Server {
     return this.node.failed;
   }
 
+  /** The first step of a graceful shutdown: `readyz` fails from now on, and all clients are still served. */
+  async beginShutdown(): Promise<void> {
+    this.#server?.announceShutdown();
+    await this.node.beginShutdown();
+  }
+
+  /**
+   * The second step, before `close`. Waits up to `graceMs` for this node's clients, and as long again for the row locks
+   * that the clients of other nodes hold here. Tablet leaders move last, because other nodes would soon move them back.
+   */
+  async drain(graceMs: number): Promise<void> {
+    await this.#server?.drain(graceMs);
+    await this.node.keyspace?.handOver(graceMs);
+  }
+
   async close(): Promise<void> {
     await this.#scope.close();
   }
@@ -169,18 +198,22 @@ export class Server {
 export async function openServer(options: ServerOptions): Promise<Server> {
   const guestAccess = guestAccessOf(options);
   const givenToken = options.adminTokenFile === undefined ? undefined : await readAdminToken(options.adminTokenFile);
+  const isNew = options.dir !== undefined && !existsSync(join(options.dir, TABLET_ENGINE_DIRECTORY));
+  if (isNew && options.administrator !== undefined && options.node.initialMembers !== undefined) {
+    firstPassword(options.administrator); // fails before a cluster forms that no user could log in to
+  }
   await using scope = new Scope();
   const metrics = new MetricsObserver({ processMetrics: options.processMetrics });
   const events = new RecentEvents(options.node.id);
-  const observer = fanOut(rateLimited(options.observer), metrics, events);
+  const log = new RecentLog();
+  const observer = fanOut(rateLimited(fanOut(options.observer, log)), metrics, events);
   const { cluster, id: nodeId, peerListen, limits } = options.node;
   const certificates = openCertificates({ cluster, nodeId }, { ...options, peerListen }, observer);
   const { ports: opened, engines } = await openStorage(options.dir, { observer, certificates }, scanThreadsOf(limits));
-  const isNew = options.dir !== undefined && !existsSync(join(options.dir, TABLET_ENGINE_DIRECTORY));
   if (isNew && options.expectsRows === true) prepareWriterThread();
   const network = options.listensForPeers === false ? withoutListening(opened.network) : opened.network;
   const ports = { ...opened, network: options.dev?.around(network) ?? network };
-  const node = scope.own(await AlthingNode.open(ports, engines, options.node));
+  const node = scope.own(await AlthingNode.open(ports, engines, options.node, { packageVersion: options.version }));
   certificates.onReload = (reason) => {
     const event = { category: "admin", action: "certificates.reload", user: undefined, address: undefined } as const;
     node.audit.record({ ...event, outcome: reason === undefined ? "success" : "failure", details: { reason } });
@@ -192,11 +225,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   scope.defer(recordClusterEvents(node, events));
   const data = dataServices(scope, node, ports, options);
   const sql = data?.sql;
-  if (options.administrator !== undefined && node.users !== undefined) {
-    const hasLeader = (): boolean => node.group.leader !== undefined;
-    const parts = { users: node.users, directory: node.coordination.directory, hasLeader };
-    scope.own(createFirstAdministrator(options.administrator, parts, { ...ports, tasks: node.tasks }));
-  }
+  applyConfiguration(scope, node, { ...ports, tasks: node.tasks }, options);
   if (options.listen === false) return new Server({ node, files, sql }, undefined, scope.move());
   const isRemoved = (): boolean => node.group.status().removedAsOf !== undefined;
   const adminToken =
@@ -205,6 +234,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     observer.observe({ type: "client-certificate-rejected", level: "warn", address, why });
     node.audit.logins.failed({ protocol: "tls", method: "certificate", name: undefined, address: address ?? "" }, why);
   };
+  const disk = options.dir === undefined ? undefined : new DirectoryUsage(options.dir);
   const tls = () => ({ insecure: options.insecure, ...certificates.report() });
   const server = scope.own(
     await openProtocolServer(
@@ -216,7 +246,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
         trustedProxies: options.trustedProxies,
         authenticator: node.authenticator({ guestAccess, adminToken }),
         coordination: node.coordination,
-        report: reportOf(options, node, { traffic, events, tls }),
+        report: reportOf(options, node, { traffic, events, tls, disk }),
         traffic,
         calls,
         servesSql: data !== undefined,
@@ -226,15 +256,16 @@ export async function openServer(options: ServerOptions): Promise<Server> {
         jobSlots: options.jobSlots,
         jobConfinement: options.jobConfinement,
         tasks: node.tasks,
+        debug: { config: options.node, log },
         join: { tokens: node.joinTokens, ca: () => certificates.ca },
         observer,
         lane: node.store.lane,
         ...(node.store.readers === undefined ? {} : { readers: node.store.readers }),
         metrics: () => metrics.collect(),
-        health: { livez: () => [], readyz: () => node.unreadiness() },
+        health: { livez: () => [], readyz: () => node.unreadiness(), dataChecks: () => node.readiness?.checks() ?? [] },
         hasLeader: () => node.group.leader !== undefined && !isRemoved(),
         mapStatus: explainedStatus(removedNodeStatus(isRemoved), () => problemsOf(node)),
-        version: { etcdServer: ETCD_VERSION, etcdCluster: "3.4.0", althing: options.version },
+        version: { etcdServer: ETCD_VERSION, etcdCluster: "3.4.0", althing: node.version },
       },
       async () => {
         const { acceptorProtocols, dataNodeProtocols } = await import("./protocols.ts");
@@ -244,18 +275,36 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   );
   metrics.addSource(() => etcdMetrics(etcdStats(node, events, server.bytes), calls));
   metrics.addSource(() => requestMetrics(traffic));
+  const sessions = data && (() => data.sql.sessionCounts());
+  const workload = workloadReader(scope, { node, ports, disk, sessions, connections: () => server.connections });
+  metrics.addSource(async () => workloadMetrics(await workload()));
   metrics.addSource(() => certificateMetrics(certificates.report()));
+  metrics.addSource(() => versionMetrics(node.version));
   metrics.addSource(() => taskMetrics(node.tasks.list()));
   metrics.addSource(() => accessMetrics(node.audit.counts, node.access.counts));
   if (data !== undefined) {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
+    metrics.addSource(() => replicationMetrics(data.replication.controller));
+    metrics.addSource(() => backupMetrics(data.backups.runner, data.backups.env.counts, Date.now()));
     metrics.addSource(() => runMetrics(keyspace.runCounts));
+    metrics.addSource(() => gcMetrics(keyspace.gcHorizon));
+    metrics.addSource(() => scrubMetrics(keyspace.scrub.known, keyspace.rebuiltReplicas));
     metrics.addSource(() => readMetrics(keyspace.readCounts));
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
   }
   return new Server({ node, files, sql }, server, scope.move());
+}
+
+/** Starts the tasks that copy options into the replicated state. An acceptor has none. */
+function applyConfiguration(scope: Scope, node: AlthingNode, ports: TaskPorts, options: ServerOptions): void {
+  const { users, group } = node;
+  if (users === undefined) return;
+  const { directory } = node.coordination;
+  const parts = { id: group.nodeId, users, directory, hasLeader: () => group.leader !== undefined };
+  if (options.administrator !== undefined) scope.own(createFirstAdministrator(options.administrator, parts, ports));
+  if (options.zone !== undefined) scope.own(publishZone(options.zone, parts, ports));
 }
 
 /** Fails with CONFIG_INVALID. */
@@ -272,6 +321,7 @@ function guestAccessOf({ listen, guestAccess, node }: ServerOptions): GuestAcces
 }
 
 interface MetricSources {
+  readonly sql: LazySqlServer;
   readonly keyspace: Keyspace;
   readonly sqlMemory: MemoryPool;
   readonly sqlCounts: StatementCounts;
@@ -285,7 +335,8 @@ function dataServices(
   ports: Ports,
   options: ServerOptions,
 ): (DataServices & MetricSources) | undefined {
-  const { keyspace, users, files, jobRuns, store } = node;
+  const { keyspace, users, files, jobRuns, replication, store } = node;
+  if (replication === undefined) return undefined;
   if (keyspace === undefined || users === undefined || files === undefined || jobRuns === undefined) return undefined;
   const { observer } = ports;
   const parser = scope.own(new ChildStatementParser());
@@ -293,17 +344,15 @@ function dataServices(
   const sqlCounts = { synchronous: 0, suspended: 0, fromTemplate: 0 };
   const catalogLeaseCounts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
   const nodes = () => node.group.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));
+  const self = node.group.nodeId;
+  const askPeers = activityCalls({ self, calls: keyspace.calls, nodes, answer: (it) => sql.answer(it) });
   const sql: LazySqlServer = scope.own(
     new LazySqlServer({
       beforeLoad: options.beforeSql,
       cancelRemote: (processId, key) => cancels.send(processId, key),
-      askPeers: activityCalls({
-        self: node.group.nodeId,
-        calls: keyspace.calls,
-        nodes,
-        answer: (it) => sql.answer(it),
-      }),
+      askPeers,
       transactions: keyspace.service,
+      features: node.version,
       clock: ports.clock,
       random: ports.random,
       disk: ports.disk,
@@ -326,6 +375,7 @@ function dataServices(
       ...budget,
       analyzeMs: options.node.timings.sqlAnalyzeMs,
       scanThreads: scanThreadsOf(options.node.limits),
+      slowStatementMs: () => node.coordination.settings.get("sql.log_min_duration_statement"),
       counts: sqlCounts,
       catalogLeaseCounts,
       pause: () => node.store.lane.pause("a query of SQL"),
@@ -340,11 +390,28 @@ function dataServices(
   return {
     keyspace,
     auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),
+    settings: node.coordination.settings,
+    replication,
+    scrub: keyspace.scrub,
     objects: files.objects,
     blobs: files,
+    backups: scope.own(
+      new NodeBackups({
+        node,
+        keyspace,
+        files,
+        ports,
+        destinations: { sql: () => sql.restorer(), buckets: files.objects },
+      }),
+    ),
     runs: jobRuns,
+    clusterVersion: node.version,
     store,
     sql,
+    askSqlNodes: async (request, signal) => [
+      { node: self, reports: await sql.answer(request) },
+      ...(await askPeers(request, signal)),
+    ],
     sqlMemory: budget.pool,
     sqlCounts,
     catalogLeaseCounts,
@@ -410,13 +477,14 @@ function problemsOf({ group, store }: AlthingNode): KnownProblems {
 
 function reportOf(
   { node: { id, name, cluster }, version, invocation = "althing", dev, jobConfinement }: ServerOptions,
-  { coordination, store, keyspace, files }: AlthingNode,
-  parts: Pick<NodeReportOptions, "traffic" | "events" | "tls">,
+  { coordination, store, keyspace, files, version: clusterVersion }: AlthingNode,
+  parts: Pick<NodeReportOptions, "traffic" | "events" | "tls" | "disk">,
 ): NodeReportOptions {
   return {
     ...{ id, name, cluster, version, invocation, dev, jobConfinement, ...parts },
     status: () => coordination.maintenance.status(),
     members: async () => (await coordination.cluster.list({ linearizable: false })).members,
+    clusterVersion,
     keys: () => store.keyCount,
     // Not the size of the storage engine, which lags until the next checkpoint.
     rowBytes: () => [...(keyspace?.replicas ?? [])].reduce((sum, replica) => sum + replica.store.sizeBytes, 0),
@@ -454,5 +522,8 @@ function sample(metrics: MetricsObserver, node: AlthingNode): void {
   metrics.set("groupAppliedIndex", group.applied, labels);
   metrics.set("groupPendingCommands", group.pendingCommands, labels);
   metrics.set("groupSessions", group.sessions, labels);
+  const isReady = node.unreadiness().length === 0 && node.readiness?.checks().every(({ isOk }) => isOk) === true;
+  metrics.set("peersRelayed", node.relayedPeers.length);
+  metrics.set("ready", isReady ? 1 : 0);
   metrics.set("walHasSpace", group.diskFull ? 0 : 1);
 }

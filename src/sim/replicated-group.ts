@@ -125,6 +125,7 @@ function configOf(id: number, nodes: number, options: NodeOptions): NodeConfig {
   const address = (node: number): string => `n${node}:1`;
   return {
     ...nodeDefaults,
+    usesRelays: false,
     id,
     name: `n${id}`,
     peerListen: address(id),

@@ -165,3 +165,24 @@ describe("DeadlockDetector", () => {
     expect([...waits.aborted]).toEqual([b]);
   });
 });
+
+it("shows a wait as long as its request is pending, even if the tablet's next report is late", () => {
+  const [transaction, holder] = [1, 2].map((counter) =>
+    transactionId({ start: timestamp(1), process: 1, counter }),
+  ) as [TransactionId, TransactionId];
+  const detector = new DeadlockDetector();
+  let isPending = true;
+  detector.step({
+    type: "begun",
+    transaction,
+    locks: { ...confirming, requestedLock: () => (isPending ? "update" : undefined) },
+  });
+  detector.step({
+    type: "message",
+    message: { type: "blocked", transaction, key: utf8("k"), holders: [holder] },
+    nowMs: 0,
+  });
+  expect(detector.counts(2_000)).toMatchObject({ waiting: 1, longestMs: 2_050, waits: 1 });
+  isPending = false;
+  expect(detector.counts(2_000)).toMatchObject({ waiting: 0, longestMs: 0, waits: 1 });
+});

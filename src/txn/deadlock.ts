@@ -32,7 +32,6 @@
 import { keyName } from "./key-name.ts";
 import type { LockStrength, TransactionId } from "./tablet-protocol.ts";
 import { compareAges, processOf } from "./transaction-id.ts";
-import type { LockStatus } from "./transaction-service.ts";
 
 /** deadlock/confirmed-edge: a transaction's locks as its own gateway knows them. */
 export interface OwnLocks {
@@ -118,6 +117,16 @@ interface Edge {
   readonly count: number;
 }
 
+/** The waits of one gateway's transactions, for metrics. A wait is known from its first report on (`BLOCKED_MS`). */
+export interface WaitCounts {
+  readonly waiting: number;
+  readonly longestMs: number;
+  /** Since the start. */
+  readonly waits: number;
+  readonly waitedMs: number;
+  readonly deadlocks: number;
+}
+
 const NOTHING: readonly DeadlockEffect[] = [];
 
 export class DeadlockDetector {
@@ -126,6 +135,7 @@ export class DeadlockDetector {
   readonly #waits = new Map<TransactionId, { readonly locks: OwnLocks; readonly edges: Map<string, Edge> }>();
   readonly #seen = new Set<string>();
   #rounds = 0;
+  readonly #totals = { waits: 0, waitedMs: 0, deadlocks: 0 };
 
   constructor(options: DeadlockOptions = defaultDeadlockOptions) {
     this.#options = options;
@@ -155,7 +165,9 @@ export class DeadlockDetector {
         return this.#probed(message, nowMs);
       case "victim": {
         const { transaction, cycle } = message;
-        return this.#waitsNow(transaction, nowMs).length === 0 ? NOTHING : [{ type: "abort", transaction, cycle }];
+        if (this.#waitsNow(transaction, nowMs).length === 0) return NOTHING;
+        this.#totals.deadlocks++;
+        return [{ type: "abort", transaction, cycle }];
       }
     }
   }
@@ -173,6 +185,8 @@ export class DeadlockDetector {
     const count = (before?.count ?? 0) + 1;
     const firstSeenMs = before?.firstSeenMs ?? nowMs;
     waits.edges.set(name, { key, strength, holders, isQueued, firstSeenMs, lastSeenMs: nowMs, count });
+    if (before === undefined) this.#totals.waits++;
+    this.#totals.waitedMs += before === undefined ? BLOCKED_MS : nowMs - before.lastSeenMs;
     const round = ++this.#rounds;
     // Each report also checks one holder, whatever its age: it may have ended.
     const checked = holders[count % holders.length];
@@ -233,8 +247,20 @@ export class DeadlockDetector {
     return [{ type: "message", process: processOf(youngest), message }];
   }
 
-  waitsOf(transaction: TransactionId, nowMs: number): LockStatus["waits"] {
-    return this.#waitsNow(transaction, nowMs);
+  counts(nowMs: number): WaitCounts {
+    let [waiting, longestMs] = [0, 0];
+    for (const transaction of this.#waits.keys()) {
+      const edges = this.waitsOf(transaction);
+      if (edges.length > 0) waiting++;
+      for (const { firstSeenMs } of edges) longestMs = Math.max(longestMs, nowMs - firstSeenMs + BLOCKED_MS);
+    }
+    return { ...this.#totals, waiting, longestMs };
+  }
+
+  /** For display. A wait is shown as long as its request is pending, even if an overloaded tablet reports it late. */
+  waitsOf(transaction: TransactionId): readonly Edge[] {
+    const waits = this.#waits.get(transaction);
+    return [...(waits?.edges.values() ?? [])].filter(({ key }) => waits?.locks.requestedLock(key) !== undefined);
   }
 
   #waitsNow(transaction: TransactionId, nowMs: number): readonly Edge[] {

@@ -4,7 +4,7 @@ import { assert } from "../base/assert.ts";
 import { utf8 } from "../base/bytes.ts";
 import { groupId } from "../base/ids.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
-import { GcSafePoint, type SettledKeys } from "./gc-safe-point.ts";
+import { GcSafePoint, SAMPLES_MAX, type SettledKeys } from "./gc-safe-point.ts";
 import { TabletRig, writeOf } from "./testing/tablet-rig.ts";
 
 const keys = (from: string, to: string | undefined, settled: number): SettledKeys => ({
@@ -56,6 +56,19 @@ test("safe-point/held-snapshot: the horizon does not pass a snapshot that is hel
     return safePoint.next(timestamp(10 * (i + 1)), i, given)?.horizon;
   });
   expect(horizons).toEqual([10, 20, 25, 40]);
+});
+
+test("a long history keeps a bounded number of samples, and the horizon follows closely", () => {
+  const historyMs = 1_000;
+  let safePoint = new GcSafePoint(historyMs);
+  for (let nowMs = 1; nowMs < 3 * historyMs; nowMs++) {
+    const horizon = safePoint.next(timestamp(nowMs), nowMs)?.horizon;
+    if (nowMs % 100 !== 0) continue;
+    expect(safePoint.state.samples.length).toBeLessThanOrEqual(SAMPLES_MAX);
+    if (nowMs > historyMs)
+      expect(nowMs - (horizon ?? 0)).toSatisfy((age) => age >= historyMs && age < 1.02 * historyMs);
+    safePoint = new GcSafePoint(historyMs, safePoint.state);
+  }
 });
 
 describe("safe-point/settled: a tablet's answer for its keys stays true", () => {

@@ -49,23 +49,49 @@ export interface GcThresholds {
 /** A round with these removes nothing, and only collects the responses. */
 export const NO_THRESHOLDS: GcThresholds = { horizon: TIMESTAMP_ZERO, forget: TIMESTAMP_ZERO };
 
+/** safe-point/history-by-clock: a timestamp from the oracle, and when it was received. */
+interface Sample {
+  readonly atMs: number;
+  readonly now: Timestamp;
+}
+
+/** What one controller hands to the next. */
+export interface GcState extends GcThresholds {
+  /** safe-point/open-runs */
+  readonly belowRuns: Timestamp;
+  /** Oldest first, beginning with the last one that the horizon has reached. */
+  readonly samples: readonly Sample[];
+}
+
+export const NEW_GC_STATE: GcState = { ...NO_THRESHOLDS, belowRuns: TIMESTAMP_MAX, samples: [] };
+
+/** With a long history or an old hold, samples are thinned out. That only retains versions for longer. */
+export const SAMPLES_MAX = 256;
+
 export class GcSafePoint {
   readonly #historyMs: number;
-  #forget: Timestamp = TIMESTAMP_ZERO;
-  /** safe-point/open-runs */
-  #belowRuns: Timestamp = TIMESTAMP_MAX;
-  /** safe-point/history-by-clock: timestamps received from the oracle, oldest first. */
-  #samples: { readonly atMs: number; readonly now: Timestamp }[] = [];
+  readonly #samples: Sample[];
+  #horizon: Timestamp;
+  #forget: Timestamp;
+  #belowRuns: Timestamp;
 
-  /** `forget` starts at zero, so a new controller needs no state from its predecessor. */
-  constructor(historyMs: number) {
+  /** It is safe to begin with any earlier state, or with none. */
+  constructor(historyMs: number, state: GcState = NEW_GC_STATE) {
     this.#historyMs = historyMs;
+    this.#samples = [...state.samples];
+    this.#horizon = state.horizon;
+    this.#forget = state.forget;
+    this.#belowRuns = state.belowRuns;
+  }
+
+  get state(): GcState {
+    return { horizon: this.#horizon, forget: this.#forget, belowRuns: this.#belowRuns, samples: [...this.#samples] };
   }
 
   /**
    * Returns the thresholds to send to every tablet in this round, or undefined if no oracle timestamp is `historyMs`
-   * old yet. `now`: a new oracle timestamp. `nowMs`: the monotonic clock. `held`: the oldest snapshot still in use
-   * (safe-point/held-snapshot).
+   * old yet. `now`: a new oracle timestamp. `nowMs`: a clock that never runs fast. `held`: the oldest snapshot still
+   * in use (safe-point/held-snapshot).
    * `historyMs` may be shortened for a round, to free space on a full disk.
    */
   next(
@@ -74,12 +100,16 @@ export class GcSafePoint {
     held: Timestamp = TIMESTAMP_MAX,
     historyMs: number = this.#historyMs,
   ): GcThresholds | undefined {
-    this.#samples.push({ atMs: nowMs, now });
-    const newest = this.#samples.findLastIndex(({ atMs }) => atMs <= nowMs - historyMs);
-    if (newest > 0) this.#samples.splice(0, newest);
-    const sample = newest < 0 ? undefined : this.#samples[0];
+    const samples = this.#samples;
+    samples.push({ atMs: nowMs, now });
+    if (samples.length > SAMPLES_MAX) samples.splice(mostRedundant(samples), 1);
+    const sample = samples.findLast(({ atMs }) => atMs <= nowMs - historyMs);
     if (sample === undefined) return undefined;
-    return { horizon: timestamp(Math.min(sample.now, held, this.#belowRuns)), forget: this.#forget };
+    const horizon = timestamp(Math.min(sample.now, held, this.#belowRuns));
+    if (horizon > this.#horizon) this.#horizon = horizon;
+    const reached = samples.findLastIndex((each) => each.now <= horizon);
+    if (reached > 0) samples.splice(0, reached);
+    return { horizon, forget: this.#forget };
   }
 
   /** Handles the tablets' responses, in any order. Some may be missing. */
@@ -91,6 +121,12 @@ export class GcSafePoint {
       if (oldestRun !== undefined && oldestRun <= this.#belowRuns) this.#belowRuns = timestamp(oldestRun - 1);
     if (settled !== undefined && settled > this.#forget) this.#forget = settled;
   }
+}
+
+/** The index of the sample whose removal leaves the smallest gap. Never the first or the last. */
+function mostRedundant(samples: readonly Sample[]): number {
+  const gaps = samples.slice(2).map(({ atMs }, i) => atMs - (samples[i]?.atMs ?? 0));
+  return 1 + gaps.indexOf(Math.min(...gaps));
 }
 
 /** safe-point/covers-all-keys: returns undefined if the responses do not cover every key. */

@@ -9,6 +9,7 @@
  *   --faults LIST names separated by commas; default: all that are possible on this machine
  *   --system NAME althing (default) or etcd, to check the test itself with another system
  *   --jobs        instead of clients, MapReduce jobs run meanwhile: those of `examples/`, whose output must be that of a sequential run
+ *   --soak        clients of all systems run for --minutes under faults. From 60 minutes on, memory and disk must be flat
  *
  * On Paxos: `ALTHING_CONSENSUS=paxos npm run torture`. The nodes read this variable.
  */
@@ -17,6 +18,7 @@ import { tortureSpec } from "./lib/althing-spec.ts";
 import { etcdSpec } from "./lib/etcd-spec.ts";
 import { type JobFault, jobFaults, possibleJobFaults } from "./lib/job-faults.ts";
 import { tortureJobs } from "./lib/job-torture.ts";
+import { soak } from "./lib/soak.ts";
 import { allFaults, type Fault, missingFor, ownFaults } from "./lib/torture-faults.ts";
 import { roundLine, summary } from "./lib/torture-report.ts";
 import { torture } from "./lib/torture-run.ts";
@@ -28,6 +30,7 @@ const { values } = parseArgs({
     seed: { type: "string" },
     faults: { type: "string" },
     jobs: { type: "boolean", default: false },
+    soak: { type: "boolean", default: false },
     system: { type: "string", default: "althing" },
   },
 });
@@ -44,8 +47,16 @@ if (import.meta.main) {
 async function main(): Promise<void> {
   const seed = values.seed === undefined ? Math.floor(Math.random() * 2 ** 32) : whole("seed", values.seed);
   const { rounds, endMs } = bounds();
+  const say = (line: string): void => void process.stderr.write(`${line}\n`);
+  if (values.soak) {
+    const others = [values.rounds, values.faults, values.jobs || undefined, values.system !== "althing" || undefined];
+    if (values.minutes === undefined || others.some((value) => value !== undefined))
+      throw new Error("Cannot run --soak: it needs --minutes, and takes no other option than --seed");
+    say(`seed ${seed}`);
+    process.stdout.write(await soak({ seed, durationMs: Number(values.minutes) * 60_000, say }));
+    return;
+  }
   if (values.jobs) {
-    const say = (line: string): void => void process.stderr.write(`${line}\n`);
     const faults = values.faults === undefined ? possibleJobFaults() : values.faults.split(",").map(jobFaultOf);
     say(`seed ${seed}, ${faults.join(", ")}`);
     const done = await tortureJobs({ seed, rounds, endMs, faults, say });

@@ -2,6 +2,8 @@
 
 import { accessMutants } from "./access.ts";
 import { auditMutants } from "./audit.ts";
+import { availabilityMutants } from "./availability.ts";
+import { backupMutants } from "./backups.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
 import { confinementMutants } from "./confinement.ts";
 import { fileApiMutants } from "./file-api.ts";
@@ -17,6 +19,7 @@ import { livenessMutants } from "./liveness.ts";
 import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { loopMutants } from "./loops.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
+import { monitoringMutants } from "./monitoring.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node.ts";
 import { objectMutants } from "./objects.ts";
@@ -29,10 +32,12 @@ import { raftMembers } from "./raft-members.ts";
 import { raftReads } from "./raft-reads.ts";
 import { readMutants } from "./reads.ts";
 import { removalMutants } from "./removal.ts";
+import { replicationMutants } from "./replication.ts";
 import { s3Mutants } from "./s3.ts";
 import { sagaMutants } from "./saga.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
+import { scaleMutants } from "./scale.ts";
 import { sqlMutants } from "./sql.ts";
 import { sqlObjectMutants } from "./sql-objects.ts";
 import { threadMutants } from "./threads.ts";
@@ -60,6 +65,7 @@ export const mutants: readonly Mutant[] = [
   ...keyspaceMutants,
   ...livenessMutants,
   ...nodeMutants,
+  ...scaleMutants,
   ...sagaMutants,
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,
@@ -68,11 +74,15 @@ export const mutants: readonly Mutant[] = [
   ...objectMutants,
   ...fileSpaceMutants,
   ...fileSnapshotMutants,
+  ...backupMutants,
   ...accessMutants,
   ...tlsMutants,
   ...removalMutants,
+  ...replicationMutants,
   ...mapreduceMutants,
   ...auditMutants,
+  ...availabilityMutants,
+  ...monitoringMutants,
   ...confinementMutants,
   ...filesMutants,
   ...fileApiMutants,

@@ -16,7 +16,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
       {
         file: "src/fs/upkeep/holds.ts",
         find: 'new SessionRows(db, ["fs", "h"],',
-        replace: 'new SessionRows(db, ["fs", "h", ports.random.bytes(4)],',
+        replace: 'new SessionRows(db, ["fs", "h", Math.random()],',
       },
     ],
     why: "a node deletes files while a backup that runs through another node still needs them",

@@ -150,7 +150,13 @@ export const sqlMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "handed-range/revalidated",
     test: "src/keyspace/tablet-store.test.ts",
-    edits: [{ file: "src/keyspace/tablet-store.ts", find: "request.at >= this.#horizon &&", replace: "" }],
+    edits: [
+      {
+        file: "src/keyspace/tablet-store.ts",
+        find: "(request.history?.after ?? request.at) >= this.#horizon &&",
+        replace: "",
+      },
+    ],
     why: "a reader thread misses versions that were garbage collected meanwhile",
   },
   {

@@ -50,6 +50,21 @@ export const unitMutants: readonly Mutant[] = [
     ],
     why: "after a change of members, a quorum may not know the newest chosen value",
   },
+  // The scrub
+  {
+    name: "scrub-trusts-any-digest",
+    engine: "unit",
+    invariant: "scrub/majority-decides",
+    edits: [
+      {
+        file: "src/node/scrub/scrub-verdict.ts",
+        find: "2 * votesFor(digest) > voters.length",
+        replace: "votesFor(digest) > 0",
+      },
+    ],
+    test: "src/node/scrub/scrub-verdict.test.ts",
+    why: "the only intact replica of a tablet may be replaced by a damaged one",
+  },
   // Groups
   {
     name: "lease-checked-before-the-pause",

@@ -10,13 +10,18 @@ import {
   witnesses,
 } from "../../scripts/lib/invariants-page.ts";
 import { createProgram } from "../../src/cli/program.ts";
+import { clusterSettings } from "../../src/config/cluster-settings.ts";
 import { defaultLimits, defaultTimings } from "../../src/config/limits.ts";
+import type { Setting } from "../../src/config/setting-types.ts";
 import { counters, gauges, histograms } from "../../src/host/observers/metrics.ts";
 import { Traffic } from "../../src/protocols/request-metrics.ts";
+import { backupMetrics } from "../../src/server/backup-metrics.ts";
 import { certificateMetrics } from "../../src/server/certificates.ts";
+import { workloadMetrics } from "../../src/server/monitoring/workload-metrics.ts";
 import {
   accessMetrics,
   catalogLeaseMetrics,
+  gcMetrics,
   readMetrics,
   requestMetrics,
   runMetrics,
@@ -24,6 +29,9 @@ import {
   taskMetrics,
   transactionMetrics,
 } from "../../src/server/node-metrics.ts";
+import { replicationMetrics } from "../../src/server/replication-metrics.ts";
+import { scrubMetrics } from "../../src/server/scrub-metrics.ts";
+import { versionMetrics } from "../../src/server/version-metrics.ts";
 import { MemoryPool } from "../../src/sql/budget/memory-pool.ts";
 import {
   misnumberedDecisions,
@@ -57,6 +65,14 @@ describe("undocumentedDefaults()", () => {
   });
 });
 
+it("the page of cluster settings has each setting with its default", () => {
+  const rows = [...pageAt("reference/settings.md").matchAll(/^\| `(.+?)` \| `(.*?)` \|/gm)];
+  const settings = Object.entries<Setting<unknown>>(clusterSettings);
+  expect(Object.fromEntries(rows.map(([, name, text]) => [name, text]))).toEqual(
+    Object.fromEntries(settings.map(([name, setting]) => [name, setting.format(setting.default)])),
+  );
+});
+
 describe("undocumentedMetrics()", () => {
   const catalogue = new Map<string, string>();
   for (const { name } of Object.values(counters)) catalogue.set(name, "counter");
@@ -66,6 +82,8 @@ describe("undocumentedMetrics()", () => {
   for (const { name, type } of [
     ...requestMetrics(new Traffic()),
     ...counted,
+    ...versionMetrics({ build: { version: "", commit: "", clusterVersions: { min: 1, max: 1 } }, known: 1 }),
+    ...gcMetrics(undefined),
     ...runMetrics({ transactions: 0, flushedBytes: 0, runs: 0 }),
     ...readMetrics({
       fresh: { served: 0, declined: 0 },
@@ -73,6 +91,10 @@ describe("undocumentedMetrics()", () => {
       proofs: { lease: 0, call: 0, round: 0 },
     }),
     ...taskMetrics([]),
+    ...replicationMetrics({ report: undefined, moves: { repair: 0, zone: 0, disk: 0, load: 0, bytes: 0, leaders: 0 } }),
+    ...backupMetrics({ state: undefined, ended: new Map() }, { writtenBytes: 0 }, 0),
+    ...workloadMetrics({}),
+    ...scrubMetrics({ running: null, last: null }, {}),
     ...certificateMetrics({ certificates: [], reloadError: undefined }),
     ...accessMetrics(
       { events: new Map(), logins: new Map(), denials: new Map(), dropped: 0 },

@@ -187,7 +187,10 @@ describe.skipIf(isAsked).each(upperLayerEngines)("an empty node in the middle of
         operations: async (client) => {
           await client.sleep(1_600); // the other one is down
           const node = ((drained + 1) % 3) + 1;
-          await client.call(node, async ({ keyspace }) => await keyspace.admin.drain(nodeId(drained), true));
+          await client.call(
+            node,
+            async ({ keyspace }) => await keyspace.admin.drain(nodeId(drained), true, { force: true }),
+          );
         },
         network: calm,
         faults: [{ type: "wipe", atMs: 1_500, node: wiped, downMs: 3_500 }],
@@ -528,6 +531,7 @@ describe.skipIf(isAsked).each(upperLayerEngines)(
           }
         },
         network: calm,
+        usesRelays: false,
         faults: [
           {
             type: "partition",

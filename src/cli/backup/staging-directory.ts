@@ -10,8 +10,8 @@
 
 import { readdir, rename, rm } from "node:fs/promises";
 import path from "node:path";
-import { syncDirectory } from "../../backup/snapshot-download.ts";
 import { DEV_PROFILE_FILE } from "../../client/client-profile.ts";
+import { syncDirectory } from "../../host/sync-directory.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import type { DiskLock } from "../../ports/disk.ts";
 import { DEV_LOCK_FILE, lockDirectory } from "../dev/directory-lock.ts";

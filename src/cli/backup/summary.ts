@@ -1,16 +1,16 @@
 /** A backup's summary, as text and as JSON. */
 
-import type { BackupSummary } from "../../backup/backup-file.ts";
+import type { ContentSummary } from "../../backup/restore/chain-content.ts";
 import { plural, showBytes } from "../parse.ts";
 
-export function summaryText({ revision, keys, changes, leases, bytes, keyspace, blobs }: BackupSummary): string {
+export function summaryText({ revision, keys, changes, leases, bytes, keyspace, blobs }: ContentSummary): string {
   const contents = blobs === undefined || blobs.blobs === 0 ? "" : `, with ${showBytes(blobs.bytes)} of files`;
   const etcd = `${plural(keys, "key")}, ${plural(changes, "change")}, ${plural(leases, "lease")}`;
   if (keyspace === undefined || keyspace.keys === 0) return `revision ${revision} (${etcd}, ${showBytes(bytes)})`;
   return `revision ${revision} (${etcd}) and ${plural(keyspace.keys, "key")} of the keyspace${contents} (${showBytes(bytes)} in total)`;
 }
 
-export function summaryJson(summary: BackupSummary): Readonly<Record<string, unknown>> {
+export function summaryJson(summary: ContentSummary): Readonly<Record<string, unknown>> {
   const { revision, compactRevision, keys, changes, leases, bytes, digest, keyspace, blobs } = summary;
   return {
     revision,

@@ -204,7 +204,8 @@ describe("strings and numbers of flags", () => {
     expect([duration("500ms"), duration("5"), duration("1.5s"), duration("2m"), duration("1h")]).toEqual([
       500, 5_000, 1_500, 120_000, 3_600_000,
     ]);
-    for (const text of ["", "x", "-1s", "0", "5 s", "1d"]) expect(() => duration(text)).toThrow("duration");
+    expect(duration("1d")).toBe(86_400_000);
+    for (const text of ["", "x", "-1s", "0", "5 s", "1w"]) expect(() => duration(text)).toThrow("duration");
   });
 
   test("wholeNumber() keeps its bounds", () => {

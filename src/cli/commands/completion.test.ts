@@ -16,7 +16,7 @@ echo "\${COMPREPLY[*]}"`;
 
 describe("completion in bash", () => {
   test.each([
-    ["d", ["dev", "demo", "doctor", "db"]],
+    ["d", ["dev", "demo", "doctor", "debug", "db"]],
     ["kv lease ", ["grant", "revoke", "keep-alive", "ttl", "list"]],
     ["--json help fs tr", ["trash"]],
     ["job run a.ts --e", ["--endpoints", "--executors"]],

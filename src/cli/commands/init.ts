@@ -28,6 +28,7 @@ interface InitOptions extends GlobalOptions {
   readonly cluster?: string;
   readonly user: string;
   readonly passwordFile?: string;
+  readonly zones?: readonly string[];
   readonly altNames?: readonly string[];
   readonly days?: number;
 }
@@ -43,7 +44,7 @@ export async function init(context: CommandContext, hosts: readonly string[], op
   }
   const { cluster = nodeDefaults.cluster, user } = options;
   const addresses = hosts.map(addressOf);
-  const configs = configsOf(cluster, addresses);
+  const configs = configsOf(cluster, addresses, options.zones);
   const administrator = await administratorOf(context, options);
   await makeDirectory(directory.path, { mode: 0o700 });
   try {
@@ -73,7 +74,15 @@ function addressOf(text: string): Address {
   });
 }
 
-function configsOf(cluster: string, addresses: readonly Address[]): readonly NodeConfigFile[] {
+function configsOf(
+  cluster: string,
+  addresses: readonly Address[],
+  zones?: readonly string[],
+): readonly NodeConfigFile[] {
+  if (zones !== undefined && zones.length !== addresses.length) {
+    const counts = `${zones.length} zones for ${addresses.length} nodes`;
+    throw new CliFailure("usage", `Cannot use --zones: it has ${counts}`, { next: "name one zone for each address" });
+  }
   const initialCluster = addresses.map(({ host, port }, i) => ({
     id: i + 1,
     peer: formatAddress({ host, port: port + 1 }),
@@ -84,7 +93,16 @@ function configsOf(cluster: string, addresses: readonly Address[]): readonly Nod
       const next = "leave a gap: each node also uses the port after its own";
       throw new CliFailure("usage", `Cannot use ${listen}: it is the peer port of another node`, { next });
     }
-    const config = { cluster, id: i + 1, listen, dir: "data", certsDir: CERTS_DIRECTORY, initialCluster };
+    const zone = zones?.[i];
+    const config = {
+      cluster,
+      id: i + 1,
+      ...(zone === undefined ? {} : { zone }),
+      listen,
+      dir: "data",
+      certsDir: CERTS_DIRECTORY,
+      initialCluster,
+    };
     completeSettings([parseNodeConfig(config, "the arguments")]); // fails as the node would
     return config;
   });

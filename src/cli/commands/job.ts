@@ -2,11 +2,11 @@
 
 import type { JobRunEvent } from "../../jobs/job-options.ts";
 import { runJobFile } from "../../jobs/run-job.ts";
-import type { S3Access } from "../../jobs/s3-storage.ts";
 import type { StreamingCommands } from "../../jobs/shipped-commands.ts";
 import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
+import { s3AccessOf } from "../s3-access.ts";
 
 interface JobRunOptions extends Omit<ClientOptions, "timeout"> {
   readonly input?: readonly string[];
@@ -97,19 +97,6 @@ export async function exportTo({ output }: CommandContext, file: string, options
   output.record({ file: options.output });
   output.note(`Try it: node ${options.output} map < INPUT | LC_ALL=C sort | node ${options.output} reduce`);
   output.line(options.output);
-}
-
-/** Reads the environment variables of the AWS tools. */
-function s3AccessOf(env: CommandContext["env"]): S3Access {
-  const first = (...names: readonly string[]): string | undefined =>
-    names.map((name) => env[name]).find((value) => value !== undefined && value !== "");
-  const [id, secret] = [first("AWS_ACCESS_KEY_ID"), first("AWS_SECRET_ACCESS_KEY")];
-  return {
-    endpoint: first("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"),
-    region: first("AWS_REGION", "AWS_DEFAULT_REGION"),
-    accessKey: id === undefined || secret === undefined ? undefined : { id, secret },
-    sessionToken: first("AWS_SESSION_TOKEN"),
-  };
 }
 
 function programOf(file: string | undefined, options: JobRunOptions): string | StreamingCommands {

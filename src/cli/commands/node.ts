@@ -5,6 +5,7 @@
 
 import { rm } from "node:fs/promises";
 import path from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { notifySystemd, startWatchdog } from "../../host/sd-notify.ts";
 import { localAuthorityDirectories } from "../../host/tls/local-authority.ts";
 import { KEY_FILE } from "../../host/tls/node-certificates.ts";
@@ -44,6 +45,7 @@ interface NodeFlags extends GlobalOptions {
   readonly consensus?: string;
   readonly quorums?: string;
   readonly acceptor?: boolean;
+  readonly zone?: string;
   readonly logLevel?: string;
   readonly certsDir?: string;
   readonly publicCertFile?: string;
@@ -55,8 +57,11 @@ interface NodeFlags extends GlobalOptions {
   readonly trustedProxies?: readonly string[];
   readonly guestAccess?: string;
   readonly adminTokenFile?: string;
+  readonly adminPasswordFile?: string;
   readonly jobSlots?: number;
   readonly jobConfinement?: string;
+  readonly shutdownDelayMs?: number;
+  readonly shutdownGraceMs?: number;
   readonly exitWithParent?: boolean;
 }
 
@@ -79,6 +84,9 @@ export async function node(context: CommandContext, flags: NodeFlags): Promise<E
   }
 }
 
+/** The defaults of a node that `althing dev` runs: a user is waiting for it to stop. */
+const SUPERVISED: NodeConfigFile = { shutdownDelayMs: 0, shutdownGraceMs: 1_000 };
+
 /** Precedence: flags, then environment, then file, then defaults. */
 export async function settingsOf(
   flags: NodeFlags,
@@ -86,7 +94,7 @@ export async function settingsOf(
   warn: (text: string) => void,
 ): Promise<NodeSettings> {
   const { config: fileFlag, json: _json, quiet: _quiet, initialCluster, ...others } = flags;
-  const { exitWithParent: _parent, localTls: _tls, ...plain } = others;
+  const { exitWithParent, localTls: _tls, ...plain } = others;
   const fromFlags = parseNodeConfig(
     {
       ...plain,
@@ -104,6 +112,7 @@ export async function settingsOf(
     fromFlags,
     fromEnvironment.config,
     ...(file === undefined ? [] : [await readConfigFile(file)]),
+    ...(exitWithParent === true ? [SUPERVISED] : []),
   ];
   return completeSettings(layers);
 }
@@ -128,6 +137,8 @@ async function serve(
     });
     const { server, log } = running;
     const jobs = await openJobs(settings, running);
+    let closingJobs: Promise<void> | undefined;
+    const closeJobs = async (): Promise<void> => await (closingJobs ??= jobs?.close());
     try {
       const { address, peerAddress } = server;
       emit({ event: "ready", id: settings.node.id, pid: process.pid, address, peerAddress });
@@ -149,10 +160,19 @@ async function serve(
       }
       emit({ event: "draining" });
       if (isTerminal) context.output.note("Shutting down; signal again to stop immediately");
-      else log.observe({ type: "draining", level: "info" });
+      else
+        log.observe({
+          type: "draining",
+          level: "info",
+          delayMs: settings.shutdownDelayMs,
+          graceMs: settings.shutdownGraceMs,
+        });
       await notifySystemd("STOPPING=1");
+      await Promise.all([server.beginShutdown(), sleep(settings.shutdownDelayMs)]);
+      await closeJobs(); // its worker is a client too
+      await server.drain(settings.shutdownGraceMs);
     } finally {
-      await jobs?.close();
+      await closeJobs();
       await server.close();
     }
     return "success";
@@ -164,7 +184,7 @@ async function serve(
 
 /** A node without job slots runs no user code. An acceptor has no data, and runs no jobs either. */
 async function openJobs(
-  { node: { id, limits }, dir, jobSlots: slots, adminTokenFile, certificates }: NodeSettings,
+  { node: { id, limits }, dir, jobSlots: slots, adminTokenFile, administrator, certificates }: NodeSettings,
   { server, log: observer, confinement }: RunningServer,
 ): Promise<JobHost | undefined> {
   const { keyspace, access } = server.node;
@@ -179,7 +199,9 @@ async function openJobs(
   const { certsDir, publicKeyFile } = certificates;
   // The key separately, because it may be a link to another directory.
   const keys = certsDir === undefined ? localAuthorityDirectories() : [certsDir, path.join(certsDir, KEY_FILE)];
-  const hidden = [dir, ...keys, publicKeyFile, adminTokenFile].filter((one) => one !== undefined);
+  const hidden = [dir, ...keys, publicKeyFile, adminTokenFile, administrator?.passwordFile].filter(
+    (one) => one !== undefined,
+  );
   const reserveBytes = JOB_RESERVES * limits.diskReserveBytes;
   return new JobHost({
     ...{ node: id, slots, hidden, ...directories, reserveBytes },

@@ -1,13 +1,15 @@
 /**
- * `althing restore FILE`: creates the data directories of a new cluster from a file written by `althing backup` or
+ * `althing restore cluster`: creates the data directories of a new cluster from backups, or from a file written by
  * `etcdctl snapshot save` (of Althing or etcd). No node needs to be running, and the old cluster is not changed.
  */
 import { randomBytes } from "node:crypto";
-import { readdir } from "node:fs/promises";
+import { readdir, stat } from "node:fs/promises";
 import path from "node:path";
-import { type BackupSummary, describeBackup } from "../../backup/backup-file.ts";
-import { type RestoredMember, restoreNodes } from "../../backup/restored-node.ts";
+import { describeBackup } from "../../backup/backup-file.ts";
+import { type CheckedContent, type ContentSummary, chainContent } from "../../backup/restore/chain-content.ts";
+import { createCluster, fileContent, type RestoredMember } from "../../backup/restored-node.ts";
 import { hasCode } from "../../base/errors.ts";
+import { timestamp } from "../../base/timestamp.ts";
 import { type ConsensusEngine, nodeDefaults } from "../../config/node-config.ts";
 import { makeDirectory } from "../../host/make-directory.ts";
 import { hasErrno } from "../../host/system-error.ts";
@@ -16,14 +18,17 @@ import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import { initialMembersOf, parseInitialCluster } from "../../server/config/node-config.ts";
 import { StagingDirectory } from "../backup/staging-directory.ts";
 import { summaryJson, summaryText } from "../backup/summary.ts";
+import { type TargetOptions, withCollection } from "../backup/target-options.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { type ClusterPlan, dirFlag, HOST, planCluster, profileOf } from "../dev/plan.ts";
 import { CliFailure } from "../failure.ts";
 import { hint, shellWord } from "../invocation.ts";
-import { showBytes } from "../parse.ts";
+import { showBytes, showTime } from "../parse.ts";
 import { writeProfile } from "../profile.ts";
 
-interface RestoreOptions extends GlobalOptions {
+interface RestoreOptions extends GlobalOptions, TargetOptions {
+  readonly at?: number;
+  readonly backup?: string;
   readonly dir: string;
   readonly cluster?: string;
   readonly initialCluster?: string;
@@ -51,13 +56,40 @@ export async function restore(context: CommandContext, name: string, options: Re
   const { oldSecretFile } = options;
   const oldSecret = oldSecretFile === undefined ? undefined : await readClusterSecret(oldSecretFile);
   if (options.check !== true) await requireEmpty(directory, options.dir);
-  const summary = await verifyBackup(file, name);
+  const plan = { directory, target, oldSecret };
+  if (!name.includes("://") && (await stat(file).catch(() => undefined))?.isDirectory() !== true) {
+    if ((options.at ?? options.backup ?? options.encryptionKeyFile) !== undefined)
+      throw new CliFailure("usage", `Cannot use --at, --backup or --encryption-key-file: ${name} is not a directory`);
+    const summary = await verifyBackup(file, name);
+    return await restoreChecked(context, name, options, { ...plan, summary, content: await fileContent(file) });
+  }
+  await withCollection(context, name, options, async (collection) => {
+    const at = options.at === undefined ? undefined : timestamp(options.at * 1_000);
+    const chain = await collection.chainFor({ at, id: options.backup });
+    output.note(`Reading backup ${chain.last.id} as of ${showTime(chain.at / 1_000)} UTC`);
+    const checked = await chainContent(chain, (bytes) => {
+      context.signal.throwIfAborted();
+      output.progress(`Checking the backup, ${showBytes(bytes)}`);
+    });
+    output.progress("");
+    await restoreChecked(context, name, options, { ...plan, ...checked });
+  });
+}
+
+async function restoreChecked(
+  context: CommandContext,
+  name: string,
+  options: RestoreOptions,
+  plan: Restore,
+): Promise<void> {
+  const { output } = context;
+  const { summary, directory, target } = plan;
   if (options.check === true) {
-    output.record({ file, ...summaryJson(summary) });
+    output.record({ file: name.includes("://") ? name : path.resolve(name), ...summaryJson(summary) });
     output.line(`${name} is valid: ${summaryText(summary)}`);
     return;
   }
-  await writeDataDirectories(context, options, { file, summary, directory, target, oldSecret });
+  await writeDataDirectories(context, options, plan);
   output.record({
     dir: directory,
     cluster: target.cluster,
@@ -99,15 +131,12 @@ function targetOf(directory: string, options: RestoreOptions): Target {
   return { cluster, consensus, members: placed, local: undefined };
 }
 
-async function verifyBackup(file: string, name: string): Promise<BackupSummary> {
+async function verifyBackup(file: string, name: string): Promise<ContentSummary> {
   try {
     return await describeBackup(file);
   } catch (error) {
     if (hasErrno(error) && error.code === "ENOENT") {
       throw new CliFailure("notFound", `Cannot read ${name}: the file does not exist`, { cause: error });
-    }
-    if (hasErrno(error) && error.code === "EISDIR") {
-      throw new CliFailure("usage", `Cannot read ${name}: it is a directory`, { cause: error });
     }
     if (hasCode(error, "DATA_CORRUPT")) {
       throw new CliFailure("failure", `Cannot restore ${name}: ${error.message.replace(/^Cannot [^:]*: /, "")}`, {
@@ -138,9 +167,7 @@ async function requireEmpty(directory: string, name: string): Promise<void> {
   });
 }
 
-interface Restore {
-  readonly file: string;
-  readonly summary: BackupSummary;
+interface Restore extends CheckedContent {
   readonly directory: string;
   readonly target: Target;
   readonly oldSecret: Uint8Array | undefined;
@@ -149,15 +176,15 @@ interface Restore {
 async function writeDataDirectories(
   { output, signal }: CommandContext,
   { dir, keepHistory = false }: RestoreOptions,
-  { file, summary, directory, target, oldSecret }: Restore,
+  { content, summary, directory, target, oldSecret }: Restore,
 ): Promise<void> {
   await makeDirectory(path.dirname(directory), { mode: 0o777 });
   const staging = await StagingDirectory.open(directory);
   if (staging.clearedLeftovers) output.note(`Deleted the files of an earlier, interrupted restore in ${staging.path}`);
   try {
     await requireEmpty(directory, dir); // another restore may have finished first
-    const { lacksKeyspace, lostKeys } = await restoreNodes({
-      file,
+    const { lacksKeyspace, lostKeys } = await createCluster({
+      content,
       digest: summary.digest,
       keyspace: summary.keyspace,
       cluster: target.cluster,
@@ -198,7 +225,7 @@ async function writeDataDirectories(
 function progressText(
   { id }: RestoredMember,
   { keys, bytes }: { readonly keys: number; readonly bytes: number | undefined },
-  { keyspace, blobs }: BackupSummary,
+  { keyspace, blobs }: ContentSummary,
 ): string {
   if (bytes !== undefined && blobs !== undefined) {
     return `Restoring node ${id}, ${showBytes(bytes)} of ${showBytes(blobs.bytes)} of files`;

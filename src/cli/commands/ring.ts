@@ -10,6 +10,7 @@ import type { Column } from "../table.ts";
 
 interface DrainOptions extends ClientOptions {
   readonly undo?: boolean;
+  readonly force?: boolean;
 }
 
 interface PlaceOptions extends ClientOptions {
@@ -45,7 +46,7 @@ export async function drain(context: CommandContext, id: bigint, options: DrainO
   const { output } = context;
   const drained = options.undo !== true;
   const client = await apiClient(context, options);
-  await client.post(`nodes/${id}/drain`, { drained }, anyResponse, { idempotent: true });
+  await client.post(`nodes/${id}/drain`, { drained, force: options.force === true }, anyResponse, { idempotent: true });
   output.record({ id: formatId(id), drained });
   output.line(drained ? `draining ${formatId(id)}` : `${formatId(id)} can hold tablets again`);
   if (drained)

@@ -3,6 +3,8 @@ import { hasCode } from "../../base/errors.ts";
 import { formatId } from "../../client/etcd/format-id.ts";
 import { WINDOW_US } from "../../coordination/timestamps/timestamp-window.ts";
 import { nodeOfProcess } from "../../node/tablets/gateway-process.ts";
+import type { SessionJson } from "../../protocols/api/cluster-sessions.ts";
+import type { TransactionJson, WaitJson } from "../../protocols/api/transaction-json.ts";
 import { parseTransactionId, processOf } from "../../txn/transaction-id.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -10,15 +12,12 @@ import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
 import { showKey } from "../keyspace/key-text.ts";
-import {
-  resolveResponse,
-  type TransactionJson,
-  transactionResponse,
-  transactionsResponse,
-} from "../keyspace/responses.ts";
+import { resolveResponse, transactionResponse, transactionsResponse } from "../keyspace/responses.ts";
 import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
 import { showDuration } from "../parse.ts";
+import { noteSilentNodes, showKeyName, showSession } from "../sessions/session-text.ts";
 import type { Column } from "../table.ts";
+import { printable } from "../text-width.ts";
 
 const columns: readonly Column[] = [
   { title: "TRANSACTION" },
@@ -34,16 +33,17 @@ const PRINTED_KEYS_MAX = 3;
 export async function list(context: CommandContext, options: ClientOptions): Promise<ExitName> {
   const { output } = context;
   const client = await apiClient(context, options);
-  const { transactions } = await client.get("transactions", transactionsResponse);
+  const { transactions, silentNodes } = await client.get("transactions", transactionsResponse);
   const unavailable = await unavailableTablets(client, options.endpoints);
-  output.record({ transactions });
+  output.record({ transactions, silentNodes });
   if (unavailable !== undefined) {
     const more = "transactions that wait there are not shown";
     output.note(`${output.noteStyle.bad("!")} ${unavailable.problem}, and ${more}. Next: ${unavailable.next}`);
   }
-  const exit = unavailable === undefined ? "success" : "unhealthy";
+  const isPartial = noteSilentNodes(output, silentNodes, "transactions that wait there") || unavailable !== undefined;
+  const exit = isPartial ? "unhealthy" : "success";
   if (transactions.length === 0) {
-    output.note("No transaction is waiting or undecided");
+    if (!isPartial) output.note("No transaction is waiting or undecided");
     return exit;
   }
   output.table(
@@ -53,12 +53,34 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
       ageOf(one),
       one.state,
       formatId(BigInt(one.gateway)),
-      one.keys.slice(0, PRINTED_KEYS_MAX).map(showKey).join(" ") + (one.keys.length > PRINTED_KEYS_MAX ? " …" : ""),
+      keysOf(one),
       [...new Set(one.waitsFor.map(({ transaction }) => transaction))].join(" "),
     ]),
   );
+  const sessions = transactions.flatMap((one) => [one, ...one.waitsFor]).filter(({ session }) => session !== undefined);
+  for (const [transaction, session] of new Map(sessions.map((one) => [one.transaction, one.session]))) {
+    output.line();
+    output.line(transaction);
+    for (const line of linesOf(session)) output.line(`  ${line}`);
+    const awaited = session?.waitsFor ?? undefined;
+    if (awaited !== undefined) output.line(`  waits for ${showKeyName(awaited)}`);
+  }
   output.note(`${hint("tx why ID")} shows what a transaction waits for`);
   return exit;
+}
+
+function keysOf({ keys, keyName }: TransactionJson): string {
+  const shown = keyName === undefined ? keys.slice(0, PRINTED_KEYS_MAX).map(showKey) : [showKeyName(keyName)];
+  return shown.join(" ") + (keys.length > shown.length ? " …" : "");
+}
+
+const lockOf = ({ key, name }: WaitJson): string => (name === undefined ? showKey(key) : showKeyName(name));
+
+/** Empty if the transaction has no SQL session. */
+function linesOf(session: SessionJson | undefined): readonly string[] {
+  if (session === undefined) return [];
+  const label = session.state === "active" ? "statement" : "last statement";
+  return [showSession(session), `${label}: ${printable(session.statement)}`];
 }
 
 /** The age is approximate, because a new leader's timestamps can be ahead of the wall clock by up to one window. */
@@ -74,6 +96,7 @@ interface WaitStep {
   readonly depth: number;
   /** undefined: it neither waits nor has prepared a write. */
   readonly view: TransactionJson | undefined;
+  readonly session: SessionJson | undefined;
   /** The key for which the transaction above waits. */
   readonly key: string | undefined;
   /** True if it was listed before: the transactions form a cycle, or two of them wait for the same one. */
@@ -89,15 +112,16 @@ export async function waitChain(first: TransactionJson, lookUp: LookUp): Promise
   const follow = async (view: TransactionJson, depth: number, key: string | undefined): Promise<void> => {
     const { transaction } = view;
     seen.add(transaction);
-    steps.push({ transaction, depth, view, key, isRepeated: false });
+    steps.push({ transaction, depth, view, session: view.session, key, isRepeated: false });
     for (const wait of view.waitsFor) {
       const holder = wait.transaction;
       const isRepeated = seen.has(holder);
       const next = isRepeated || seen.size >= STEPS_MAX ? undefined : await lookUp(holder);
       if (next === undefined) {
         seen.add(holder);
-        steps.push({ transaction: holder, depth: depth + 1, view: undefined, key: showKey(wait.key), isRepeated });
-      } else await follow(next, depth + 1, showKey(wait.key));
+        const { session } = wait;
+        steps.push({ transaction: holder, depth: depth + 1, view: undefined, session, key: lockOf(wait), isRepeated });
+      } else await follow(next, depth + 1, lockOf(wait));
     }
   };
   await follow(first, 0, undefined);
@@ -124,15 +148,19 @@ export async function why(context: CommandContext, arg: string, options: ClientO
   const ends = last.map((step) => ({ transaction: step.transaction, text: endOf(step) }));
   output.record({
     transaction: id,
-    waits: steps.map(({ transaction, depth, key, view }) => ({
+    waits: steps.map(({ transaction, depth, key, view, session }) => ({
       transaction,
       depth,
       key,
       state: view?.state ?? "open",
+      session,
     })),
     ends,
   });
-  for (const step of steps) output.line(`${"  ".repeat(step.depth)}${lineOf(step)}`);
+  for (const step of steps) {
+    const details = step.isRepeated ? [] : linesOf(step.session).map((line) => `| ${line}`);
+    for (const line of [lineOf(step), ...details]) output.line(`${"  ".repeat(step.depth)}${line}`);
+  }
   output.line();
   if (ends.length === 0) output.line("These transactions are deadlocked: the youngest one will be aborted shortly.");
   for (const { text } of ends) output.line(text);
@@ -151,7 +179,7 @@ function gatewayOf(transaction: string): string {
 }
 
 /** Explains what will release a root blocker. */
-function endOf({ transaction, view }: WaitStep): string {
+function endOf({ transaction, view, session }: WaitStep): string {
   const node = gatewayOf(transaction);
   switch (view?.state) {
     case "sealed":
@@ -163,6 +191,8 @@ function endOf({ transaction, view }: WaitStep): string {
     case "forgotten":
       return `${transaction} is ${view.state}; the tablets are being notified, and its locks will be released shortly.`;
     default:
+      if (session !== undefined)
+        return `${transaction} holds its locks until session ${session.pid} releases them. To end it: ${hint(`session terminate ${session.pid}`)}`;
       return `${transaction} holds its locks until its client on node ${node} commits, rolls back, or reaches the idle timeout.`;
   }
 }

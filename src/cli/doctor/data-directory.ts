@@ -10,7 +10,7 @@ import { access } from "node:fs/promises";
 import path from "node:path";
 import * as v from "valibot";
 import { hasErrno } from "../../host/system-error.ts";
-import { checkDataFormat } from "../../node/data-directory.ts";
+import { checkDataFormat, checkDataVersion } from "../../node/data-directory.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { readJsonFile } from "../local-files.ts";
 import { type Profile, readProfile } from "../profile.ts";
@@ -66,6 +66,7 @@ async function readIdentity(directory: string): Promise<v.InferOutput<typeof sch
   const content = await readJsonFile(file, "failure");
   if (content === undefined) return undefined;
   if (v.is(v.object({ format: v.number() }), content)) checkDataFormat(content.format);
+  if (v.is(v.object({ clusterVersion: v.number() }), content)) checkDataVersion(content);
   const parsed = v.safeParse(schema, content);
   if (!parsed.success) throw new CliFailure("failure", `Cannot read ${file}: it does not identify a node`);
   return parsed.output;

@@ -24,8 +24,9 @@ export function memberRow(member: Member): readonly Cell[] {
 }
 
 /** An acceptor without a vote is both a learner and an acceptor. */
-function kindOf({ isLearner, isAcceptor }: Member): string {
+function kindOf({ isLearner, isAcceptor, isDataOnly }: Member): string {
   if (isAcceptor) return isLearner ? "acceptor, no vote" : "acceptor";
+  if (isDataOnly) return "data-only";
   return isLearner ? "learner" : "voter";
 }
 
@@ -34,6 +35,7 @@ export function memberJson(member: Member): Readonly<Record<string, unknown>> {
     id: formatId(member.id),
     name: member.name,
     learner: member.isLearner,
+    ...(member.isDataOnly ? { dataOnly: true } : {}),
     ...(member.isAcceptor ? { acceptor: true } : {}),
     clientUrls: member.clientUrls,
     peerUrls: member.peerUrls,

@@ -22,6 +22,8 @@ export function defineDoctor(program: Command): void {
     .action(oneShot(async () => (await import("../commands/doctor.ts")).doctor));
 }
 
+const hexIds = (text: string, before: readonly bigint[] = []): readonly bigint[] => [...before, hexId(text)];
+
 function withToken(command: Command): Command {
   return command
     .option("--alt-names <list>", "further host names or addresses for the node's certificate", commaList)
@@ -67,8 +69,14 @@ export function defineMember(program: Command): void {
     .requiredOption("--peer <address>", "host:port of the peer port")
     .action(oneShot(async () => (await import("../commands/member.ts")).update));
   clientCommand(member.command("drain"))
-    .description("move all tablets off a node before you stop or remove it")
+    .description("move all tablets and files off a node before you remove it")
     .argument("<id>", "the member's id, as `member list` prints it", hexId)
     .option("--undo", "allow tablets on the node again")
+    .option("--force", "drain it even if the data then has fewer copies, or is in fewer zones")
     .action(oneShot(async () => (await import("../commands/ring.ts")).drain));
+  clientCommand(member.command("ok-to-stop"))
+    .description("check that all data stays available if these members stop; otherwise exit with 3")
+    .argument("<id...>", "the members' ids, as `member list` prints them", hexIds)
+    .option("--wait <duration>", "repeat the check until it passes, for at most this long", duration)
+    .action(oneShot(async () => (await import("../commands/ok-to-stop.ts")).okToStop));
 }

@@ -26,6 +26,7 @@ export function defineNode(program: Command): void {
     .option("--id <id>", "the node's id; it must be unique in the cluster and never reused", integerIn(1))
     .option("--name <name>", "the node's name (default: node-ID)")
     .option("--cluster <name>", "the cluster's name; nodes of another cluster are rejected (default: althing)")
+    .option("--zone <name>", "the node's failure domain, for example a rack or an availability zone")
     .option("--dir <directory>", "the node's data directory")
     .option("--listen <address>", "public address, host:port (default: 127.0.0.1:7400)")
     .option("--peer-listen <address>", "address for the other nodes (default: the public port + 1)")
@@ -57,6 +58,7 @@ export function defineNode(program: Command): void {
       "--guest-access <level>",
       "what clients without credentials may do: none, data or all (default: data on loopback, else none)",
     )
+    .option("--admin-password-file <file>", "a file with the password of the administrator that a new cluster creates")
     .option("--admin-token-file <file>", "the administrator's token (default: admin.token in the data directory)")
     .option(
       "--trusted-proxies <list>",
@@ -69,6 +71,16 @@ export function defineNode(program: Command): void {
       integerIn(0, 64),
     )
     .option("--job-confinement <mode>", "auto: run tasks in a sandbox if this machine can (default); off: never")
+    .option(
+      "--shutdown-delay-ms <ms>",
+      "after SIGTERM, fail readyz for this long while still serving clients (default: 5000, or 0 on loopback)",
+      integerIn(0, 3_600_000),
+    )
+    .option(
+      "--shutdown-grace-ms <ms>",
+      "then wait at most this long for open transactions and requests (default: 15000)",
+      integerIn(0, 3_600_000),
+    )
     .addOption(new Option("--local-tls", "offer TLS to clients with a certificate from the local CA").hideHelp())
     .addOption(new Option("--exit-with-parent", "exit when stdin closes").hideHelp())
     .action(server(async () => (await import("../commands/node.ts")).node));

@@ -5,6 +5,8 @@
 import * as v from "valibot";
 import type { ResponseSchema } from "../../client/http/api-client.ts";
 import type { BytesJson, KeyJson, PartJson } from "../../protocols/api/keys-json.ts";
+import type { TransactionJson } from "../../protocols/api/transaction-json.ts";
+import { keyNameResponse, sessionResponse } from "../sessions/session-text.ts";
 
 const text = v.object({ text: v.string() });
 const base64 = v.object({ base64: v.string() });
@@ -95,27 +97,22 @@ export const nodesResponse: ResponseSchema<{ readonly nodes: readonly NodeJson[]
   ),
 });
 
-export interface TransactionJson {
-  readonly transaction: string;
-  /** Microseconds since 1970, by the cluster's timestamps. */
-  readonly began: number;
-  readonly gateway: number;
-  readonly state: string;
-  readonly keys: readonly KeyJson[];
-  readonly waitsFor: readonly { readonly transaction: string; readonly key: KeyJson }[];
-}
-
+const session = v.optional(sessionResponse);
 export const transactionResponse: ResponseSchema<TransactionJson> = v.looseObject({
   transaction: v.string(),
   began: v.number(),
   gateway: id,
   state: v.string(),
+  session,
+  anchor: v.nullable(key),
   keys: v.array(key),
-  waitsFor: v.array(v.object({ transaction: v.string(), key })),
+  keyName: v.optional(keyNameResponse),
+  waitsFor: v.array(v.object({ transaction: v.string(), session, key, name: v.optional(keyNameResponse) })),
 });
-export const transactionsResponse: ResponseSchema<{ readonly transactions: readonly TransactionJson[] }> = v.object({
-  transactions: v.array(transactionResponse),
-});
+export const transactionsResponse: ResponseSchema<{
+  readonly transactions: readonly TransactionJson[];
+  readonly silentNodes: readonly number[];
+}> = v.object({ transactions: v.array(transactionResponse), silentNodes: v.array(id) });
 export const resolveResponse: ResponseSchema<{ readonly outcome: string }> = v.looseObject({ outcome: v.string() });
 
 export interface RowJson {

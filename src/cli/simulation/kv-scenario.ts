@@ -3,10 +3,12 @@
  * any node, and the faults that the seed determines. At the end the history must be linearizable, and all nodes must
  * hold the same state.
  */
+
 import { crc32 } from "node:zlib";
 import { AssertionError, assert } from "../../base/assert.ts";
 import { defaultLimits, type Limits } from "../../config/limits.ts";
 import { type NodeConfig, nodeDefaults } from "../../config/node-config.ts";
+import { isDataOnly } from "../../consensus/contract/learners.ts";
 import { storeWorks } from "../../coordination/reader/reader-works.ts";
 import { AlthingNode } from "../../node/node.ts";
 import type { KeyspaceTuning } from "../../node/tablets/keyspace.ts";
@@ -132,7 +134,8 @@ function isReady(running: readonly KvSimNode[]): boolean {
 function isIntact(number: number, { node }: KvSimNode): boolean {
   const { damaged, commit, configuration } = node.group.status();
   const member = configuration.members.find(({ id }) => id === number);
-  const isBound = member?.role === "voter" && member.incarnation === node.incarnation;
+  const isBound =
+    member?.incarnation === node.incarnation && (member.role === "voter" || isDataOnly(configuration, member));
   return !damaged && isBound && commit > 0 && configuration.outgoing.length === 0;
 }
 

@@ -2,6 +2,7 @@
 
 import { type Advice, diagnoseCluster } from "../../client/health/diagnose-cluster.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
+import type { ReplicationReport } from "../../node/replication/replication-report.ts";
 import { hint, shellWord } from "../invocation.ts";
 import type { NodeDetails } from "./node-details.ts";
 
@@ -11,8 +12,12 @@ export function hintFor(words: string, endpoints: string | undefined): string {
 }
 
 /** The most important problem first. `endpoints` is the text of the flag; the suggested commands repeat it. */
-export function diagnose(reports: readonly MemberReport[], endpoints?: string): readonly Advice[] {
-  return diagnoseCluster(reports, { local: hint, remote: (words) => hintFor(words, endpoints) });
+export function diagnose(
+  reports: readonly MemberReport[],
+  endpoints?: string,
+  replication?: ReplicationReport,
+): readonly Advice[] {
+  return diagnoseCluster(reports, { local: hint, remote: (words) => hintFor(words, endpoints) }, replication);
 }
 
 /** One warning for each reason why nodes cannot confine jobs. `details` is in the order of `reports`. */

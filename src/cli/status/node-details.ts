@@ -5,14 +5,20 @@ import { AlthingError } from "../../base/errors.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import type { TlsReport } from "../../client/health/tls-advice.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
+import type { VersionRange } from "../../config/cluster-version.ts";
 import type { QueryOptions } from "./query-members.ts";
 
 export interface NodeDetails {
   readonly version: string;
+  readonly build?: { readonly commit: string; readonly clusterVersions: VersionRange } | undefined;
+  /** Absent on an acceptor. */
+  readonly clusterVersion?: number | undefined;
   /** The node's replicas of the transactional keyspace, which also holds SQL tables, sagas and file metadata. */
   readonly rowBytes: number;
   /** The node's replicas of file contents. */
   readonly fileBytes: number;
+  /** The disk space of its data directory. */
+  readonly diskBytes?: number | undefined;
   readonly tls?: TlsReport | undefined;
   /** Absent if the node runs no jobs. `reason`: why its type is `none`. */
   readonly jobConfinement?: { readonly type: string; readonly reason: string | null } | undefined;
@@ -20,8 +26,11 @@ export interface NodeDetails {
 
 const schema = v.object({
   version: v.string(),
+  build: v.optional(v.object({ commit: v.string(), clusterVersions: v.object({ min: v.number(), max: v.number() }) })),
+  clusterVersion: v.optional(v.number()),
   rowBytes: v.number(),
   fileBytes: v.number(),
+  diskBytes: v.optional(v.number()),
   tls: v.optional(
     v.object({
       insecure: v.boolean(),

@@ -102,6 +102,7 @@ async function queryEndpoint(endpoint: string, options: QueryOptions): Promise<M
       peerUrls: self?.peerUrls ?? [],
       clientUrls: [endpoint],
       isLearner: false,
+      isDataOnly: false,
       isAcceptor: self?.isAcceptor ?? false,
     };
     return { member, status, unreachableReason: undefined, isNonMember: true };

@@ -12,6 +12,7 @@ const member = (id: bigint, parts: Partial<Member> = {}): Member => ({
   clientUrls: [],
   isLearner: false,
   isAcceptor: false,
+  isDataOnly: false,
   ...parts,
 });
 const up = (id: bigint, parts: Parameters<typeof StatusResponse.make>[0] = {}) => ({

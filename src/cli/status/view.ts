@@ -16,6 +16,7 @@ export const statusColumns: readonly Column[] = [
   { title: "VERSION" },
   { title: "ENGINE" },
   { title: "DATA SIZE", align: "right" },
+  { title: "ON DISK", align: "right" },
   { title: "REVISION", align: "right" },
   { title: "TERM", align: "right" },
   { title: "APPLIED", align: "right" },
@@ -35,6 +36,7 @@ function isMember({ status, isNonMember }: MemberReport): boolean {
 function roleOf({ member, status, isNonMember }: MemberReport): string {
   if (isRemoved(status)) return "removed";
   if (isNonMember === true) return "non-member";
+  if (member.isDataOnly) return "data-only";
   if (member.isLearner) return member.isAcceptor ? "acceptor, no vote" : "learner";
   if (member.isAcceptor) return "acceptor";
   if (status === undefined) return "-";
@@ -97,6 +99,7 @@ export function reportRow(
     versionOf(report, details) ?? "-",
     engineCell(report),
     size === undefined ? "-" : showBytes(size.totalBytes),
+    details?.diskBytes === undefined ? "-" : showBytes(details.diskBytes),
     status === undefined ? "-" : String(status.header?.revision ?? 0),
     status === undefined ? "-" : showTerm(status.raftTerm, engineOf(report)),
     status === undefined ? "-" : String(status.raftAppliedIndex),
@@ -121,9 +124,12 @@ export function reportJson(
       ? {}
       : {
           version: versionOf(report, details),
+          ...details?.build,
+          clusterVersion: details?.clusterVersion,
           consensus: engineOf(report),
           ...(status.quorums === "" ? {} : { quorums: status.quorums }),
           size: sizeOf(report, details),
+          diskBytes: details?.diskBytes,
           tls: details?.tls,
           ...(details?.jobConfinement === undefined ? {} : { jobConfinement: details.jobConfinement.type }),
           revision: status.header?.revision ?? 0,

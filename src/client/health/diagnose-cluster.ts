@@ -8,8 +8,10 @@ import { quorumSystem } from "../../consensus/quorum/quorum-system.ts";
 import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import type { MemberErrorCode } from "../../coordination/maintenance-service.ts";
 import type { StatusResponse } from "../../coordination/messages.ts";
+import type { ReplicationReport } from "../../node/replication/replication-report.ts";
 import { formatId } from "../etcd/format-id.ts";
 import { isRemoved, type MemberReport } from "./member-report.ts";
+import { unreachableRemedy } from "./unreachable-remedy.ts";
 
 /** How many entries a healthy follower may lag behind during writes. */
 const LAG_MAX = 5_000;
@@ -26,20 +28,33 @@ export interface Commands {
   readonly remote: (args: string) => string;
 }
 
-/** Returns the problems, most severe first. */
-export function diagnoseCluster(reports: readonly MemberReport[], commands: Commands): readonly Advice[] {
-  const { local: hint, remote: command } = commands;
-  const advice: Advice[] = [];
+function reachabilityOf(reports: readonly MemberReport[]) {
   const members = reports.filter((report) => report.isNonMember !== true && !isRemoved(report.status));
   const reachable = members.flatMap((report) =>
     report.status === undefined ? [] : [{ ...report, status: report.status }],
   );
   const voters = members.filter((report) => !report.member.isLearner);
-  const votersUp = voters.filter((report) => report.status !== undefined).length;
   const shortfall = quorumShortfall(
     voters,
     reachable.find(({ status }) => status.leader !== 0n)?.status ?? reachable[0]?.status,
   );
+  return { members, reachable, voters, shortfall };
+}
+
+/** Without a quorum no member can be added, drained or removed. */
+export const lacksQuorum = (reports: readonly MemberReport[]): boolean =>
+  reachabilityOf(reports).shortfall !== undefined;
+
+/** Returns the problems, most severe first. */
+export function diagnoseCluster(
+  reports: readonly MemberReport[],
+  commands: Commands,
+  replication?: ReplicationReport,
+): readonly Advice[] {
+  const { local: hint, remote: command } = commands;
+  const advice: Advice[] = [];
+  const { members, reachable, voters, shortfall } = reachabilityOf(reports);
+  const votersUp = voters.filter((report) => report.status !== undefined).length;
   const leaderless = !reachable.some(({ status }) => status.leader !== 0n);
   if (shortfall !== undefined) {
     advice.push({
@@ -58,7 +73,7 @@ export function diagnoseCluster(reports: readonly MemberReport[], commands: Comm
     if (status === undefined)
       advice.push({
         problem: `${name} is unreachable: ${unreachableReason ?? ""}`,
-        next: canRemove ? `start it, or ${command(`member remove ${formatId(member.id)}`)}` : "start it",
+        next: canRemove ? unreachableRemedy(member.id, replication, command) : "start it",
       });
     for (const [i, error] of (status?.errors ?? []).entries()) {
       const text = error.trim(); // etcd's alarm text ends in a space

@@ -42,6 +42,8 @@ export interface SqlTransactionOptions extends SqlOptions {
   readonly isolation?: IsolationOption;
   /** Writes fail with 25006. Default false. */
   readonly readOnly?: boolean;
+  /** Makes it a read-only transaction at this past time, as `BEGIN AS OF SYSTEM TIME` does. Default: now. */
+  readonly asOf?: Date;
   /** The maximum number of attempts, including the first one. Default 21. */
   readonly maxAttempts?: number;
 }
@@ -178,7 +180,7 @@ function rowsOf<Row>({ columns, rows, tag }: SqlResponse, int8: Int8Type): SqlRo
 }
 
 const ACTION = "run the transaction";
-const transactionOptionNames = ["isolation", "readOnly", "maxAttempts", ...sqlOptionNames];
+const transactionOptionNames = ["isolation", "readOnly", "asOf", "maxAttempts", ...sqlOptionNames];
 
 async function transaction<T>(
   context: Context,
@@ -186,11 +188,14 @@ async function transaction<T>(
   options: SqlTransactionOptions = {},
 ): Promise<T> {
   const { signal, timeoutMs, int8 } = merged(ACTION, context.defaults, options, transactionOptionNames);
-  const { isolation, readOnly = false, maxAttempts = transactionRetryPolicy.maxAttempts } = options;
+  const { isolation, readOnly = false, asOf, maxAttempts = transactionRetryPolicy.maxAttempts } = options;
   if (typeof readOnly !== "boolean") throw invalid(ACTION, "readOnly must be true or false");
   if (typeof maxAttempts !== "number" || !(maxAttempts >= 1)) throw invalid(ACTION, "maxAttempts must be at least 1");
   const level = isolation === undefined ? "" : ` ISOLATION LEVEL ${isolationLevelOf(isolation).replace("-", " ")}`;
-  const begin = `BEGIN${level}${readOnly ? " READ ONLY" : ""}`;
+  if (asOf !== undefined && Number.isNaN(asOf?.getTime?.() ?? Number.NaN))
+    throw invalid(ACTION, "asOf must be a valid Date");
+  const past = asOf === undefined ? "" : ` AS OF SYSTEM TIME '${asOf.toISOString()}'`;
+  const begin = `BEGIN${level}${readOnly ? " READ ONLY" : ""}${past}`;
   const retries = new Retries(context.ports, { ...transactionRetryPolicy, maxAttempts });
   const deadline = new CallerDeadline(context.ports.clock, {
     ...(signal === undefined ? {} : { signal }),

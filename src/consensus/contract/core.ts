@@ -230,10 +230,14 @@ export interface CoreOptions {
   readonly heartbeatMs: number;
   /** The minimum election timeout. Each timeout is drawn from [1, 2) times this value. */
   readonly electionMs: number;
+  /** Time that is currently added to election timeouts, because the host is short of CPU. Default 0. */
+  readonly extensionMs?: () => number;
   /** How long a lease lasts after a quorum confirmed it; 0: no lease reads. Must be less than `electionMs`. */
   readonly leaseMs: number;
   /** A higher priority campaigns earlier; 0 is normal. */
   readonly priority: number;
+  /** learners/voter-limit. Absent: no limit. */
+  readonly votersMax?: number | undefined;
   readonly uncommittedEntriesMax: number;
   readonly uncommittedBytesMax: number;
   readonly inflightMessagesMax: number;

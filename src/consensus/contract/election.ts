@@ -18,6 +18,8 @@
  *     because it does not know what it has promised.
  * election/pause-is-not-silence. A process that was paused does not conclude that others have failed: their messages
  *     may be in its socket buffers.
+ * election/extended-timeouts. The host may lengthen the time for which silence is tolerated: by followers, by the
+ *     sticky vote and by check-quorum. No lease grows with it, so it affects only liveness.
  *
  * Example of election/sticky-vote. Node 1 is the leader, with a lease of 300 ms. Nodes 2 and 3 are followers; node 3
  * has been partitioned from node 1 for a while.
@@ -31,6 +33,8 @@ import { type Configuration, isVoter } from "./configuration.ts";
 export interface ElectionTiming {
   /** The minimum election timeout. */
   readonly electionMs: number;
+  /** election/extended-timeouts. Default 0. */
+  readonly extensionMs?: () => number;
   readonly heartbeatMs: number;
   /** How long a leader may serve reads after a quorum received its heartbeat; 0: leases are off. */
   readonly leaseMs: number;
@@ -42,7 +46,7 @@ export interface ElectionTiming {
 
 /** A new election timeout, drawn from [1, 2) times the minimum. With a higher priority the range is narrower. */
 export function electionTimeoutMs(timing: ElectionTiming): number {
-  return timing.electionMs * (1 + timing.random() / (1 + timing.priority));
+  return timing.electionMs * (1 + timing.random() / (1 + timing.priority)) + (timing.extensionMs?.() ?? 0);
 }
 
 /**
@@ -146,7 +150,7 @@ export function wasPaused(timing: ElectionTiming, times: { readonly nowMs: numbe
  * gives them two heartbeats to respond.
  */
 export function contactAfterPauseMs(timing: ElectionTiming, nowMs: number): number {
-  return nowMs - timing.electionMs + timing.heartbeatMs * 2;
+  return nowMs - timing.electionMs - (timing.extensionMs?.() ?? 0) + timing.heartbeatMs * 2;
 }
 
 /** True if `contactMs` is less than an election timeout ago. Use negative infinity for "never". */
@@ -154,7 +158,7 @@ export function isRecent(
   timing: ElectionTiming,
   times: { readonly contactMs: number; readonly nowMs: number },
 ): boolean {
-  return times.nowMs - times.contactMs < timing.electionMs;
+  return times.nowMs - times.contactMs < timing.electionMs + (timing.extensionMs?.() ?? 0);
 }
 
 /**

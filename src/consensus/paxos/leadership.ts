@@ -21,9 +21,11 @@
 import { assert } from "../../base/assert.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { type LogIndex, logIndex, type NodeId } from "../../base/ids.ts";
+import { Rotation } from "../../base/rotation.ts";
 import { type Configuration, findMember, isVoter, mayLead, replicas } from "../contract/configuration.ts";
 import type { PeerStatus, RejectionReason } from "../contract/core.ts";
 import { contactAfterPauseMs, isQuorumConnected } from "../contract/election.ts";
+import { LEARNERS_PER_HEARTBEAT } from "../contract/learners.ts";
 import { AcceptorLogs } from "./acceptor-logs.ts";
 import { AckRing } from "./ack-ring.ts";
 import { type Ballot, openingBallot } from "./ballot.ts";
@@ -80,6 +82,7 @@ export class Leadership {
   #sent: SentAccept | undefined;
   #isOver = false;
   readonly #acceptorLogs: AcceptorLogs;
+  readonly #idleLearners = new Rotation();
 
   constructor(replica: Replica, ballot: Ballot, plan: Plan, end: LeadershipListener) {
     this.#replica = replica;
@@ -401,7 +404,9 @@ export class Leadership {
     }
     if (nowMs < this.#heartbeatDueMs) return;
     this.#heartbeatDueMs = nowMs + options.heartbeatMs;
-    this.beginRound();
+    const isIdle = (peer: Peer): boolean => peer.bit < 0 && peer.round > 0 && peer.chosen >= replica.log.chosen;
+    const due = this.#idleLearners.take([...this.peers.values()].filter(isIdle), LEARNERS_PER_HEARTBEAT);
+    this.beginRound((peer) => !isIdle(peer) || due.includes(peer)); // learners/heartbeats-in-turn
     this.#acceptorLogs.heartbeat(this.#ballot);
     const beforeMs = nowMs - RESEND_HEARTBEATS * options.heartbeatMs;
     for (const [id, peer] of this.peers) {
@@ -412,9 +417,9 @@ export class Leadership {
   }
 
   /** Starts a new heartbeat round. A replica that acknowledges it had not promised a higher ballot at that time. */
-  beginRound(): void {
+  beginRound(includes: (peer: Peer) => boolean = () => true): void {
     this.reads.begin();
-    for (const [id, peer] of this.peers) this.#sendHeartbeats(id, peer);
+    for (const [id, peer] of this.peers) if (includes(peer)) this.#sendHeartbeats(id, peer);
     this.#grantReads();
   }
 
@@ -430,7 +435,7 @@ export class Leadership {
       return;
     }
     this.reads.add(context, this.#replica.log.chosen);
-    this.beginRound();
+    this.beginRound((peer) => peer.bit >= 0); // learners/not-in-reads
   }
 
   #grantReads(): void {
@@ -463,6 +468,7 @@ export class Leadership {
       const next = logIndex(replica.log.chosen + 1);
       const peer = new Peer(replica.options, { bit, directory, next, chosen: known?.chosen ?? chosen, nowMs });
       if (known !== undefined) peer.lastContactMs = known.lastContactMs;
+      if (known?.directory === directory) peer.respondedMs = known.respondedMs;
       this.peers.set(id, peer);
     }
   }

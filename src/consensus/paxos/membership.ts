@@ -9,6 +9,7 @@
 import type { NodeId } from "../../base/ids.ts";
 import { type Configuration, encodeConfiguration, type Member, mayLead } from "../contract/configuration.ts";
 import type { RejectionReason } from "../contract/core.ts";
+import { isAtVoterLimit } from "../contract/learners.ts";
 import type { QuorumSpec } from "../quorum/quorum-spec.ts";
 import { ROUND_MAX, roundOf } from "./ballot.ts";
 import { planChange, type ReconfigurationPlan } from "./configuration-change.ts";
@@ -79,6 +80,11 @@ export class Membership {
     const { configuration, log, nowMs, options, out } = this.#replica;
     if (roundOf(this.#leadership.ballot) > ROUND_RENEWED) {
       this.#propose(configuration);
+      return;
+    }
+    if (isAtVoterLimit(configuration, options.votersMax)) {
+      // The next seat may become free much later
+      for (const peer of this.#leadership.peers.values()) peer.catchUp = undefined;
       return;
     }
     for (const member of configuration.members) {

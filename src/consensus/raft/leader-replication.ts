@@ -115,7 +115,7 @@ export class LeaderReplication {
       return;
     }
     state.heartbeatDueMs = nowMs + options.heartbeatMs;
-    this.#reads.beginRound(state);
+    this.#reads.heartbeat(state);
     for (const [peer, p] of state.progress) {
       const sinceMs = p.pendingSinceMs;
       const timeoutMs = p.state === "probe" ? 2 * options.heartbeatMs : 2 * options.electionMs;

@@ -15,8 +15,8 @@
  *   An old response to round 11, still in flight, must not confirm the read: it was sent before the election.
  *
  * A round for a read goes only to the followers that confirmed the last one, because any quorum suffices. If they do
- * not respond within `REQUEST_ALL_MS`, it goes to all. Regular heartbeats go to all, so the fastest followers are
- * continually reselected.
+ * not respond within `REQUEST_ALL_MS`, it goes to all voters (learners/not-in-reads). So do regular heartbeats, so the
+ * fastest followers are continually reselected.
  *
  * A lease saves that round. Followers that acknowledged round 12 reject vote requests for longer than `leaseMs`
  * (election/lease-promise). So until `leaseMs` after the leader *sent* round 12 no other node can have been elected,
@@ -25,6 +25,8 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/ids.ts";
+import { Rotation } from "../../base/rotation.ts";
+import { LEARNERS_PER_HEARTBEAT } from "../contract/learners.ts";
 import { hasQuorum } from "../quorum/quorum.ts";
 import type { Progress } from "./progress.ts";
 import type { Replica } from "./replica.ts";
@@ -37,6 +39,7 @@ const REQUEST_ALL_MS = 5;
 export class LinearizableReads {
   readonly #replica: Replica;
   readonly #replicator: Replicator;
+  readonly #idleLearners = new Rotation();
 
   constructor(replica: Replica, replicator: Replicator) {
     this.#replica = replica;
@@ -70,13 +73,27 @@ export class LinearizableReads {
   ownTermCommitted(state: Leader): void {
     for (const context of state.reads.takeHeld()) state.reads.add(context, this.#replica.commit);
     this.beginRound(state);
+    this.#replicator.sendCommitIndex(state, (p) => !p.isVoter);
   }
 
-  /** Starts a new heartbeat round. A follower that acknowledges it had not voted for a newer leader at that time. */
+  /** The periodic round. It includes learners (learners/heartbeats-in-turn). */
+  heartbeat(state: Leader): void {
+    this.beginRound(state);
+    const idle: [NodeId, Progress][] = [];
+    for (const [peer, p] of state.progress) {
+      if (p.isVoter) continue;
+      if (p.state === "replicate" && p.match === this.#replica.log.lastIndex) idle.push([peer, p]);
+      else this.#replicator.sendHeartbeat(state, peer, p);
+    }
+    for (const [peer, p] of this.#idleLearners.take(idle, LEARNERS_PER_HEARTBEAT))
+      this.#replicator.sendHeartbeat(state, peer, p);
+  }
+
+  /** Starts a new heartbeat round. A voter that acknowledges it had not voted for a newer leader at that time. */
   beginRound(state: Leader): void {
     state.requestAllMs = Number.POSITIVE_INFINITY;
     state.reads.begin(this.#replica.nowMs);
-    for (const [peer, p] of state.progress) this.#replicator.sendHeartbeat(state, peer, p);
+    for (const [peer, p] of state.progress) if (p.isVoter) this.#replicator.sendHeartbeat(state, peer, p);
     this.#grant(state);
   }
 
@@ -88,7 +105,7 @@ export class LinearizableReads {
     if (round > p.round) {
       p.round = round;
       if (wasOpen && this.#hasQuorum(state, round))
-        for (const each of state.progress.values()) each.isFast = each.round >= round;
+        for (const each of state.progress.values()) each.isFast = each.isVoter && each.round >= round;
       this.#grant(state);
     }
   }

@@ -11,6 +11,7 @@
 import { assert } from "../../base/assert.ts";
 import type { LogIndex } from "../../base/ids.ts";
 import { type Configuration, encodeConfiguration, isJoint, isVoter, type Member } from "../contract/configuration.ts";
+import { isAtVoterLimit } from "../contract/learners.ts";
 import { type LogRecord, RecordKind } from "../contract/record.ts";
 import type { QuorumSpec } from "../quorum/quorum-spec.ts";
 import { planChange } from "./configuration-change.ts";
@@ -83,8 +84,9 @@ export class Membership {
 
   /** Promotes a learner with `promote` to voter, once its last catch-up round took less than an election timeout. */
   promoteLearners(state: Leader): void {
-    const { configuration, commit } = this.#replica;
+    const { configuration, commit, options } = this.#replica;
     if (isJoint(configuration) || this.#isOpen || commit < state.readyIndex || state.transfer !== undefined) return;
+    if (isAtVoterLimit(configuration, options.votersMax)) return;
     for (const member of configuration.members) {
       const p = state.progress.get(member.id);
       if (member.role === "voter" || !member.promote || p === undefined || p.state === "snapshot") continue;
@@ -96,6 +98,8 @@ export class Membership {
       const next = planChange(configuration, members);
       assert(next !== undefined, "a promotion is a valid change", { member });
       this.#append(state, next);
+      // The next seat may become free much later
+      if (isAtVoterLimit(next, options.votersMax)) for (const each of state.progress.values()) each.catchUp = undefined;
       return; // one change at a time
     }
   }

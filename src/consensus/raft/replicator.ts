@@ -9,7 +9,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { type LogIndex, logIndex, type NodeId, type Term } from "../../base/ids.ts";
-import { replicas } from "../contract/configuration.ts";
+import { isVoter, replicas } from "../contract/configuration.ts";
 import { type LogRecord, RecordKind } from "../contract/record.ts";
 import { Progress } from "./progress.ts";
 import type { Replica } from "./replica.ts";
@@ -50,6 +50,7 @@ export class Replicator {
       const next = this.#firstToSend(state);
       state.progress.set(peer, new Progress(replica.options, { next, nowMs: replica.nowMs }));
     }
+    for (const [peer, p] of state.progress) p.isVoter = isVoter(replica.configuration, peer);
   }
 
   /** Paper, figure 2: nextIndex begins after the leader's last entry; for a new member, at the log's first. */

@@ -43,7 +43,11 @@ export const MemberIdRequest = message({ least: field(1, "uint53"), used: field(
 export type MemberIdRequest = Infer<typeof MemberIdRequest>;
 
 /** `upTo`: the last timestamp that the leader wants to reserve. */
-export const TimestampReservation = message({ term: field(1, "uint53"), upTo: field(2, "uint53") });
+export const TimestampReservation = message({
+  term: field(1, "uint53"),
+  upTo: field(2, "uint53"),
+  isConfirmed: field(3, "bool"),
+});
 export type TimestampReservation = Infer<typeof TimestampReservation>;
 
 /** `wallUs`: the clock of the machine that restores the cluster, in microseconds since 1970. */

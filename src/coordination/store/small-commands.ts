@@ -121,9 +121,13 @@ function allocateMemberId(data: StoreData, { least, used }: MemberIdRequest): St
   return { type: "member-id", id };
 }
 
-function reserveTimestamps(data: StoreData, { term, upTo }: TimestampReservation, point: ApplyPoint): StoreResult {
+function reserveTimestamps(
+  data: StoreData,
+  { term, upTo, isConfirmed }: TimestampReservation,
+  point: ApplyPoint,
+): StoreResult {
   if (term !== point.term) return { type: "error", error: "FENCED" }; // oracle/reserve-in-term
-  const reservation = reserve(data.timestampBound, upTo);
+  const reservation = reserve(data.timestampBound, upTo, isConfirmed);
   data.timestampBound = reservation.upTo;
   return { type: "timestamps", ...reservation };
 }

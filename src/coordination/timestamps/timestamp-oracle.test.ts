@@ -23,6 +23,7 @@ class Rig {
   mayReadNow = false;
   term: Term = term(1);
   bound = 0;
+  isClockConfirmed = true;
   readonly levels: ReadLevel[] = [];
   readonly reads: ((error: AlthingError | undefined) => void)[] = [];
   readonly proposals: Proposal[] = [];
@@ -36,6 +37,7 @@ class Rig {
       clock: this.clock,
       proof,
       attemptMs: 1_000,
+      confirmClock: () => Promise.resolve(this.isClockConfirmed),
       store: {
         get timestampBound() {
           return rig.bound;
@@ -86,10 +88,10 @@ class Rig {
     const proposal = this.proposals.shift();
     if (proposal === undefined) throw new Error("nothing was proposed");
     expect(proposal.command[0]).toBe(CommandTag.timestamps);
-    const { term: named, upTo } = TimestampReservation.decode(proposal.command.subarray(1));
+    const { term: named, upTo, isConfirmed } = TimestampReservation.decode(proposal.command.subarray(1));
     let result: StoreResult = { type: "error", error: "FENCED" };
     if (named === entryTerm) {
-      result = { type: "timestamps", ...reserve(this.bound, upTo) };
+      result = { type: "timestamps", ...reserve(this.bound, upTo, isConfirmed) };
       this.bound = result.upTo;
     }
     proposal.done({ type: "committed", index: logIndex(1), result });
@@ -319,4 +321,25 @@ describe("TimestampOracle", () => {
     rig.apply();
     expect(watch(rig.oracle.take(1)).end).toBeUndefined();
   });
+});
+
+test("oracle/confirmed-clock: after a pause the next timestamp is the time of day, if the voters agree", async () => {
+  const HOUR_MS = 3_600_000;
+  const rig = new Rig();
+  const lagMs = async (): Promise<number> => {
+    const taken = rig.oracle.take(1);
+    rig.prove();
+    await rig.clock.advance(0);
+    while (rig.proposals.length > 0) rig.apply();
+    return Math.round(rig.clock.wallMs() - (await taken) / 1_000);
+  };
+  await lagMs();
+  await rig.clock.advance(HOUR_MS);
+  expect(await lagMs()).toBe(0);
+  await rig.clock.advance(HOUR_MS);
+  rig.change({ leads: true, term: 2 });
+  expect(await lagMs()).toBe(0);
+  await rig.clock.advance(HOUR_MS);
+  rig.isClockConfirmed = false;
+  expect(await lagMs()).toBeGreaterThan(HOUR_MS - 15_000);
 });

@@ -22,7 +22,7 @@ import type { Outcome } from "../../group/outcome.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { CommandTag, command, TimestampReservation } from "../store/command.ts";
 import type { StoreResult } from "../store/store-result.ts";
-import { TimestampWindow } from "./timestamp-window.ts";
+import { RESERVED_MAX_US, TimestampWindow } from "./timestamp-window.ts";
 
 type Handle = Pick<
   GroupHandle<StoreResult, never, unknown>,
@@ -38,6 +38,8 @@ export interface TimestampOracleOptions {
   readonly proof: "linearizable" | "lease";
   /** How long a request waits for the proof, and then for a reservation. */
   readonly attemptMs: number;
+  /** oracle/confirmed-clock. Resolves with true if a majority of the voters have this node's time. Never rejects. */
+  readonly confirmClock?: () => Promise<boolean>;
 }
 
 interface Request {
@@ -53,6 +55,8 @@ interface Leading {
   /** Requests with a proof that wait for a reservation, in the order of their arrival. */
   waiting: Request[];
   isReserving: boolean;
+  /** oracle/confirmed-clock: requests wait for the next reservation, although the window has timestamps left. */
+  isCatchingUp: boolean;
 }
 
 type State = { readonly type: "idle" } | Leading | { readonly type: "closed" };
@@ -108,10 +112,15 @@ export class TimestampOracle {
     const { clock } = this.#options;
     if (state.type !== "leading" || !this.#stillLeads(state)) return undefined;
     const wallUs = clock.wallMs() * 1_000;
-    const first = state.window.take(count, wallUs);
+    const first = this.#takeFrom(state, count, wallUs);
     const missing = first === undefined ? count : 0;
     if (!state.isReserving) this.#reserve(state, wallUs, missing);
     return first;
+  }
+
+  #takeFrom(state: Leading, count: number, wallUs: number): number | undefined {
+    state.isCatchingUp ||= state.window.isOutdated(wallUs, this.#options.clock.monotonicMs());
+    return state.isCatchingUp ? undefined : state.window.take(count, wallUs);
   }
 
   /** `state` is the state at the arrival of the request. */
@@ -135,7 +144,7 @@ export class TimestampOracle {
     let served = 0;
     let missing = 0;
     for (const { count, resolve } of state.waiting) {
-      const first = state.window.take(count, wallUs);
+      const first = this.#takeFrom(state, count, wallUs);
       if (first === undefined) {
         missing = count;
         break;
@@ -148,12 +157,22 @@ export class TimestampOracle {
   }
 
   #reserve(state: Leading, wallUs: number, missing: number): void {
-    const { clock, handle, store, attemptMs } = this.#options;
+    const { clock, store, confirmClock } = this.#options;
     const bound = store.timestampBound;
     const upTo = state.window.nextReservation({ bound, wallUs, nowMs: clock.monotonicMs(), missing });
     if (upTo === undefined) return;
     state.isReserving = true;
-    const bytes = command(CommandTag.timestamps, TimestampReservation, { term: state.term, upTo });
+    const skips = state.isCatchingUp && bound > 0 && upTo > bound + RESERVED_MAX_US;
+    if (!skips || confirmClock === undefined) return this.#propose(state, upTo, false);
+    // The clock may have been wrong at the first reading, and corrected before the second.
+    const isStillAhead = (): boolean => clock.wallMs() * 1_000 >= wallUs;
+    void confirmClock().then((isConfirmed) => this.#propose(state, upTo, isConfirmed && isStillAhead()));
+  }
+
+  #propose(state: Leading, upTo: number, isConfirmed: boolean): void {
+    const { handle, attemptMs } = this.#options;
+    if (this.#state !== state) return;
+    const bytes = command(CommandTag.timestamps, TimestampReservation, { term: state.term, upTo, isConfirmed });
     // Urgent, because deletions need timestamps too, and must be possible when the disk is full.
     handle.submit(bytes, (outcome) => this.#reserved(state, outcome), { urgent: true, timeoutMs: attemptMs });
   }
@@ -161,11 +180,19 @@ export class TimestampOracle {
   #reserved(state: Leading, outcome: Outcome<StoreResult>): void {
     if (this.#state !== state) return; // oracle/own-reservation: these timestamps are never issued
     state.isReserving = false;
+    state.isCatchingUp = false;
     const isDone = outcome.type === "committed" && outcome.result.type === "timestamps";
     if (isDone && outcome.result.after < outcome.result.upTo) {
       state.window.add(outcome.result);
-      this.#serve(state);
-    } else if (outcome.type === "rejected" && outcome.reason === "disk-full") {
+      return this.#serve(state);
+    }
+    // Outdated timestamps are better than none.
+    state.waiting = state.waiting.filter(({ count, resolve }) => {
+      const first = state.window.take(count, this.#options.clock.wallMs() * 1_000);
+      if (first !== undefined) resolve(first);
+      return first === undefined;
+    });
+    if (outcome.type === "rejected" && outcome.reason === "disk-full") {
       const text = "Cannot issue timestamps: the disk is full, so no more can be reserved";
       rejectWaiting(state, () => new AlthingError("DISK_FULL", text));
     } else {
@@ -182,7 +209,7 @@ export class TimestampOracle {
     this.#stepDown();
     if (!handle.isReadyLeader) return;
     const window = new TimestampWindow(); // oracle/own-reservation
-    this.#state = { type: "leading", term: handle.term, window, waiting: [], isReserving: false };
+    this.#state = { type: "leading", term: handle.term, window, waiting: [], isReserving: false, isCatchingUp: false };
   }
 
   #stepDown(): void {

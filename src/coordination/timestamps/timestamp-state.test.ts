@@ -27,7 +27,7 @@ function run(store: Store, bytes: Uint8Array, entryTerm = 5): StoreResult {
 }
 
 const reservation = (upTo: number, by = 5): Uint8Array =>
-  command(CommandTag.timestamps, TimestampReservation, { term: by, upTo });
+  command(CommandTag.timestamps, TimestampReservation, { term: by, upTo, isConfirmed: false });
 
 describe("Store, timestamps", () => {
   test("a reservation raises the bound, and gives the timestamps in between", () => {

@@ -12,6 +12,9 @@
  * oracle/paced-clock. After the first reservation, the leader's clock advances the timestamps by at most
  *     `RESERVED_MAX_US` per `PACE_MS` (on the monotonic clock). If the clock stops or jumps back, no caller waits: the
  *     next timestamp is the last one plus 1.
+ * oracle/confirmed-clock. After a pause, the timestamps skip to the time of day at once if a majority of the voters
+ *     agree on it. Otherwise they would lag after every idle period or outage, and a read or a restore at a point in
+ *     time would include later writes.
  *
  * Why the bound is durable before a timestamp is used (times in seconds, a window is 3 s):
  *
@@ -58,10 +61,10 @@ export interface Reservation {
 /**
  * Applies a reservation up to `requested` (oracle/disjoint-reservations). The new bound is the `upTo` of the result.
  * The result is empty if `requested` is not above the bound: another leader, or an earlier attempt, has reserved those
- * timestamps. Only the first reservation of a cluster has no size limit.
+ * timestamps. Only the first reservation of a cluster, and one with a confirmed clock, may end anywhere.
  */
-export function reserve(bound: number, requested: number): Reservation {
-  const isFirst = bound === 0;
+export function reserve(bound: number, requested: number, isConfirmed = false): Reservation {
+  const isFirst = bound === 0 || isConfirmed; // oracle/confirmed-clock
   const most = isFirst ? CLOCK_MAX_US + WINDOW_US : bound + RESERVED_MAX_US; // oracle/paced-clock
   const upTo = Math.max(bound, Math.min(requested, most, LAST_US));
   return { after: Math.max(bound, upTo - RESERVED_MAX_US), upTo };
@@ -87,6 +90,11 @@ export class TimestampWindow {
   #followedMs = Number.NEGATIVE_INFINITY;
   /** The last requested reservation follows the clock. */
   #follows = false;
+
+  /** oracle/confirmed-clock: the reserved timestamps are from before a pause. */
+  isOutdated(wallUs: number, nowMs: number): boolean {
+    return wallUs > this.#upTo && (nowMs - this.#followedMs) * 1_000 > WINDOW_US;
+  }
 
   add({ after, upTo }: Reservation): void {
     assert(after <= upTo && upTo <= LAST_US, "a reservation is an interval", { after, upTo });

@@ -40,6 +40,7 @@ export class OpenTransactions {
   readonly #protocols: { readonly size: number; rollBackIdle(): void }[] = [];
   /** Transactions running in `within`. */
   #short = 0;
+  #isDraining = false;
   #isClosed = false;
 
   constructor({ clock, openMax, idleMs = IDLE_MS }: OpenTransactionsOptions) {
@@ -66,7 +67,7 @@ export class OpenTransactions {
 
   /** open-txn/bounded, open-txn/close. Fails with AlthingError GROUP_OVERLOADED, CLOSED. */
   checkCapacity(): void {
-    if (this.#isClosed) throw new AlthingError("CLOSED", "Cannot begin a transaction: the node is shutting down");
+    if (this.#isDraining) throw new AlthingError("CLOSED", "Cannot begin a transaction: the node is shutting down");
     if (this.size < this.#openMax) return;
     const why = `${this.size} are open on this node, which is its limit (openTransactionsMax)`;
     throw new AlthingError("GROUP_OVERLOADED", `Cannot begin a transaction: ${why}; try again when one has ended`);
@@ -83,8 +84,14 @@ export class OpenTransactions {
     }
   }
 
+  /** Before `close`: no transaction begins any more, and the open ones continue. */
+  drain(): void {
+    this.#isDraining = true;
+  }
+
   /** open-txn/close */
   close(): void {
+    this.drain();
     this.#isClosed = true;
     for (const protocol of this.#protocols) protocol.rollBackIdle();
   }

@@ -103,10 +103,10 @@ const placement: BlobPlacement = {
 let nodes: MemoryNodes;
 let clock: ManualClock;
 let contents: ReplicatedContents;
-let isHeld: () => Promise<boolean>;
+let holds: () => Promise<readonly string[]>;
 
 beforeEach(() => {
-  isHeld = async () => false;
+  holds = async () => [];
   owners = ids.slice(0, 3);
   nodes = new MemoryNodes();
   clock = new ManualClock();
@@ -129,7 +129,7 @@ function open(bodies: BodyBuffers, uploadBytesMax = 1_000_000): ReplicatedConten
     report: async () => ({ healthy: true, nodes: [], problems: [] }),
     bodies,
     uploadBytesMax,
-    isHeld: () => isHeld(),
+    holds: () => holds(),
     blobBytes: BLOB_BYTES,
   });
 }
@@ -384,34 +384,47 @@ describe("ContentStore.release()", () => {
 
   it("blob-release/not-while-held: keeps what had a name while a backup holds the blobs, and while the database does not answer", async () => {
     const content = await written(20_000);
-    isHeld = async () => true;
+    holds = async () => ["backup"];
     contents.release([content]);
     await clock.advance(2 * 60 * 60 * 1_000); // longer than any reader may take
     expect(nodes.counts).toEqual([3, 3, 3, 0]);
-    isHeld = () => Promise.reject(new AlthingError("GROUP_NO_LEADER", "Cannot read"));
+    holds = () => Promise.reject(new AlthingError("GROUP_NO_LEADER", "Cannot read"));
     await clock.advance(60_000);
     expect(nodes.counts).toEqual([3, 3, 3, 0]);
-    isHeld = async () => false;
+    holds = async () => [];
+    await clock.advance(60_000);
+    expect(nodes.counts).toEqual([0, 0, 0, 0]);
+  });
+
+  it("blob-hold/earlier-holds-only: a hold that begins after the release does not retain the blobs", async () => {
+    const content = await written(20_000);
+    holds = async () => ["monday"];
+    contents.release([content]);
+    await clock.advance(60_000);
+    holds = async () => ["monday", "tuesday"];
+    await clock.advance(60_000);
+    expect(nodes.counts).toEqual([3, 3, 3, 0]);
+    holds = async () => ["tuesday"];
     await clock.advance(60_000);
     expect(nodes.counts).toEqual([0, 0, 0, 0]);
   });
 
   it("counts pending bytes by bucket and age until they are deleted", async () => {
     const [first, second] = [await written(20_000), await written(9_000)];
-    isHeld = async () => true;
+    holds = async () => ["backup"];
     contents.release([{ ...first, bucket: "a" }]);
     await clock.advance(30_000);
     contents.release([{ ...second, bucket: "b" }]);
     expect(Object.fromEntries(contents.pendingBytes(0))).toEqual({ a: 20_000, b: 9_000 });
     expect(Object.fromEntries(contents.pendingBytes(30_000))).toEqual({ a: 20_000 });
-    isHeld = async () => false;
+    holds = async () => [];
     await clock.advance(15_000);
     expect([contents.pendingBytes(0).size, contents.releases.bytes]).toEqual([0, 0]);
   });
 
   it("blob-release/overflow: a full queue still counts what a backup holds, and deletes the blobs of rejected writes", async () => {
     const rejected = await written(20_000);
-    isHeld = async () => true;
+    holds = async () => ["backup"];
     for (let first = 0; first < RELEASES_MAX + 2; first++) {
       contents.releases.add([{ session: 8, first, byteCount: 1 }], { bucket: "a" });
     }
@@ -420,7 +433,7 @@ describe("ContentStore.release()", () => {
     expect(nodes.counts).toEqual([0, 0, 0, 0]);
     expect(contents.pendingBytes(0).get("a")).toBe(RELEASES_MAX + 2);
     nodes.delete = async () => undefined;
-    isHeld = async () => false;
+    holds = async () => [];
     await clock.advance(15_000);
     expect([contents.pendingBytes(0).size, contents.releases.bytes]).toEqual([0, 0]);
   });

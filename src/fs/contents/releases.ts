@@ -33,6 +33,8 @@ interface Release {
   readonly sinceMs: number;
   atMs: number;
   readonly wasReferenced: boolean;
+  /** blob-hold/earlier-holds-only. Absent until the holds were read. */
+  heldBy?: readonly string[];
 }
 
 export interface ReleasesOptions extends TaskPorts {
@@ -40,7 +42,7 @@ export interface ReleasesOptions extends TaskPorts {
   readonly placement: Pick<BlobPlacement, "allNodes">;
   readonly blobBytes: number;
   /** blob-release/not-while-held. */
-  readonly isHeld: () => Promise<boolean>;
+  readonly holds: () => Promise<readonly string[]>;
 }
 
 export const RELEASES_MAX = 100_000;
@@ -131,11 +133,8 @@ export class Releases {
     const due = this.#waiting.filter(({ atMs }) => atMs <= nowMs).slice(0, BLOBS_PER_REQUEST);
     const taken = new Set(due);
     this.#waiting = this.#waiting.filter((release) => !taken.has(release));
-    const held =
-      due.some(({ wasReferenced }) => wasReferenced) && (await this.#isHeld())
-        ? due.filter((one) => one.wasReferenced)
-        : [];
-    const free = held.length === 0 ? due : due.filter(({ wasReferenced }) => !wasReferenced);
+    const held = await this.#held(due.filter(({ wasReferenced }) => wasReferenced));
+    const free = due.filter((release) => !held.has(release));
     const busy = await this.#withReaders(free, nowMs);
     for (const release of [...held, ...busy]) {
       release.atMs = nowMs + RETRY_MS; // blob-release/readers-finish, blob-release/not-while-held
@@ -151,12 +150,14 @@ export class Releases {
     return due.length === BLOBS_PER_REQUEST ? "busy" : "idle";
   }
 
-  async #isHeld(): Promise<boolean> {
+  async #held(releases: readonly Release[]): Promise<ReadonlySet<Release>> {
     try {
-      return await this.#options.isHeld();
+      const holds = releases.length === 0 ? [] : await this.#options.holds();
+      for (const release of releases) release.heldBy ??= holds;
+      return new Set(releases.filter(({ heldBy = [] }) => heldBy.some((id) => holds.includes(id))));
     } catch (error) {
       this.#task.reportError(error);
-      return true; // blob-release/not-while-held
+      return new Set(releases); // blob-release/not-while-held
     }
   }
 

@@ -32,7 +32,7 @@ export interface ReplicatedContentsOptions {
   readonly bodies: BodyBuffers;
   readonly report: () => Promise<FilesReport>;
   /** blob-release/not-while-held. */
-  readonly isHeld: () => Promise<boolean>;
+  readonly holds: () => Promise<readonly string[]>;
   /** Puts a blob on this node's disk. */
   readonly putLocal: (blob: NewBlob) => Promise<void>;
   readonly recycle?: (part: Uint8Array) => void;
@@ -68,7 +68,7 @@ export class ReplicatedContents implements ContentStore {
     this.#copies = new CopyWriter({ clock, nodes, placement, addHint });
     const reader = new ContentReader({ clock, nodes, placement, openReads: this.openReads, addHint, blobBytes });
     this.#reader = reader;
-    this.releases = new Releases({ clock, observer, tasks, nodes, placement, blobBytes, isHeld: options.isHeld });
+    this.releases = new Releases({ clock, observer, tasks, nodes, placement, blobBytes, holds: options.holds });
     const readPart: ContentReader["readPart"] = (part, except) => reader.readPart(part, except);
     this.fetcher = new CopyFetcher({ clock, observer, tasks, self: nodes.self, readPart, put });
   }

@@ -7,6 +7,10 @@ import { ObjectStoreError } from "./object-store.ts";
 
 export const OBJECT_KEY_BYTES_MAX = 1_024;
 
+/** The bucket into which a restore writes (`bucket-restore.ts`). No valid name has a slash, and no path reaches it. */
+export const stagingName = (restore: string): string => `restore/${restore}`;
+export const isStagingName = (name: string): boolean => name.includes("/");
+
 export function checkBucketName(name: string): void {
   const why = problemOf(name);
   if (why !== undefined) throw new ObjectStoreError("invalid-bucket-name", `Cannot create the bucket ${name}: ${why}`);

@@ -9,6 +9,7 @@ import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { RowReader, TransactionRows } from "../namespace/transaction-rows.ts";
 import type { TreeSnapshot } from "../namespace/tree-snapshots.ts";
+import { isStagingName } from "./bucket-names.ts";
 import { allBuckets, bucketKey } from "./object-keys.ts";
 import { type BucketInfo, type BucketSettings, ObjectStoreError, type SnapshotInfo } from "./object-store.ts";
 
@@ -29,6 +30,8 @@ export interface BucketRow {
   readonly snapshots?: readonly BucketSnapshot[];
   /** The number of the latest snapshot ever created. */
   readonly snapshotNumber?: number;
+  /** Its staging name, if a restore has created it. */
+  readonly restoredAs?: string;
 }
 
 export const firstSettings: BucketSettings = { versioning: "never", tags: {}, lifecycle: [], documents: {} };
@@ -62,6 +65,18 @@ export async function bucketIn(reader: RowReader | TransactionRows, name: string
   if (row === undefined)
     throw new ObjectStoreError("no-such-bucket", `Cannot use the bucket ${name}: it does not exist`);
   return decodeBucket(row);
+}
+
+/** True if the bucket `name` is the former staging bucket. Fails with ALREADY_EXISTS if it is another one. */
+export async function isRestored(rows: TransactionRows, staging: string, name: string): Promise<boolean> {
+  const row = await rows.get(bucketKey(name));
+  if (row === undefined || decodeBucket(row).restoredAs === staging) return row !== undefined;
+  const next = "restore it under another name with --as, or delete the existing one";
+  throw new ObjectStoreError(
+    "bucket-exists",
+    `Cannot restore bucket "${name}": the name is in use; nothing was changed`,
+    { next },
+  );
 }
 
 interface CachedBucket {
@@ -119,7 +134,8 @@ export class BucketTable {
   async list(): Promise<readonly BucketInfo[]> {
     const buckets: BucketInfo[] = [];
     for await (const [key, value] of this.#database.scan(allBuckets)) {
-      buckets.push(infoOfBucket(key.at(-1) as string, decodeBucket(value))); // `bucketKey` ends in the name
+      const name = key.at(-1) as string; // `bucketKey` ends in the name
+      if (!isStagingName(name)) buckets.push(infoOfBucket(name, decodeBucket(value)));
     }
     return buckets;
   }

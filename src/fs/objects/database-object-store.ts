@@ -20,6 +20,7 @@ import { storedRows, TransactionRows } from "../namespace/transaction-rows.ts";
 import { append, TOKENS_MAX } from "./appends.ts";
 import { countedIn } from "./bucket-counts.ts";
 import { checkBucketName, checkObjectKey } from "./bucket-names.ts";
+import type { RestoredBuckets } from "./bucket-restore.ts";
 import {
   type BucketRow,
   BucketTable,
@@ -27,6 +28,7 @@ import {
   decodeBucket,
   encodeBucket,
   firstSettings,
+  isRestored,
   trashOf,
 } from "./bucket-table.ts";
 import { ChangeQueue, type Needs } from "./change-queue.ts";
@@ -119,7 +121,7 @@ const BUCKETS_MAX = 10_000;
 const PART_BYTES_MIN = 5 * 1024 * 1024;
 
 /** The object store of a node, with its background tasks. */
-export interface OpenObjectStore extends ObjectStore {
+export interface OpenObjectStore extends ObjectStore, Pick<RestoredBuckets, "stageBucket" | "publishBucket"> {
   /** Starts taking part in applying lifecycle rules. */
   beginLifecycle(): void;
   /** Starts removing the rows that this or another node has left, for example when it stopped (`garbage.ts`). */
@@ -268,6 +270,31 @@ class DatabaseObjectStore implements OpenObjectStore {
       };
       rows.put(bucketKey(name), encodeBucket(row));
     });
+  }
+
+  /** Implements `RestoredBuckets`. */
+  stageBucket(staging: string, name: string): Promise<boolean> {
+    return this.#changeBuckets(staging, async (rows) => {
+      if (await isRestored(rows, staging, name)) return false;
+      if ((await rows.get(bucketKey(staging))) !== undefined) return true;
+      const { newId, clock } = this.#parts;
+      const row = { id: newId(), createdMs: clock.wallMs(), owner: "", settings: firstSettings, quotaNumber: 0 };
+      rows.put(bucketKey(staging), encodeBucket(row));
+      return true;
+    });
+  }
+
+  /** bucket-restore/atomic */
+  async publishBucket(staging: string, name: string, old: Pick<BucketRow, "owner" | "settings">): Promise<void> {
+    await this.#changeBuckets(name, async (rows) => {
+      if (await isRestored(rows, staging, name)) return;
+      const row = await bucketIn(rows, staging);
+      rows.put(
+        bucketKey(name),
+        encodeBucket({ ...row, ...old, quotaNumber: row.quotaNumber + 1, restoredAs: staging }),
+      );
+      rows.delete(bucketKey(staging));
+    }).finally(() => this.#buckets.forget(staging));
   }
 
   async deleteBucket(name: string): Promise<void> {

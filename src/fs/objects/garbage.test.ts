@@ -118,9 +118,9 @@ test("blob-hold/expires, blob-session/ends-earlier: invalid holds expire, and in
   await putGarbage(world, ["fs", "h", "a"], {}, (i) => `a${i}`);
   await putGarbage(world, ["fs", "w", 0], { node: 2 }, (i) => i);
   const holds = new Holds(db, { clock: link.clock, random });
-  expect(await world.until(holds.areAny())).toBe(true);
+  expect(await world.until(holds.ids())).not.toEqual([]);
   await world.cluster.pass(HOLD_TTL_MS);
-  expect(await world.until(holds.areAny())).toBe(false);
+  expect(await world.until(holds.ids())).toEqual([]);
   const session = await world.until(beginSession(db, random, { node: 1, except: undefined }));
   expect(await world.until(liveSessions(db, (node) => node === 1))).toEqual(new Map([[session, 1]]));
   expect(await world.cluster.collect(db.scan({ prefix: ["fs", "w"] }))).toHaveLength(1);

@@ -252,6 +252,16 @@ function partsOf({ partSizes = [], partChecksums = [] }: Parts): Parts {
   return { ...(partSizes.length > 0 && { partSizes }), ...(partChecksums.length > 0 && { partChecksums }) };
 }
 
+/** The extents of a layout and of those that it extends. `numberedRows` returns the numbered rows of a layout. */
+export async function extentsOfLayout(
+  layout: Layout | undefined,
+  numberedRows: (id: string) => Promise<readonly Uint8Array[]>,
+): Promise<readonly Extent[]> {
+  if (layout === undefined) return [];
+  const rows = (await numberedRows(layout.id)).slice(0, layout.rowCount).map(decodeRow);
+  return [...(await extentsOfLayout(rows[0]?.b, numberedRows)), ...assembled(rows).content];
+}
+
 /** The extents that a layout row references. For the audit. */
 export const extentsOfLayoutRow = (bytes: Uint8Array): readonly Extent[] => assembled([decodeRow(bytes)]).content;
 

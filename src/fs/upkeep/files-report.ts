@@ -1,8 +1,8 @@
 /**
  * The replication report for operators: whether all files are fully replicated, and whether a node may leave.
  *
- * blob-upkeep/safe-removal. A node may leave only if it has no blobs, or if every other node has audited its disk under
- *     the current slot table and lacks nothing.
+ * blob-upkeep/safe-removal. A node may leave only if it has no blobs, or if it owns no slot and every owner has audited
+ *     its disk under the current slot table and lacks nothing.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -39,15 +39,13 @@ export class FilesReporter {
       new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${leaving}: ${why}`);
     const [own] = await this.#statesOf([leaving]);
     if (own?.state?.blobs === 0) return;
-    const isOwner = Array.from({ length: BLOB_SLOTS }, (_, slot) => slot).some((slot) =>
-      placement.owners(slot).includes(leaving),
-    );
-    if (isOwner) {
+    const owners = new Set(Array.from({ length: BLOB_SLOTS }, (_, slot) => placement.owners(slot)).flat());
+    if (owners.has(leaving)) {
       throw rejection(
         `it has parts of files; run \`althing member drain ${leaving}\` once, and try again until they have moved`,
       );
     }
-    for (const { node, state } of await this.#statesOf(placement.allNodes.filter((id) => id !== leaving))) {
+    for (const { node, state } of await this.#statesOf(placement.allNodes.filter((id) => owners.has(id)))) {
       if (state === undefined) throw rejection(`node ${node} does not say whether it has copies of all its files`);
       if (state.auditedVersion !== placement.version || state.missing + state.damaged > 0) {
         throw rejection(`node ${node} is still getting copies of files that it has; try again in a few minutes`);

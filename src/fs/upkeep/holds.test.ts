@@ -17,16 +17,16 @@ beforeEach(() => {
 
 describe("Holds", () => {
   it("blob-hold/retains-blobs: every node sees a hold from its beginning to its end, however long it lasts", async () => {
-    expect(await cluster.until(two.areAny())).toBe(false);
+    expect(await cluster.until(two.ids())).toEqual([]);
     const [first, second] = [await cluster.until(one.begin()), await cluster.until(one.begin())];
     for (let i = 0; i < 4; i++) {
-      expect(await cluster.until(two.areAny())).toBe(true);
+      expect(await cluster.until(two.ids())).not.toEqual([]);
       await cluster.pass(HOLD_TTL_MS / 2);
     }
     await cluster.until(first.end());
-    expect(await cluster.until(two.areAny())).toBe(true);
+    expect(await cluster.until(two.ids())).not.toEqual([]);
     await cluster.until(second.end());
-    expect(await cluster.until(two.areAny())).toBe(false);
+    expect(await cluster.until(two.ids())).toEqual([]);
     expect([first.lost.aborted, second.lost.aborted]).toEqual([false, false]);
   });
 
@@ -35,11 +35,11 @@ describe("Holds", () => {
     one.close();
     await cluster.pass(3 * HOLD_TTL_MS);
     expect(hold.lost.aborted).toBe(true);
-    expect(await cluster.until(two.areAny())).toBe(true); // seen for the first time
+    expect(await cluster.until(two.ids())).not.toEqual([]); // seen for the first time
     await cluster.pass(HOLD_TTL_MS / 2);
-    expect(await cluster.until(two.areAny())).toBe(true);
+    expect(await cluster.until(two.ids())).not.toEqual([]);
     await cluster.pass(HOLD_TTL_MS);
-    expect(await cluster.until(two.areAny())).toBe(false);
+    expect(await cluster.until(two.ids())).toEqual([]);
   });
 
   it("blob-hold/notifies-holder: a holder whose row was removed hears of it", async () => {

@@ -5,6 +5,8 @@
  * blob-hold/retains-blobs. A blob that a snapshot references is retained while a hold that began before the snapshot is
  *     alive. A node checks for holds after it has removed the last reference to a blob. So either the reference was
  *     removed before the snapshot, or the node finds the hold.
+ * blob-hold/earlier-holds-only. A blob waits only for the holds that existed when it had no reference any more. The
+ *     holds of a backup schedule overlap without end, and would otherwise retain every blob forever.
  * blob-hold/expires. The hold of a dead process expires after `HOLD_TTL_MS`. So does the hold that a restored backup
  *     contains.
  * blob-hold/notifies-holder. A holder is notified when its hold has expired. A blob may be missing by then, in which
@@ -32,18 +34,21 @@ export interface BlobExport {
 export const HOLD_TTL_MS: number = 5 * 60_000;
 const HEARTBEAT_MS = 20_000;
 
+/** A hold has no data, so any value is valid. */
+export const blobHoldRows = (db: Pick<Database, "withValues">): SessionRows<object> =>
+  new SessionRows(db, ["fs", "h"], () => ({}));
+
 export class Holds {
   readonly #sessions: Liveness<object>;
   readonly #closing = new AbortController();
 
   constructor(db: Database, ports: LivenessPorts) {
-    const rows = new SessionRows(db, ["fs", "h"], () => ({})); // a hold has no data, so any value is valid
-    this.#sessions = new Liveness(rows, ports, { ttlMs: HOLD_TTL_MS, heartbeatMs: HEARTBEAT_MS });
+    this.#sessions = new Liveness(blobHoldRows(db), ports, { ttlMs: HOLD_TTL_MS, heartbeatMs: HEARTBEAT_MS });
   }
 
   /** blob-hold/retains-blobs. Call it after the last reference to a blob is removed. Fails as transactions do. */
-  async areAny(): Promise<boolean> {
-    return (await this.#sessions.list()).length > 0;
+  async ids(): Promise<readonly string[]> {
+    return (await this.#sessions.list()).map(({ id }) => id);
   }
 
   /** Fails as transactions do. */

@@ -13,26 +13,31 @@ export interface ScrubberOptions {
   readonly ports: TaskPorts;
   readonly store: () => Promise<BlobStore | undefined>;
   readonly bytesPerSecond: number;
+  /** Stores the part of the index that the pass has reached, across restarts. 0: the pass has ended. */
+  readonly cursor: { begin(): Promise<number>; advance(part: number): Promise<void> };
 }
+
+type BlobRange = readonly [part: number, id: BlobId, from: number];
 
 const READ_BYTES = 1024 * 1024;
 /** The pause between two passes over all blobs. */
 const INTERVAL_MS = 60_000;
 
 /** Starts the task. Each step reads one range of one blob. */
-export function scrubBlobs({ ports, store, bytesPerSecond }: ScrubberOptions): BackgroundTask {
-  let pass: Iterator<readonly [id: BlobId, from: number], undefined> | undefined;
+export function scrubBlobs({ ports, store, bytesPerSecond, cursor }: ScrubberOptions): BackgroundTask {
+  let pass: Iterator<BlobRange, undefined> | undefined;
   let readBytes = 0;
   const step = async (): Promise<StepResult> => {
     const opened = await store();
     if (opened === undefined) return "idle";
-    pass ??= rangesOf(opened);
+    pass ??= rangesOf(opened, await cursor.begin());
     const { value } = pass.next();
+    await cursor.advance(value?.[0] ?? 0);
     if (value === undefined) {
       pass = undefined;
       return "idle";
     }
-    const [id, from] = value;
+    const [, id, from] = value;
     try {
       readBytes = (await opened.read(id, from, from + READ_BYTES)).length;
     } catch (error) {
@@ -45,10 +50,10 @@ export function scrubBlobs({ ports, store, bytesPerSecond }: ScrubberOptions): B
   return new BackgroundTask(ports, { name: "blob-scrub", step, intervalMs: INTERVAL_MS, busyDelayMs });
 }
 
-function* rangesOf(store: BlobStore): Generator<readonly [id: BlobId, from: number], undefined> {
-  for (let part = 0; part < INDEX_PARTS; part++) {
+function* rangesOf(store: BlobStore, first: number): Generator<BlobRange, undefined> {
+  for (let part = first; part < INDEX_PARTS; part++) {
     for (const { id, bodyBytes } of store.blobsOf(part)) {
-      for (let from = 0; from < bodyBytes && store.isIntact(id); from += READ_BYTES) yield [id, from];
+      for (let from = 0; from < bodyBytes && store.isIntact(id); from += READ_BYTES) yield [part, id, from];
     }
   }
 }

@@ -36,6 +36,12 @@ export interface UpkeepState {
   readonly auditedMsAgo: number;
 }
 
+/** The replicas of one node by slot, for the replication report. */
+export interface SlotCopies extends Pick<UpkeepState, "auditedVersion" | "damaged" | "lost"> {
+  /** The blobs that the node has, and those that its last audit found missing. Slots with neither are omitted. */
+  readonly slots: ReadonlyMap<number, { readonly held: number; readonly missing: number }>;
+}
+
 export interface NodeCopies {
   readonly node: NodeId;
   /** Undefined: the node does not respond. */

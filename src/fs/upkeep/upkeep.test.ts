@@ -1,4 +1,4 @@
-/** Audits of four nodes with real blob stores. The test says what metadata name, who owns a slot, and who is absent. */
+/** Audits of four nodes with real blob stores. The test says what metadata name, who owns a slot, and who is silent. */
 import { beforeEach, describe, expect, it } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
 import { type NodeId, nodeId } from "../../base/ids.ts";
@@ -42,7 +42,7 @@ let silent: Set<number>;
 /** They still have the first slot table. */
 let lagging: Set<number>;
 let reading: readonly number[];
-let isHeld: boolean;
+let holds: readonly string[];
 let duringScan: () => Promise<void>;
 let duringSweep: () => Promise<unknown>;
 
@@ -59,7 +59,7 @@ beforeEach(async () => {
   releasedBytes = 0;
   [named, live, owners, version, sessions] = [[], new Set<number>(), [1, 2, 3], 1, 1];
   [silent, reading, duringScan] = [new Set<number>(), [], async () => undefined];
-  isHeld = false;
+  holds = [];
   progress = [];
   lagging = new Set();
   duringSweep = async () => undefined;
@@ -127,9 +127,9 @@ function start(self: NodeId, one: Site): void {
     releasedBytes: () => releasedBytes,
     sessionCount: async () => sessions,
     renewSession: async () => undefined,
-    isHeld: async () => isHeld,
+    holds: async () => holds,
     blobBytes: 8_000,
-    tuning: { checkMs: 1_000, absentMs: 60_000, restShare: 0, listMax: 10 },
+    tuning: { checkMs: 1_000, restShare: 0, listMax: 10 },
   });
 }
 
@@ -145,7 +145,7 @@ it("counts no orphan that another task deletes during the sweep", async () => {
 
 it("counts a released blob once while a backup keeps it", async () => {
   await put(1, blob(5));
-  isHeld = true;
+  holds = ["backup"];
   await untilAudited();
   const { orphanBytes } = await site(1).upkeep.state();
   expect(orphanBytes).toBeGreaterThan(0);
@@ -379,13 +379,26 @@ describe("Upkeep", () => {
 
   it("blob-upkeep/not-while-held: leaves garbage to a backup, and deletes it afterwards", async () => {
     await put(1, blob(2));
-    isHeld = true;
+    holds = ["backup"];
     await untilAudited();
     await untilAudited();
     expect(placesOf(blob(2))).toEqual([1]);
-    isHeld = false;
+    holds = [];
     await untilAudited();
     expect(placesOf(blob(2))).toEqual([]);
+  });
+
+  it("blob-hold/earlier-holds-only: deletes garbage once the holds that it was found under have ended", async () => {
+    await put(1, blob(2));
+    holds = ["monday"];
+    await untilAudited();
+    await put(1, blob(3));
+    holds = ["monday", "tuesday"];
+    await untilAudited();
+    expect(placesOf(blob(2))).toEqual([1]);
+    holds = ["tuesday"];
+    await untilAudited();
+    expect([placesOf(blob(2)), placesOf(blob(3))]).toEqual([[], [1]]);
   });
 
   it("blob-upkeep/surplus: gives a copy up only when every owner has one (Garage 39)", async () => {
@@ -463,16 +476,6 @@ describe("Upkeep", () => {
     site(2).fetcher.add([blob(1)]);
     await untilAudited();
     expect(placesOf(blob(1))).not.toContain(2);
-  });
-
-  it("blob-upkeep/substitute: the next node takes the place of an absent owner", async () => {
-    for (const node of [1, 2, 3]) await put(node, blob(1));
-    name(blob(1));
-    silent.add(3);
-    await clock.advance(50_000);
-    expect(placesOf(blob(1))).toEqual([1, 2, 3]);
-    await clock.advance(15_000);
-    expect(placesOf(blob(1))).toEqual([1, 2, 3, 4]);
   });
 
   it("tells what is lost after a second audit, because the file may have been deleted during the first", async () => {

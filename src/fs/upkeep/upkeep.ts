@@ -4,17 +4,14 @@
  * Leaves  detection to `audit.ts` and `scrubber.ts`; fetching replicas to `contents/copy-fetcher.ts`.
  *
  * blob-upkeep/audit-triggers. An audit runs after startup, and whenever its result could differ: the slot table has
- *     changed (a node has joined, left, was drained, or has another weight), a connection was lost (a node that
- *     restarts forgets which replicas others still need), a node is absent for `absentMs` or is back, a writer has
- *     started a new session or has requested an audit, the last audit found more garbage than it could record, or a day
- *     has passed. Audits take at most a twentieth of the time.
+ *     changed (a node has joined, left, died, was drained, or has another weight), a connection was lost (a node that
+ *     restarts forgets which replicas others still need), a writer has started a new session or has requested an audit,
+ *     the last audit found more garbage than it could record, or a day has passed. Audits take at most a twentieth of
+ *     the time.
  * blob-upkeep/surplus. A surplus replica is deleted only when every owner has the blob, and confirms that under the
  *     same slot table. This node first marks the blob as one that it will not keep. So of all nodes that delete a
  *     replica, the one with the newest table relies on replicas that stay. While a slot has fewer owners than a blob
  *     needs replicas, as in a cluster that has just got its second node, no node deletes one.
- * blob-upkeep/substitute. When an owner is absent, the next node in the slot's order takes its place until it returns.
- *     That creates more replicas, never fewer, so it is harmless if two nodes disagree about which node is absent.
- *
  * blob-upkeep/not-while-held. No garbage is deleted while a backup holds the blobs (`holds.ts`). Another audit follows
  *     then.
  * blob-upkeep/end-old-sessions. A node ends its old sessions even if no client writes through it any more. Otherwise
@@ -50,7 +47,7 @@ import {
 import type { Extent } from "../contents/content-store.ts";
 import type { CopyFetcher } from "../contents/copy-fetcher.ts";
 import { type AuditResult, audit } from "./audit.ts";
-import type { UpkeepNodes, UpkeepState } from "./upkeep-nodes.ts";
+import type { SlotCopies, UpkeepNodes, UpkeepState } from "./upkeep-nodes.ts";
 
 export interface UpkeepOptions {
   readonly ports: Pick<Ports, "clock" | "observer" | "random" | "tasks">;
@@ -74,7 +71,7 @@ export interface UpkeepOptions {
   /** The size of the contents that this node has released and not yet deleted. */
   readonly releasedBytes: () => number;
   /** blob-upkeep/not-while-held. Call it after the audit. */
-  readonly isHeld: () => Promise<boolean>;
+  readonly holds: () => Promise<readonly string[]>;
   readonly blobBytes: number;
   readonly tuning?: UpkeepTuning;
 }
@@ -82,8 +79,6 @@ export interface UpkeepOptions {
 export interface UpkeepTuning {
   /** How often the node checks for work. Default a minute. */
   readonly checkMs?: number;
-  /** A node that has been disconnected for this long counts as lost (blob-upkeep/substitute). Default ten minutes. */
-  readonly absentMs?: number;
   /** The time between two audits, as a multiple of what the last one took. Default 20. */
   readonly restShare?: number;
   /** Blobs that an audit records, of each kind. Default 200,000. */
@@ -97,7 +92,6 @@ const FIRST_VERSION = 1;
 const POLLS = 12;
 /** A fraction of `checkMs`: a reader that got its extents just before the deletion has a second to register. */
 const READER_SHARE = 1 / 60;
-const ABSENT_MS: number = 10 * 60_000;
 const AUDIT_EVERY_MS: number = 24 * 60 * 60_000;
 /** blob-upkeep/audit-triggers. */
 const REST_SHARE = 20;
@@ -108,7 +102,6 @@ export class Upkeep {
   readonly #options: UpkeepOptions;
   readonly #repairTask: BackgroundTask;
   readonly #metricsTask: BackgroundTask;
-  readonly #lastSeenMs = new Map<NodeId, number>();
   /** blob-upkeep/surplus: replicas that are about to be deleted. */
   readonly #leaving = new Set<string>();
   readonly #missing = new Map<string, BlobId>();
@@ -118,6 +111,8 @@ export class Upkeep {
   #orphanBytes = 0;
   /** Orphans were skipped because of a backup (blob-upkeep/not-while-held) or a client that reads them. */
   #hasLeftOrphans = false;
+  /** blob-hold/earlier-holds-only: orphans, and the holds that existed after they were found. */
+  #held = { orphans: new Set<string>(), holds: new Set<string>() };
   /** The last audit could not record or decide everything that has to be deleted. */
   #hasMore = false;
   /** blob-upkeep/surplus: replicas that other nodes should have instead. The owners are polled until they have them. */
@@ -194,6 +189,19 @@ export class Upkeep {
     };
   }
 
+  async slotCopies(): Promise<SlotCopies> {
+    const store = await this.#options.store();
+    const slots = new Map([...(store?.slotCounts ?? [])].map(([slot, held]) => [slot, { held, missing: 0 }]));
+    for (const id of this.#missing.values()) {
+      if (store?.find(id) !== undefined) continue; // it is damaged, or has arrived since the audit
+      const slot = slotOfBlob(id);
+      const count = slots.get(slot) ?? { held: 0, missing: 0 };
+      count.missing++;
+      slots.set(slot, count);
+    }
+    return { slots, auditedVersion: this.#audited?.version ?? 0, damaged: store?.stats.damaged ?? 0, lost: this.#lost };
+  }
+
   /** Updates the metrics. It needs no database, so they also follow the disk between audits and without a leader. */
   async #publish(): Promise<void> {
     this.#options.ports.observer.observe({ type: "files-checked", ...(await this.state()) });
@@ -201,7 +209,6 @@ export class Upkeep {
 
   async #check(): Promise<void> {
     const { placement, sessionCount, losses, ports, store } = this.#options;
-    const absent = this.#absent();
     const { version } = placement;
     if (version === 0) return;
     const sessions = await sessionCount();
@@ -210,10 +217,10 @@ export class Upkeep {
     const reported = await this.#progressOf(this.#undecided);
     // blob-upkeep/undecided-session
     if ([...reported.values()].some((progress) => progress !== undefined)) this.#hasMore = true;
-    const situation = `${version} ${sessions} ${losses()} ${absent.join()}`;
+    const situation = `${version} ${sessions} ${losses()}`;
     const nowMs = ports.clock.monotonicMs();
     if (this.#isDue(situation, nowMs)) {
-      const isTruncated = await this.#audit(absent, situation);
+      const isTruncated = await this.#audit(situation);
       const tookMs = ports.clock.monotonicMs() - nowMs;
       if (!isTruncated) {
         this.#needsSecondAudit = version !== (this.#audited?.version ?? FIRST_VERSION);
@@ -255,20 +262,10 @@ export class Upkeep {
     return isOther && sinceMs >= (this.#options.tuning?.restShare ?? REST_SHARE) * this.#audited.tookMs;
   }
 
-  /** Members that have been disconnected for `absentMs`. */
-  #absent(): readonly NodeId[] {
-    const { placement, isConnected, nodes, ports, tuning = {} } = this.#options;
-    const nowMs = ports.clock.monotonicMs();
-    return placement.allNodes.filter((node) => {
-      if (node === nodes.self || isConnected(node) || !this.#lastSeenMs.has(node)) this.#lastSeenMs.set(node, nowMs);
-      return nowMs - (this.#lastSeenMs.get(node) ?? nowMs) >= (tuning.absentMs ?? ABSENT_MS);
-    });
-  }
-
   /** Returns true if there are more missing blobs than it could record. */
-  async #audit(absent: readonly NodeId[], situation: string): Promise<boolean> {
-    const { ports, placement, store, references, liveSessions, blobBytes } = this.#options;
-    const slots = Array.from({ length: BLOB_SLOTS }, (_, slot) => this.#mustHave(slot, absent));
+  async #audit(situation: string): Promise<boolean> {
+    const { ports, nodes, placement, store, references, liveSessions, blobBytes } = this.#options;
+    const slots = Array.from({ length: BLOB_SLOTS }, (_, slot) => placement.owners(slot).includes(nodes.self));
     let live: ReadonlyMap<number, number> = new Map();
     const result = await audit({
       clock: ports.clock,
@@ -312,17 +309,6 @@ export class Upkeep {
     return new Map([...sessions.keys()].map((id) => [id, reports.find(({ session }) => session === id)]));
   }
 
-  /** blob-upkeep/substitute. */
-  #mustHave(slot: number, absent: readonly NodeId[]): boolean {
-    const { nodes, placement } = this.#options;
-    const owners = placement.owners(slot);
-    if (owners.includes(nodes.self)) return true;
-    const vacancies = owners.filter((owner) => absent.includes(owner)).length;
-    if (vacancies === 0) return false;
-    const present = placement.substitutes(slot).filter((node) => !absent.includes(node));
-    return present.slice(0, vacancies).includes(nodes.self);
-  }
-
   async #fetchMissing(version: number): Promise<void> {
     const { fetcher, placement } = this.#options;
     const ids = [...this.#missing.values()];
@@ -340,10 +326,11 @@ export class Upkeep {
   }
 
   /** A client may still read a file that was deleted: its blobs wait for the next audit, which follows soon. */
-  async #deleteOrphans({ orphans }: AuditResult): Promise<void> {
-    const { nodes, placement, store, isHeld, ports, tuning } = this.#options;
-    this.#hasLeftOrphans = orphans.length > 0; // even if the next call fails
-    if (orphans.length === 0 || (await isHeld())) return; // blob-upkeep/not-while-held
+  async #deleteOrphans({ orphans: found }: AuditResult): Promise<void> {
+    const { nodes, placement, store, ports, tuning } = this.#options;
+    this.#hasLeftOrphans = found.length > 0; // even if the next call fails
+    const orphans = found.length === 0 ? found : await this.#notHeld(found);
+    if (orphans.length === 0) return; // blob-upkeep/not-while-held
     await sleep(ports.clock, (tuning?.checkMs ?? CHECK_MS) * READER_SHARE, this.#repairTask.signal);
     const opened = await store();
     let leftBytes = 0;
@@ -356,8 +343,18 @@ export class Upkeep {
       await opened.delete(some.filter((_, index) => !busy.has(index)));
       for (const id of some) leftBytes += opened.find(id)?.bodyBytes ?? 0;
     }
+    if (orphans.length < found.length) return; // the next audit counts what is left
     this.#orphanBytes = leftBytes;
     this.#hasLeftOrphans = leftBytes > 0;
+  }
+
+  /** blob-hold/earlier-holds-only. An orphan stays one (blob-audit/orphan), so later holds do not need it. */
+  async #notHeld(orphans: readonly BlobId[]): Promise<readonly BlobId[]> {
+    const holds = await this.#options.holds();
+    const before = this.#held;
+    if (holds.some((id) => before.holds.has(id))) return [];
+    this.#held = { orphans: new Set(holds.length === 0 ? [] : orphans.map(blobIdText)), holds: new Set(holds) };
+    return holds.length === 0 ? orphans : orphans.filter((id) => before.orphans.has(blobIdText(id)));
   }
 
   /** blob-upkeep/surplus. */

@@ -3,6 +3,7 @@ import { type NodeId, nodeId } from "../../base/ids.ts";
 import type { Configuration, Member } from "../../consensus/contract/configuration.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { CoreDriver } from "../driver.ts";
+import { noLag } from "../testing/no-lag.ts";
 import { MajorityCheck, noMajorityText } from "./majority.ts";
 
 const ids = (...all: number[]): NodeId[] => all.map(nodeId);
@@ -32,6 +33,7 @@ class Rig {
       ports: { clock: this.clock, observer: { observe: () => undefined } },
       settings: {
         group: 1,
+        lag: noLag,
         timings: { electionMs: 500 },
         peers: { isConnected: (id: NodeId) => this.connected.includes(id) },
       },

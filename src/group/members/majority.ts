@@ -53,14 +53,15 @@ export class MajorityCheck {
 
   /** Called by housekeeping. */
   check(nowMs: number): void {
+    const { ports, settings } = this.#driver;
     const missing = this.#findMissing();
     if (missing === undefined) this.#rejectAtMs = undefined;
-    else this.#rejectAtMs ??= nowMs + ELECTIONS * this.#driver.settings.timings.electionMs; // majority/grace-period
+    // majority/grace-period
+    else this.#rejectAtMs ??= nowMs + ELECTIONS * settings.timings.electionMs + settings.lag.extensionMs;
     const wasLost = this.#missing.length > 0;
     const isLost = this.#rejectAtMs !== undefined && nowMs >= this.#rejectAtMs;
     this.#missing = isLost && missing !== undefined ? missing : [];
     if (wasLost === this.#missing.length > 0) return;
-    const { ports, settings } = this.#driver;
     const type = wasLost ? "majority-restored" : "majority-lost";
     ports.observer.observe({ type, level: wasLost ? "info" : "warn", group: settings.group, missing: this.#missing });
     this.#changed();
@@ -79,7 +80,7 @@ export class MajorityCheck {
 }
 
 /** True if the reachable nodes can elect a leader and commit; with `leads`, if they can commit. */
-function hasQuorum(configuration: Configuration, isReachable: (id: NodeId) => boolean, leads: boolean): boolean {
+export function hasQuorum(configuration: Configuration, isReachable: (id: NodeId) => boolean, leads: boolean): boolean {
   if (configuration.quorums === undefined) {
     const halves = [incomingVoters(configuration), configuration.outgoing].filter((half) => half.length > 0);
     return halves.every((half) => half.filter(isReachable).length >= majority(half.length));

@@ -25,8 +25,10 @@
  *   3. n3's log does not reach 50, so n3 trusts it: it stops its ticks, and calls on n3 fail immediately.
  */
 import type { LogIndex, NodeId, Term } from "../../base/ids.ts";
+import { Rotation } from "../../base/rotation.ts";
 import { type Configuration, isJoint, isVoter, replicas } from "../../consensus/contract/configuration.ts";
 import type { CoreStatus } from "../../consensus/contract/core.ts";
+import { LEARNERS_PER_HEARTBEAT, learnerTurnMs } from "../../consensus/contract/learners.ts";
 import type { CoreDriver } from "../driver.ts";
 import { isPlausible } from "../log-point-check.ts";
 import type { PeerFrame } from "../peers/frames.ts";
@@ -48,6 +50,9 @@ export class Removal {
   #isFinal = false;
   #idleSinceMs: number;
   #queryAtMs = 0;
+  /** How much longer than a voter this node may have to wait for a heartbeat (learners/heartbeats-in-turn). */
+  #turnMs = 0;
+  readonly #queriedLearners = new Rotation();
 
   constructor(driver: CoreDriver, changed: () => void) {
     this.#driver = driver;
@@ -64,6 +69,8 @@ export class Removal {
     const before = this.#memberIds;
     this.#memberIds = new Set(replicas(configuration));
     for (const id of before) if (!this.#memberIds.has(id)) this.#removed.add(id);
+    const { nodeId, settings } = this.#driver;
+    this.#turnMs = isVoter(configuration, nodeId) ? 0 : learnerTurnMs(configuration, settings.timings.heartbeatMs);
     this.#updateTicks(configuration);
     this.#checkReturn();
   }
@@ -128,7 +135,7 @@ export class Removal {
     }
     this.#checkReturn();
     this.#notifyRemoved();
-    const timeoutMs = 2 * this.#driver.settings.timings.electionMs;
+    const timeoutMs = 2 * this.#driver.settings.timings.electionMs + this.#turnMs;
     if (this.#asOf !== undefined || nowMs < this.#queryAtMs || nowMs - this.#idleSinceMs < timeoutMs) return;
     const { core, nodeId, settings } = this.#driver;
     const status = core.status();
@@ -137,10 +144,17 @@ export class Removal {
     const isRemoved = isSettled(status) && !isMember(status.configuration, nodeId);
     // The members receive a message whenever this node starts an election.
     const isCampaigning = !isRemoved && core.deadlineMs < Number.POSITIVE_INFINITY;
-    const targets = new Set([...(isCampaigning ? [] : members.map(({ id }) => id)), ...(settings.holders?.() ?? [])]);
+    const learners = members.filter(({ id, role }) => role === "learner" && id !== nodeId);
+    const selected = this.#queriedLearners.take(learners, LEARNERS_PER_HEARTBEAT);
+    const queried = isCampaigning ? [] : members.filter((m) => m.role === "voter" || selected.includes(m));
+    const targets = new Set([...queried.map(({ id }) => id), ...(settings.holders?.() ?? [])]);
     this.#queryAtMs = nowMs + QUERY_EVERY_MS;
     const request: PeerFrame = { type: "member-query" };
     for (const id of targets) this.#driver.send(id, request);
+    // A data-only member has no election timeout, and would report a leader that has stepped down.
+    const { leader } = core;
+    if (settings.votersMax !== undefined && leader !== undefined && !isVoter(status.configuration, nodeId))
+      this.#driver.step({ type: "peer-lost", peer: leader });
   }
 
   /** removal/prompt-notice. */

@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 import { groupId, incarnation, nodeId } from "../../base/ids.ts";
 import { FakeNetwork, FakeObserver, fakeKernels, fakeRandom } from "../../sim/testing/fake-ports.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { PausableClock } from "../../sim/testing/pausable-clock.ts";
 import { enrolled } from "../testing/test-enrolment.ts";
 import { ConnectionActivity, ConnectionHeartbeats } from "./connection-heartbeats.ts";
 import { Peers } from "./peers.ts";
@@ -21,12 +22,16 @@ class Lines {
     this.pulses = Array.from({ length: lines }, () => new ConnectionActivity(this.clock.monotonicMs()));
     this.#up = this.pulses.map((_, i) => i);
     this.watch = new ConnectionHeartbeats(this.clock, timing, {
+      self: nodeId(1),
+      announce: () => undefined,
       connections: () =>
         this.#up.flatMap((channel) => {
           const activity = this.pulses[channel];
           if (activity === undefined) return [];
           return {
+            peer: nodeId(channel + 2),
             activity,
+            isSending: true,
             ping: () => void this.asked.push(channel),
             close: () => {
               this.#up = this.#up.filter((up) => up !== channel);
@@ -71,20 +76,19 @@ describe("ConnectionHeartbeats", () => {
   });
 
   test("closes nothing after a pause of its own process (keepalive/pause-is-not-silence)", async () => {
-    const held = new (class extends ManualClock {
-      skewMs = 0;
-      override monotonicMs(): number {
-        return super.monotonicMs() + this.skewMs;
-      }
-    })();
+    const held = new PausableClock();
     const activity = new ConnectionActivity(held.monotonicMs());
     let given = 0;
     const watch = new ConnectionHeartbeats(held, timing, {
-      connections: () => [{ activity, ping: () => undefined, close: () => void given++ }],
+      self: nodeId(1),
+      announce: () => undefined,
+      connections: () => [
+        { peer: nodeId(2), activity, isSending: true, ping: () => undefined, close: () => void given++ },
+      ],
     });
     watch.begin();
     await held.advance(900);
-    held.skewMs = 60_000; // paused for a minute between two heartbeats
+    held.pause(60_000); // paused for a minute between two heartbeats
     await held.advance(900);
     expect(given).toBe(0);
     await held.advance(400);

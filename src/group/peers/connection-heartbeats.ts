@@ -1,6 +1,7 @@
 /**
- * Heartbeats on connections between nodes, which detect whether the peer is still alive. There is one heartbeat per
- * pair of nodes and interval, however many groups they share. Quiescent groups (`quiescence.ts`) have no other.
+ * Heartbeats on connections between nodes, which detect whether the peer is still alive. There is at most one
+ * heartbeat per pair of nodes and interval, however many groups they share. Quiescent groups (`quiescence.ts`) have no
+ * other. In a large cluster only the peers that `peer-checks.ts` selects get heartbeats.
  * Sources  coalesced heartbeats of CockroachDB (one per pair of nodes, for ranges that are quiescent) and TiKV
  *          (hibernating regions); a timeout is no proof of failure: Chandra & Toueg 1996. So a closed connection is
  *          only a hint that the node has failed.
@@ -13,7 +14,10 @@
  * keepalive/pause-is-not-silence. A process that was itself paused closes no connection as timed out. The missing
  *     responses may be waiting in its socket buffers.
  */
+import type { NodeId } from "../../base/ids.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Lag } from "../lag-monitor.ts";
+import { PeerChecks, type PeerTraffic } from "./peer-checks.ts";
 
 const BYTES_PER_MS = 1_000;
 
@@ -22,6 +26,8 @@ export interface HeartbeatTiming {
   readonly everyMs: number;
   /** The idle time after which a connection is closed; several times `everyMs`. */
   readonly failAfterMs: number;
+  /** Extends `failAfterMs` while this node is short of CPU. Default: it is never extended. */
+  readonly lag?: Pick<Lag, "extensionMs">;
 }
 
 /** The activity of one connection. */
@@ -32,6 +38,10 @@ export class ConnectionActivity {
   receivedBytes = 0;
   /** Bytes sent since the last heartbeat at which something had been received. */
   sentBytes = 0;
+  /** Set by the code that sends a call. */
+  hasCalled = false;
+  /** True from the start of a check of the peer until something is received. */
+  isUnconfirmed = false;
   idleSinceMs: number;
 
   constructor(nowMs: number) {
@@ -39,12 +49,25 @@ export class ConnectionActivity {
   }
 }
 
+export interface MonitoredConnection {
+  readonly peer: NodeId;
+  readonly activity: ConnectionActivity;
+  /** True if it carries this node's frames. On the others the peer sends the heartbeats. */
+  readonly isSending: boolean;
+  ping(): void;
+  close(idleMs: number): void;
+}
+
 export interface HeartbeatPort {
+  readonly self: NodeId;
   /** The open connections. */
-  connections(): Iterable<{ readonly activity: ConnectionActivity; ping(): void; close(idleMs: number): void }>;
+  connections(): Iterable<MonitoredConnection>;
+  /** Tells all other peers that this one does not respond (checks/suspicion-spreads). */
+  announce(suspect: NodeId): void;
 }
 
 export class ConnectionHeartbeats {
+  readonly checks: PeerChecks;
   readonly #clock: Clock;
   readonly #timing: HeartbeatTiming;
   readonly #port: HeartbeatPort;
@@ -55,6 +78,7 @@ export class ConnectionHeartbeats {
     this.#clock = clock;
     this.#timing = timing;
     this.#port = port;
+    this.checks = new PeerChecks(port.self);
   }
 
   /** Called when a connection opens. Heartbeats continue until none is left. */
@@ -80,23 +104,59 @@ export class ConnectionHeartbeats {
 
   /** Returns how many connections are still open. */
   #sendHeartbeats(nowMs: number, wasPaused: boolean): number {
+    const byPeer = Map.groupBy(this.#port.connections(), ({ peer }) => peer);
+    const begun = this.checks.begin([...byPeer].map(([peer, links]) => trafficOf(peer, links)));
     let count = 0;
-    for (const link of [...this.#port.connections()]) {
-      const { activity } = link;
-      const isAlive = activity.hasReceived || wasPaused;
-      if (isAlive) {
-        activity.hasReceived = false;
-        activity.sentBytes = 0;
-        activity.idleSinceMs = nowMs;
+    for (const [peer, links] of byPeer) {
+      const isMonitored = this.checks.isChecked(peer) && !begun.has(peer);
+      for (const link of links) {
+        link.activity.hasCalled = false;
+        if (!isMonitored) restart(link, nowMs, begun.has(peer));
+        if (!isMonitored || this.#monitor(link, nowMs, wasPaused)) count++;
       }
-      const idleMs = nowMs - activity.idleSinceMs;
-      if (idleMs > this.#timing.failAfterMs + activity.sentBytes / BYTES_PER_MS) {
-        link.close(idleMs);
-        continue;
-      }
-      count++;
-      if (!isAlive) link.ping();
+      if (!isMonitored || wasPaused) continue;
+      const hasResponded = !links.some(({ activity }) => activity.isUnconfirmed);
+      if (this.checks.record(peer, hasResponded)) this.#port.announce(peer);
     }
     return count;
   }
+
+  /** keepalive/close-when-silent. Returns false if the connection was closed. */
+  #monitor(link: MonitoredConnection, nowMs: number, wasPaused: boolean): boolean {
+    const failAfterMs = this.#timing.failAfterMs + (this.#timing.lag?.extensionMs ?? 0);
+    const { activity } = link;
+    if (activity.hasReceived) activity.isUnconfirmed = false;
+    const isAlive = activity.hasReceived || wasPaused;
+    if (isAlive) {
+      activity.hasReceived = false;
+      activity.sentBytes = 0;
+      activity.idleSinceMs = nowMs;
+    }
+    const idleMs = nowMs - activity.idleSinceMs;
+    if (idleMs > failAfterMs + activity.sentBytes / BYTES_PER_MS) {
+      link.close(idleMs);
+      return false;
+    }
+    // A peer with more connections than this node sends its heartbeats seldom (checks/bounded).
+    if (!isAlive && (link.isSending || idleMs > this.#timing.failAfterMs / 2)) link.ping();
+    return true;
+  }
+}
+
+/** The idle time of a connection starts with the check of its peer. */
+function restart(link: MonitoredConnection, nowMs: number, beginsCheck: boolean): void {
+  const { activity } = link;
+  activity.hasReceived = false;
+  activity.idleSinceMs = nowMs;
+  activity.isUnconfirmed = beginsCheck && link.isSending;
+  if (activity.isUnconfirmed) link.ping();
+}
+
+function trafficOf(peer: NodeId, links: readonly MonitoredConnection[]): PeerTraffic {
+  return {
+    peer,
+    hasReceived: links.some(({ activity }) => activity.hasReceived),
+    hasCalled: links.some(({ activity }) => activity.hasCalled),
+    sentBytes: links.reduce((sum, { activity, isSending }) => sum + (isSending ? activity.sentBytes : 0), 0),
+  };
 }

@@ -11,7 +11,8 @@
  *   ready                                 →
  *
  * handshake/certified-id. A hello or an invitation counts only if the peer's certificate names this cluster and the id
- *     that the peer claims. So a node cannot vote or acknowledge for another one.
+ *     that the peer claims. So a node cannot vote or acknowledge for another one. On a relayed connection, which
+ *     is accepted only while there is no direct one, the relay has checked the certificate (relay/named-by-the-relay).
  * handshake/same-cluster. Both data directories have the same cluster identity. A certificate cannot show this: it also
  *     fits a data directory of an earlier cluster with the same name.
  * handshake/key-required. A node without a key completes no handshake, so it receives no frames.
@@ -33,6 +34,7 @@ import {
   type RemoteProcess,
   readHello,
   readRejection,
+  versionMismatch,
 } from "./hello.ts";
 import { decodeRemoved, encodeRemoved, REMOVED_NODES } from "./removed-nodes.ts";
 
@@ -110,7 +112,9 @@ export class Handshake {
     if (rejection !== undefined)
       return { type: "rejected", code: rejection.code, why: `the peer rejected the connection: ${rejection.why}` };
     // Later frames cannot overtake this one, except in the simulator's datagram mode.
-    return bytes[0] === READY ? accepted(state.hello) : undefined;
+    if (bytes[0] !== READY) return undefined;
+    const incompatible = versionMismatch(this.#parts.self, state.hello.process); // the floor may have risen meanwhile
+    return incompatible === undefined ? accepted(state.hello) : this.#reject(incompatible, "other");
   }
 
   #onHello(bytes: Uint8Array, key: ClusterKey | undefined, isDialled: boolean): HandshakeResult {
@@ -139,6 +143,13 @@ export class Handshake {
     if (asOf !== undefined) {
       this.#parts.send(encodeRemoved(new Map([[process.id, asOf]])));
       return { type: "removed", node: process.id, asOf };
+    }
+    self.floor?.onHello(process.id, process.versions);
+    const incompatible = versionMismatch(self, process);
+    if (incompatible !== undefined) {
+      // A dialler that is too old stops only for a hello, because a rejection does not prove the peer's cluster.
+      if (!isDialled) this.#sendHello(process.id);
+      return this.#reject(incompatible, "other");
     }
     if (isDialled) {
       this.#parts.send(Uint8Array.of(READY));

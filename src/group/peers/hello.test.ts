@@ -2,7 +2,8 @@
 import { describe, expect, test } from "vitest";
 import { BytesError } from "../../base/bytes.ts";
 import { incarnation, nodeId } from "../../base/ids.ts";
-import { encodeHello, encodeRejection, type HandshakeIdentity, HELLO_VERSION, readHello } from "./hello.ts";
+import { supportedVersions } from "../../config/cluster-version.ts";
+import { encodeHello, encodeRejection, type HandshakeIdentity, readHello } from "./hello.ts";
 
 const one: HandshakeIdentity = {
   clusterId: 9,
@@ -21,13 +22,13 @@ const part = {
 
 describe("readHello()", () => {
   test("accepts a peer of the same cluster", () => {
-    const process = { id: 2, incarnation: 200, bootId: 7, helloVersion: HELLO_VERSION, leaseMs: 0 };
+    const process = { id: 2, incarnation: 200, bootId: 7, versions: { ...supportedVersions, floor: 0 }, leaseMs: 0 };
     const membership = { ...part, isBulk: false };
     expect(readHello(encodeHello(two, toOne, part), one)).toEqual({ type: "hello", process, knownAs: 100, membership });
   });
 
   test("rejects another protocol version", () => {
-    const why = "the peer uses protocol version 1, and node 1 requires version 2";
+    const why = "the peer uses protocol version 1, and node 1 requires version 3";
     expect(readHello(encodeHello(two, toOne, part).with(5, 1), one)).toMatchObject({
       type: "rejected",
       byPeer: false,

@@ -5,11 +5,26 @@
  */
 import { ByteReader, ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type Incarnation, incarnation, type NodeId, nodeId } from "../../base/ids.ts";
+import { showVersions, supportedVersions, type VersionRange } from "../../config/cluster-version.ts";
 import { type ConsensusEngine, consensusEngines } from "../../config/node-config.ts";
 import type { NodeIdentity } from "../../ports/network.ts";
 import { IDENTITY_BYTES } from "./cluster-key.ts";
 
+/** The cluster versions that a node supports, and the one that it requires of its peers (0: none yet). */
+export interface PeerVersions extends VersionRange {
+  readonly floor: number;
+}
+
+/** `node/version/version-floor.ts` */
+export interface VersionSource {
+  readonly versions: PeerVersions;
+  /** Called for each authenticated hello from this cluster, before the versions are compared. */
+  onHello(from: NodeId, versions: PeerVersions): void;
+}
+
 export interface HandshakeIdentity {
+  /** Default: the versions of this build, without a floor. */
+  readonly floor?: VersionSource;
   readonly clusterId: number;
   /** The cluster's name, for certificates and rejection messages. */
   readonly clusterName?: string;
@@ -28,8 +43,7 @@ export interface RemoteProcess {
   readonly incarnation: Incarnation;
   /** A random number that each process generates at startup (peers/newest-process-only). */
   readonly bootId: number;
-  /** The `HELLO_VERSION` of the process. */
-  readonly helloVersion: number;
+  readonly versions: PeerVersions;
   /** The longest lease that the process honours as a follower (lease-guard/shortest-lease). */
   readonly leaseMs: number;
 }
@@ -69,10 +83,8 @@ export type HelloResult =
   | ({ readonly type: "rejected"; readonly byPeer: boolean } & PeerRejection);
 
 const MAGIC = 0x414c_5448; // "ALTH"
-/** Nodes with different protocol versions reject each other. Version 1 was never released. */
-const VERSION = 2;
-/** The level of compatible additions to the protocol, for rolling upgrades. A later level only appends to the hello. */
-export const HELLO_VERSION = 1;
+/** Nodes with different protocol versions reject each other. Later builds may only append to the hello. */
+const VERSION = 3;
 export const HELLO = 0;
 const REJECTED = 255;
 export const COOKIE_BYTES = 16;
@@ -92,7 +104,9 @@ export function encodeHello(
     .u53(to.knownAs)
     .varint(Math.floor(self.leaseMs ?? 0));
   const { identity, hasMembers, isBulk = false, cookie } = membership;
-  out.u8(HELLO_VERSION).u8((identity === undefined ? 0 : 1) | (hasMembers ? 2 : 0) | (isBulk ? 4 : 0));
+  const { min, max, floor } = versionsOf(self);
+  out.varint(min).varint(max).varint(floor);
+  out.u8((identity === undefined ? 0 : 1) | (hasMembers ? 2 : 0) | (isBulk ? 4 : 0));
   out.raw(identity ?? new Uint8Array(IDENTITY_BYTES)).raw(cookie);
   return out.finish();
 }
@@ -138,7 +152,7 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
   const bootstrap = input.text();
   const knownAs = input.u53();
   const leaseMs = input.varint();
-  const helloVersion = input.u8();
+  const versions = { min: input.varint(), max: input.varint(), floor: input.varint() };
   const membership = readMembership(input);
   if (from === 0 || directory === 0 || bootId === 0) return reject("a node without an id");
   if (to !== self.nodeId) return reject(`this is node ${self.nodeId}, not ${to}`);
@@ -152,8 +166,24 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
     return reject(`node ${from} bootstraps ${theirs}, and node ${self.nodeId} bootstraps ${ours}`);
   }
   if (from === self.nodeId) return reject(`node id ${from} is taken: by this node itself`);
-  const process = { id: nodeId(from), incarnation: incarnation(directory), bootId, helloVersion, leaseMs };
+  const process = { id: nodeId(from), incarnation: incarnation(directory), bootId, versions, leaseMs };
   return { type: "hello", process, knownAs, membership };
+}
+
+const versionsOf = ({ floor }: HandshakeIdentity): PeerVersions =>
+  floor?.versions ?? { ...supportedVersions, floor: 0 };
+
+/** Why the two nodes cannot be in one cluster (version-floor/compatible-peers). Undefined: they can. */
+export function versionMismatch(self: HandshakeIdentity, peer: RemoteProcess): string | undefined {
+  const own = { id: self.nodeId, versions: versionsOf(self) };
+  const lack = ({ id, versions }: typeof own, other: typeof own): string | undefined => {
+    const { floor } = other.versions;
+    const required = floor === 0 ? other.versions : { min: floor, max: floor };
+    if (required.min <= versions.max && versions.min <= required.max) return undefined;
+    const why = `node ${other.id} requires cluster version ${showVersions(required)}`;
+    return `${why}, and node ${id} supports only ${showVersions(versions)}`;
+  };
+  return lack(peer, own) ?? lack(own, peer);
 }
 
 /** The node as its certificate names it. */

@@ -38,9 +38,14 @@ export const CallService = {
   jobRuns: 5,
   sessionCancels: 6,
   sqlActivity: 7,
+  clock: 8,
   freshReads: 20,
   terms: 21,
   audit: 30,
+  survey: 36,
+  backups: 40,
+  versions: 60,
+  scrub: 50,
 } as const;
 export type CallService = (typeof CallService)[keyof typeof CallService];
 

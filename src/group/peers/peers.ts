@@ -4,7 +4,7 @@
  * Leaves  the meaning of frames to the groups; authentication, framing and write batching to the Network port; the
  *         handshake to `handshake.ts`, and distributing the cluster key to `enrolment.ts`; each group's view of a node
  *         to `peer-references.ts`; unresponsive connections to `connection-heartbeats.ts`; connections for file data to
- *         `bulk-connections.ts`; the list of removed nodes to `removed-nodes.ts`.
+ *         `bulk-connections.ts`; the list of removed nodes to `removed-nodes.ts`; tunnels to `relay.ts`.
  *
  * Every node dials every other one. A frame is sent on the connection that this node dialled, or else on the one that
  * the peer dialled. Frames for an unreachable peer are dropped, because every protocol above retries what matters.
@@ -20,6 +20,8 @@
  * peers/newest-process-only. A restarted process may have less on its disk than it once acknowledged. So each process
  *     generates a random boot id. Once a newer process of a peer has connected, no frame from an older one is
  *     delivered, and the older connections are reported as broken before the new one is reported as open.
+ * peers/relay-is-a-fallback. After a failed dial, a peer without any connection is tried through a third node. Dialling
+ *     continues, and a direct connection replaces all relayed ones.
  * peers/same-bootstrap. Nodes that bootstrap a cluster must agree on its members and quorums. Until the log has a
  *     configuration, a node knows only its own settings. If these differ, each of two nodes could find a quorum where
  *     the other finds none. So such nodes reject each other.
@@ -61,8 +63,10 @@ import {
   type RemoteProcess,
 } from "./hello.ts";
 import type { PeerAddress } from "./peer-address.ts";
+import { decodeSuspicion, encodeSuspicion, SUSPICION } from "./peer-checks.ts";
 import { PeerLink, type PeerLinkParts } from "./peer-link.ts";
-import { PeerReferences } from "./peer-references.ts";
+import { isDirect, newPeer, type Peer } from "./peer-state.ts";
+import { RELAY, Relay, Tunnel } from "./relay.ts";
 import {
   decodeRemoved,
   encodeRemoved,
@@ -82,6 +86,8 @@ export interface PeerIdentity extends HandshakeIdentity {
   readonly enrolment: EnrolmentOptions;
   /** If absent, unresponsive connections are never closed. */
   readonly heartbeats?: HeartbeatTiming;
+  /** Whether this node tries to reach peers through third nodes. Default false. */
+  readonly usesRelays?: boolean;
   /** The removed nodes that the data directory lists. Default: none. */
   readonly removed?: RemovedList | undefined;
 }
@@ -108,26 +114,6 @@ const DIAL_MS = 1_000;
 const REDIAL_BACKOFF: Backoff = { initialDelayMs: 20, maxDelayMs: 1_000, jitter: 0.5 };
 const NO_NODES: readonly NodeId[] = [];
 
-interface Peer {
-  readonly id: NodeId;
-  address: string;
-  readonly references: PeerReferences;
-  /** Boot id of the newest process seen (peers/newest-process-only); 0: none yet. */
-  bootId: number;
-  /** Of the newest process. Infinity: none has connected yet. */
-  leaseMs: number;
-  dialled: PeerLink | undefined;
-  accepted: PeerLink | undefined;
-  /** The address at which the peer last responded. */
-  reachedAt: string | undefined;
-  dialling: boolean;
-  retry: Timer | undefined;
-  /** Consecutive failed dials. */
-  failures: number;
-  /** True if the next address to try is the operator-configured one. */
-  usesConfiguredAddress: boolean;
-}
-
 type PeerPorts = Pick<Ports, "clock" | "network" | "observer" | "random" | "kernels">;
 
 export class Peers {
@@ -139,6 +125,7 @@ export class Peers {
   readonly #peers = new Map<NodeId, Peer>();
   readonly #links = new Set<PeerLink>();
   readonly #enrolment: Enrolment;
+  readonly #relay: Relay;
   readonly #linkParts: PeerLinkParts;
   /** The groups whose configuration has this node. */
   readonly #listedIn = new Set<GroupId>();
@@ -181,6 +168,12 @@ export class Peers {
       enrolment: this.#enrolment,
       handshake: { self, bootId: this.#bootId, knownAs, removedAsOf: (id) => this.#removed.asOf(id) },
     };
+    this.#relay = new Relay({
+      clock: ports.clock,
+      cluster: identityOf(self).cluster,
+      carrierTo: (id) => (isDirect(this.#linkTo(id)) ? this.#linkTo(id)?.connection : undefined),
+      accept: (tunnel) => this.#accept(tunnel),
+    });
     this.bulk = new BulkConnections(ports, {
       regularLink: (id) => this.#linkTo(id),
       reachedAt: (id) => this.#peers.get(id)?.reachedAt,
@@ -190,7 +183,11 @@ export class Peers {
     });
     if (self.heartbeats !== undefined)
       this.#heartbeats = new ConnectionHeartbeats(ports.clock, self.heartbeats, {
+        self: self.nodeId,
         connections: () => this.#openConnections(),
+        announce: (suspect) => {
+          for (const id of this.#peers.keys()) this.#linkTo(id)?.connection.send(encodeSuspicion(suspect));
+        },
       });
   }
 
@@ -228,6 +225,12 @@ export class Peers {
     for (const id of this.#peers.keys()) this.#sendRemoved(id);
     this.#closeRemovedSoon();
     this.onRemoved?.();
+  }
+
+  /** Closes the connections to nodes that do not support this cluster version. */
+  disconnectOlderThan(version: number): void {
+    const older = [...this.#links].filter(({ peer }) => peer !== undefined && peer.versions.max < version);
+    for (const link of older) this.#abandon(link, `the peer does not support cluster version ${version}`);
   }
 
   async listen(address: string): Promise<void> {
@@ -319,6 +322,11 @@ export class Peers {
     return peer?.dialled ?? peer?.accepted;
   }
 
+  /** The peers that are reached only through a third node. */
+  get relayed(): readonly NodeId[] {
+    return [...this.#peers.keys()].filter((id) => this.#linkTo(id)?.connection instanceof Tunnel);
+  }
+
   /** The incarnation of a connected node. */
   incarnationOf(id: NodeId): Incarnation | undefined {
     return this.#linkTo(id)?.peer?.incarnation;
@@ -351,8 +359,7 @@ export class Peers {
   // ---------------------------------------------------------------- dialling
 
   #dial(peer: Peer): void {
-    if (this.#closed || !this.#isWanted(peer) || peer.dialling || peer.dialled !== undefined || peer.address === "")
-      return;
+    if (this.#closed || !this.#isWanted(peer) || peer.dialling || isDirect(peer.dialled) || peer.address === "") return;
     peer.retry?.cancel();
     peer.retry = undefined;
     peer.dialling = true;
@@ -360,6 +367,7 @@ export class Peers {
     const onDialFailed = (): void => {
       peer.dialling = false;
       peer.usesConfiguredAddress = !peer.usesConfiguredAddress;
+      this.#dialRelayed(peer);
     };
     this.#ports.network.dial(address, this.#dialOptions).then(
       (connection) => {
@@ -374,7 +382,7 @@ export class Peers {
           (from) => {
             settled();
             if (from.id !== peer.id) return connection.close();
-            this.#dropOlderProcess(peer, from);
+            this.#admit(peer, link, from);
             if (peer.dialled !== undefined) return connection.close();
             peer.dialled = link;
             peer.reachedAt = address;
@@ -398,6 +406,33 @@ export class Peers {
     );
   }
 
+  /** peers/relay-is-a-fallback. Each attempt uses another relay, and nodes begin with different ones. */
+  #dialRelayed(peer: Peer): void {
+    if (this.#self.usesRelays !== true || this.#closed || !this.#isWanted(peer) || this.isConnected(peer.id)) return;
+    const relays = [...this.#peers.keys()].filter((id) => isDirect(this.#linkTo(id)));
+    const via = relays[(this.#self.nodeId + peer.failures) % relays.length];
+    const tunnel = via === undefined ? undefined : this.#relay.open(peer.id, via);
+    if (tunnel === undefined) return;
+    const link = this.#link(tunnel, (from) => {
+      if (!this.#admit(peer, link, from) || peer.dialled !== undefined) return tunnel.close();
+      peer.dialled = link;
+      this.#ports.observer.observe({ type: "peer-relayed", level: "warn", peer: peer.id, via });
+      this.#connected(peer, from.incarnation);
+    });
+    tunnel.onClose = (reason) => this.#drop(link, reason);
+    link.startHandshake(peer.id);
+  }
+
+  /** Closes the connections that a new one supersedes. False: it is relayed, and there is a direct one. */
+  #admit(peer: Peer, link: PeerLink, from: RemoteProcess): boolean {
+    if (!isDirect(link) && isDirect(this.#linkTo(peer.id))) return false;
+    this.#dropOlderProcess(peer, from);
+    if (!isDirect(link)) return true;
+    for (const old of [peer.dialled, peer.accepted])
+      if (old !== undefined && !isDirect(old)) this.#abandon(old, "the direct link works again");
+    return true;
+  }
+
   /** A tablet may still list a node that was removed by force. */
   #isWanted({ id, references }: Peer): boolean {
     return references.isRequired && !this.#isRemoved && this.#removed.asOf(id) === undefined;
@@ -419,7 +454,7 @@ export class Peers {
     const link = this.#link(connection, (from) => {
       if (link.isBulk) return this.bulk.accept(link, from);
       const peer = this.#peer(from.id);
-      this.#dropOlderProcess(peer, from);
+      if (!this.#admit(peer, link, from)) return connection.close();
       if (peer.accepted !== undefined) this.#abandon(peer.accepted, "the peer has dialled again");
       peer.accepted = link;
       this.#connected(peer, from.incarnation);
@@ -459,6 +494,7 @@ export class Peers {
 
   #drop(link: PeerLink, reason: string): void {
     link.ended(reason);
+    this.#relay.carrierClosed(link.connection);
     if (!this.#links.delete(link) || link.peer === undefined) return;
     if (link.isBulk) return this.bulk.ended(link, reason);
     const peer = this.#peers.get(link.peer.id);
@@ -514,7 +550,9 @@ export class Peers {
   #deliver(from: RemoteProcess, bytes: Uint8Array, link: PeerLink): void {
     if (bytes.length === 1 && bytes[0] === PING[0]) return link.connection.send(PONG);
     if (bytes.length === 1 && bytes[0] === PONG[0]) return; // it only signals liveness
+    if (bytes[0] === RELAY && !link.isBulk) return this.#relay.receive(link.connection, from.id, bytes);
     if (bytes[0] === REMOVED_NODES) return this.exclude(decodeRemoved(bytes));
+    if (bytes[0] === SUSPICION) return this.#heartbeats?.checks.suspect(decodeSuspicion(bytes));
     const decoded = decodePeerFrame(bytes);
     if (decoded === undefined) {
       this.#ports.observer.observe({ type: "peer-frame-unknown", from: from.id, kind: bytes[0] });
@@ -533,10 +571,7 @@ export class Peers {
     return expected !== incarnation && (expected !== 0 || isReplacement(incarnation));
   }
 
-  /**
-   * keepalive/close-when-silent: monitors every open connection, but sends heartbeats only on those that carry outgoing
-   * frames. An accepted bulk connection carries outgoing replies.
-   */
+  /** keepalive/close-when-silent. An accepted bulk connection carries outgoing replies. */
   *#openConnections(): ReturnType<HeartbeatPort["connections"]> {
     for (const peer of this.#peers.values()) {
       const bulk = this.bulk.linksOf(peer.id);
@@ -547,8 +582,10 @@ export class Peers {
         if (receivedBytes > link.activity.receivedBytes) link.activity.hasReceived = true; // keepalive/time-for-bytes
         link.activity.receivedBytes = receivedBytes;
         yield {
+          peer: peer.id,
           activity: link.activity,
-          ping: () => void (isSending && link.connection.send(PING)),
+          isSending,
+          ping: () => link.connection.send(PING),
           close: (idleMs) => {
             const reason = `no message was received for ${Math.round(idleMs)} ms`;
             this.#abandon(link, reason);
@@ -562,20 +599,7 @@ export class Peers {
   #peer(id: NodeId): Peer {
     let peer = this.#peers.get(id);
     if (peer === undefined) {
-      peer = {
-        id,
-        address: "",
-        references: new PeerReferences(),
-        bootId: 0,
-        leaseMs: Number.POSITIVE_INFINITY,
-        dialled: undefined,
-        accepted: undefined,
-        reachedAt: undefined,
-        dialling: false,
-        retry: undefined,
-        failures: 0,
-        usesConfiguredAddress: false,
-      };
+      peer = newPeer(id);
       this.#peers.set(id, peer);
     }
     return peer;

@@ -2,6 +2,7 @@
  * Local reads while a snapshot replaces the state. `group.test.ts` and the simulator's group tests test the read
  * levels.
  */
+
 import { expect, test } from "vitest";
 import type { AlthingError } from "../../base/errors.ts";
 import { groupId, incarnation, type LogIndex, logIndex, nodeId, term } from "../../base/ids.ts";
@@ -14,6 +15,7 @@ import type { SlotLog } from "../../storage/wal/write-ahead-log.ts";
 import { CoreDriver } from "../driver.ts";
 import type { CallOptions } from "../handle.ts";
 import { Peers } from "../peers/peers.ts";
+import { noLag } from "../testing/no-lag.ts";
 import { enrolled } from "../testing/test-enrolment.ts";
 import { Reads } from "./reads.ts";
 
@@ -99,6 +101,7 @@ function rig() {
     limits: defaultLimits,
     timings: defaultTimings,
     snapshotBytesPerSecond: 1_000,
+    lag: noLag,
     fatal: (error: unknown) => expect.unreachable(String(error)),
   };
   const state = { applied: logIndex(5), isComplete: true };

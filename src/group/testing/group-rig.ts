@@ -34,6 +34,7 @@ import { Peers } from "../peers/peers.ts";
 import { GroupReplica } from "../replica.ts";
 import { receiveChunks } from "../snapshots/chunk-channel.ts";
 import { StreamKind } from "../streams/peer-streams.ts";
+import { noLag } from "./no-lag.ts";
 import { enrolled } from "./test-enrolment.ts";
 
 export const GROUP: GroupId = groupId(1);
@@ -328,6 +329,7 @@ export class Rig {
       limits: { ...defaultLimits, dirtyBytesMax: 10, ...options.limits },
       timings: defaultTimings,
       snapshotBytesPerSecond: 10_000,
+      lag: noLag,
       fatal: (error) => void this.fatal.push(error),
     });
     await clock.advance(50);

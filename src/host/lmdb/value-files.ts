@@ -5,12 +5,14 @@
  * value-files/file-first. A file is durable before the transaction that records it commits, and is removed only after
  *     the transaction that deletes it. A crash in between leaves a file without a key, which the next start removes.
  */
+
 import { closeSync, openSync, readdirSync, readSync, rmSync, statSync } from "node:fs";
 import { mkdir, open, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { diskError } from "../disk-error.ts";
+import { syncDirectory } from "../sync-directory.ts";
 
 const DIRECTORY = "segments";
 /** Files that one reader keeps open. */
@@ -177,15 +179,5 @@ export class ValueFiles extends ValueFileReader {
   #setSize(name: string, size: number): void {
     this.#bytes += size - (this.#sizes.get(name) ?? 0);
     this.#sizes.set(name, size);
-  }
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  if (process.platform === "win32") return; // directories cannot be opened there
-  const directory = await open(path, "r");
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
   }
 }

@@ -6,11 +6,13 @@
 import Counter from "prom-client/lib/counter.js";
 import Gauge from "prom-client/lib/gauge.js";
 import Registry from "prom-client/lib/registry.js";
+import { META_GROUP } from "../../base/ids.ts";
 import type { ObservedEvent, Observer } from "../../ports/observer.ts";
 import { type CounterKey, counters, type GaugeKey, gauges, histograms, type Metric } from "./metrics.ts";
 import { formatMetrics, histogramSamples, type SampledMetric } from "./sampled-metrics.ts";
 
 type Labels = Readonly<Record<string, string | number>>;
+type MetricSource = () => readonly SampledMetric[] | Promise<readonly SampledMetric[]>;
 
 /** Label values come from our own code. The limit protects against a field with unexpectedly many values. */
 const SERIES_MAX = 2_000;
@@ -24,7 +26,7 @@ export class MetricsObserver implements Observer {
   readonly #flushes = { counts: new Float64Array(FLUSH_BOUNDS.length + 1), seconds: 0, bytes: 0, records: 0 };
   readonly #samplers = new Set<() => void | Promise<void>>();
   readonly #series = new Set<string>();
-  readonly #sources = new Set<() => readonly SampledMetric[]>();
+  readonly #sources = new Set<MetricSource>();
   #processMetrics: "off" | "pending" | Promise<void>;
 
   /** `processMetrics` (default true): also export memory, CPU, event-loop delay and garbage collection. */
@@ -38,7 +40,9 @@ export class MetricsObserver implements Observer {
     if (event.type === "wal-flush") return this.#flushed(event);
     const { level } = event;
     if (level !== undefined && level !== "debug") this.#count("events", 1, { event: event.type, level });
-    const group = { group: label(event["group"]) };
+    // A node can have thousands of tablets, so they share one label.
+    const isMeta = event["group"] === META_GROUP;
+    const group = { group: isMeta ? META_GROUP : "tablets" };
     const peer = { peer: label(event["peer"]) };
     switch (event.type) {
       case "wal-space":
@@ -48,8 +52,10 @@ export class MetricsObserver implements Observer {
         this.set("walRecoverySeconds", number(event["tookMs"]) / 1_000);
         break;
       case "role":
-        this.set("groupLeader", event["role"] === "leader" ? 1 : 0, group);
-        this.set("groupTerm", number(event["term"]), group);
+        if (isMeta) {
+          this.set("groupLeader", event["role"] === "leader" ? 1 : 0, group);
+          this.set("groupTerm", number(event["term"]), group);
+        }
         this.#count("groupRoleChanges", 1, { ...group, role: label(event["role"]) });
         break;
       case "checkpoint":
@@ -87,6 +93,10 @@ export class MetricsObserver implements Observer {
       case "disk-stalled":
       case "disk-recovered":
         this.set("groupDiskStalled", event.type === "disk-stalled" ? 1 : 0, group);
+        break;
+      case "cpu-starved":
+      case "cpu-recovered":
+        this.set("cpuStarved", event.type === "cpu-starved" ? 1 : 0);
         break;
       case "event-loop-stall": {
         const cause = { cause: label(event["cause"]) };
@@ -132,7 +142,7 @@ export class MetricsObserver implements Observer {
   }
 
   /** Adds metrics that another component counts. They are read at each collection. */
-  addSource(source: () => readonly SampledMetric[]): void {
+  addSource(source: MetricSource): void {
     this.#sources.add(source);
   }
 
@@ -146,7 +156,7 @@ export class MetricsObserver implements Observer {
     this.#flushes.bytes = 0;
     this.#flushes.records = 0;
     const own = await this.#registry.metrics();
-    const others = [...this.#sources].map((source) => formatMetrics(source()));
+    const others = await Promise.all([...this.#sources].map(async (source) => formatMetrics(await source())));
     return { contentType: this.#registry.contentType, text: [own, ...others, this.#flushTimes()].join("") };
   }
 
@@ -178,6 +188,9 @@ export class MetricsObserver implements Observer {
   async #addProcessMetrics(): Promise<void> {
     const { collectDefaultMetrics } = await import("prom-client");
     collectDefaultMetrics({ register: this.#registry });
+    // Gauges with the suffix of counters. They are the sums of the metrics without it.
+    for (const kind of ["handles", "requests", "resources"])
+      this.#registry.removeSingleMetric(`nodejs_active_${kind}_total`);
   }
 
   #describe(metric: Metric): { name: string; help: string; labelNames: string[]; registers: Registry[] } {

@@ -143,6 +143,21 @@ export const gauges = {
     help: "1 while the oldest open disk write is older than the limit at which a leader resigns.",
     labels: ["group"],
   },
+  ready: {
+    name: "althing_node_ready",
+    help: "1 while readyz succeeds, else 0. Always 0 on an acceptor.",
+    labels: [],
+  },
+  peersRelayed: {
+    name: "althing_peers_relayed",
+    help: "Nodes that this node reaches only through a third node. 0 unless a link is cut.",
+    labels: [],
+  },
+  cpuStarved: {
+    name: "althing_cpu_starved",
+    help: "1 while the event loop is repeatedly late by half an election timeout, so that failure timeouts are extended.",
+    labels: [],
+  },
   peerConnected: {
     name: "althing_peer_connected",
     help: "1 while the peer is connected.",

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { formatMetrics, histogramSamples } from "./sampled-metrics.ts";
 
-test("formatMetrics() escapes labels, adds up the buckets of a histogram, and leaves out what has no samples", () => {
+test("formatMetrics() escapes labels, adds up the buckets of a histogram, and only declares what has no samples", () => {
   const samples = histogramSamples({ of: 'a"\\\n' }, { bounds: [0.5, 1], counts: [2, 0, 3], sum: 7.5 });
   const help = "Help.";
   expect(
@@ -18,6 +18,9 @@ h_bucket{of="a\\"\\\\\\n",le="1"} 2
 h_bucket{of="a\\"\\\\\\n",le="+Inf"} 5
 h_sum{of="a\\"\\\\\\n"} 7.5
 h_count{of="a\\"\\\\\\n"} 5
+
+# HELP none Help.
+# TYPE none gauge
 
 # HELP c Help.
 # TYPE c counter

@@ -9,7 +9,7 @@ export type SampleLabels = Readonly<Record<string, string | number>>;
 export interface SampledMetric {
   readonly name: string;
   readonly help: string;
-  readonly type: "counter" | "gauge" | "histogram";
+  readonly type: "counter" | "gauge" | "histogram" | "untyped";
   readonly samples: readonly {
     /** Appended to the metric's name: `_bucket`, `_sum` and `_count` of a histogram. */
     readonly suffix?: string;
@@ -18,15 +18,14 @@ export interface SampledMetric {
   }[];
 }
 
-/** A metric without samples is omitted. */
+/** A metric without samples is only declared, so that every node lists all metrics. */
 export function formatMetrics(metrics: readonly SampledMetric[]): string {
   return metrics
-    .filter(({ samples }) => samples.length > 0)
     .map(({ name, help, type, samples }) => {
       const lines = samples.map(
-        ({ suffix = "", labels = {}, value }) => `${name}${suffix}${formatLabels(labels)} ${value}`,
+        ({ suffix = "", labels = {}, value }) => `${name}${suffix}${formatLabels(labels)} ${value}\n`,
       );
-      return `\n# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join("\n")}\n`;
+      return `\n# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join("")}`;
     })
     .join("");
 }

@@ -2,9 +2,9 @@
 import * as v from "valibot";
 import type { Credentials } from "../../client/credentials.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
+import type { S3Access } from "../../client/s3-client.ts";
 import { LIMITS_NAME } from "../../database/remote/api-path.ts";
 import type { JobHeader, JobView } from "../../mapreduce/cluster/job-rows.ts";
-import type { S3Access } from "../s3-storage.ts";
 
 export interface NodeEndpoints {
   readonly urls: readonly string[];

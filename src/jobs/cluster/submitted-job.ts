@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { AlthingError, hasCode } from "../../base/errors.ts";
+import type { S3Access } from "../../client/s3-client.ts";
 import { type JobHeader, type JobView, outputOf, pack, unpack } from "../../mapreduce/cluster/job-rows.ts";
 import { problemIn } from "../../mapreduce/cluster/row-schemas.ts";
 import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts";
@@ -13,7 +14,6 @@ import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
 import type { SideFile, StageDescription } from "../../mapreduce/master/task-messages.ts";
 import { type JobInputs, lastAsRows } from "../job-locations.ts";
 import type { JobResult, JobRunEvent, RunJobOptions } from "../job-options.ts";
-import type { S3Access } from "../s3-storage.ts";
 import { hashOf } from "../shipped-program.ts";
 import type { JobClient } from "./job-client.ts";
 

@@ -10,7 +10,7 @@
  * A crash may leave segments that no head lists. The first sweep after the start deletes them.
  */
 import { ByteReader, ByteWriter } from "../../base/bytes.ts";
-import type { AlthingError } from "../../base/errors.ts";
+import { type AlthingError, hasCode } from "../../base/errors.ts";
 import type { GroupId } from "../../base/ids.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { EngineReader, EngineWrite } from "../../storage/engine/engine.ts";
@@ -27,7 +27,7 @@ const SCRUBBED_BLOCKS = 32;
 
 export interface SegmentStorePort extends Pick<EngineReader, "range" | "readPart"> {
   write(writes: readonly EngineWrite[]): Promise<void>;
-  corrupted(error: AlthingError): unknown;
+  corrupted(error: AlthingError, segment: number): unknown;
 }
 
 export class SegmentStore implements SegmentSource {
@@ -76,8 +76,14 @@ export class SegmentStore implements SegmentSource {
     return this.#port.readPart(segmentKey(id), offset, length, buffer);
   }
 
-  corrupted(error: AlthingError): unknown {
-    return this.#port.corrupted(error);
+  corrupted(error: AlthingError, segment: number): unknown {
+    return this.#port.corrupted(error, segment);
+  }
+
+  /** The tablets whose durable heads list the segment. Undefined: a head is about to list it. */
+  usersOf(segment: number): readonly GroupId[] | undefined {
+    const users = [...this.#used].flatMap(([tablet, ids]) => (ids.includes(segment) ? [tablet] : []));
+    return users.length === 0 && this.#pinned.has(segment) ? undefined : users;
   }
 
   /** The writes for those of `segments` that are unsaved. Once they are durable, the caller calls `markSaved`. */
@@ -147,15 +153,23 @@ export class SegmentStore implements SegmentSource {
     return true;
   }
 
-  /** Verifies the stored segments without the cache. Each step yields the bytes that it read. Throws DATA_CORRUPT. */
-  *scrub(kernels: Pick<Kernels, "crc32">): Generator<number, undefined> {
+  /**
+   * Verifies the stored segments from the id `from` on, without the cache. Each step yields the segment and the bytes
+   * that it read. A corrupt segment is reported to the port, and the scrub continues with the next one.
+   */
+  *scrub(kernels: Pick<Kernels, "crc32">, from = 0): Generator<readonly [id: number, bytes: number], undefined> {
     // segment-store/scrubs-used-only
     const isUsed = (id: number): boolean => this.#stored.has(id) && !this.#unused.has(id);
-    for (const [id, length] of [...this.#stored]) {
+    for (const [id, length] of [...this.#stored].filter(([id]) => id >= from).sort(([a], [b]) => a - b)) {
       const segment = this.open(id, length, kernels);
-      for (let first = 0; isUsed(id) && first < segment.blockCount; first += SCRUBBED_BLOCKS) {
-        const blocks = segment.blocks(first, Math.min(first + SCRUBBED_BLOCKS, segment.blockCount));
-        yield blocks.reduce((sum, { bytes }) => sum + bytes.length, 0);
+      try {
+        for (let first = 0; isUsed(id) && first < segment.blockCount; first += SCRUBBED_BLOCKS) {
+          const blocks = segment.blocks(first, Math.min(first + SCRUBBED_BLOCKS, segment.blockCount));
+          yield [id, blocks.reduce((sum, { bytes }) => sum + bytes.length, 0)];
+        }
+      } catch (error) {
+        if (!hasCode(error, "DATA_CORRUPT")) throw error;
+        yield [id, 0];
       }
     }
   }

@@ -19,7 +19,7 @@ export interface SegmentSource {
   /** Throws DATA_CORRUPT if the bytes do not exist. `buffer` is as in `EngineReader.readPart`. */
   readSegment(id: number, offset: number, length: number, buffer?: Uint8Array): Uint8Array;
   /** Reports a failed checksum, and returns the error to throw. */
-  corrupted(error: AlthingError): unknown;
+  corrupted(error: AlthingError, segment: number): unknown;
   readonly blockCache: BlockCache | undefined;
 }
 
@@ -194,7 +194,7 @@ export class Segment {
 
   #corrupt(reason: string): unknown {
     const error = new AlthingError("DATA_CORRUPT", `Cannot read segment ${this.id} of a tablet: ${reason}`);
-    return this.#source === undefined ? error : this.#source.corrupted(error);
+    return this.#source === undefined ? error : this.#source.corrupted(error, this.id);
   }
 }
 

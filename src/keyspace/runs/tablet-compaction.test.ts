@@ -406,7 +406,7 @@ describe("a scrub", () => {
     const value = damage(node.engine.get(segmentKey(1)) ?? meta);
     await node.engine.write([{ type: "put", key: segmentKey(1), value }]);
     for (let starts = 1; starts <= 2; starts++, node.restart()) {
-      expect(() => [...node.shared.segments.scrub(kernels)]).toThrow();
+      expect([...node.shared.segments.scrub(kernels)]).toContainEqual([1, 0]);
       expect(node.damage).toMatchObject(Array(starts).fill({ code: "DATA_CORRUPT" }));
     }
   });

@@ -20,6 +20,7 @@ import type { CompactionLimits } from "../runs/compaction-limits.ts";
 import type { RowBatch } from "../runs/row-batch.ts";
 import { STORED_KEY_BYTES_MAX, segmentListSpan } from "../stored-keys.ts";
 import type { RowSpace, TabletState, Version } from "../tablet-state.ts";
+import { checkHistory } from "./exported-history.ts";
 import type { NaiveTablet } from "./naive-tablet.ts";
 import { RunCommands, readRuns } from "./run-commands.ts";
 import { type Replica, TabletNode } from "./tablet-node.ts";
@@ -64,6 +65,7 @@ interface Exported {
   readonly at: Timestamp;
   readonly rows: string;
   readonly excluded: ReadonlySet<string>;
+  readonly checkHistory: (() => void) | undefined;
 }
 
 /** A random sequence of operations on one node. */
@@ -128,6 +130,7 @@ export class StoreFuzzer {
    */
   #exportRange({ store, naive }: Replica): void {
     this.#exported = this.#exported.filter(({ exported }) => exported.isStillValid()).slice(-4);
+    this.#exported[0]?.checkHistory?.();
     for (const { exported, rows, excluded } of this.#exported) {
       const opened = openExportedRange(new ByteReader(exported.bytes), this.node.engine, nodeKernels);
       const seen = textOf(opened.rows(), excluded);
@@ -142,7 +145,11 @@ export class StoreFuzzer {
     const exported = store.exportRange({ range: store.range, at, unflushedKeysMax: 1 + (this.#now % 7) });
     if (exported === undefined) return;
     const excluded = new Set(this.#belowDeletion);
-    this.#exported.push({ exported, at, excluded, rows: textOf(naive.scan(exported.range, { at }), excluded) });
+    const rows = textOf(naive.scan(exported.range, { at }), excluded);
+    const history = { after: timestamp(Math.max(naive.horizon, at - (this.#now % 23))), withBase: this.#now % 5 < 2 };
+    const request = { at, history, excluded, pageBytes: this.#now % 7 < 2 ? 1 : 400 };
+    const check = this.#now % 2 === 0 ? checkHistory(store, naive, this.node.engine, request) : undefined;
+    this.#exported.push({ exported, at, excluded, rows, checkHistory: check });
   }
 
   /** Some steps, with commands, checkpoints and reads at random points within each. */

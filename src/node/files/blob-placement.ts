@@ -1,14 +1,15 @@
 /**
- * Blob placement, from the slot table that tablets use too (`tablets/placement.ts`). The first write to the keyspace
+ * Blob placement, from the slot table (`tablets/placement.ts`). The first write to the keyspace
  * creates the table, and a session is written before the first blob.
  */
 import { type NodeId, nodeId } from "../../base/ids.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
+import { storedSetting } from "../../coordination/replicated-settings.ts";
 import { BLOB_SLOTS, type BlobPlacement } from "../../fs/contents/blob-nodes.ts";
 import type { SlotTable } from "../../ring/slot-table.ts";
 import { nodeRecord } from "../tablets/node-records.ts";
-import { REPLICAS, SLOTS_NAME, slotTable } from "../tablets/placement.ts";
+import { SLOTS_NAME, slotTable } from "../tablets/placement.ts";
 
 const NO_NODES: readonly NodeId[] = [];
 
@@ -60,7 +61,8 @@ export class SlotPlacement implements BlobPlacement {
   /** Counts members, not owners: the first table may date from when only one node was known, which is too few. */
   get copiesNeeded(): number {
     const nodes = this.allNodes.filter((node) => !nodeRecord(this.#directory, node).drained);
-    return Math.floor(Math.min(REPLICAS, Math.max(nodes.length, 1)) / 2) + 1;
+    const factor = storedSetting(this.#directory, "replication.factor");
+    return Math.floor(Math.min(factor, Math.max(nodes.length, 1)) / 2) + 1;
   }
 
   /** All tables have `BLOB_SLOTS` slots today. With another number, adjacent slots share one. */

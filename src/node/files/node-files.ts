@@ -2,6 +2,7 @@
  * The file system on one node: its blobs, access to the blobs of other nodes, and file contents on top.
  * Owns    wiring the components. `fs/README.md` describes each.
  */
+
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
@@ -13,6 +14,7 @@ import { BlobIds } from "../../fs/contents/blob-ids.ts";
 import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
+import type { RestoredBuckets } from "../../fs/objects/bucket-restore.ts";
 import { type ObjectStoreTuning, openObjectStore } from "../../fs/objects/database-object-store.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { references } from "../../fs/objects/references.ts";
@@ -20,12 +22,13 @@ import { FilesReporter } from "../../fs/upkeep/files-report.ts";
 import { type BlobExport, type Hold, Holds } from "../../fs/upkeep/holds.ts";
 import { scrubBlobs } from "../../fs/upkeep/scrubber.ts";
 import { Upkeep, type UpkeepTuning } from "../../fs/upkeep/upkeep.ts";
-import type { UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
+import type { SlotCopies, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
 import type { PeerCalls } from "../../group/peers/node-calls.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { BlobStore } from "../../storage/blobs/blob-store.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
+import { ScrubCursor } from "../scrub/scrub-cursor.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 import { serveBlobs } from "./blob-server.ts";
 import { LocalBlobs, type LocalBlobsOptions } from "./local-blobs.ts";
@@ -53,9 +56,10 @@ export interface NodeFilesOptions {
 export class NodeFiles implements BlobExport {
   readonly contents: ContentStore & Pick<BlobExport, "readBlob">;
   /** Buckets and objects. */
-  readonly objects: ObjectStore;
+  readonly objects: ObjectStore & RestoredBuckets;
   /** The replicas on this node's disk. */
   readonly local: LocalBlobs;
+  readonly placement: SlotPlacement;
   readonly #upkeep: Upkeep;
   readonly #reporter: FilesReporter;
   readonly #holds: Holds;
@@ -86,6 +90,7 @@ export class NodeFiles implements BlobExport {
     this.local = local;
     const { blobBytes = BLOB_BYTES_MAX, scrubBytesPerSecond = SCRUB_BYTES_PER_SECOND } = tuning;
     const placement = new SlotPlacement(directory, members);
+    this.placement = placement;
     const isConnected = (node: NodeId): boolean => peers.isConnected(node);
     const nodes = new PeerBlobs({
       self,
@@ -105,7 +110,7 @@ export class NodeFiles implements BlobExport {
     const blobIds = new BlobIds({ db: database, clock: ports.clock, random: ports.random, node: self });
     const holds = scope.own(new Holds(database, ports));
     this.#holds = holds;
-    const isHeld = (): Promise<boolean> => holds.areAny();
+    const holdIds = (): Promise<readonly string[]> => holds.ids();
     const contents = new ReplicatedContents({
       ports,
       nodes,
@@ -114,7 +119,7 @@ export class NodeFiles implements BlobExport {
       bodies: local.bodies,
       recycle: (part) => local.readBuffers.release(part),
       report: () => reporter.report(),
-      isHeld,
+      holds: holdIds,
       ids: blobIds,
       putLocal: (blob) => nodes.put(self, blob, new AbortController().signal),
     });
@@ -149,19 +154,24 @@ export class NodeFiles implements BlobExport {
       },
       removeGarbage: () => objects.removeGarbage(),
       releasedBytes: () => contents.releases.bytes,
-      isHeld,
+      holds: holdIds,
       blobBytes,
       ...(tuning.upkeep === undefined ? {} : { tuning: tuning.upkeep }),
     });
     scope.own(upkeep);
     this.#upkeep = upkeep;
-    scope.own(scrubBlobs({ ports, store, bytesPerSecond: scrubBytesPerSecond }));
+    const cursor = new ScrubCursor(ports, "blob-scrub-cursor");
+    scope.own(scrubBlobs({ ports, store, bytesPerSecond: scrubBytesPerSecond, cursor }));
     serveBlobs({ calls, local, nodes, fail: (error) => runtime.fail(error) });
   }
 
   /** The state of the replicas on this node. */
   state(): Promise<UpkeepState> {
     return this.#upkeep.state();
+  }
+
+  slotCopies(): Promise<SlotCopies> {
+    return this.#upkeep.slotCopies();
   }
 
   async hold(): Promise<Hold> {

@@ -20,8 +20,6 @@ import {
 } from "../../keyspace/tablet-map.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { AdminService } from "./admin-service.ts";
-import { eligibleNodes } from "./node-records.ts";
-import { firstSlotTable, slotTableUpdate } from "./placement.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
 import {
   BUSY_TABLETS_CALL,
@@ -62,17 +60,15 @@ class Cluster {
   /** The tablets that were asked for their transactions. */
   readonly surveyed: GroupId[] = [];
   readonly admin: AdminService;
-  readonly #members = [1, 2, 3, 4, 5].map((id) => memberOf(nodeId(id)));
+  readonly members = [1, 2, 3, 4, 5].map((id) => memberOf(nodeId(id)));
 
-  static async found({ hasSlots = true } = {}): Promise<Cluster> {
+  static async found(): Promise<Cluster> {
     const cluster = new Cluster();
     const { directory } = cluster;
     const bootstrap = { members: [], outgoing: [] };
     await cluster.declare(bootstrapUpdate(directory, { replicas: [1, 2, 3].map(nodeId), bootstrap }));
     await cluster.declare(declareSplit(directory, LEFT, utf8("m")));
     await cluster.declare(completeSplit(directory, LEFT));
-    const table = firstSlotTable(eligibleNodes(directory, cluster.#members));
-    if (hasSlots && table !== undefined) await cluster.declare(slotTableUpdate(directory, table));
     return cluster;
   }
 
@@ -87,7 +83,7 @@ class Cluster {
     this.admin = new AdminService({
       directory: this.directory,
       map: () => this.map,
-      nodes: () => this.#members,
+      nodes: () => this.members,
       calls: new TabletCallClient({ calls, clock, leaderOf: () => undefined }),
       clock,
     });
@@ -247,11 +243,30 @@ describe("AdminService rejects", () => {
     {
       what: "to drain the last node that may hold tablets: an acceptor and one that never came hold none",
       before: async ({ admin }) => {
-        for (const id of [1, 3]) await admin.drain(nodeId(id), true);
+        for (const id of [1, 3]) await admin.drain(nodeId(id), true, { force: true });
       },
-      request: (admin) => admin.drain(nodeId(2), true),
+      request: (admin) => admin.drain(nodeId(2), true, { force: true }),
       code: "REQUEST_INVALID",
       message: "Cannot drain node 2: no other node may hold tablets",
+    },
+    {
+      what: "a drain that leaves fewer copies (tablet-admin/redundancy-kept)",
+      request: (admin) => admin.drain(nodeId(3), true),
+      code: "CONFLICT",
+      message:
+        "Cannot drain node 3: all data would have only 2 copies, and the replication factor is 3; nothing was changed; first add a node, or use --force",
+    },
+    {
+      what: "a drain that leaves fewer zones (tablet-admin/redundancy-kept)",
+      before: async ({ admin, members }) => {
+        members.push(memberOf(nodeId(6)));
+        for (const [id, zone] of ["a", "b", "c"].entries()) await admin.place(nodeId(id + 1), { zone });
+        await admin.place(nodeId(6), { zone: "a" });
+      },
+      request: (admin) => admin.drain(nodeId(3), true),
+      code: "CONFLICT",
+      message:
+        "Cannot drain node 3: it is the last one of its zone, so the copies would be in 2 instead of 3 zones; nothing was changed; first add a node there, or use --force",
     },
     {
       what: "to place a node that is no member",
@@ -265,30 +280,24 @@ describe("AdminService rejects", () => {
 
   test("one of two requests that drain the last two nodes at once (tablet-admin/records-unchanged)", async () => {
     const { admin, directory } = await Cluster.found();
-    await admin.drain(nodeId(3), true);
+    await admin.drain(nodeId(3), true, { force: true });
     const update = directory.update.bind(directory);
     directory.update = async (wanted) => {
       await Promise.resolve(); // both requests read the records before the first update
       return await update(wanted);
     };
-    const ends = await Promise.allSettled([1, 2].map((id) => admin.drain(nodeId(id), true)));
+    const ends = await Promise.allSettled([1, 2].map((id) => admin.drain(nodeId(id), true, { force: true })));
     const message = "Cannot drain node 2: another request has changed the nodes meanwhile; list them and retry";
     expect(ends).toMatchObject([{ status: "fulfilled" }, { reason: { code: "CONFLICT", message } }]);
     expect(admin.nodes().map(({ drained }) => drained)).toEqual([true, false, true, false, false]);
   });
 
-  test("to move a tablet to no node, unless the slot table has some for it", async () => {
-    const message = `Cannot move tablet ${LEFT}: no node was named, and there is no slot table to choose from`;
-    const rejection: Rejection = { what: "", request: move(LEFT), code: "REQUEST_INVALID", message };
-    await rejects(rejection, await Cluster.found({ hasSlots: false }));
-
+  test("no move to an empty list of nodes: it unpins the tablet where it is", async () => {
     const cluster = await Cluster.found();
     await cluster.admin.move(LEFT, [nodeId(2)]);
     expect(cluster.map.descriptorOf(LEFT)).toMatchObject({ replicas: [2], pinned: true });
     await cluster.admin.move(LEFT, []);
-    const { replicas, pinned } = cluster.map.descriptorOf(LEFT) ?? {};
-    expect(replicas?.toSorted()).toEqual([1, 2, 3]);
-    expect(pinned).toBe(false);
+    expect(cluster.map.descriptorOf(LEFT)).toMatchObject({ replicas: [2], pinned: false });
   });
 
   test.each(["two words", "a/b", "zürich", "x".repeat(65)])("zone %j", async (zone) => {
@@ -361,10 +370,10 @@ describe("AdminService.checkRemovable() rejects a member", () => {
 });
 
 describe("AdminService.transactions()", () => {
-  test("asks only the tablets that some node calls busy, also while another node is dead", async () => {
+  test("asks only the tablets that some node calls busy, and names the nodes that do not respond", async () => {
     const cluster = await Cluster.found();
     cluster.busy.set(1, []).set(2, [RIGHT]);
-    await cluster.admin.transactions();
+    expect((await cluster.admin.surveyTransactions()).silentNodes).toEqual([3, UNMET]);
     expect(cluster.surveyed).toEqual([RIGHT]);
   });
 });

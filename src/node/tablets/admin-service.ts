@@ -6,6 +6,8 @@
  *
  * tablet-admin/records-unchanged. A change is declared only if the directory records that it was decided from are
  *     unchanged (tablet-map/versioned-update).
+ * tablet-admin/redundancy-kept. Unless it is forced, a drain is rejected if the remaining nodes cannot hold as many
+ *     copies, in as many zones, as now. A dead node holds none now. A node is removed only when it has no replicas.
  *
  * Example for tablet-admin/records-unchanged: nodes 1 and 2 are the last ones that may hold tablets. One operator
  * drains node 1 and another one node 2 at the same time. Each request relies on the other node, so each update expects
@@ -14,8 +16,10 @@
 import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
 import { defaultLimits } from "../../config/limits.ts";
+import { ZONE_PATTERN, ZONE_RULE } from "../../config/node-config.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
-import type { Directory } from "../../coordination/directory.ts";
+import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
+import { storedSetting } from "../../coordination/replicated-settings.ts";
 import { containsKey } from "../../keyspace/key-range.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import { declareMerge, placeTablet, type TabletMap } from "../../keyspace/tablet-map.ts";
@@ -23,10 +27,18 @@ import { type Clock, sleep } from "../../ports/clock.ts";
 import type { TransactionSummary } from "../../txn/tablet/transaction-list.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import { compareAges, processOf, startOf } from "../../txn/transaction-id.ts";
+import { isDead } from "../replication/node-liveness.ts";
 import { nodeOfProcess } from "./gateway-process.ts";
-import type { KeyspaceAdmin, NodeInfo, TabletInfo, TabletPage, TransactionInfo } from "./keyspace-admin.ts";
+import type {
+  DrainOptions,
+  KeyspaceAdmin,
+  NodeInfo,
+  TabletInfo,
+  TabletPage,
+  TransactionInfo,
+  TransactionSurvey,
+} from "./keyspace-admin.ts";
 import { eligibleNodes, expectNodeRecord, type NodeRecord, nodeRecord, nodeRecordUpdate } from "./node-records.ts";
-import { nodesFor, slotTable } from "./placement.ts";
 import { SplitDeclarer } from "./split-declarer.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 import { decodeSettled, decodeSummaries, decodeTabletLeaderInfo, type TabletCall } from "./tablet-call-wire.ts";
@@ -44,8 +56,11 @@ const CALL_MS = 1_000;
 const CONCURRENT_CALLS_MAX = 256;
 const SETTLE_MS = 5_000;
 const DONE_MS = 15_000;
+const DECLARE_ATTEMPTS = 3;
 const POLL_MS = 20;
 const TRANSACTIONS = 100;
+/** A node with a long queue of waiters is often slow, too. */
+const SURVEY_MS = 2_000;
 
 export class AdminService implements KeyspaceAdmin {
   readonly #options: AdminServiceOptions;
@@ -119,8 +134,8 @@ export class AdminService implements KeyspaceAdmin {
     if (range.to === undefined)
       throw invalid(`Cannot merge tablet ${tablet}: it is the last one and has no right neighbour`);
     const { descriptor: right } = map().at(range.to);
-    const update = declareMerge(directory, tablet, right.tablet);
-    if (update === undefined || !(await directory.update(update))) throw changeInProgress("merge", tablet);
+    const outcome = await this.#declare(() => declareMerge(directory, tablet, right.tablet));
+    if (outcome !== "declared") throw changeInProgress("merge", tablet);
     await this.#waitUntil("merge", tablet, () => map().descriptorOf(tablet)?.change?.type !== "merge");
     if (map().descriptorOf(tablet)?.epoch !== epoch) return;
     const reason = "together they are too large, or an old transaction in them has no outcome yet";
@@ -132,29 +147,59 @@ export class AdminService implements KeyspaceAdmin {
   async move(tablet: GroupId, to: readonly NodeId[]): Promise<void> {
     const { directory, nodes } = this.#options;
     this.#descriptorOf("move", tablet);
-    const table = slotTable(directory);
-    const replicas = to.length > 0 || table === undefined ? to : nodesFor(table, tablet);
-    if (replicas.length === 0)
-      throw invalid(`Cannot move tablet ${tablet}: no node was named, and there is no slot table to choose from`);
-    if (new Set(replicas).size < replicas.length) throw invalid(`Cannot move tablet ${tablet}: a node is named twice`);
-    for (const id of replicas) {
+    if (new Set(to).size < to.length) throw invalid(`Cannot move tablet ${tablet}: a node is named twice`);
+    for (const id of to) {
       const node = nodes().find((member) => member.id === id);
       if (node === undefined) throw notFound(`Cannot move tablet ${tablet}: the cluster has no node ${id}`);
       if (node.acceptor === true)
         throw invalid(`Cannot move tablet ${tablet}: node ${id} is an acceptor and holds no state`);
     }
-    const update = placeTablet(directory, tablet, { replicas, pinned: to.length > 0 });
-    if (update !== undefined && !(await directory.update(update))) throw changeInProgress("move", tablet);
+    const pinned = to.length > 0;
+    const outcome = await this.#declare(() => {
+      const { replicas } = this.#descriptorOf("move", tablet);
+      return placeTablet(directory, tablet, { replicas: pinned ? to : replicas, pinned });
+    });
+    if (outcome === "rejected") throw changeInProgress("move", tablet);
+  }
+
+  /** The planner may change a descriptor at the same moment, so a rejected update is built again. */
+  async #declare(build: () => DirectoryUpdate | undefined): Promise<"declared" | "no-update" | "rejected"> {
+    for (let attempt = 0; attempt < DECLARE_ATTEMPTS; attempt++) {
+      const update = build();
+      if (update === undefined) return "no-update";
+      if (await this.#options.directory.update(update)) return "declared";
+    }
+    return "rejected";
   }
 
   // Nodes
 
-  async drain(node: NodeId, drained: boolean): Promise<void> {
+  async drain(node: NodeId, drained: boolean, { force = false }: DrainOptions = {}): Promise<void> {
     const { directory, nodes } = this.#options;
-    const other = eligibleNodes(directory, nodes()).find(({ id }) => id !== String(node));
-    if (drained && other === undefined) throw invalid(`Cannot drain node ${node}: no other node may hold tablets`);
-    // tablet-admin/records-unchanged
-    const unchanged = drained && other !== undefined ? [nodeId(Number(other.id))] : [];
+    const eligible = eligibleNodes(directory, nodes()).map(({ id, zone }) => ({ id: nodeId(Number(id)), zone }));
+    const before = eligible.filter(({ id }) => !isDead(directory, id));
+    const after = before.filter(({ id }) => id !== node);
+    if (drained && after.length === 0) throw invalid(`Cannot drain node ${node}: no other node may hold tablets`);
+    const factor = storedSetting(directory, "replication.factor");
+    const zonesOf = (some: typeof eligible): number => Math.min(factor, new Set(some.map(({ zone }) => zone)).size);
+    // tablet-admin/redundancy-kept
+    if (drained && !force) {
+      const next = "nothing was changed; first add a node";
+      if (after.length < Math.min(factor, before.length)) {
+        const copies = `${after.length === 1 ? "one copy" : `${after.length} copies`}, and the replication factor is ${factor}`;
+        throw conflict(`Cannot drain node ${node}: all data would have only ${copies}; ${next}, or use --force`);
+      }
+      if (zonesOf(after) < zonesOf(before)) {
+        const zones = `the copies would be in ${zonesOf(after)} instead of ${zonesOf(before)} zones`;
+        throw conflict(
+          `Cannot drain node ${node}: it is the last one of its zone, so ${zones}; ${next} there, or use --force`,
+        );
+      }
+    }
+    // tablet-admin/records-unchanged: enough nodes for the copies, and for the zones
+    const firstOfZones = [...Map.groupBy(after, ({ zone }) => zone).values()].flatMap((zone) => zone.slice(0, 1));
+    const relied = drained ? [...after.slice(0, factor), ...firstOfZones.slice(0, factor)] : [];
+    const unchanged = [...new Set(relied.map(({ id }) => id))];
     await this.#changeRecord("drain", node, (record) => ({ ...record, drained }), unchanged);
   }
 
@@ -185,8 +230,8 @@ export class AdminService implements KeyspaceAdmin {
         `Cannot place node ${node}: its weight must be an integer number of thousandths, from 1 to 1000000`,
       );
     }
-    if (zone !== undefined && !/^[\w.-]{0,64}$/.test(zone)) {
-      throw invalid(`Cannot place node ${node}: a zone has letters, digits, "_", "-" and ".", 64 at most`);
+    if (zone !== undefined && !ZONE_PATTERN.test(zone)) {
+      throw invalid(`Cannot place node ${node}: a zone has ${ZONE_RULE}`);
     }
     await this.#changeRecord("place", node, (record) => ({ ...record, ...place }));
   }
@@ -212,27 +257,29 @@ export class AdminService implements KeyspaceAdmin {
 
   // Transactions
 
-  async transactions({ limit = TRANSACTIONS }: { readonly limit?: number } = {}): Promise<readonly TransactionInfo[]> {
-    const parts = (await this.#busyTablets()).map(async (descriptor) => {
-      const { tablet } = descriptor;
-      const bytes = await this.#callLeader(descriptor, { type: "transactions", tablet, limit }, CALL_MS);
-      return bytes === undefined ? [] : decodeSummaries(bytes);
-    });
+  async transactions(options?: { readonly limit?: number }): Promise<readonly TransactionInfo[]> {
+    return (await this.surveyTransactions(options)).transactions;
+  }
+
+  /** Asks each node for its busy tablets first, because a call to each of 10,000 leaders is too expensive to poll. */
+  async surveyTransactions({ limit = TRANSACTIONS }: { readonly limit?: number } = {}): Promise<TransactionSurvey> {
+    const { calls, nodes } = this.#options;
+    const silent = new Set<NodeId>();
+    const summariesOf = async ({ id }: Member): Promise<readonly TransactionSummary[]> => {
+      const busy = await calls.busyTablets(id, SURVEY_MS);
+      const ask = (tablet: GroupId) => calls.call([id], { type: "transactions", tablet, limit }, SURVEY_MS);
+      const parts = await Promise.all((busy ?? []).map(ask));
+      if (busy === undefined || parts.includes(undefined)) silent.add(id);
+      return parts.flatMap((bytes) => (bytes === undefined ? [] : decodeSummaries(bytes)));
+    };
+    const dataNodes = nodes().filter(({ acceptor }) => acceptor !== true);
     const found = new Map<TransactionId, TransactionInfo>();
-    for (const summary of (await Promise.all(parts)).flat()) {
+    for (const summary of (await Promise.all(dataNodes.map(summariesOf))).flat()) {
       const before = found.get(summary.transaction);
       found.set(summary.transaction, before === undefined ? infoOf(summary) : merged(before, infoOf(summary)));
     }
-    return [...found.values()].sort((a, b) => compareAges(a.transaction, b.transaction)).slice(0, limit);
-  }
-
-  /** Each node is called once, because a call to each of 10,000 leaders is too expensive for a page that polls. */
-  async #busyTablets(): Promise<readonly TabletDescriptor[]> {
-    const { calls, map, nodes } = this.#options;
-    const responses = await Promise.all(nodes().map(({ id }) => calls.busyTablets(id, CALL_MS)));
-    const { descriptors } = map();
-    const busy = new Set(responses.flat());
-    return descriptors.filter(({ tablet }) => busy.has(tablet));
+    const transactions = [...found.values()].sort((a, b) => compareAges(a.transaction, b.transaction)).slice(0, limit);
+    return { transactions, silentNodes: [...silent].sort((a, b) => a - b) };
   }
 
   async transaction(id: TransactionId): Promise<TransactionInfo | undefined> {

@@ -19,6 +19,7 @@ import { NO_WORK } from "../../txn/testing/tablet-rig.ts";
 import { transactionId } from "../../txn/transaction-id.ts";
 import { GcController } from "./gc-controller.ts";
 import type { TabletCall } from "./tablet-call-wire.ts";
+import { MapDirectory } from "./testing/map-directory.ts";
 
 /** A controller with `historyMs` of one second, whose directory names these tablets. `now` is the oracle's time. */
 class Collecting {
@@ -31,6 +32,7 @@ class Collecting {
     const descriptors = tablets.map((tablet) => ({ tablet, range: EVERY_KEY, epoch: 1, replicas: [nodeId(1)] }));
     this.#collector = new GcController({
       ports: { clock: this.#clock, observer: new FakeObserver() },
+      directory: new MapDirectory(),
       // the part of the map that it uses
       map: () => ({ isBootstrapped: true, version: 1, descriptors }) as unknown as TabletMap,
       meta: { isReadyLeader: true, onChange: () => () => undefined },

@@ -1,12 +1,14 @@
 /**
  * Coordinates garbage collection for the whole keyspace, on the leader of the meta group. In each round it sends every
  * tablet the timestamps up to which old versions and the records of ended transactions may be removed.
- * Owns    these rounds. Leaves the choice of the timestamps to `txn/gc-safe-point.ts`, what a tablet removes to
- *         `txn/tablet/participant.ts`, and deleting rows to each replica (`keyspace/gc-pass.ts`).
+ * Owns    these rounds. Leaves the choice of the timestamps to `txn/gc-safe-point.ts`, the state that outlasts
+ *         a leader to `gc-progress.ts`, what a tablet removes to `txn/tablet/participant.ts`, and deleting rows to each
+ *         replica (`keyspace/gc-pass.ts`).
  * Source  one safe point for all stores: Peng & Dabek 2010, and TiKV's GC worker.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
+import type { Directory } from "../../coordination/directory.ts";
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
 import { HOLD_TTL_MS } from "../../database/held-snapshot.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
@@ -15,16 +17,20 @@ import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { GcSafePoint, type GcThresholds, NO_THRESHOLDS, type SettledKeys } from "../../txn/gc-safe-point.ts";
 import { decodeResult } from "../../txn/tablet/tablet-command-codec.ts";
+import { type GcHorizon, GcProgress } from "./gc-progress.ts";
 import type { TabletCallClient } from "./tablet-call-client.ts";
 
 export interface GcControllerOptions {
   readonly ports: Pick<Ports, "clock" | "observer" | "tasks">;
+  readonly directory: Directory;
   readonly map: () => TabletMap;
   readonly meta: { readonly isReadyLeader: boolean; onChange(listener: () => void): () => void };
   readonly timestamps: Timestamps;
   readonly calls: Pick<TabletCallClient, "call">;
   /** How long overwritten versions can still be read. */
   readonly historyMs: number;
+  /** Extends that time without making the rounds less frequent: how much longer the versions are retained. */
+  readonly extraHistoryMs?: () => number;
   /** Returns the oldest held snapshot. If it fails, the round removes nothing (see `#oldestHeld`). Default: none. */
   readonly held?: () => Promise<Timestamp | undefined>;
 }
@@ -44,8 +50,9 @@ export class GcController {
   readonly #options: GcControllerOptions;
   readonly #stopListening: () => void;
   readonly #task: BackgroundTask;
-  /** Discarded when this node loses the leadership. */
-  #safePoint: GcSafePoint | undefined;
+  readonly #progress: GcProgress;
+  /** The safe point that continues from a stored round. It is ahead of that round while storing fails. */
+  #continued: { readonly from: GcProgress["stored"]; readonly safePoint: GcSafePoint } | undefined;
   /** The next round is for a full disk. */
   #isUrgent = false;
   /** How long the rounds for a full disk have been unable to read the holds. */
@@ -53,23 +60,34 @@ export class GcController {
 
   constructor(options: GcControllerOptions) {
     this.#options = options;
-    const { meta, ports, historyMs } = options;
+    const { meta, ports, directory, historyMs } = options;
+    this.#progress = new GcProgress(directory, ports.clock);
     this.#task = new BackgroundTask(ports, {
       name: "gc-horizon",
       step: () => this.#runRound(),
       intervalMs: () => (meta.isReadyLeader ? historyMs / ROUNDS : undefined),
     });
+    let wasLeader = meta.isReadyLeader;
     this.#stopListening = meta.onChange(() => {
-      if (!meta.isReadyLeader) {
-        this.#safePoint = undefined;
-        this.#isUrgent = false;
-      } else this.#task.wake(historyMs / ROUNDS);
+      if (!meta.isReadyLeader) this.#isUrgent = false;
+      else if (!wasLeader) {
+        // gc-progress/survives-leaders
+        const waitedMs = ports.clock.monotonicMs() - this.#progress.stored.seenMs;
+        this.#task.wake(Math.max(0, historyMs / ROUNDS - waitedMs));
+      }
+      wasLeader = meta.isReadyLeader;
     });
+  }
+
+  /** As of the last stored round, on every node. Undefined before the first round. */
+  get horizon(): GcHorizon | undefined {
+    return this.#progress.horizon;
   }
 
   async close(): Promise<void> {
     this.#stopListening();
     await this.#task.close();
+    this.#progress.close();
   }
 
   /** Called when a full disk has recently deleted or overwritten rows. The next round is early and retains less. */
@@ -81,21 +99,24 @@ export class GcController {
   }
 
   async #runRound(): Promise<StepResult> {
-    const { map, meta, timestamps, historyMs, ports } = this.#options;
+    const { map, meta, timestamps, historyMs } = this.#options;
     const retainedMs = this.#isUrgent ? URGENT_HISTORY_MS : historyMs;
     this.#isUrgent = false;
     if (!map().isBootstrapped || !meta.isReadyLeader) return "idle";
-    this.#safePoint ??= new GcSafePoint(historyMs);
-    const safePoint = this.#safePoint;
+    const from = this.#progress.stored;
+    if (this.#continued?.from !== from) this.#continued = { from, safePoint: new GcSafePoint(historyMs, from.state) };
+    const { safePoint } = this.#continued;
     const now = await timestamps.next();
     const thresholds = safePoint.next(
       now,
-      ports.clock.monotonicMs(),
+      this.#progress.nowMs(from),
       await this.#oldestHeld(retainedMs < historyMs),
-      retainedMs,
+      retainedMs < historyMs ? retainedMs : historyMs + (this.#options.extraHistoryMs?.() ?? 0),
     );
-    // safe-point/open-runs: a new controller learns of them before it first raises the horizon.
+    // safe-point/open-runs: a sample is stored only with the responses of its round.
     safePoint.onResponses(await this.#callAll(thresholds ?? NO_THRESHOLDS));
+    // The frequent rounds for a full disk would use up its reserve.
+    if (retainedMs === historyMs) await this.#progress.store(from, safePoint.state, CALL_MS);
     return "idle";
   }
 

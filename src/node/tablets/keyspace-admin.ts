@@ -63,6 +63,16 @@ export interface TransactionInfo {
   readonly waitsFor: readonly { readonly transaction: TransactionId; readonly key: Uint8Array }[];
 }
 
+export interface TransactionSurvey {
+  readonly transactions: readonly TransactionInfo[];
+  readonly silentNodes: readonly NodeId[];
+}
+
+export interface DrainOptions {
+  /** Drain the node even if the data then has fewer copies, or is in fewer zones. */
+  readonly force?: boolean;
+}
+
 export interface KeyspaceAdmin {
   /** In key order. Empty before the keyspace was created. */
   tablets(): Promise<readonly TabletInfo[]>;
@@ -77,14 +87,19 @@ export interface KeyspaceAdmin {
   split(tablet: GroupId, at: Uint8Array | undefined): Promise<{ readonly right: GroupId }>;
   /** Merges a tablet with its right neighbour. Fails as `split` does, and with REQUEST_TOO_LARGE. */
   merge(tablet: GroupId): Promise<void>;
-  /** Pins the tablet to these nodes; an empty list returns it to the slot table. Resolves when it is declared. */
+  /** Pins the tablet to these nodes; an empty list unpins it. Resolves when it is declared. */
   move(tablet: GroupId, to: readonly NodeId[]): Promise<void>;
-  /** Moves all tablets away from a node, or allows it to hold some again. Resolves when it is declared. */
-  drain(node: NodeId, drained: boolean): Promise<void>;
+  /**
+   * Moves all tablets and blobs away from a node, or allows it to hold some again. Resolves when it is declared. Fails
+   * with CONFLICT if the other nodes cannot hold as many copies in as many zones, unless it is forced.
+   */
+  drain(node: NodeId, drained: boolean, options?: DrainOptions): Promise<void>;
   place(node: NodeId, place: { readonly zone?: string; readonly weight?: number }): Promise<void>;
 
   /** Transactions that block others or wait: flushed, sealed, prepared, staging or waiting. The oldest first. */
   transactions(options?: { readonly limit?: number }): Promise<readonly TransactionInfo[]>;
+  /** As `transactions`, with the nodes that have not responded: waits in the tablets that they lead are missing. */
+  surveyTransactions(options?: { readonly limit?: number }): Promise<TransactionSurvey>;
   /** Returns the tablets' view of one transaction, or undefined if it has ended or never existed. */
   transaction(id: TransactionId): Promise<TransactionInfo | undefined>;
   /**

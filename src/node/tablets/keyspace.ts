@@ -11,6 +11,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { type GroupId, META_GROUP, type NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
+import { type ClusterSettings, defaultSettings } from "../../config/cluster-settings.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory, DirectoryUpdate } from "../../coordination/directory.ts";
 import { type AlarmKind, RowAlarm } from "../../coordination/member-alarms.ts";
@@ -38,6 +39,9 @@ import type {
 } from "../../txn/transaction-service.ts";
 import { defaultTxnLimits } from "../../txn/txn-limits.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
+import { ReplicaChecker } from "../scrub/replica-checker.ts";
+import { scrubSegments } from "../scrub/segment-scrubber.ts";
+import { TabletScrub } from "../scrub/tablet-scrub.ts";
 import { AdminService } from "./admin-service.ts";
 import { FollowerSnapshots } from "./follower-snapshots.ts";
 import { FreshReadClient } from "./fresh-read-client.ts";
@@ -45,21 +49,22 @@ import { FRESH_READ_BYTES, FreshReadServer } from "./fresh-read-server.ts";
 import { type FullNodes, RowDiskSpace, rejectingWrites } from "./full-disk.ts";
 import { newProcess } from "./gateway-process.ts";
 import { GcController } from "./gc-controller.ts";
+import type { GcHorizon } from "./gc-progress.ts";
 import { GcWorker } from "./gc-worker.ts";
 import type { KeyspaceAdmin } from "./keyspace-admin.ts";
 import { LeaderPlacement } from "./leader-placement.ts";
 import { LeadershipProofs, type ProvableGroup } from "./leadership-proofs.ts";
 import { eligibleNodes } from "./node-records.ts";
 import { firstSlotTable, nodesFor, slotTable, slotTableUpdate } from "./placement.ts";
-import { PlacementController } from "./placement-controller.ts";
-import { scrubSegments } from "./segment-scrubber.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
 import { serveTabletCalls } from "./tablet-call-server.ts";
 import { defaultTabletControllerLimits, type TabletControllerLimits } from "./tablet-controller.ts";
 import { TabletEngine } from "./tablet-engine.ts";
+import { handOverTablets } from "./tablet-handover.ts";
 import { type TabletReplica, TabletReplicas } from "./tablet-replicas.ts";
 import { TabletRouter } from "./tablet-router.ts";
 import { TabletService } from "./tablet-service.ts";
+import { openVersions, type VersionRequest, type VersionSource } from "./version-reader.ts";
 
 /** The meta group, whose members are the cluster's nodes. */
 export interface MetaGroup extends ProvableGroup {
@@ -85,6 +90,7 @@ export interface KeyspaceOptions extends KeyspaceTuning {
   readonly runtime: NodeRuntime;
   readonly engines: EngineOpener;
   readonly directory: Directory;
+  readonly settings: ClusterSettings;
   readonly timestamps: Timestamps;
   readonly oracle: Pick<TimestampOracle, "takeUnproved">;
   readonly meta: MetaGroup;
@@ -109,6 +115,10 @@ export class Keyspace {
   /** Calls and streams between nodes that belong to no group. */
   readonly calls: PeerCalls;
   readonly readCounts: ReadCounts;
+  readonly controllerLimits: TabletControllerLimits;
+  /** Reads versions from a replica on this node, for a backup. */
+  readonly openVersions: (request: VersionRequest) => Promise<VersionSource>;
+  readonly scrub: TabletScrub;
   readonly #options: KeyspaceOptions;
   readonly #engine: TabletEngine;
   readonly #replicas: TabletReplicas<TabletService>;
@@ -152,7 +162,7 @@ export class Keyspace {
     this.#space = new RowDiskSpace({
       wal: runtime.wal,
       reserveBytes: config.limits.diskReserveBytes,
-      reusableBytes: () => this.#engine.opened?.reusableBytes() ?? 0,
+      reusableBytes: () => this.reusableBytes,
       replicas: () => this.#replicas.open,
     });
     const engine = new TabletEngine(ports, {
@@ -161,6 +171,7 @@ export class Keyspace {
       isAlone: () => this.#holdsOnlyCopy(),
       hasSpaceForDeleted: (bytes) => this.#space.hasSpaceForDeleted(bytes),
       isSpaceLow: () => this.#space.isLow,
+      onTabletDamage: (tablets, { message }) => tablets.every((id) => this.#replicas.rebuild(id, "checksum", message)),
       onSegmentWork: () => this.#gcWorker.wake(),
       fail,
     });
@@ -197,6 +208,8 @@ export class Keyspace {
       },
     });
     const link = options.watchedLink?.(router) ?? router;
+    const replicaAt = (key: Uint8Array) => replicaOf(map().at(key).descriptor.tablet)?.replica;
+    this.openVersions = (request) => openVersions({ ports, link, engine, replicaAt }, request);
     const recoveries = new RecoveryDriver({ link, clock, observer });
     scope.own(recoveries);
     serveTabletCalls(calls, { nodeId, replicaOf, all: () => this.#replicas.services });
@@ -204,6 +217,7 @@ export class Keyspace {
     const { keyBytesMax, valueBytesMax, transactionBytesMax, writeBufferRowsMax } = config.limits;
     const limits = { ...defaultTxnLimits, keyBytesMax, valueBytesMax, transactionBytesMax };
     const controller = { ...defaultTabletControllerLimits, ...options.controller };
+    this.controllerLimits = controller;
     const shared = {
       ports,
       directory,
@@ -232,11 +246,21 @@ export class Keyspace {
       fail,
     });
     scope.own(this.#replicas);
-    scope.own(new PlacementController({ ports, directory, map, meta }));
     const { historyMs } = shared.limits;
     const held = (): Promise<Timestamp | undefined> => this.#holds.oldest();
+    const extraHistoryMs = (): number => options.settings.get("gc.history") - defaultSettings.get("gc.history");
     this.#gcController = scope.own(
-      new GcController({ ports, map, meta, timestamps, calls: tabletCalls, historyMs, held }),
+      new GcController({
+        ports,
+        directory,
+        map,
+        meta,
+        timestamps,
+        calls: tabletCalls,
+        historyMs,
+        extraHistoryMs,
+        held,
+      }),
     );
     this.#gcWorker = scope.own(
       new GcWorker({
@@ -249,6 +273,9 @@ export class Keyspace {
     );
     const holdsOnlyCopy = (): boolean => this.#holdsOnlyCopy();
     scope.own(scrubSegments({ ports, engine, holdsOnlyCopy, intervalMs: 6 * historyMs }));
+    const scrubbing = { ports, calls, settings: options.settings };
+    scope.own(new ReplicaChecker({ ...scrubbing, engine, replicas: this.#replicas }));
+    this.scrub = scope.own(new TabletScrub({ ...scrubbing, directory, map, meta }));
     const commit = { ...defaultCoordinatorOptions, form: options.commitForm ?? "staged" };
     const { pageRowsMax = defaultTransactionOptions.pageRowsMax } = options;
     const bufferBytesMax = Math.ceil(transactionBytesMax / 4);
@@ -271,6 +298,11 @@ export class Keyspace {
     this.checkRemovable = (member) => admin.checkRemovable(member);
     this.database = openDatabase(this.service, ports);
     this.#holds = new SnapshotHolds(this.database, ports);
+  }
+
+  /** For metrics: the damaged replicas since the start, by reason. */
+  get rebuiltReplicas(): Readonly<Record<string, number>> {
+    return this.#replicas.rebuilt;
   }
 
   /** For metrics. Undefined: this node has no tablets. */
@@ -337,9 +369,27 @@ export class Keyspace {
     return members.length === 0 && !runtime.wal.hasSpace && this.#space[condition] ? [runtime.nodeId] : members;
   }
 
+  /** Free space inside the tablets' file. */
+  get reusableBytes(): number {
+    return this.#engine.opened?.reusableBytes() ?? 0;
+  }
+
+  get map(): TabletMap {
+    return this.#map;
+  }
+
+  get services(): readonly TabletService[] {
+    return this.#replicas.services;
+  }
+
   /** The descriptors in key order, as far as this node knows. */
   get descriptors(): readonly TabletDescriptor[] {
     return this.#map.descriptors;
+  }
+
+  /** The nodes of the tablet that holds `key`. The keyspace must exist. */
+  replicasAt(key: Uint8Array): readonly NodeId[] {
+    return this.#map.at(key).descriptor.replicas;
   }
 
   get tabletCount(): number {
@@ -363,6 +413,16 @@ export class Keyspace {
     return { transactions: this.#gateway.large, flushedBytes: this.#gateway.flushedBytes, runs };
   }
 
+  /** Undefined before the first round of garbage collection. */
+  get gcHorizon(): GcHorizon | undefined {
+    return this.#gcController.horizon;
+  }
+
+  /** The lock waits of this gateway's transactions. */
+  get waitCounts(): Gateway["waitCounts"] {
+    return this.#gateway.waitCounts;
+  }
+
   /** The number of open transactions whose gateway is this node. */
   get openTransactions(): number {
     return this.#gateway.open;
@@ -374,6 +434,11 @@ export class Keyspace {
       this.#bootstrap = undefined;
     });
     return this.#bootstrap;
+  }
+
+  /** Before a shutdown: moves the leaders to other nodes, and waits up to `graceMs` for their row locks. */
+  async handOver(graceMs: number): Promise<void> {
+    await handOverTablets(this.#replicas.services, this.#options.runtime.ports.clock, graceMs);
   }
 
   async close(): Promise<void> {
@@ -420,8 +485,9 @@ export class Keyspace {
   }
 
   #firstTablet(members: readonly Member[]): DirectoryUpdate | undefined {
-    const { directory } = this.#options;
-    const table = slotTable(directory) ?? firstSlotTable(eligibleNodes(directory, members));
+    const { directory, settings } = this.#options;
+    const factor = settings.get("replication.factor");
+    const table = slotTable(directory) ?? firstSlotTable(eligibleNodes(directory, members), factor);
     if (table === undefined) return undefined;
     const replicas = nodesFor(table, nextTablet(directory));
     const firstMembers = members.filter(({ id }) => replicas.includes(id));

@@ -1,7 +1,7 @@
 /**
  * Chooses the node that should lead a tablet. A tablet that SQL uses is led by the node of the timestamp oracle, where
  * a read needs one round trip instead of two, until that node is busy. Every other tablet is led by its first replica,
- * which spreads the leaders evenly (`placement.ts`).
+ * which the planner chooses by load (`replication/placement-planner.ts`).
  * Owns    the load of this node, and which tablets it accepts while it leads the oracle.
  * Leaves  when and how the leadership moves to `tablet-controller.ts`.
  * Source  ADR 91.

@@ -5,10 +5,8 @@ import { describe, expect, test } from "vitest";
 import { groupId, nodeId } from "../../base/ids.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { DirectoryUpdate } from "../../coordination/directory.ts";
-import { EVERY_KEY } from "../../keyspace/key-range.ts";
-import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import { defaultNodeRecord, eligibleNodes, nodeRecord, nodeRecordUpdate } from "./node-records.ts";
-import { firstSlotTable, nextSlotTable, nodesFor, slotTable, slotTableUpdate, targetReplicas } from "./placement.ts";
+import { firstSlotTable, nextSlotTable, nodesFor, slotHolders, slotTable, slotTableUpdate } from "./placement.ts";
 import { MapDirectory } from "./testing/map-directory.ts";
 
 const member = (id: number, more: Partial<Member> = {}): Member => ({
@@ -23,17 +21,6 @@ const member = (id: number, more: Partial<Member> = {}): Member => ({
 });
 
 const members = (...ids: readonly number[]): readonly Member[] => ids.map((id) => member(id));
-
-const descriptor = (id: number, replicas: readonly number[], pinned = false): TabletDescriptor => ({
-  tablet: groupId(id),
-  range: EVERY_KEY,
-  epoch: 1,
-  replicas: replicas.map(nodeId),
-  pinned,
-  hasStickyEnd: false,
-  bootstrap: undefined,
-  change: undefined,
-});
 
 const sorted = (ids: readonly number[]): readonly number[] => ids.toSorted((a, b) => a - b);
 
@@ -112,18 +99,25 @@ describe("slot table of tablets", () => {
     }
   });
 
-  test("betterReplicas() moves a tablet that is on other nodes, unless an operator has placed it", () => {
-    const all = places(1, 2, 3, 4);
-    const table = demand(firstSlotTable(all));
-    const wanted = nodesFor(table, groupId(1_000));
-    expect(targetReplicas(table, descriptor(1_000, wanted), all)).toBeUndefined();
-    const other = [1, 2, 3, 4].filter((id) => id !== wanted[0]);
-    expect(targetReplicas(table, descriptor(1_000, other), all)).toEqual(wanted);
-    expect(targetReplicas(table, descriptor(1_000, other, true), all)).toBeUndefined();
-    // A pinned tablet must leave a node that may not hold tablets any more.
-    expect(targetReplicas(table, descriptor(1_000, [1, 2, 9], true), all)).toEqual(wanted);
-    const two = places(1, 2);
-    const few = demand(firstSlotTable(two));
-    expect(targetReplicas(few, descriptor(1_000, [1, 2, 3], true), two)).toEqual(nodesFor(few, groupId(1_000)));
+  test("another replication factor keeps the owners that it can", () => {
+    const all = places(1, 2, 3, 4, 5, 6, 7, 8, 9);
+    const three = demand(firstSlotTable(all));
+    const five = nextSlotTable(three, all, 5);
+    const again = nextSlotTable(five, all, 3);
+    const slots = Array.from({ length: three.slots }, (_, slot) => slot);
+    expect([five.replicas, again.replicas]).toEqual([5, 3]);
+    expect(slots.filter((slot) => three.ownerIds(slot).some((id) => !five.ownerIds(slot).includes(id)))).toEqual([]);
+    const copied = slots.flatMap((slot) => again.ownerIds(slot).filter((id) => !five.ownerIds(slot).includes(id)));
+    expect(copied.length).toBeLessThan(three.slots / 10);
+  });
+
+  test.each([
+    { nodes: [1, 2, 3, 4], factor: 3, dead: [2], holders: "1,3,4" },
+    { nodes: [1, 2, 3], factor: 3, dead: [2], holders: "1,2,3" },
+    { nodes: [1, 2, 3, 4, 5, 6], factor: 5, dead: [2, 3], holders: "1,3,4,5,6" },
+    { nodes: [1, 2, 3], factor: 1, dead: [2], holders: "1,2,3" },
+  ])("a dead node leaves only if it can be replaced: %j", ({ nodes, factor, dead, holders }) => {
+    const left = slotHolders(places(...nodes), factor, (node) => dead.includes(node));
+    expect(left.map(({ id }) => id).join()).toBe(holders);
   });
 });

@@ -1,32 +1,26 @@
 /**
- * Chooses the nodes of each tablet: with the slot table of `ring/`, which is stored in the directory. Also computes the
- * next table when nodes join, leave or are drained. Pure functions: directory and members in, updates out.
+ * The slot table of `ring/`, which is stored in the directory. It places the blobs of files, and the first replicas of
+ * a new keyspace; afterwards `replication/placement-planner.ts` moves the tablets. Pure functions: directory and
+ * members in, updates out.
  * Source  Garage's layout (deuxfleurs, *Optimal data placement*, 2022): a table that all nodes agree on, and that
  *         changes by moving as little as possible.
  *
- * - The hash of a tablet's id selects a slot, and the slot lists the nodes. The first one is the preferred leader,
- *   except for tablets that SQL uses (`leader-placement.ts`).
- * - A tablet that an operator has placed stays where it is, as long as its nodes may hold tablets.
- *
- * Example: four nodes and 1,024 slots with three nodes each.
- *     tablet 1000 → slot 137 → nodes 2, 4, 1      so it has replicas on 2, 4 and 1, and node 2 should lead
- * Node 5 joins. The next table gives it a fifth of all assignments, and leaves the others as they are:
- *     slot 137 → nodes 2, 5, 1                    one of its three replicas has to move
+ * Example: four nodes and 1,024 slots with three nodes each. Node 5 joins. The next table gives it a fifth of all
+ * assignments, and leaves the others as they are:
+ *     slot 137 → nodes 2, 5, 1                    it had 2, 4, 1, so one copy of each of its blobs has to move
  *     slot 138 → nodes 3, 1, 2                    as before
- * The placement controller writes 2, 5, 1 into the descriptor of tablet 1000. The tablet's controller adds node 5 to
- * the group, and removes node 4 when node 5 has the state. With "hash modulo number of nodes" instead of a table,
- * almost every tablet would move.
+ * With "hash modulo number of nodes" instead of a table, almost every blob would move.
  */
 import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
+import { clusterSettings } from "../../config/cluster-settings.ts";
 import type { Directory, DirectoryEntry, DirectoryUpdate } from "../../coordination/directory.ts";
-import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import type { NodeSpec } from "../../ring/ring-node.ts";
 import { SlotTable } from "../../ring/slot-table.ts";
 
 export const SLOTS_NAME = "slots";
 /** With 1,024 slots the loads of a hundred nodes differ by a few per cent. A slot takes 6 bytes in the directory. */
 const SLOTS = 1_024;
-export const REPLICAS = 3;
+const DEFAULT_FACTOR: number = clusterSettings["replication.factor"].default;
 
 /** An entry of the directory never changes, so it is decoded once. */
 const decoded = new WeakMap<DirectoryEntry, SlotTable>();
@@ -40,23 +34,38 @@ export function slotTable(directory: Pick<Directory, "get">): SlotTable | undefi
 }
 
 /** The table of a new keyspace. Undefined: no node may hold tablets. */
-export function firstSlotTable(eligible: readonly NodeSpec[]): SlotTable | undefined {
+export function firstSlotTable(eligible: readonly NodeSpec[], factor: number = DEFAULT_FACTOR): SlotTable | undefined {
   if (eligible.length === 0) return undefined;
-  return new SlotTable({ nodes: eligible, slots: SLOTS, replicas: Math.min(REPLICAS, eligible.length) });
+  return new SlotTable({ nodes: eligible, slots: SLOTS, replicas: Math.min(factor, eligible.length) });
 }
 
 export const nodesFor = (table: SlotTable, tablet: GroupId): readonly NodeId[] =>
   table.ownerIds(table.slotOf(table.hash(`tablet/${tablet}`))).map((id) => nodeId(Number(id)));
 
+/**
+ * The nodes of the next table. A dead node stays if no live one can replace it, so that the number of owners of a slot
+ * does not fall. With a single copy there is nothing to repair from.
+ */
+export function slotHolders(
+  eligible: readonly NodeSpec[],
+  factor: number,
+  isDead: (node: NodeId) => boolean,
+): readonly NodeSpec[] {
+  const dead = eligible.filter(({ id }) => isDead(nodeId(Number(id))));
+  const replaced = factor === 1 ? [] : dead.slice(0, Math.max(0, eligible.length - factor));
+  return eligible.filter((node) => !replaced.includes(node));
+}
+
 /** The table for the current nodes. Returns the same object if nothing has to change. */
-export function nextSlotTable(table: SlotTable, eligible: readonly NodeSpec[]): SlotTable {
-  if (eligible.length === 0) return table; // no other node can take the tablets, so they stay
-  const replicas = Math.min(REPLICAS, eligible.length);
-  // Another number of replicas needs a new table. It changes only in clusters of one or two nodes.
-  if (replicas !== table.replicas) return firstSlotTable(eligible) ?? table;
-  const before = JSON.stringify(table.nodes);
-  const plan = table.nextFor(eligible);
-  return JSON.stringify(plan.table.nodes) === before ? table : plan.table;
+export function nextSlotTable(
+  table: SlotTable,
+  eligible: readonly NodeSpec[],
+  factor: number = DEFAULT_FACTOR,
+): SlotTable {
+  if (eligible.length === 0) return table; // no other node can take the blobs, so they stay
+  const next = table.nextFor(eligible, Math.min(factor, eligible.length)).table;
+  const isSame = next.replicas === table.replicas && JSON.stringify(next.nodes) === JSON.stringify(table.nodes);
+  return isSame ? table : next;
 }
 
 export function slotTableUpdate(directory: Directory, table: SlotTable): DirectoryUpdate {
@@ -64,16 +73,4 @@ export function slotTableUpdate(directory: Directory, table: SlotTable): Directo
     expect: [{ name: SLOTS_NAME, version: directory.get(SLOTS_NAME)?.version ?? 0 }],
     changes: [{ name: SLOTS_NAME, bytes: table.snapshot() }],
   };
-}
-
-/** The nodes that a tablet should have instead of its declared ones. Undefined: nothing has to change. */
-export function targetReplicas(
-  table: SlotTable,
-  { tablet, replicas, pinned }: TabletDescriptor,
-  eligible: readonly NodeSpec[],
-): readonly NodeId[] | undefined {
-  const isPossible = replicas.every((id) => eligible.some((node) => node.id === String(id)));
-  if (pinned && isPossible) return undefined;
-  const target = nodesFor(table, tablet);
-  return target.length === replicas.length && target.every((id, i) => id === replicas[i]) ? undefined : target;
 }

@@ -64,15 +64,15 @@ export class TabletCallClient {
     }
   }
 
-  /** The tablets led by the node in which transactions wait or have prepared. Empty if the node does not respond. */
-  async busyTablets(node: NodeId, timeoutMs: number): Promise<readonly GroupId[]> {
+  /** The tablets led by the node in which transactions wait or have prepared. Undefined: it does not respond. */
+  async busyTablets(node: NodeId, timeoutMs: number): Promise<readonly GroupId[] | undefined> {
     try {
       return decodeTabletIds(
         await this.#options.calls.call(node, CallService.tabletCalls, BUSY_TABLETS_CALL, { timeoutMs }),
       );
     } catch (error) {
       if (!(error instanceof AlthingError) || error.code === "CLOSED") throw error;
-      return [];
+      return undefined;
     }
   }
 }

@@ -2,7 +2,7 @@
  * Runs on the leader of a tablet and reconciles the tablet with what the directory declares: it changes the group's
  * members, executes splits and merges, and declares a split when the tablet has become too large.
  * Owns    the next step for one tablet. Each step may be retried, including by the next leader (ADR 15).
- * Leaves  what the steps do to the state to `txn/tablet/participant.ts`; where replicas should be to `placement.ts`.
+ * Leaves  what the steps do to the state to `txn/tablet/participant.ts`; where replicas should be to the planner.
  *
  * tablet-control/declared-first. Nothing is done that the directory does not declare. A declaration is removed only
  *     after the tablet's group has committed the change.
@@ -56,6 +56,8 @@ export interface TabletControllerLimits {
   readonly mergeBytes: number;
   /** The oracle's node leads SQL's tablets up to this load (`leader-placement.ts`). 0: it never does on purpose. */
   readonly oracleWorkPerSecond: number;
+  /** A node whose tablets have more work a second than this passes some to other nodes (`placement-planner.ts`). */
+  readonly busyWorkPerSecond: number;
   /** How long overwritten versions can still be read. A transaction that takes longer must be retried. */
   readonly historyMs: number;
 }
@@ -65,6 +67,7 @@ export const defaultTabletControllerLimits: TabletControllerLimits = {
   splitRequestsPerSecond: 20_000,
   mergeBytes: 1024 * 1024,
   oracleWorkPerSecond: 60_000,
+  busyWorkPerSecond: 5_000,
   historyMs: 600_000,
 };
 

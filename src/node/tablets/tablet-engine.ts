@@ -6,7 +6,7 @@
  *
  * tablet-engine/damaged. As store-damage/never-read-again: an engine that was found damaged is never read again. Its
  *     tablets get their state from other nodes. If this node has the only replica of a tablet, the engine stays as it
- *     is, and the node reports it.
+ *     is, and the node reports it. Damage that concerns only some tablets does not count (replicas/damage-is-local).
  */
 import { type AlthingError, hasCode } from "../../base/errors.ts";
 import { SharedEngine } from "../../keyspace/shared-engine.ts";
@@ -34,6 +34,8 @@ export interface TabletEngineOptions {
   readonly isSpaceLow: () => boolean;
   /** Called when there may be segments to compact or to delete. */
   readonly onSegmentWork: () => void;
+  /** As in `SharedEngine`. */
+  readonly onTabletDamage: SharedEngine["onTabletDamage"];
   /** Stops the node. */
   readonly fail: (error: AlthingError) => void;
 }
@@ -111,6 +113,7 @@ export class TabletEngine implements DamageSource {
         engine = await engines.open(TABLET_ENGINE_DIRECTORY);
         const shared = new SharedEngine(engine, (error) => this.#damaged(error), hasSpaceForDeleted, isSpaceLow);
         shared.segments.onWork = this.#options.onSegmentWork;
+        shared.onTabletDamage = this.#options.onTabletDamage;
         this.#engine = engine;
         this.opened = shared;
         this.readers = engine.startReader && new ReaderPool(engine.startReader, engine.readersMax ?? 1, this.#ports);

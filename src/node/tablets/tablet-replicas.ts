@@ -11,6 +11,9 @@
  *     does not list it; it is empty, and no leader will send it a state (an old map had listed this node); the tablet
  *     was merged into its left neighbour. Its log is deleted before its rows, so a crash in between leaves garbage and
  *     not a replica that votes with half of its state.
+ * replicas/damage-is-local. A replica whose rows are damaged stops serving, and is destroyed and recreated empty; the
+ *     leader then sends it a snapshot. It does not vote until it has all that it has acknowledged
+ *     (group-registry/promises-outlive). The only voter of a tablet is never destroyed for damage.
  * replicas/one-at-a-time. One replica is created or destroyed at a time; only the children of splits are opened
  *     together. A failure for one tablet is retried later and does not delay the others.
  * replicas/never-empty. A replica that exists from the tablet's beginning is never opened empty. If a majority of them
@@ -45,11 +48,18 @@ export interface TabletReplica {
   readonly group: TabletGroup;
   readonly machine: TabletMachine;
   readonly store: TabletStore;
+  /** replicas/damage-is-local: true if `error` is corruption, and this replica is being rebuilt because of it. */
+  readonly contains: (error: unknown) => boolean;
 }
+
+/** `checksum`: a row or a segment is corrupt. `mismatch`: the replica differs from the majority. */
+export type RebuildReason = "checksum" | "mismatch";
 
 export interface ReplicaService {
   /** Called when the directory has changed. Changes of other tablets may be reported late, and coalesced. */
   directoryChanged(): void;
+  /** Stops serving immediately. `close` follows. */
+  abort(): void;
   close(): Promise<void>;
 }
 
@@ -69,7 +79,9 @@ export interface TabletReplicasOptions<Service extends ReplicaService> {
 }
 
 /** The options of a tablet's group that do not depend on why it is opened. */
-type Prepared = Required<Pick<HostOptions<TabletResult, TabletQuery, TabletReport>, "machine" | "opened" | "holders">>;
+type Prepared = Required<
+  Pick<HostOptions<TabletResult, TabletQuery, TabletReport>, "machine" | "opened" | "holders" | "contains">
+>;
 
 const RETRY_MS = 500;
 /** The number of services that get `directoryChanged` in one batch. A pause follows each batch. */
@@ -77,6 +89,8 @@ const NOTIFY_BATCH = 128;
 const NOTIFY_PAUSE_MS = 500;
 
 export class TabletReplicas<Service extends ReplicaService> {
+  /** The damaged replicas since the start, for metrics. */
+  readonly rebuilt: Record<RebuildReason, number> = { checksum: 0, mismatch: 0 };
   readonly #options: TabletReplicasOptions<Service>;
   readonly #replicas = new Map<GroupId, { readonly replica: TabletReplica; readonly service: Service }>();
   /** Children of durable splits on this node that are not open yet. */
@@ -116,6 +130,22 @@ export class TabletReplicas<Service extends ReplicaService> {
 
   get open(): Iterable<TabletReplica> {
     return [...this.#replicas.values()].map(({ replica }) => replica);
+  }
+
+  /** replicas/damage-is-local. False: the replica is not open, or is the only copy. */
+  rebuild(tablet: GroupId, reason: RebuildReason, why?: string): boolean {
+    const { nodeId, ports } = this.#options;
+    const open = this.#replicas.get(tablet);
+    if (open === undefined) return false;
+    if (this.#destroying.has(tablet)) return true;
+    const voters = open.replica.group.members.filter(({ role }) => role === "voter");
+    if (voters.length === 1 && voters[0]?.id === nodeId) return false;
+    ports.observer.observe({ type: "replica-damaged", level: "warn", tablet, reason, why });
+    this.rebuilt[reason]++;
+    this.#destroying.add(tablet);
+    this.#unsettled.add(tablet);
+    this.scheduleReconcile();
+    return true;
   }
 
   /** Opens the replicas that this node had when it stopped. Fails as `GroupHost.open` and `TabletEngine.open` do. */
@@ -330,16 +360,24 @@ export class TabletReplicas<Service extends ReplicaService> {
       },
     };
     const machine = new TabletMachine({ store, children, kernels: this.#options.ports.kernels });
+    const contains = (error: unknown): boolean => {
+      if (!hasCode(error, "DATA_CORRUPT") || this.#options.engine.damage !== undefined) return false;
+      const open = this.#replicas.get(tablet);
+      if (open?.replica.store !== store) return !store.isReady; // it has been destroyed meanwhile
+      if (!this.rebuild(tablet, "checksum", error.message)) return false;
+      open.service.abort();
+      return true;
+    };
     const opened = (group: TabletGroup): void => {
       assert(!this.#replicas.has(tablet), "a tablet is opened once", { tablet });
-      const replica: TabletReplica = { tablet, group, machine, store };
+      const replica: TabletReplica = { tablet, group, machine, store, contains };
       this.#replicas.set(tablet, { replica, service: serve(replica) });
       this.#unsettled.add(tablet);
       group.onChange(() => {
         if (group.status().removedAsOf !== undefined) this.scheduleReconcile();
       });
     };
-    return { machine, opened, holders: () => map().descriptorOf(tablet)?.replicas ?? [] };
+    return { machine, opened, contains, holders: () => map().descriptorOf(tablet)?.replicas ?? [] };
   }
 
   async #newStore(tablet: GroupId, range: KeyRange): Promise<TabletStore> {

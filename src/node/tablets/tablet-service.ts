@@ -84,7 +84,7 @@ export class TabletService {
   }
 
   readNow(request: ReadRequest): TabletResponse | undefined {
-    const stale = this.#shared.followerSnapshots.readNow(this.#closedTimestamp, request, false);
+    const stale = this.#readClosed(request, false);
     if (stale !== undefined) return stale;
     const response = this.server.readNow(request);
     // A split cannot spread the load of a tablet with one replica.
@@ -125,17 +125,30 @@ export class TabletService {
 
   /** As `handle` on any replica, for a read at a closed timestamp. Undefined: the request has to go to the leader. */
   handleClosed(request: TabletRequest, timeoutMs: number, done: Done): (() => void) | undefined {
-    const { followerSnapshots, ports } = this.#shared;
+    const { ports } = this.#shared;
     const isProgram = request.type === "compute" && request.program.length > 0;
     if (!isProgram && request.type !== "read" && request.type !== "scan" && request.type !== "scan-ranges")
       return undefined;
-    const response = followerSnapshots.readNow(this.#closedTimestamp, request, true);
+    const response = this.#readClosed(request, true);
     if (response === undefined) return undefined;
     const respond = (to: Done): (() => void) => {
       ports.clock.afterIteration(() => to(response)); // a scan must yield between its pages
       return noop;
     };
     return request.type === "compute" ? this.#compute(request, timeoutMs, done, respond) : respond(done);
+  }
+
+  #readClosed(request: Parameters<ClosedTimestamp["readNow"]>[0], isLastTry: boolean): TabletResponse | undefined {
+    try {
+      return this.#shared.followerSnapshots.readNow(this.#closedTimestamp, request, isLastTry);
+    } catch (error) {
+      if (!this.replica.contains(error)) throw error;
+      return undefined;
+    }
+  }
+
+  abort(): void {
+    this.server.abort();
   }
 
   #served(request: TabletRequest): void {

@@ -8,19 +8,21 @@ import * as v from "valibot";
 import { AlthingError } from "../../base/errors.ts";
 import { groupId, nodeId } from "../../base/ids.ts";
 import type { TabletChange } from "../../keyspace/tablet-descriptor.ts";
-import type { KeyspaceAdmin, NodeInfo, TabletInfo, TransactionInfo } from "../../node/tablets/keyspace-admin.ts";
+import type { KeyspaceAdmin, NodeInfo, TabletInfo } from "../../node/tablets/keyspace-admin.ts";
 import type { TransactionId } from "../../txn/tablet-protocol.ts";
 import { parseTransactionId } from "../../txn/transaction-id.ts";
 import { MONITOR, OPERATE } from "../http/http-access.ts";
+import type { ClusterSessions } from "./cluster-sessions.ts";
 import { boundary, fields, flag, integer, integerText, none, parseRequest, text } from "./fields.ts";
 import { keyToJson } from "./keys-json.ts";
 import { type ApiCall, type ApiRoute, idOf, type JsonObject } from "./route.ts";
+import { transactionsJson } from "./transaction-json.ts";
 
 const splitFields = fields({ at: v.exactOptional(boundary) });
 const moveFields = fields({
   to: v.pipe(v.array(integer(1), "must be a list of node ids"), v.minLength(1, "must not be empty")),
 });
-const drainFields = fields({ drained: flag });
+const drainFields = fields({ drained: flag, force: v.optional(flag, false) });
 const WEIGHT = "must be a number from 0.001 to 1000";
 const placementFields = fields({
   zone: v.exactOptional(text),
@@ -31,7 +33,7 @@ const DEFAULT_WEIGHT = 1_000;
 const pageFields = fields({ offset: v.exactOptional(integerText(0)), limit: v.exactOptional(integerText(1)) });
 const listFields = fields({ limit: v.exactOptional(integerText(1)) });
 
-export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
+export function adminRoutes(admin: KeyspaceAdmin, sessions?: ClusterSessions): readonly ApiRoute[] {
   return [
     {
       method: "GET",
@@ -105,8 +107,8 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
       rule: OPERATE,
       handle: async (call) => {
         const node = nodeId(idOf(call, "node"));
-        const { drained } = parseRequest(drainFields, call.input, `drain node ${node}`);
-        await admin.drain(node, drained);
+        const { drained, force } = parseRequest(drainFields, call.input, `drain node ${node}`);
+        await admin.drain(node, drained, { force });
         return { node, drained };
       },
     },
@@ -132,9 +134,10 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
       method: "GET",
       path: "transactions",
       rule: MONITOR,
-      handle: async ({ input }) => {
+      handle: async ({ input, signal }) => {
         const options = parseRequest(listFields, input, "list the transactions");
-        return { transactions: (await admin.transactions(options)).map(transactionJson) };
+        const { transactions, silentNodes } = await admin.surveyTransactions(options);
+        return { transactions: await transactionsJson(transactions, sessions, signal), silentNodes };
       },
     },
     {
@@ -145,7 +148,8 @@ export function adminRoutes(admin: KeyspaceAdmin): readonly ApiRoute[] {
         const id = transactionOf(call);
         parseRequest(none, call.input, `look up transaction ${id}`);
         const found = await admin.transaction(id);
-        if (found !== undefined) return transactionJson(found);
+        const [json] = await transactionsJson(found === undefined ? [] : [found], sessions, call.signal);
+        if (json !== undefined) return json;
         throw new AlthingError("NOT_FOUND", `Cannot find transaction ${id}: it has ended, or never existed`);
       },
     },
@@ -191,13 +195,4 @@ function changeJson(change: TabletChange): JsonObject {
 
 function nodeJson({ drained, weight, ...view }: NodeInfo): JsonObject {
   return { ...view, weight: weight / DEFAULT_WEIGHT, drained };
-}
-
-function transactionJson({ anchor, keys, waitsFor, ...view }: TransactionInfo): JsonObject {
-  return {
-    ...view,
-    anchor: anchor === undefined ? null : keyToJson(anchor),
-    keys: keys.map(keyToJson),
-    waitsFor: waitsFor.map(({ transaction, key }) => ({ transaction, key: keyToJson(key) })),
-  };
 }

@@ -159,7 +159,7 @@ describe("JsonApi", () => {
       keys: [{ text: "a" }],
       waitsFor: [],
     };
-    expect((await get("transactions?limit=1")).json).toEqual({ transactions: [firstJson] });
+    expect((await get("transactions?limit=1")).json).toEqual({ transactions: [firstJson], silentNodes: [] });
     expect((await get(`transactions/${second}`)).json).toMatchObject({
       anchor: null,
       waitsFor: [{ transaction: first, key: { text: "a" } }],

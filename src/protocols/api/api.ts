@@ -33,6 +33,7 @@ import { respondJson } from "../http/respond.ts";
 import { adminRoutes } from "./admin-routes.ts";
 import { receiveApiBody } from "./api-body.ts";
 import { KeyspaceAccess } from "./authorized-service.ts";
+import type { ClusterSessions } from "./cluster-sessions.ts";
 import { parseRequest } from "./fields.ts";
 import { type FileGuard, signedDigest } from "./file-guard.ts";
 import { fileRoutes } from "./file-routes.ts";
@@ -41,6 +42,7 @@ import { isDeeper } from "./json-depth.ts";
 import { loginRoutes } from "./login-routes.ts";
 import { roleRoutes } from "./role-routes.ts";
 import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
+import { sessionRoutes } from "./session-routes.ts";
 import { StatementRunner } from "./statement-runner.ts";
 import { tasksRoute } from "./task-routes.ts";
 import { runRequest } from "./transaction-requests.ts";
@@ -60,6 +62,8 @@ export interface ApiOptions {
   readonly files?: { readonly service: FileService; readonly guard: FileGuard } | undefined;
   /** Default: the API does not list background tasks. */
   readonly tasks?: TaskRegistry | undefined;
+  /** Default: the node has no SQL. */
+  readonly sessions?: ClusterSessions | undefined;
   readonly join?: JoinService | undefined;
   readonly transactions: OpenTransactions;
   readonly limits: Pick<Limits, "transactionBytesMax">;
@@ -114,9 +118,10 @@ export class JsonApi {
       handle: () => Promise.resolve(result),
     };
     const interactive = new TransactionRoutes(keyspace.service, transactions, access).routes();
-    const routes = [run, limitsRoute, ...interactive, ...adminRoutes(keyspace.admin), ...extraRoutes];
+    const routes = [run, limitsRoute, ...interactive, ...adminRoutes(keyspace.admin, options.sessions), ...extraRoutes];
     if (options.join !== undefined) routes.push(...joinRoutes(options.join, access));
     if (options.tasks !== undefined) routes.push(tasksRoute(options.tasks));
+    if (options.sessions !== undefined) routes.push(...sessionRoutes(options.sessions));
     const { users } = authenticator;
     if (users !== undefined)
       routes.push(

@@ -46,7 +46,11 @@ beforeEach(async () => {
   server = await openTestServer({
     coordination: memoryEtcd(),
     keyspace: memoryKeyspace(),
-    version: { etcdServer: "3", etcdCluster: "3", althing: "0" },
+    version: {
+      etcdServer: "3",
+      etcdCluster: "3",
+      althing: { build: { version: "0", commit: "5d1c0a7e", clusterVersions: { min: 1, max: 2 } }, known: 1 },
+    },
     traffic,
     consoleDirectory: folder,
     report: {

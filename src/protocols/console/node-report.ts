@@ -9,8 +9,10 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Member, StatusResponse } from "../../coordination/messages.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
+import type { DirectoryUsage } from "../../host/directory-usage.ts";
 import type { Confinement } from "../../host/job-sandbox.ts";
 import type { CertificateReport } from "../../host/tls/node-certificates.ts";
+import type { ClusterVersion } from "../../node/version/cluster-version.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
 import { type HttpAccess, MONITOR } from "../http/http-access.ts";
@@ -28,6 +30,7 @@ export interface NodeReportOptions {
   readonly name: string;
   readonly cluster: string;
   readonly version: string;
+  readonly clusterVersion?: Pick<ClusterVersion, "build" | "known">;
   /** The command prefix shown in hints, such as `npx althing`. */
   readonly invocation: string;
   readonly traffic: Traffic;
@@ -39,6 +42,8 @@ export interface NodeReportOptions {
   readonly rowBytes: () => number;
   /** Bytes of file contents on this node. */
   readonly fileBytes: () => Promise<number>;
+  /** Absent if the node has no data directory. */
+  readonly disk?: DirectoryUsage | undefined;
   readonly tls?: () => CertificateReport & { readonly insecure: boolean };
   readonly dev?: DevControl | undefined;
   /** Absent if the node runs no jobs. */
@@ -95,6 +100,8 @@ export class NodeReport {
       name,
       cluster,
       version,
+      build: this.#options.clusterVersion?.build,
+      clusterVersion: this.#options.clusterVersion?.known,
       invocation,
       status,
       members,
@@ -102,6 +109,7 @@ export class NodeReport {
       keys: this.#options.keys(),
       rowBytes: this.#options.rowBytes(),
       fileBytes: await this.#options.fileBytes(),
+      diskBytes: (await this.#options.disk?.get())?.totalBytes,
       tls: this.#options.tls?.(),
       jobConfinement: confinement && {
         type: confinement.type,

@@ -80,7 +80,7 @@ export class RecentEvents implements Observer {
         return;
       }
       case "disk-stalled":
-        this.record("disk-stalled", this.#self);
+        if (event.level !== "debug") this.record("disk-stalled", this.#self);
         return;
       case "resources": {
         const free = event["diskFreeBytes"];

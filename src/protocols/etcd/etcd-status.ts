@@ -45,6 +45,7 @@ const translations: Readonly<Record<ErrorCode, Translation>> = {
   TXN_DEADLOCK: withOwnMessage(grpcCode.aborted),
   TXN_LOCK_TIMEOUT: withOwnMessage(grpcCode.aborted),
   TXN_TIMEOUT: withOwnMessage(grpcCode.deadlineExceeded),
+  SNAPSHOT_TOO_OLD: withOwnMessage(grpcCode.outOfRange),
   SAGA_ABORTED: withOwnMessage(grpcCode.aborted),
   SAGA_PARKED: withOwnMessage(grpcCode.failedPrecondition),
   JOB_FAILED: withOwnMessage(grpcCode.failedPrecondition),

@@ -40,6 +40,7 @@ export const httpStatusOfError: Readonly<Record<ErrorCode, number>> = {
   TXN_DEADLOCK: 409,
   TXN_LOCK_TIMEOUT: 409,
   TXN_TIMEOUT: 503,
+  SNAPSHOT_TOO_OLD: 410,
   SAGA_ABORTED: 409,
   SAGA_PARKED: 409,
   JOB_FAILED: 422,

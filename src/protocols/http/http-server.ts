@@ -17,7 +17,14 @@ import { http } from "../../host/node-http.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { Service, Traffic } from "../request-metrics.ts";
 import { apiFailure, respondFailure } from "./api-error.ts";
-import { type HealthSource, respondEtcdHealth, respondReasons, respondVersion, type VersionInfo } from "./health.ts";
+import {
+  type HealthSource,
+  respondEtcdHealth,
+  respondReadiness,
+  respondReasons,
+  respondVersion,
+  type VersionInfo,
+} from "./health.ts";
 import { type HttpAccess, MONITOR } from "./http-access.ts";
 import { checkOrigin, SAME_ORIGIN_ONLY } from "./origin-guard.ts";
 import { setRequestTimeout } from "./request-timeout.ts";
@@ -74,6 +81,8 @@ export class HttpServer {
   /** The number of requests in progress on each connection. */
   readonly #requests = new WeakMap<Socket, number>();
   readonly #apiSockets = new WeakSet<Socket>();
+  readonly #newestResponses = new WeakMap<Socket, ServerResponse>();
+  #keepsAlive = true;
 
   constructor(options: HttpServerOptions) {
     this.#options = options;
@@ -122,9 +131,15 @@ export class HttpServer {
     this.take(socket);
   }
 
-  /** Closes a connection of this server if it has no request in progress. */
+  /** Before a shutdown: every further response announces that its connection closes. */
+  endKeepAlive(): void {
+    this.#keepsAlive = false;
+  }
+
+  /** Closes a connection of this server if it has no request in progress. No shutdown waits for a long poll. */
   closeIfIdle(socket: Socket): boolean {
-    if (this.#requests.get(socket) !== 0) return false;
+    const response = this.#keepsAlive ? undefined : this.#newestResponses.get(socket);
+    if (this.#requests.get(socket) !== 0 && (response === undefined || !longPolls.has(response))) return false;
     socket.destroy();
     return true;
   }
@@ -140,6 +155,8 @@ export class HttpServer {
     this.#requests.set(socket, (this.#requests.get(socket) ?? 0) + 1);
     response.once("close", () => this.#requests.set(socket, (this.#requests.get(socket) ?? 1) - 1));
     response.on("error", () => undefined);
+    this.#newestResponses.set(socket, response);
+    if (!this.#keepsAlive) response.setHeader("connection", "close");
     const url = request.url ?? "/";
     const query = url.indexOf("?");
     const path = query === -1 ? url : url.slice(0, query);
@@ -222,7 +239,7 @@ export class HttpServer {
       case "livez":
         return (response) => respondReasons(health.livez(), "live", response);
       case "readyz":
-        return (response) => respondReasons(health.readyz(), "ready", response);
+        return (response) => respondReadiness(health, response);
       case "health":
         return (response) => respondEtcdHealth(health, response);
       case "version":

@@ -123,6 +123,11 @@ export class PgConnection {
     return this.#isIdle && this.#stream.needsMore;
   }
 
+  /** The session is idle, and ending it would roll nothing back. */
+  get isBetweenTransactions(): boolean {
+    return this.isIdle && this.#session?.transaction === "none";
+  }
+
   /** Resolves when the connection is closed. Never fails. */
   async serve(): Promise<void> {
     const stream = this.#stream;
@@ -261,6 +266,8 @@ export class PgConnection {
     if (this.#beganMs !== undefined) this.#options.traffic?.end("sql", this.#beganMs, this.#hasFailed);
     this.#beganMs = undefined;
     this.#hasFailed = false;
+    // In one write, so that a pool learns of the end before it reuses the connection.
+    if (this.#load.endsSessions && transaction === "none") return this.shutDown();
     const sent = this.#stream.flush();
     this.#isIdle = true;
     return sent;

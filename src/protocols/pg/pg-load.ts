@@ -11,6 +11,8 @@ const SLICE_MS = 5;
 export class PgLoad {
   /** Clients that have logged in. */
   sessions = 0;
+  /** The node shuts down, so each session ends with its transaction. */
+  endsSessions = false;
   /** Bytes that were received and not yet processed. */
   readonly received: ByteBudget = new ByteBudget(RECEIVED_BYTES_MAX);
   /** After this time, messages wait for the next iteration. That is cheaper than detecting each iteration's end. */

@@ -7,6 +7,7 @@ export class PgServer {
   readonly #options: PgConnectionOptions;
   readonly #connections = new Map<Duplex, PgConnection>();
   readonly #load: PgLoad = new PgLoad();
+  #isDraining = false;
 
   constructor(options: PgConnectionOptions) {
     this.#options = options;
@@ -24,11 +25,26 @@ export class PgServer {
     return this.#connections.get(socket)?.isIdle === true;
   }
 
-  /** Closes a connection whose client has not authenticated. A session has state, so it is always in use. */
+  /**
+   * Closes a connection whose client has not authenticated. A session has state, so it is in use even while idle, until
+   * the node drains.
+   */
   closeIfIdle(socket: Duplex): boolean {
-    if (this.#connections.get(socket)?.isAdmitted !== false) return false;
-    socket.destroy();
+    const connection = this.#connections.get(socket);
+    if (connection?.isAdmitted === false) socket.destroy();
+    else if (this.#isDraining && connection?.isBetweenTransactions === true) void connection.shutDown();
+    else return false;
     return true;
+  }
+
+  /** From now on `closeIfIdle` also ends sessions that are between two transactions. */
+  drain(): void {
+    this.#isDraining = true;
+  }
+
+  /** From now on each session ends with its transaction. */
+  endSessions(): void {
+    this.#load.endsSessions = true;
   }
 
   /** Notifies clients that the node is shutting down, and rolls back their transactions. */

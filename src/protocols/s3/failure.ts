@@ -60,6 +60,7 @@ const codeOfError: Readonly<Record<ErrorCode, S3ErrorCode>> = {
   TXN_DEADLOCK: "ServiceUnavailable",
   TXN_LOCK_TIMEOUT: "ServiceUnavailable",
   TXN_TIMEOUT: "ServiceUnavailable",
+  SNAPSHOT_TOO_OLD: "InvalidRequest",
   CONFIG_INVALID: "InvalidRequest",
   DISK_FULL: "InsufficientCapacity",
   QUOTA_EXCEEDED: "QuotaExceeded",

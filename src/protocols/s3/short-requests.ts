@@ -57,6 +57,7 @@ let shared = Buffer.allocUnsafeSlow(SHARED_BYTES);
 export class ShortRequests {
   readonly #options: ShortRequestsOptions;
   readonly #connections = new Map<Socket, Connection>();
+  #keepsAlive = true;
   #isClosing = false;
 
   constructor(options: ShortRequestsOptions) {
@@ -68,7 +69,14 @@ export class ShortRequests {
     const connection = new Connection(socket, this.#options);
     this.#connections.set(socket, connection);
     connection.onDetach = () => this.#connections.delete(socket);
+    connection.keepsAlive = this.#keepsAlive;
     if (this.#isClosing) connection.close();
+  }
+
+  /** Before a shutdown: each connection is closed after its next response, which announces that. */
+  endKeepAlive(): void {
+    this.#keepsAlive = false;
+    for (const connection of this.#connections.values()) connection.keepsAlive = false;
   }
 
   /** Closes a connection of this server, unless a request is arriving or in progress on it. */
@@ -92,6 +100,7 @@ class Connection {
   readonly #security: ConnectionSecurity;
   /** Called once, when the socket is closed or belongs to `node:http`. */
   onDetach: () => void = () => undefined;
+  keepsAlive = true;
   #unread: Buffer = EMPTY;
   #state: "idle" | "handling" | "sending" = "idle";
   /** The client has sent its last byte. */
@@ -190,6 +199,7 @@ class Connection {
     const socket = this.#socket;
     if (socket.destroyed) return;
     this.#state = "sending";
+    this.#isClosing ||= !this.keepsAlive;
     try {
       const sending = this.#send(result, method === "HEAD");
       if (sending !== undefined) await sending;

@@ -127,8 +127,8 @@ export class FakeAdmin implements KeyspaceAdmin {
     return this.#change(undefined, "move", tablet, to);
   }
 
-  drain(node: NodeId, drained: boolean): Promise<void> {
-    return this.#change(undefined, "drain", node, drained);
+  drain(node: NodeId, drained: boolean, options?: { readonly force?: boolean }): Promise<void> {
+    return this.#change(undefined, options?.force === true ? "forced drain" : "drain", node, drained);
   }
 
   place(node: NodeId, place: { readonly zone?: string; readonly weight?: number }): Promise<void> {
@@ -141,6 +141,10 @@ export class FakeAdmin implements KeyspaceAdmin {
     readonly limit?: number;
   } = {}): Promise<readonly TransactionInfo[]> {
     return this.#respond(this.transactionViews.slice(0, limit));
+  }
+
+  async surveyTransactions(options?: { readonly limit?: number }): ReturnType<KeyspaceAdmin["surveyTransactions"]> {
+    return { transactions: await this.transactions(options), silentNodes: [] };
   }
 
   transaction(id: TransactionId): Promise<TransactionInfo | undefined> {

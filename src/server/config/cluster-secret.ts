@@ -15,7 +15,7 @@ export async function readClusterSecret(file: string): Promise<Uint8Array> {
       cause,
     });
   try {
-    if (((await stat(file)).mode & OTHERS) !== 0) {
+    if (process.platform !== "win32" && ((await stat(file)).mode & OTHERS) !== 0) {
       throw secretError("the file is accessible to other users", `chmod 600 ${file}`);
     }
     const text = (await readFile(file, "utf8")).trim();

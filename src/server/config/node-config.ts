@@ -67,6 +67,10 @@ export interface NodeConfigFile {
   readonly acceptor?: boolean;
   /** A node with a higher priority is preferred as leader. */
   readonly priority?: number;
+  /** The node's failure domain, such as a rack or an availability zone. Default: what `althing ring place` has set. */
+  readonly zone?: string;
+  /** The newest cluster version that this node accepts. Default: the newest that its build supports. */
+  readonly clusterVersionMax?: number;
   readonly logLevel?: LogLevel;
   /** A directory with `ca.crt`, `tls.crt` and `tls.key`. Default: `certs` in `dir` if it exists, else the local CA. */
   readonly certsDir?: string;
@@ -78,7 +82,9 @@ export interface NodeConfigFile {
   /** From `althing member add`. A node without certificates exchanges it for them. Implies `join`. */
   readonly joinToken?: string;
   /** The user that a new cluster creates, once. `althing init` writes it. */
-  readonly administrator?: FirstAdministrator;
+  readonly administrator?: Omit<FirstAdministrator, "passwordFile">;
+  /** A file with the password of that user, whose name defaults to `admin`. Only a new cluster reads it. */
+  readonly adminPasswordFile?: string;
   /** Accept clients without TLS from other machines too. */
   readonly insecure?: boolean;
   /**
@@ -98,6 +104,10 @@ export interface NodeConfigFile {
   readonly jobSlots?: number;
   /** `off`: tasks run without a sandbox, and only administrators may submit jobs. Default `auto`. */
   readonly jobConfinement?: "auto" | "off";
+  /** After SIGTERM, `readyz` fails for this long while clients are still served. Default 5,000, or 0 on loopback. */
+  readonly shutdownDelayMs?: number;
+  /** After that delay, the longest wait for open transactions and requests. Default 15,000. */
+  readonly shutdownGraceMs?: number;
   readonly autoCompaction?: AutoCompaction;
   readonly snapshotBytesPerSecond?: number;
   readonly walSegmentBytes?: number;
@@ -122,8 +132,11 @@ export interface NodeSettings {
   readonly adminTokenFile?: string | undefined;
   readonly jobSlots: number;
   readonly jobConfinement: "auto" | "off";
+  readonly shutdownDelayMs: number;
+  readonly shutdownGraceMs: number;
   readonly certificates: CertificateFiles;
   readonly joinToken: string | undefined;
+  readonly zone: string | undefined;
   readonly administrator: FirstAdministrator | undefined;
 }
 
@@ -198,7 +211,15 @@ function withAbsolutePaths(config: NodeConfigFile, base: string): NodeConfigFile
   return { ...config, ...Object.fromEntries(paths) };
 }
 
-const pathKeys = ["dir", "adminTokenFile", "certsDir", "publicCertFile", "publicKeyFile", "clientCaFile"] as const;
+const pathKeys = [
+  "dir",
+  "adminTokenFile",
+  "adminPasswordFile",
+  "certsDir",
+  "publicCertFile",
+  "publicKeyFile",
+  "clientCaFile",
+] as const;
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -224,6 +245,8 @@ const variables: Readonly<
   ALTHING_CONSENSUS: { key: "consensus", read: String },
   ALTHING_QUORUMS: { key: "quorums", read: String },
   ALTHING_ACCEPTOR: { key: "acceptor", read: readFlag },
+  ALTHING_ZONE: { key: "zone", read: String },
+  ALTHING_CLUSTER_VERSION_MAX: { key: "clusterVersionMax", read: readNumber },
   ALTHING_LOG_LEVEL: { key: "logLevel", read: String },
   ALTHING_CERTS_DIR: { key: "certsDir", read: String },
   ALTHING_PUBLIC_CERT_FILE: { key: "publicCertFile", read: String },
@@ -235,6 +258,9 @@ const variables: Readonly<
   ALTHING_TRUSTED_PROXIES: { key: "trustedProxies", read: readList },
   ALTHING_GUEST_ACCESS: { key: "guestAccess", read: String },
   ALTHING_ADMIN_TOKEN_FILE: { key: "adminTokenFile", read: String },
+  ALTHING_ADMIN_PASSWORD_FILE: { key: "adminPasswordFile", read: String },
+  ALTHING_SHUTDOWN_DELAY_MS: { key: "shutdownDelayMs", read: readNumber },
+  ALTHING_SHUTDOWN_GRACE_MS: { key: "shutdownGraceMs", read: readNumber },
   ALTHING_JOB_SLOTS: { key: "jobSlots", read: readNumber },
   ALTHING_JOB_CONFINEMENT: { key: "jobConfinement", read: String },
 };
@@ -329,6 +355,7 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
       cluster: merged.cluster,
       consensus: merged.consensus,
       priority: merged.priority,
+      clusterVersionMax: merged.clusterVersionMax,
       autoCompaction: merged.autoCompaction,
       snapshotBytesPerSecond: merged.snapshotBytesPerSecond,
       walSegmentBytes: merged.walSegmentBytes,
@@ -355,13 +382,31 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     trustedProxies: merged.trustedProxies ?? [],
     guestAccess: merged.guestAccess,
     adminTokenFile: paths.adminTokenFile,
-    // Submitting a job runs code on the nodes. Remote users may do that only if the operator opts in.
-    jobSlots: merged.jobSlots ?? (isOnLoopback(listen) ? 1 : 0),
+    jobSlots: jobSlotsOf(merged, listen),
     jobConfinement: merged.jobConfinement ?? "auto",
+    // No load balancer probes a node on loopback.
+    shutdownDelayMs: merged.shutdownDelayMs ?? (isOnLoopback(listen) ? 0 : 5_000),
+    shutdownGraceMs: merged.shutdownGraceMs ?? 15_000,
     certificates: { certsDir, publicCertFile, publicKeyFile, clientCaFile },
     joinToken,
-    administrator: merged.administrator,
+    zone: merged.zone,
+    administrator: administratorOf(paths),
   };
+}
+
+function administratorOf({ administrator, adminPasswordFile }: NodeConfigFile): FirstAdministrator | undefined {
+  if (adminPasswordFile === undefined) return administrator;
+  if (administrator?.passwordVerifier !== undefined) {
+    throw invalid("adminPasswordFile and administrator.passwordVerifier both set the first password", "remove one");
+  }
+  return { name: administrator?.name ?? "admin", passwordFile: adminPasswordFile };
+}
+
+/** Submitting a job runs code on the nodes. Remote users may do that only if the operator opts in. */
+function jobSlotsOf({ jobSlots }: NodeConfigFile, listen: string): number {
+  if (process.platform !== "win32") return jobSlots ?? (isOnLoopback(listen) ? 1 : 0);
+  if (jobSlots === undefined || jobSlots === 0) return 0;
+  throw invalid("a node on Windows cannot run jobs, because they need Unix sockets", "set jobSlots to 0");
 }
 
 const isOnLoopback = (listen: string): boolean => isLoopback(splitAddress(listen)?.host ?? "");

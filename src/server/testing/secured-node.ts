@@ -51,7 +51,8 @@ export class SecuredNode {
     try {
       const adminTokenFile = join(directory, "admin.token");
       const token = await openAdminToken(adminTokenFile);
-      const member = { id: 1, name: "node-1", clientUrls: [] };
+      const clientUrls = typeof options.listen === "string" ? [`http://${options.listen}`] : [];
+      const member = { id: 1, name: "node-1", clientUrls };
       const server = await openServer({
         node: {
           ...{ ...nodeDefaults, ...member, limits, timings },

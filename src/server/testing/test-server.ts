@@ -30,7 +30,11 @@ export function openTestServer(
     observer: noopObserver,
     metrics: () => Promise.resolve({ contentType: "text/plain", text: "" }),
     health: { livez: () => [], readyz: () => [] },
-    version: { etcdServer: ETCD_VERSION, etcdCluster: "3.4.0", althing: "0" },
+    version: {
+      etcdServer: ETCD_VERSION,
+      etcdCluster: "3.4.0",
+      althing: { build: { version: "0", commit: "5d1c0a7e", clusterVersions: { min: 1, max: 2 } }, known: 1 },
+    },
     servesSql: false,
   };
   return openProtocolServer({ ...defaults, ...options }, () => Promise.resolve(protocolsOf));

@@ -59,6 +59,7 @@ export function configOf(node: number, founders: number, settings: Settings = {}
   }));
   return {
     ...nodeDefaults,
+    usesRelays: false,
     ...rest,
     acceptor: acceptors.includes(node),
     id: node,

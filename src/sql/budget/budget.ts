@@ -273,6 +273,11 @@ export class Budget {
     this.isDue = false;
   }
 
+  /** Whether the statement started with a timeout. It stays in force even if the statement changes the setting. */
+  get hasTimeout(): boolean {
+    return Number.isFinite(this.#deadlineMs);
+  }
+
   /** Fails with 57014 after the statement timeout. */
   checkTimeout(): void {
     if (this.#msUntilTimeout() < 0) throw statementTimeout();

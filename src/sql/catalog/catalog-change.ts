@@ -23,6 +23,7 @@ import {
   type CatalogStore,
   decodeHeader,
   encodeCatalogValue,
+  encodeObject,
   garbageKey,
   headerKey,
   objectKey,
@@ -182,7 +183,7 @@ export class CatalogChange {
     this.#change(shared);
     this.#changeTemporary(objects.filter(isTemporary));
     for (const object of shared) {
-      this.statement.update(objectKey(this.database, object.oid), encodeCatalogValue(object));
+      this.statement.update(objectKey(this.database, object.oid), encodeObject(object));
     }
   }
 

@@ -6,12 +6,15 @@
  *     60 00000000 · 00000000 · OID           a database
  *     60 00000000 · fffffff0 · …             catalog leases (`lease-rows.ts`)
  *     60 00000000 · fffffff1 · …             table statistics (`statistics/statistics-store.ts`)
+ *     60 00000000 · fffffff2 · …             restores from backups (`restore/staged-rows.ts`)
  *     60 00000000 · ffffffff · storage id    a dropped or temporary storage (`dropped-storages.ts`)
  *
  * catalog/own-snapshot. A statement uses the catalog of its own snapshot: it reads the header at the snapshot, and the
  *     version there is the one it was planned with. A lease that covers the snapshot replaces that read.
  * catalog/ids-not-reused. Storage ids and database OIDs are never reused, so they are allocated in separate
  *     transactions, which no rollback undoes.
+ * catalog/known-formats. An object that uses a gated feature is stored with the cluster version of that feature. A
+ *     build that does not support it rejects the object, instead of ignoring the fields that it does not know.
  *
  * Without catalog/ids-not-reused: T1 creates a table with storage 7, fills it, and rolls back. Rows of a bulk load may
  * already be stored. If 7 were allocated again, the next table would start with these rows.
@@ -19,6 +22,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { featureVersions, supportedVersions } from "../../config/cluster-version.ts";
 import { type KeyRange, prefixRange } from "../../keyspace/key-range.ts";
 import type { Row, TransactionService } from "../../txn/transaction-service.ts";
 import { hasState, SqlError } from "../sql-error.ts";
@@ -89,6 +93,26 @@ export const encodeCatalogValue = (value: unknown): Uint8Array => utf8(JSON.stri
 /** Decodes what `encodeCatalogValue` wrote for the same type of row. */
 export function decodeCatalogValue<T>(bytes: Uint8Array): T {
   return JSON.parse(fromUtf8(bytes)) as T; // only SQL's own modules write such rows
+}
+
+/** catalog/known-formats */
+export function encodeObject(object: CatalogObject): Uint8Array {
+  const hasLog = object.kind === "table" && (object.changeLog ?? object.oldLogs) !== undefined;
+  return encodeCatalogValue(hasLog ? { ...object, clusterVersion: featureVersions["change-log"] } : object);
+}
+
+/** catalog/known-formats. Fails with 55000. */
+export function decodeObject(bytes: Uint8Array): CatalogObject {
+  const { clusterVersion = 0, ...object } = decodeCatalogValue<CatalogObject & { clusterVersion?: number }>(bytes);
+  if (clusterVersion <= supportedVersions.max) return object;
+  const why = `this node supports only versions up to ${supportedVersions.max}`;
+  throw new SqlError(
+    "55000",
+    `${object.kind} "${object.name}" requires cluster version ${clusterVersion}, and ${why}`,
+    {
+      hint: "Upgrade this node.",
+    },
+  );
 }
 
 export const decodeHeader = (bytes: Uint8Array): CatalogHeader => decodeCatalogValue<CatalogHeader>(bytes);
@@ -188,7 +212,11 @@ export class CatalogStore {
     transaction: SqlTransaction,
     names: readonly string[],
     owner: string,
-    contents: { readonly header: CatalogHeader; readonly objects: readonly CatalogObject[] },
+    contents: {
+      readonly header: CatalogHeader;
+      readonly objects: readonly CatalogObject[];
+      readonly attributes?: Omit<SqlDatabase, "oid" | "name">;
+    },
   ): Promise<boolean> {
     const statement = transaction.statement();
     const [bytes] = await statement.getLocked([headerKey(CLUSTER)], "update");
@@ -197,9 +225,12 @@ export class CatalogStore {
     statement.update(headerKey(CLUSTER), encodeCatalogValue({ ...header, nextOid: header.nextOid + names.length }));
     for (const [i, name] of names.entries()) {
       const oid = header.nextOid + i;
-      statement.update(objectKey(CLUSTER, oid), encodeCatalogValue({ oid, name, owner } satisfies SqlDatabase));
+      statement.update(
+        objectKey(CLUSTER, oid),
+        encodeCatalogValue({ ...contents.attributes, oid, name, owner } satisfies SqlDatabase),
+      );
       statement.update(headerKey(oid), encodeCatalogValue(contents.header));
-      for (const object of contents.objects) statement.update(objectKey(oid, object.oid), encodeCatalogValue(object));
+      for (const object of contents.objects) statement.update(objectKey(oid, object.oid), encodeObject(object));
     }
     await statement.finish();
     return true;
@@ -215,7 +246,7 @@ export class CatalogStore {
         for (const [key, value] of page) {
           statement.remove(key);
           if (oidOfKey(key) === HEADER) continue;
-          for (const storage of storageIdsOf(decodeCatalogValue<CatalogObject>(value)))
+          for (const storage of storageIdsOf(decodeObject(value)))
             statement.update(garbageKey(storage), encodeCatalogValue({}));
         }
       }
@@ -277,7 +308,7 @@ export async function objectsIn(pages: Pages): Promise<ReadonlyMap<Oid, CatalogO
   const objects = new Map<Oid, CatalogObject>();
   for await (const page of pages) {
     for (const [key, value] of page) {
-      if (oidOfKey(key) !== HEADER) objects.set(oidOfKey(key), decodeCatalogValue<CatalogObject>(value));
+      if (oidOfKey(key) !== HEADER) objects.set(oidOfKey(key), decodeObject(value));
     }
   }
   return objects;

@@ -23,14 +23,23 @@ export interface SessionReport {
   readonly transactionAtMs: number | undefined;
   readonly queryAtMs: number | undefined;
   readonly stateAtMs: number;
+  readonly reportedAtMs: number;
   /** The id of its open transaction, if that has one. */
   readonly transaction: string | undefined;
   /** The ids of all transactions that hold locks for it, including those of its advisory locks. */
   readonly holders: readonly string[];
   /** The ids of the transactions that it waits for. */
   readonly blockers: readonly string[];
+  /** What it waits for. */
+  readonly awaited: KeyName | undefined;
   /** The one that it waits for, and if the request has asked for them, those that it holds. */
   readonly locks: readonly LockReport[];
+}
+
+/** What a stored key means: `table public.seat`, with `(id)=(1)` unless it is the lock of the whole table. */
+export interface KeyName {
+  readonly object: string;
+  readonly row?: string | undefined;
 }
 
 /** `mode` is as in `pg_locks`. A wait for a row is reported as a wait for the transaction that has locked it. */
@@ -40,6 +49,15 @@ export type LockReport = { readonly mode: string; readonly isGranted: boolean } 
   /** `key`: one number, or two with a comma. */
   | { readonly type: "advisory"; readonly key: string }
 );
+
+/** The sessions of one node, for metrics. */
+export interface SessionCounts {
+  readonly states: Readonly<Record<"active" | "idle" | "idle_in_transaction", number>>;
+  readonly oldestTransactionMs: number;
+  /** Since the node's start. */
+  readonly opened: number;
+  readonly slowStatements: number;
+}
 
 /** Counted by one node since its start. */
 export interface DatabaseReport {
@@ -53,6 +71,7 @@ export interface DatabaseReport {
 /** The executions of one normalized statement on one node. */
 export interface StatementReport {
   readonly database: number;
+  readonly databaseName: string;
   readonly user: string;
   /** A signed 64-bit integer in decimal. */
   readonly id: string;
@@ -77,6 +96,8 @@ export interface ActivityReports {
   readonly databases: DatabaseReport;
   readonly statements: StatementReport;
   readonly "reset-statements": never;
+  /** Only the keys that the node can name. */
+  readonly keys: { readonly key: string; readonly name: KeyName };
 }
 
 /** A request with a `processId` concerns only that session. The sender has checked the user's privileges. */
@@ -84,7 +105,11 @@ export type ActivityRequest = { readonly processId?: number | undefined } & (
   | { readonly type: "sessions"; readonly withLocks?: boolean }
   /** `startedAtMs` identifies the session whose owner was checked, because ids are reused. */
   | { readonly type: "signal"; readonly signal: "cancel" | "terminate"; readonly startedAtMs: number }
-  | { readonly type: "databases" | "statements" }
+  | { readonly type: "databases" }
+  /** `top`: only this many, with the highest total time. */
+  | { readonly type: "statements"; readonly top?: number }
+  /** Stored keys in base64. */
+  | { readonly type: "keys"; readonly keys: readonly string[] }
   | { readonly type: "reset-statements"; readonly filter: StatementFilter }
 );
 

@@ -1,5 +1,6 @@
 /** The dependencies of the SQL layer on its node. Types only. */
 import type { SqlRoleStore } from "../../access/sql-roles.ts";
+import type { FeatureGates } from "../../config/cluster-version.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -19,6 +20,8 @@ import type { QueryThreadOptions } from "./query-threads.ts";
 
 export interface SqlServerOptions {
   readonly transactions: TransactionService;
+  /** If absent, every feature is active, which is safe only if no other server shares the data. */
+  readonly features?: FeatureGates;
   readonly clock: Clock;
   readonly random: Random;
   /** For spilling rows that do not fit in memory, in a dedicated directory. If absent, such queries fail with 53200. */
@@ -64,6 +67,8 @@ export interface SqlServerOptions {
   readonly plainRows?: number;
   /** The shortest time between two automatic analyses of a table. Default 0: there are none. */
   readonly analyzeMs?: number;
+  /** Returns the current default of `log_min_duration_statement`. Default -1: no statement is logged. */
+  readonly slowStatementMs?: () => number;
   readonly batchSizes?: BatchSizes;
   /** Incremented by the sessions, for metrics. */
   readonly counts?: StatementCounts;

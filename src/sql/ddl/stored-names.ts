@@ -190,6 +190,28 @@ export function objectsIn(
   return found;
 }
 
+/** For a copy of `table`: the relations of `catalog` have the new `names`, and its columns are not qualified. */
+export function followRelations(
+  stored: StoredExpression,
+  catalog: Catalog,
+  table: Table,
+  names: ReadonlyMap<Oid, string>,
+): StoredExpression {
+  return rewritten(stored, "expression", (node) => {
+    const column = as(node, "ColumnRef");
+    if (column?.fields !== undefined && nameOf(column.fields.at(-2)) === table.name) {
+      column.fields = column.fields.slice(-1);
+      return true;
+    }
+    const text = relationTextIn(node);
+    const relation = text && relationOfText(catalog, text.sval ?? "", stored.searchPath);
+    const name = names.get(relation?.oid ?? 0);
+    if (text === undefined || relation === undefined || relation.kind === "schema" || name === undefined) return false;
+    text.sval = relationText(catalog.schemaOf(relation.schema)?.name ?? "", name);
+    return true;
+  });
+}
+
 type Find = (catalog: Catalog, path: readonly string[]) => CatalogObject | undefined;
 
 /**

@@ -6,9 +6,11 @@
  * activity/own-sessions. A role sees the statements of a session, and may signal it, only if it has the privileges of
  *     that session's user or is an administrator. A narrowed token limits this to its databases.
  */
+import { fromBase64 } from "../../base/base64.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { ActivityReports, ActivityRequest, SessionReport } from "../contract/activity.ts";
 import { SqlError } from "../sql-error.ts";
+import { nameOfKey } from "./key-reports.ts";
 import { warn } from "./notices.ts";
 import type { SessionContext, SharedServices } from "./session-context.ts";
 import { reportOf } from "./session-reports.ts";
@@ -32,7 +34,12 @@ export function answerActivity(services: SharedServices, request: ActivityReques
     case "databases":
       return Array.from(services.activity.databases.values(), (counts) => ({ ...counts }));
     case "statements":
-      return services.activity.statements.reports();
+      return services.activity.statements.reports(request.top);
+    case "keys":
+      return request.keys.flatMap((key) => {
+        const name = nameOfKey(services, fromBase64(key));
+        return name === undefined ? [] : [{ key, name }];
+      });
     case "reset-statements":
       services.activity.statements.reset(request.filter);
       return [];

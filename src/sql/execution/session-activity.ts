@@ -11,6 +11,7 @@ import type { QueryRows } from "../query/query-plan.ts";
 import type { StatementRun } from "../state/portal.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { ActivityState, RunOptions, SessionContext } from "./session-context.ts";
+import { rowsOfTag, StatementTimer } from "./slow-statements.ts";
 
 /** As PostgreSQL's default `track_activity_query_size`. */
 export const QUERY_LENGTH_MAX = 1_023;
@@ -51,7 +52,15 @@ export class SessionActivity implements ActivityState {
 
   run(statement: ParsedStatement, options: RunOptions, isInScript = false): MaybePromise<StatementRun> {
     const record = this.#recorder(statement, isInScript);
-    const run = this.#session.runner.run(statement, options);
+    const timer = this.#timer(statement, isInScript);
+    const { runner } = this.#session;
+    const run =
+      timer === undefined
+        ? runner.run(statement, options)
+        : timer.time(
+            () => runner.run(statement, options),
+            (started) => timer.follow(started),
+          );
     return record === undefined ? run : andThen(run, (started) => measured(started, record));
   }
 
@@ -61,7 +70,14 @@ export class SessionActivity implements ActivityState {
     read: () => MaybePromise<DirectResult | undefined>,
   ): MaybePromise<DirectResult | undefined> {
     const record = statement && this.#recorder(statement, false);
-    const result = read();
+    const timer = statement && this.#timer(statement, false);
+    const result =
+      timer === undefined
+        ? read()
+        : timer.time(read, (it) => {
+            if (it !== undefined) timer.end(it.rows.length);
+            return it;
+          });
     return result instanceof Promise ? result.then((it) => this.#ended(it, record)) : this.#ended(result, record);
   }
 
@@ -73,6 +89,12 @@ export class SessionActivity implements ActivityState {
     return result;
   }
 
+  /** Undefined while the slow-query log is off. */
+  #timer(statement: ParsedStatement, isInScript: boolean): StatementTimer | undefined {
+    const thresholdMs = this.#session.settings.slowStatementMs;
+    return thresholdMs < 0 ? undefined : new StatementTimer(this.#session, statement, isInScript, thresholdMs);
+  }
+
   /** Undefined unless the database has the extension pg_stat_statements. */
   #recorder(statement: ParsedStatement, isInScript: boolean): Recorder | undefined {
     const { services, database } = this.#session;
@@ -82,7 +104,7 @@ export class SessionActivity implements ActivityState {
       this.#isMeasured = findExtension(catalog, "pg_stat_statements") !== undefined;
     }
     if (!this.#isMeasured) return undefined;
-    const origin = { database: database.oid, user: this.#session.user, isInScript };
+    const origin = { database: database.oid, databaseName: database.name, user: this.#session.user, isInScript };
     const startMs = services.clock.monotonicMs();
     return (rows) =>
       services.activity.statements.record(statement, origin, services.clock.monotonicMs() - startMs, rows);
@@ -95,7 +117,7 @@ type Recorder = (rows: number) => void;
 function measured(run: StatementRun, record: Recorder): StatementRun {
   if (run.type === "rows" && run.all === undefined) return { ...run, rows: counted(run.rows, record) };
   if (run.type === "rows") record(run.all?.length ?? 0);
-  else if (run.type === "done") record(Number(/ (\d+)$/.exec(run.tag)?.[1] ?? 0));
+  else if (run.type === "done") record(rowsOfTag(run.tag));
   return run;
 }
 

@@ -2,6 +2,7 @@
 
 import type { Node, RangeVar } from "@pgsql/types";
 import type { SqlRoleStore } from "../../access/sql-roles.ts";
+import type { Timestamp } from "../../base/timestamp.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { Budget } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
@@ -29,7 +30,7 @@ import type { Cursor } from "../state/cursor.ts";
 import type { CursorRows } from "../state/cursor-rows.ts";
 import type { Portal, Prepared, StatementRun } from "../state/portal.ts";
 import type { SessionSettings } from "../state/settings.ts";
-import type { TransactionBlock } from "../state/transaction-block.ts";
+import type { PastSnapshot, TransactionBlock } from "../state/transaction-block.ts";
 import type { Analyzer } from "../statistics/analyzer.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -115,8 +116,8 @@ export interface SessionContext {
   /** Ends the transaction. Rethrows a commit error; the transaction has ended in that case too. */
   commit(): MaybePromise<"committed" | "rolled-back">;
   rollBack(): void;
-  /** SET TRANSACTION ISOLATION LEVEL before the first query. */
-  restartBlock(level: IsolationLevel): void;
+  /** SET TRANSACTION ISOLATION LEVEL or AS OF SYSTEM TIME before the first query. */
+  restartBlock(level: IsolationLevel, past?: PastSnapshot): void;
   /** Registers another transaction that the running call waits for, so that a cancel reaches it too. */
   alsoCancel(transaction: SqlTransaction): void;
   /** Closes the portals and cursors created after the portal count was `since`. */
@@ -246,8 +247,8 @@ export interface StatementServices {
     ): SessionExecution;
     /** Returns the context for planning with this catalog. */
     context(block: TransactionBlock, catalog: CatalogVersion, parameterTypes: readonly number[]): PlanContext;
-    /** Starts a transaction separate from the session's, with the session's timeouts. */
-    transaction(level: IsolationLevel): SqlTransaction;
+    /** Starts a transaction separate from the session's, with the session's timeouts. `at`: it reads the past. */
+    transaction(level: IsolationLevel, at?: Timestamp): SqlTransaction;
   };
   readonly constraints: {
     /** SET CONSTRAINTS. `names` undefined: ALL. */

@@ -2,12 +2,13 @@
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { LockStatus } from "../../txn/transaction-service.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import type { LockReport, SessionReport } from "../contract/activity.ts";
+import type { KeyName, LockReport, SessionCounts, SessionReport } from "../contract/activity.ts";
 import type { AdvisoryLock } from "../services/advisory-locks.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { CATALOG_STORAGE, PREFIX_BYTES, storageOfKey } from "../storage/row-keys.ts";
+import { nameOfKey } from "./key-reports.ts";
 import { QUERY_LENGTH_MAX } from "./session-activity.ts";
-import type { SessionContext } from "./session-context.ts";
+import type { SessionContext, SharedServices } from "./session-context.ts";
 import { wallMsOf } from "./wall-micros.ts";
 
 /** For the lock on a table's key (ADR 71). */
@@ -68,10 +69,27 @@ function heldLocks(session: SessionContext, transaction: string | undefined): re
   return block === undefined || block.transaction.hasEnded ? locks : [...locks, ...tableLocks(session, block)];
 }
 
+function awaitedName({ services }: SessionContext, lock: LockReport, key: Uint8Array | undefined): KeyName {
+  if (lock.type === "advisory") return { object: `advisory lock ${lock.key}` };
+  return (key && nameOfKey(services, key)) ?? { object: "a row" };
+}
+
 function stateOf({ block }: SessionContext, isRunning: boolean): SessionReport["state"] {
   if (isRunning) return "active";
   if (block === undefined) return "idle";
   return block.isFailed ? "idle in transaction (aborted)" : "idle in transaction";
+}
+
+export function sessionCounts(services: SharedServices): SessionCounts {
+  const states = { active: 0, idle: 0, idle_in_transaction: 0 };
+  const nowMs = services.clock.wallMs();
+  let [oldestTransactionMs, opened] = [0, 0];
+  for (const { activity, block } of services.sessions()) {
+    states[activity.call().isRunning ? "active" : block === undefined ? "idle" : "idle_in_transaction"]++;
+    if (block !== undefined) oldestTransactionMs = Math.max(oldestTransactionMs, nowMs - wallMsOf(block.startedAt));
+  }
+  for (const { sessions } of services.activity.databases.values()) opened += sessions;
+  return { states, oldestTransactionMs, opened, slowStatements: services.activity.slowStatements };
 }
 
 export function reportOf(session: SessionContext, withLocks: boolean): SessionReport {
@@ -97,9 +115,11 @@ export function reportOf(session: SessionContext, withLocks: boolean): SessionRe
     transactionAtMs: block && wallMsOf(block.startedAt),
     queryAtMs: activity.queryAtMs,
     stateAtMs: (isRunning ? undefined : activity.idleAtMs) ?? activity.queryAtMs ?? activity.startedAtMs,
+    reportedAtMs: session.services.clock.wallMs(),
     transaction,
     holders,
     blockers: waits.flatMap((wait) => wait.holders),
+    awaited: awaited && awaitedName(session, awaited, waits[0]?.key),
     locks: [...(withLocks ? heldLocks(session, transaction) : []), ...(awaited === undefined ? [] : [awaited])],
   };
 }

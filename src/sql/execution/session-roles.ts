@@ -24,6 +24,7 @@ import type { RoleRules, SessionSettings } from "../state/settings.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 
 interface RoleSession {
+  readonly services: Pick<RoleRules, "slowStatementMs">;
   readonly database: SqlDatabase;
   settings: SessionSettings;
   readonly block: TransactionBlock | undefined;
@@ -34,6 +35,7 @@ interface RoleSession {
 export class SessionRoles implements RoleRules, RoleClient {
   /** The user who logged in. */
   readonly login: string;
+  readonly slowStatementMs: RoleRules["slowStatementMs"];
   readonly #session: RoleSession;
   readonly #store: SqlRoleStore;
   readonly #implicitUser: string | undefined;
@@ -50,6 +52,7 @@ export class SessionRoles implements RoleRules, RoleClient {
     this.#session = session;
     this.#store = store;
     this.login = login;
+    this.slowStatementMs = session.services.slowStatementMs;
     // A guest may choose any name. With that of a role from CREATE ROLE, it is that role.
     const { client = "node" } = session.permissions ?? {};
     const isRole =

@@ -10,6 +10,7 @@ import type { Node } from "@pgsql/types";
 import type { SqlAction } from "../contract/sql-session.ts";
 import { readOnly, SqlError } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
+import { asOfIn } from "../syntax/as-of-clause.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
 import type { SessionContext } from "./session-context.ts";
 
@@ -69,7 +70,7 @@ export const restricted = (what: string): SqlError =>
   new SqlError("42501", `cannot ${what} within security-restricted operation`);
 
 function actionOf(node: Node): SqlAction {
-  if ("SelectStmt" in node) return "read";
+  if ("SelectStmt" in node || asOfIn(node) !== undefined) return "read";
   if ("LockStmt" in node) return node.LockStmt.mode === ACCESS_SHARE ? "read" : "write"; // pg_dump takes ACCESS SHARE
   return statementActions.get(tagOf(node)) ?? "ddl"; // sql-access/default-ddl
 }

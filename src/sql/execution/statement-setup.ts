@@ -5,7 +5,9 @@
  */
 
 import type { Node, RangeVar } from "@pgsql/types";
+import type { Timestamp } from "../../base/timestamp.ts";
 import { newSessionId } from "../../database/liveness.ts";
+import { transactionsAt } from "../../database/past-reads.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import { statementTimeout } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
@@ -20,7 +22,7 @@ import { concurrentUpdate, hasState, SqlError } from "../sql-error.ts";
 import { CursorRows } from "../state/cursor-rows.ts";
 import { PendingNotifications } from "../state/pending-notifications.ts";
 import type { SessionSettings } from "../state/settings.ts";
-import { TransactionBlock } from "../state/transaction-block.ts";
+import { type PastSnapshot, TransactionBlock } from "../state/transaction-block.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
@@ -32,8 +34,8 @@ import { CatalogOutdated, CheckedStatement } from "./checked-statement.ts";
 import { referencesTo } from "./child-references.ts";
 import type { SessionContext, SessionExecution, StatementServices } from "./session-context.ts";
 import { type InnerStatements, StatementChanges } from "./statement-changes.ts";
-import { formatSetting, knownSetting } from "./transaction-settings.ts";
-import { wallMicros } from "./wall-micros.ts";
+import { formatSetting, knownSetting, pastIsReadOnly } from "./transaction-settings.ts";
+import { microsOfTimestamp, wallMicros } from "./wall-micros.ts";
 
 /** The parts of the environment that do not change between statements. */
 interface FixedEnvironment extends Pick<SqlEnvironment, "clock" | "types" | "names"> {
@@ -94,10 +96,12 @@ export class StatementSetup {
     settings: SessionSettings,
     isExplicit: boolean,
     level: IsolationLevel = settings.level("default_transaction_isolation"),
+    past?: PastSnapshot,
   ): TransactionBlock {
     return new TransactionBlock({
-      transaction: this.transaction(level),
+      transaction: this.transaction(level, past?.at),
       level,
+      past,
       startedAt: this.now(),
       isExplicit,
       isReadOnly: settings.isOn("default_transaction_read_only"),
@@ -114,9 +118,10 @@ export class StatementSetup {
     });
   }
 
-  transaction(level: IsolationLevel): SqlTransaction {
+  transaction(level: IsolationLevel, at?: Timestamp): SqlTransaction {
     const session = this.#session;
-    return new SqlTransaction(session.services.transactions, {
+    const { transactions } = session.services;
+    return new SqlTransaction(at === undefined ? transactions : transactionsAt(transactions, at, pastIsReadOnly), {
       level,
       lockTimeoutMs: () => session.settings.number("lock_timeout"),
       check: () => session.check(),
@@ -149,7 +154,8 @@ export class StatementSetup {
     const { clock, types, names } = this.#fixed;
     const { timeZones, random, kernels } = services;
     const statementTimestamp = this.#inner.routines.startedAt ?? this.now();
-    const transactionTimestamp = block?.startedAt ?? statementTimestamp;
+    const transactionTimestamp =
+      block?.past === undefined ? (block?.startedAt ?? statementTimestamp) : microsOfTimestamp(block.past.at);
     const { values } = settings;
     return {
       transactionTimestamp,
@@ -177,6 +183,7 @@ export class StatementSetup {
   /** The newest version that this node has cached, with the changes of the transaction and the temporary objects. */
   newestCatalog(block?: TransactionBlock): CatalogVersion | undefined {
     const { services, database } = this.#session;
+    if (block?.past !== undefined) return block.past.catalog;
     const shared = block?.state.draft?.catalog ?? services.store.newest(database.oid);
     return shared && (block?.state.temporary ?? this.temporary.committed).over(shared);
   }
@@ -215,6 +222,7 @@ export class StatementSetup {
   /** Loads the current catalog, including changes that another node has just committed. */
   async current(block: TransactionBlock): Promise<CatalogVersion> {
     const { services, database } = this.#session;
+    if (block.past !== undefined) return block.past.catalog;
     if (block.state.draft !== undefined) return block.state.temporary.over(block.state.draft.catalog);
     const statement = block.transaction.statement();
     const known = services.store.newest(database.oid);
@@ -260,7 +268,8 @@ export class StatementSetup {
     const session = this.#session;
     const { services, settings } = session;
     const statement = given ?? block.transaction.statement();
-    const version = block.state.draft === undefined && given === undefined ? catalog.version : undefined;
+    const isFixed = block.state.draft !== undefined || given !== undefined || block.past !== undefined;
+    const version = isFixed ? undefined : catalog.version;
     const checked = new CheckedStatement(statement, { header: this.header, version });
     const environment = this.environment(block, catalog);
     return {

@@ -30,6 +30,9 @@ export function knownSetting(session: SessionContext, name: string): string | un
   }
 }
 
+export const pastIsReadOnly = (): SqlError =>
+  new SqlError("25006", "cannot write or lock in a transaction with AS OF SYSTEM TIME");
+
 /** SET and `set_config`. Outside a transaction a local setting has no effect, but its value is validated. */
 export function changeSetting(session: SessionContext, name: string, value: string, isLocal: boolean): void {
   const key = name.toLowerCase();
@@ -43,10 +46,13 @@ export function changeSetting(session: SessionContext, name: string, value: stri
     if (block.isUsed) throw new SqlError("25001", "SET TRANSACTION ISOLATION LEVEL must be called before any query");
     if (block.hasSavepoints)
       throw new SqlError("25001", "SET TRANSACTION ISOLATION LEVEL must not be called in a subtransaction");
+    if (block.past !== undefined)
+      throw new SqlError("25001", "a transaction with AS OF SYSTEM TIME is always REPEATABLE READ");
     session.restartBlock(level);
     session.begin().isUncommitted = settings.get(key) === "read uncommitted";
   } else if (block !== undefined && key === "transaction_read_only") {
     const isReadOnly = settings.isOn(key);
+    if (block.past !== undefined && !isReadOnly) throw pastIsReadOnly();
     if (block.isReadOnly && !isReadOnly && block.hasSavepoints)
       throw new SqlError("25001", "cannot set transaction read-write mode inside a read-only transaction");
     if (block.isReadOnly && !isReadOnly && block.isUsed)

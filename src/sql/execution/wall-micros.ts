@@ -9,6 +9,9 @@ let last = { ms: 0, micros: -EPOCH };
 /** The inverse of `wallMicros`. */
 export const wallMsOf = (micros: bigint): number => Number(micros + EPOCH) / 1_000;
 
+/** Converts a transaction timestamp, which counts from 1970. */
+export const microsOfTimestamp = (at: number): bigint => BigInt(at) - EPOCH;
+
 /** The wall clock as PostgreSQL counts it: microseconds since 2000. */
 export function wallMicros(clock: Pick<Clock, "wallMs">): bigint {
   const ms = clock.wallMs();

@@ -105,6 +105,8 @@ async function runOnce(session: SessionContext, ddl: DdlContext, node: Node): Pr
   const { backfillBatchRows: batchRows = BACKFILL_BATCH_ROWS } = session.services;
   const startOnline: OnlineStart = async (table) => {
     if (table.changeLog === undefined) {
+      // An older node would not log its writes, so the statement locks the table instead.
+      if (session.services.features?.isActive("change-log") === false) return undefined;
       if (await ddl.rows.hasMoreRows(table, batchRows)) throw new LogNeeded(table.oid);
       return undefined;
     }

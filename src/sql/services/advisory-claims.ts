@@ -11,7 +11,7 @@
  * Without advisory/commit-fenced: A holds lock 7, and its node is paused. B removes A's claim and starts a migration. A
  * resumes in the middle of its own migration, and commits.
  */
-import { utf8 } from "../../base/bytes.ts";
+import { equalBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { decodeCatalogValue, encodeCatalogValue, objectKey } from "../catalog/catalog-store.ts";
 import type { Oid } from "../catalog/relation.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
@@ -34,6 +34,15 @@ const ADVISORY = 0xff_ff_ff_fd;
 
 export function advisoryKey(database: Oid, name: string): Uint8Array {
   return Uint8Array.of(...objectKey(ADVISORY, database), ...utf8(name));
+}
+
+/** The `name` of an `advisoryKey`. Undefined for any other key. */
+export function advisoryNameOf(key: Uint8Array): string | undefined {
+  const prefix = objectKey(ADVISORY, 0);
+  const fixed = prefix.length - 4; // without the database
+  return equalBytes(key.subarray(0, fixed), prefix.subarray(0, fixed))
+    ? fromUtf8(key.subarray(prefix.length))
+    : undefined;
 }
 
 export const idOf = ({ holder, number }: Claim): string => `${holder} ${number}`;

@@ -17,11 +17,14 @@ import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 
 type Options = Pick<SqlServerOptions, "transactions" | "clock" | "random" | "observer" | "tasks">;
 
+/** `past`: the snapshot of AS OF SYSTEM TIME, which is older than the transaction. */
+type OpenTransaction = { readonly past?: { readonly at: Timestamp } | undefined };
+
 const ROUND_MS = 30_000;
 
 export class LongTransactions {
   readonly #options: Options;
-  readonly #open: () => readonly object[];
+  readonly #open: () => readonly OpenTransaction[];
   readonly #task: BackgroundTask;
   readonly #starts = new WeakMap<object, Timestamp>();
   /** The timestamps of the last two rounds. Undefined before `start`. */
@@ -29,7 +32,7 @@ export class LongTransactions {
   #hold: { readonly at: Timestamp; readonly holding: Holding } | undefined;
 
   /** `open`: one object for each open transaction, the same as long as it is open. */
-  constructor(options: Options, open: () => readonly object[]) {
+  constructor(options: Options, open: () => readonly OpenTransaction[]) {
     this.#options = options;
     this.#open = open;
     this.#task = new BackgroundTask(options, {
@@ -57,7 +60,7 @@ export class LongTransactions {
     let oldest: Timestamp | undefined;
     for (const transaction of this.#open()) {
       const start = this.#starts.get(transaction);
-      if (start === undefined) this.#starts.set(transaction, older);
+      if (start === undefined) this.#starts.set(transaction, transaction.past?.at ?? older);
       else if (oldest === undefined || start < oldest) oldest = start;
     }
     this.#holdAt(oldest);

@@ -5,6 +5,8 @@ import { StatementStatistics } from "./statement-statistics.ts";
 export class NodeActivity {
   readonly statements: StatementStatistics = new StatementStatistics();
   readonly databases: Map<number, DatabaseReport> = new Map();
+  /** Statements in the slow-query log. */
+  slowStatements = 0;
 
   countsOf(database: number): DatabaseReport {
     let counts = this.databases.get(database);

@@ -12,6 +12,7 @@ import { hashBytes } from "../functions/hash-text.ts";
 import { tryDeparse } from "../syntax/deparse.ts";
 import { tagOf } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import { normalizedTokens } from "../syntax/statement-text.ts";
 import { hashOf } from "../values/comparison.ts";
 
 export const ENTRIES_MAX = 5_000;
@@ -22,18 +23,6 @@ const TREE_BYTES_MAX = 256 * 1024;
 /** Evicted together, so that the entries are rarely sorted. */
 const EVICTED = ENTRIES_MAX / 20;
 
-/** An unterminated token extends to the end, because the text may have been truncated. */
-const TOKEN = new RegExp(
-  [
-    String.raw`(?<space>(?:\s|--.*|/\*[^]*?(?:\*/|$))+)`,
-    String.raw`(?<constant>e'(?:[^'\\]|\\[^]|'')*'?|[bxn]?'(?:[^']|'')*'?|(?<tag>\$(?:[a-z_]\w*)?\$)[^]*?(?:\k<tag>|$)`,
-    String.raw`(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?)`,
-    String.raw`\$(?<parameter>\d+)`,
-    String.raw`"[^"]*"?|[\w\u0080-\uffff][\w$\u0080-\uffff]*|[^]`,
-  ].join("|"),
-  "gi",
-);
-
 interface Normalized {
   readonly id: string;
   readonly query: string;
@@ -43,17 +32,12 @@ interface Normalized {
 
 type Entry = StatementReport & { isRemoved: boolean };
 
-/** Replaces constants by parameters, which are numbered after the statement's own. */
 function normalize(text: string): Normalized {
-  const tokens = [...text.slice(0, TEXT_MAX).matchAll(TOKEN)];
-  let number = tokens.reduce((max, { groups }) => Math.max(max, Number(groups?.["parameter"] ?? 0)), 0);
-  const [shown, compared]: [string[], string[]] = [[], []];
-  for (const { 0: token, groups } of tokens) {
-    const part = groups?.["constant"] === undefined ? token : `$${++number}`;
-    shown.push(part);
-    if (groups?.["space"] === undefined && part !== ";")
-      compared.push(part.startsWith('"') ? part : part.toLowerCase());
-  }
+  const tokens = normalizedTokens(text.slice(0, TEXT_MAX));
+  const shown = tokens.map((token) => token.text);
+  const compared = tokens
+    .filter(({ type, text: part }) => type !== "space" && type !== "comment" && part !== ";")
+    .map(({ text: part }) => (part.startsWith('"') ? part : part.toLowerCase()));
   const key = compared.join(" ");
   const id = BigInt.asIntN(64, (BigInt(hashOf(key)) << 32n) | BigInt(hashBytes(utf8(key)) >>> 0));
   const query = shown.join("").trim().replace(/;$/, "");
@@ -64,25 +48,30 @@ function normalize(text: string): Normalized {
 const ownText = (statement: ParsedStatement): string =>
   (treeBytes(statement) <= TREE_BYTES_MAX ? tryDeparse(statement.node) : undefined) ?? `<${tagOf(statement.node)}>`;
 
+/** Most statements come from the statement cache, so their text is normalized once. */
+const normalizedStatements = new WeakMap<ParsedStatement, Normalized>();
+
+/** The `queryid` and `query` of a statement. `isInScript`: its text also contains other statements. */
+export function normalizedOf(statement: ParsedStatement, isInScript: boolean): Normalized {
+  let normalized = normalizedStatements.get(statement);
+  if (normalized === undefined)
+    normalizedStatements.set(statement, (normalized = normalize(isInScript ? ownText(statement) : statement.text)));
+  return normalized;
+}
+
+interface Origin extends Pick<StatementReport, "database" | "databaseName" | "user"> {
+  readonly isInScript: boolean;
+}
+
 export class StatementStatistics {
   readonly #entries = new Map<string, Entry>();
-  /** Most statements come from the statement cache, so their text is normalized once. */
-  readonly #normalized = new WeakMap<ParsedStatement, Normalized>();
 
-  /** `isInScript`: the statement's text also contains other statements. */
-  record(
-    statement: ParsedStatement,
-    { database, user, isInScript }: { readonly database: number; readonly user: string; readonly isInScript: boolean },
-    durationMs: number,
-    rows: number,
-  ): void {
-    let normalized = this.#normalized.get(statement);
-    if (normalized === undefined) {
-      this.#normalized.set(statement, (normalized = normalize(isInScript ? ownText(statement) : statement.text)));
-    }
+  record(statement: ParsedStatement, origin: Origin, durationMs: number, rows: number): void {
+    const { database, user } = origin;
+    const normalized = normalizedOf(statement, origin.isInScript);
     let entry = normalized.last;
     if (entry === undefined || entry.isRemoved || entry.database !== database || entry.user !== user)
-      normalized.last = entry = this.#entryOf(normalized, database, user);
+      normalized.last = entry = this.#entryOf(normalized, origin);
     entry.minMs = entry.calls++ === 0 ? durationMs : Math.min(entry.minMs, durationMs);
     entry.maxMs = Math.max(entry.maxMs, durationMs);
     entry.totalMs += durationMs;
@@ -90,7 +79,7 @@ export class StatementStatistics {
     entry.rows += rows;
   }
 
-  #entryOf({ id, query }: Normalized, database: number, user: string): Entry {
+  #entryOf({ id, query }: Normalized, { database, databaseName, user }: Origin): Entry {
     const key = `${database} ${id} ${user}`;
     let entry = this.#entries.get(key);
     if (entry !== undefined) return entry;
@@ -101,6 +90,7 @@ export class StatementStatistics {
     }
     entry = {
       database,
+      databaseName,
       user,
       id,
       query,
@@ -116,8 +106,11 @@ export class StatementStatistics {
     return entry;
   }
 
-  reports(): readonly StatementReport[] {
-    return Array.from(this.#entries.values(), ({ isRemoved: _, ...report }) => report);
+  /** `top`: only this many, with the highest total time. */
+  reports(top?: number): readonly StatementReport[] {
+    const all = [...this.#entries.values()];
+    const entries = top === undefined ? all : all.sort((a, b) => b.totalMs - a.totalMs).slice(0, top);
+    return entries.map(({ isRemoved: _, ...report }) => report);
   }
 
   reset({ database, user, id }: StatementFilter): void {

@@ -122,7 +122,12 @@ describe("pg_stat_statements", () => {
   it("evicts the least executed statements (statement-statistics/bounded)", () => {
     const statistics = new StatementStatistics();
     const record = (text: string): void =>
-      statistics.record({ node: { SelectStmt: {} }, text }, { database: 1, user: "a", isInScript: false }, 1, 0);
+      statistics.record(
+        { node: { SelectStmt: {} }, text },
+        { database: 1, databaseName: "a", user: "a", isInScript: false },
+        1,
+        0,
+      );
     for (let i = -2; i < ENTRIES_MAX; i++) record(i < 0 ? "often" : `t${i}`);
     expect(statistics.reports().length).toBeLessThanOrEqual(ENTRIES_MAX);
     expect(statistics.reports()[0]).toMatchObject({ query: "often", calls: 2 });

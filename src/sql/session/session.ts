@@ -35,9 +35,9 @@ import { SqlError, transactionFailed } from "../sql-error.ts";
 import type { Cursor } from "../state/cursor.ts";
 import type { Portal, Prepared, RowGuard, StatementRun } from "../state/portal.ts";
 import { reportedSettings, SessionSettings } from "../state/settings.ts";
-import { endsFailure, type TransactionBlock } from "../state/transaction-block.ts";
+import { endsFailure, type PastSnapshot, type TransactionBlock } from "../state/transaction-block.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
-import { storageError } from "../storage/storage-errors.ts";
+import { storageError, withoutTimeout } from "../storage/storage-errors.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import { PreparedStatements, refreshParameters, storePrepared } from "../utility/prepared-statements.ts";
 import { runUtility } from "../utility/utility.ts";
@@ -197,11 +197,11 @@ export class Session implements SqlSession, SessionContext {
     return this.#block;
   }
 
-  restartBlock(level: IsolationLevel): void {
+  restartBlock(level: IsolationLevel, past?: PastSnapshot): void {
     const before = this.begin();
     before.transaction.rollBack(); // it has done nothing
-    this.#block = this.runner.setup.newBlock(before.state.settings, before.isExplicit, level);
-    this.#block.isReadOnly = before.isReadOnly;
+    this.#block = this.runner.setup.newBlock(before.state.settings, before.isExplicit, level, past);
+    this.#block.isReadOnly = before.isReadOnly || past !== undefined;
     this.#block.isDeferrable = before.isDeferrable;
     this.#block.state = before.state; // NOTIFY does not count as a query
   }
@@ -570,12 +570,14 @@ export class Session implements SqlSession, SessionContext {
 
   #errorOf(thrown: unknown): SqlError {
     const error = withoutHiddenRows(thrown, this);
+    // Before the rollback undoes SET LOCAL
+    const hasTimeout = this.budget.hasTimeout || this.settings.timeouts.statementMs > 0;
     this.fail();
-    if (isCoreError(error)) return storageError(error);
+    if (isCoreError(error)) return hasTimeout ? storageError(error) : withoutTimeout(storageError(error));
     if (!(error instanceof SqlError)) return limitErrorOf(error) ?? internalError(this, error);
     // A transaction that had not started yet ends with a cancellation.
     if (error.sqlState === "57014" || error.sqlState === "25P02") this.check();
-    return error;
+    return hasTimeout ? error : withoutTimeout(error);
   }
 
   /** The statement may be waiting for a lock. If it is between two calls, its next call fails (`check`). */

@@ -13,8 +13,9 @@ import { CatalogStore, type SqlDatabase } from "../catalog/catalog-store.ts";
 import { cleanDroppedStorages } from "../catalog/dropped-storages.ts";
 import { MemoryRoles } from "../catalog/memory-roles.ts";
 import { RoleCatalog } from "../catalog/roles.ts";
-import type { ActivityRequest } from "../contract/activity.ts";
+import type { ActivityRequest, SessionCounts } from "../contract/activity.ts";
 import { outlineOf, type RelationOutline } from "../contract/outline.ts";
+import type { SqlRestorer } from "../contract/sql-restore.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../contract/sql-session.ts";
 import { LogLanes } from "../dml/change-log.ts";
@@ -23,8 +24,10 @@ import { defaultEnvironment } from "../execution/default-environment.ts";
 import { PlanCache } from "../execution/plan-cache.ts";
 import { RowNumbers } from "../execution/row-numbers.ts";
 import type { SharedServices } from "../execution/session-context.ts";
+import { sessionCounts } from "../execution/session-reports.ts";
 import { StatementCache } from "../execution/statement-cache.ts";
 import { TemporaryFiles } from "../query/run/temporary-files.ts";
+import { SqlRestore } from "../restore/sql-restore.ts";
 import { LongTransactions } from "../services/long-transactions.ts";
 import { NodeActivity } from "../services/node-activity.ts";
 import { Notifications } from "../services/notifications.ts";
@@ -110,6 +113,11 @@ export class LocalSqlServer implements SqlServer {
     return outlineOf(await store.current(oid), analyzer.statistics(oid));
   }
 
+  async restorer(): Promise<SqlRestorer> {
+    await this.#whenReady();
+    return new SqlRestore(this.#services);
+  }
+
   async open(options: SqlSessionOptions): Promise<SqlSession> {
     await this.#whenReady();
     const database = await this.#database(options.database);
@@ -155,6 +163,10 @@ export class LocalSqlServer implements SqlServer {
   /** The reports of this node, for the activity views of another. */
   answer(request: ActivityRequest): readonly unknown[] {
     return answerActivity(this.#services, request);
+  }
+
+  sessionCounts(): SessionCounts {
+    return sessionCounts(this.#services);
   }
 
   async close(): Promise<void> {

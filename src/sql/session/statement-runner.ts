@@ -52,6 +52,7 @@ import { hasState, readOnly, SqlError } from "../sql-error.ts";
 import { type Prepared, runOfRows, type StatementRun } from "../state/portal.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import { checkAloneInPast } from "../utility/as-of.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { BufferedRows } from "./buffered-rows.ts";
@@ -133,6 +134,7 @@ export class StatementRunner implements StatementServices {
     session.checkNotFailed(statement);
     const { node } = statement;
     checkStatement(session, node);
+    checkAloneInPast(session);
     if (isPlannable(node)) {
       const isSingle = options.mayCommit && session.begin().isUntouched;
       const run = runCoroutine(this.#runWithRetry(statement, options, isSingle));

@@ -61,6 +61,12 @@ const messages = [
   "error",
 ];
 
+const SLOW_LOG = "log_min_duration_statement";
+/** Only administrators may change these. */
+const restrictedKeys: readonly string[] = ["session_replication_role", SLOW_LOG];
+/** The value of `SLOW_LOG` while it follows the cluster setting, which can change during the session. */
+const FROM_CLUSTER = "";
+
 const reported = { isReported: true };
 const fixed = { isReadOnly: true };
 const reportedFixed = { ...reported, ...fixed };
@@ -141,6 +147,7 @@ const definitions: readonly Definition[] = [
   define("lc_numeric", text, "C"),
   define("lc_time", text, "C"),
   define("lock_timeout", integer(0, INT_MAX, "ms"), "0", "Maximum wait for a lock; 0: no limit."),
+  define(SLOW_LOG, integer(-1, INT_MAX, "ms"), "-1", "Logs statements that run at least this long; -1: none."),
   define("max_connections", integer(1, 262_143), "10000", "Connections of one node, of all protocols.", fixed),
   define("max_identifier_length", integer(0, INT_MAX), "63", "Longer names are truncated.", fixed),
   define("max_index_keys", integer(32, 32), "32", "Columns of an index.", fixed),
@@ -244,6 +251,8 @@ export interface RoleRules {
   administers(user: string): boolean;
   /** From ALTER DATABASE and ALTER ROLE. One that is no longer valid is skipped. */
   readonly defaults?: readonly (readonly [name: string, value: string])[];
+  /** The cluster's current default of `log_min_duration_statement`. Default -1. */
+  readonly slowStatementMs?: (() => number) | undefined;
 }
 
 /** They are assigned only together, and RESET ALL leaves them. */
@@ -282,6 +291,8 @@ export class SessionSettings {
   #appliesPolicies: boolean | undefined;
   #allowsDirectReads: boolean | undefined;
   #timeouts: Timeouts | undefined;
+  /** Null: it follows the cluster setting. */
+  #slowStatementMs: number | null | undefined;
   /** Caches lookups by the name as given, because every statement reads the same settings. */
   readonly #cache = new Map<string, string>();
   readonly #numbers = new Map<string, number>();
@@ -305,6 +316,7 @@ export class SessionSettings {
         ["session_authorization", user],
         ["is_superuser", rules.isSuperuser(user) ? "on" : "off"],
         ["ssl", isEncrypted ? "on" : "off"],
+        [SLOW_LOG, FROM_CLUSTER],
       ]),
       session: empty,
       local: empty,
@@ -325,6 +337,7 @@ export class SessionSettings {
   get(name: string): string {
     const cached = this.#cache.get(name);
     if (cached !== undefined) return cached;
+    if (keyOf(name) === SLOW_LOG) return String(this.slowStatementMs);
     const value = this.#find(name);
     if (this.#cache.size < CACHE_MAX) this.#cache.set(name, value);
     return value;
@@ -349,6 +362,7 @@ export class SessionSettings {
   sourceOf(name: string): "session" | "client" | "default" {
     const { local, session, initial } = this.#state;
     const key = keyOf(name);
+    if (key === SLOW_LOG && this.#find(key) === FROM_CLUSTER) return "default";
     return local.has(key) || session.has(key) ? "session" : initial.has(key) ? "client" : "default";
   }
 
@@ -376,7 +390,7 @@ export class SessionSettings {
     }
     if (definition?.isReadOnly === true) throw fixedSetting(definition.name);
     if (key === "role" || key === "session_authorization") return this.#withIdentity(key, value, isLocal);
-    if (key === "session_replication_role" && isChecked && !this.#state.rules.administers(this.user))
+    if (isChecked && restrictedKeys.includes(key) && !this.#state.rules.administers(this.user))
       throw new SqlError("42501", `permission denied to set parameter "${key}"`);
     this.#checkSize(key, value);
     const checked = definition === undefined ? value : this.#check(definition, value);
@@ -565,6 +579,13 @@ export class SessionSettings {
     });
   }
 
+  /** `log_min_duration_statement`. Every statement needs it. */
+  get slowStatementMs(): number {
+    if (this.#slowStatementMs === undefined)
+      this.#slowStatementMs = this.#find(SLOW_LOG) === FROM_CLUSTER ? null : Number(this.#find(SLOW_LOG));
+    return this.#slowStatementMs ?? this.#state.rules.slowStatementMs?.() ?? -1;
+  }
+
   /** True if a statement without BEGIN has its own snapshot and never needs to read at it again. */
   get allowsDirectReads(): boolean {
     return (this.#allowsDirectReads ??= this.level("default_transaction_isolation") === "read-committed");
@@ -619,7 +640,7 @@ function numberWithUnit(value: string, unit: string | undefined): number | undef
 
 /** The largest unit that leaves an integer. */
 function withUnit(value: number, unit: string): string {
-  if (value === 0) return "0";
+  if (value <= 0) return String(value);
   const larger = Object.entries(units[unit] ?? {}).filter(([, factor]) => factor >= 1 && value % factor === 0);
   const [name, factor] = larger.reduce((best, next) => (next[1] > best[1] ? next : best), [unit, 1]);
   return `${value / factor}${name}`;

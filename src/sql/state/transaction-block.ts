@@ -10,6 +10,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
+import type { Timestamp } from "../../base/timestamp.ts";
 import type { LockStrength } from "../../txn/tablet-protocol.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { CatalogDraft } from "../catalog/catalog-change.ts";
@@ -57,6 +58,15 @@ export interface ChangedRows {
   grown: number;
 }
 
+/** The snapshot of a transaction with AS OF SYSTEM TIME. */
+export interface PastSnapshot {
+  readonly at: Timestamp;
+  /** From `pastCatalog`. */
+  readonly catalog: CatalogVersion;
+  /** The clause was part of a query, and applies to no other statement. */
+  readonly isOfStatement: boolean;
+}
+
 interface NamedSavepoint {
   readonly name: string;
   readonly number: number;
@@ -81,6 +91,7 @@ export function endsFailure({ node }: ParsedStatement): boolean {
 export class TransactionBlock {
   readonly transaction: SqlTransaction;
   readonly level: IsolationLevel;
+  readonly past: PastSnapshot | undefined;
   /** Microseconds since 2000, for `now()`. */
   readonly startedAt: bigint;
   /** BEGIN opened it, and COMMIT ends it. Otherwise it ends with the query. */
@@ -110,6 +121,7 @@ export class TransactionBlock {
   constructor(options: {
     readonly transaction: SqlTransaction;
     readonly level: IsolationLevel;
+    readonly past?: PastSnapshot | undefined;
     readonly startedAt: bigint;
     readonly isExplicit: boolean;
     readonly isReadOnly: boolean;
@@ -117,6 +129,7 @@ export class TransactionBlock {
   }) {
     this.transaction = options.transaction;
     this.level = options.level;
+    this.past = options.past;
     this.startedAt = options.startedAt;
     this.isExplicit = options.isExplicit;
     this.isReadOnly = options.isReadOnly;
@@ -147,7 +160,7 @@ export class TransactionBlock {
 
   /** True if the transaction could be replaced by a new one without losing anything. */
   get isUntouched(): boolean {
-    return !this.isExplicit && !this.isUsed && !this.hasChanged;
+    return !this.isExplicit && !this.isUsed && !this.hasChanged && this.past === undefined;
   }
 
   /**

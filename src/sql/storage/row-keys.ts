@@ -32,6 +32,8 @@ export function putPrefix(key: Uint8Array, storage: number): void {
   for (let i = 1; i < PREFIX_BYTES; i++) key[i] = storage >>> (8 * (PREFIX_BYTES - 1 - i));
 }
 
+export const isSqlKey = (key: Uint8Array): boolean => key[0] === SQL && key.length >= PREFIX_BYTES;
+
 /** The storage id of a key of SQL. */
 export const storageOfKey = (key: Uint8Array): number =>
   // Each such key has a prefix

@@ -23,6 +23,15 @@ const DEADLOCK = "40P01 deadlock detected";
 const lock = (n: number): string => `select pg_advisory_lock(${n})`;
 const update = (id: number): string => `update t set n = n + 1 where id = ${id}`;
 
+test("a tablet that never responds is 57P03, because no statement_timeout is set", async () => {
+  const { server, a, starts } = await setUp();
+  server.cluster.link.readsNow = false;
+  server.cluster.link.onSend = () => "lost";
+  const waiting = await starts(a, update(1));
+  await server.cluster.pass(120_000);
+  expect(waiting.answer).toMatch(/^57P03/);
+});
+
 describe.each([false, true])("the other one first: %s", (isTurned) => {
   test.each([
     ["two locks of sessions", lock(1), lock(2), lock(2), lock(1)],

@@ -3,7 +3,7 @@
  * Source  PostgreSQL's documentation, appendix A. Clients branch on these codes: they retry the transaction after 40001
  *         and 40P01, and must not after 40003.
  */
-import type { AlthingError, ErrorCode } from "../../base/errors.ts";
+import { type AlthingError, type ErrorCode, hasCode } from "../../base/errors.ts";
 import type { RetryReason, TransactionOutcome } from "../../txn/transaction-service.ts";
 import { statementTimeout } from "../budget/budget.ts";
 import { SqlError, transactionFailed } from "../sql-error.ts";
@@ -72,11 +72,23 @@ const codes: Readonly<Record<string, string>> = {
   OUTCOME_UNKNOWN: "40003",
   TIMEOUT: "57014",
   ABORTED: "57014",
+  SNAPSHOT_TOO_OLD: "72000",
 } satisfies Partial<Record<ErrorCode, string>>;
 
 /** Converts an operational error of the lower layers. */
 export function storageError(error: AlthingError): SqlError {
   return new SqlError(codes[error.code] ?? "58000", error.message, { cause: error });
+}
+
+/**
+ * For a statement that was not cancelled and has no `statement_timeout`. The layers below report the end of their own
+ * time limit as a timeout, which then means that the data is unavailable. Other errors are returned unchanged.
+ */
+export function withoutTimeout(error: SqlError): SqlError {
+  if (error.message !== statementTimeout().message && !hasCode(error.cause, "TIMEOUT")) return error;
+  return new SqlError("57P03", "could not complete the statement: a tablet or its leader did not respond in time", {
+    hint: "The transaction has changed nothing. Run `althing status` to find the cause, and retry.",
+  });
 }
 
 /** 54000. `why` is worded as in `txn/gateway/statement-check.ts`. In SQL, only index entries have long keys. */

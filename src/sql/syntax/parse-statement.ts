@@ -8,6 +8,7 @@
 import type { Node } from "@pgsql/types";
 import { loadModule, SqlError as ParserError, parseSync } from "libpg-query";
 import { SqlError } from "../sql-error.ts";
+import { parseWithAsOf, type RawStatement } from "./as-of-clause.ts";
 import { startOfNode, tagOf } from "./node-tag.ts";
 
 /** Longer SQL text is rejected before the parser copies it. PostgreSQL's own limit is 1 GB. */
@@ -47,13 +48,15 @@ export function parseStatements(text: string): readonly ParsedStatement[] {
   if (!/[^ \t-\r]/.test(text)) return [];
   checkStatementLength(text);
   if (text.includes("\0")) throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
-  let statements: readonly { stmt?: Node }[] | undefined;
+  return parseWithAsOf(text, parseRaw).flatMap(({ stmt }) => (stmt === undefined ? [] : [{ node: stmt, text }]));
+}
+
+function parseRaw(text: string): readonly RawStatement[] {
   try {
-    statements = parseSync(text).stmts;
+    return parseSync(text).stmts ?? [];
   } catch (error) {
     throw parseError(error);
   }
-  return (statements ?? []).flatMap(({ stmt }) => (stmt === undefined ? [] : [{ node: stmt, text }]));
 }
 
 function parseError(error: unknown): SqlError {

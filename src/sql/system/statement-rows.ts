@@ -2,31 +2,17 @@
 
 import { extensionViews } from "../catalog/extensions.ts";
 import { oidOfRole } from "../catalog/roles.ts";
-import type { StatementReport } from "../contract/activity.ts";
 import { accessTo, askCluster } from "../execution/cluster-activity.ts";
+import { sumStatements } from "../services/statement-sums.ts";
 import { SqlError } from "../sql-error.ts";
 import { type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
 
 const NAME = "pg_stat_statements";
 
-function merged(a: StatementReport, b: StatementReport): StatementReport {
-  return {
-    ...a,
-    calls: a.calls + b.calls,
-    rows: a.rows + b.rows,
-    totalMs: a.totalMs + b.totalMs,
-    squaresMs: a.squaresMs + b.squaresMs,
-    minMs: Math.min(a.minMs, b.minMs),
-    maxMs: Math.max(a.maxMs, b.maxMs),
-  };
-}
-
 async function statementRows({ execution: { owner } }: SystemCall): Promise<readonly SystemRow[]> {
   const names = new Map((await owner.services.store.databases()).map(({ oid, name }) => [oid, name]));
   const reports = await askCluster(owner, { type: "statements" });
-  const groups = Map.groupBy(reports, ({ database, id, user }) => `${database} ${id} ${user}`);
-  return Array.from(groups.values(), (group) => {
-    const { database, user, id, query, calls, rows, totalMs, squaresMs, minMs, maxMs } = group.reduce(merged);
+  return sumStatements(reports).map(({ database, user, id, query, calls, rows, totalMs, squaresMs, minMs, maxMs }) => {
     // activity/own-sessions
     const isVisible = accessTo(owner, user, names.get(database) ?? "", "pg_read_all_stats") !== undefined;
     const meanMs = totalMs / calls;

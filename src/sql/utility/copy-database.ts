@@ -13,12 +13,12 @@ import {
   storageIdsOf,
 } from "../catalog/catalog-store.ts";
 import type { CatalogObject } from "../catalog/relation.ts";
+import { inStorageOf, withChunksIn, withStorages } from "../catalog/storage-copy.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { sequenceRow } from "../services/sequence-values.ts";
 import { concurrentUpdate, SqlError } from "../sql-error.ts";
-import { chunkRange, PREFIX_BYTES, tableRange } from "../storage/row-keys.ts";
+import { chunkRange, tableRange } from "../storage/row-keys.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
-import { encodeLargeRow, inlineRow, isLargeRow, pointersOf } from "../values/large-row.ts";
 
 /** Returns false if the database already exists. */
 export async function copyDatabase(
@@ -71,28 +71,6 @@ async function copyContents(
   }
   if ((await statement.finish()) !== undefined) throw concurrentUpdate();
   return { header: decodeHeader(header), objects };
-}
-
-function withStorages(object: CatalogObject, map: (storage: number) => number): CatalogObject {
-  const moved = <T extends { readonly storage: number }>(it: T): T => ({ ...it, storage: map(it.storage) });
-  if (object.kind === "sequence") return moved(object);
-  if (object.kind !== "table") return object;
-  // The online schema change of a log does not continue in the copy.
-  const { changeLog: _, oldLogs: __, ...table } = object;
-  return { ...table, rows: moved(table.rows), indexes: table.indexes.map(moved) };
-}
-
-/** Replaces the storage id at the start of a key with that of `model`. */
-function inStorageOf(model: Uint8Array, key: Uint8Array): Uint8Array {
-  const copy = new Uint8Array(key);
-  copy.set(model.subarray(0, PREFIX_BYTES));
-  return copy;
-}
-
-function withChunksIn(chunks: Uint8Array, row: Uint8Array): Uint8Array {
-  if (!isLargeRow(row)) return row;
-  const pointers = pointersOf(row).map((pointer) => ({ ...pointer, prefix: inStorageOf(chunks, pointer.prefix) }));
-  return encodeLargeRow(pointers, inlineRow(row));
 }
 
 async function copyRange(

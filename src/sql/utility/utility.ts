@@ -19,6 +19,7 @@ import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../may
 import type { PlanContext } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { inMemoryRows, type StatementRun } from "../state/portal.ts";
+import { asOfIn } from "../syntax/as-of-clause.ts";
 import { as, tagOf } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
 import { intervalText } from "../values/interval-text.ts";
@@ -27,6 +28,7 @@ import type { ResultColumn } from "../values/sql-row.ts";
 import { textType } from "../values/text-types.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
 import { analyzeTables } from "./analyze.ts";
+import { describeAsOf, runAsOf } from "./as-of.ts";
 import { copy } from "./copy.ts";
 import { createTableAs, tableAsOf } from "./create-table-as.ts";
 import { closeCursor, declareCursor, fetchRows } from "./cursor-statements.ts";
@@ -47,6 +49,9 @@ export async function describe(
 ): Promise<StatementDescription> {
   if (statement !== undefined && isPlannable(statement.node))
     return await session.runner.describe(statement, bound, usesCachedCatalog);
+  const asOf = statement && asOfIn(statement.node);
+  if (statement !== undefined && asOf !== undefined && isPlannable(asOf.statement))
+    return await describeAsOf(session, asOf, statement, bound);
   if (statement !== undefined && "CallStmt" in statement.node)
     return await session.runner.routines.describe(statement, bound);
   const columns = statement && resultColumnsOf(session, statement.node);
@@ -82,7 +87,8 @@ export function runUtility(
   const { node } = statement;
   if ("TransactionStmt" in node) return runCoroutine(controlTransaction(session, node.TransactionStmt));
   if ("DoStmt" in node || "CallStmt" in node) return session.runner.routines.run(statement, options);
-  return runOther(session, statement, options);
+  const asOf = asOfIn(node);
+  return asOf === undefined ? runOther(session, statement, options) : runAsOf(session, asOf, statement, options);
 }
 
 async function runOther(

@@ -34,18 +34,25 @@ export interface KeyColumn {
   readonly areNullsFirst: boolean;
 }
 
-const NULL_FIRST = 0x02;
-const NULL_LAST = 0xfd;
+export const NULL_FIRST = 0x02;
+export const NULL_LAST = 0xfd;
 const END = 0x08;
 const FALSE = 0x0a;
-const TRUE = 0x0b;
+export const TRUE = 0x0b;
 /** The code of zero. An integer of n bytes (up to ten, for intervals) adds n to it, a negative one subtracts n. */
-const INTEGER = 0x1c;
+export const INTEGER = 0x1c;
 const FLOAT = 0x28;
 const TEXT = 0x30;
 const BYTES = 0x38;
 const UUID = 0x3a;
-const NUMERIC = { "-infinity": 0x40, negative: 0x41, zero: 0x42, positive: 0x43, infinity: 0x44, nan: 0x45 } as const;
+export const NUMERIC = {
+  "-infinity": 0x40,
+  negative: 0x41,
+  zero: 0x42,
+  positive: 0x43,
+  infinity: 0x44,
+  nan: 0x45,
+} as const;
 const JSON_SCALARS = { null: 0x50, string: 0x51, number: 0x52, boolean: 0x53, list: 0x54, object: 0x55 } as const;
 const CUSTOM = 0x60;
 /** In arrays and records NULL comes last. */

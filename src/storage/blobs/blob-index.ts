@@ -26,6 +26,12 @@ export interface IndexEntry extends BlobLocation {
 
 export class BlobIndex {
   readonly #shards: readonly Shard[] = Array.from({ length: INDEX_PARTS }, () => new Shard());
+  readonly #slotCounts = new Map<number, number>();
+
+  /** The number of blobs in each slot that has any. */
+  get slotCounts(): ReadonlyMap<number, number> {
+    return this.#slotCounts;
+  }
 
   get size(): number {
     let sum = 0;
@@ -39,11 +45,16 @@ export class BlobIndex {
 
   /** Adds the blob, or replaces its entry. */
   set(entry: IndexEntry): void {
-    this.#shardOf(entry.id).set(entry);
+    const shard = this.#shardOf(entry.id);
+    this.#count(shard.slotOf(entry.id), -1);
+    shard.set(entry);
+    this.#count(entry.slot, 1);
   }
 
   delete(id: BlobId): boolean {
-    return this.#shardOf(id).delete(id);
+    const shard = this.#shardOf(id);
+    this.#count(shard.slotOf(id), -1);
+    return shard.delete(id);
   }
 
   /** False if the blob was deleted, replaced or moved since `entry` was read. */
@@ -55,6 +66,13 @@ export class BlobIndex {
   /** Returns the entries of one of the `INDEX_PARTS` shards, unordered. Incremental work takes one shard per step. */
   entriesOf(shard: number): IndexEntry[] {
     return this.#shards[shard]?.entries() ?? [];
+  }
+
+  #count(slot: number | undefined, change: 1 | -1): void {
+    if (slot === undefined) return;
+    const count = (this.#slotCounts.get(slot) ?? 0) + change;
+    if (count === 0) this.#slotCounts.delete(slot);
+    else this.#slotCounts.set(slot, count);
   }
 
   #shardOf(id: BlobId): Shard {
@@ -71,6 +89,11 @@ class Shard {
   get(id: BlobId): IndexEntry | undefined {
     const at = this.#find(id);
     return this.#words[at + 4] === 0 ? undefined : this.#read(at);
+  }
+
+  slotOf(id: BlobId): number | undefined {
+    const at = this.#find(id);
+    return this.#words[at + 4] === 0 ? undefined : this.#words[at + 7];
   }
 
   set(entry: IndexEntry): void {

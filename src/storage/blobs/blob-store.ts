@@ -183,6 +183,11 @@ export class BlobStore {
     };
   }
 
+  /** The number of blobs in each slot that has any. */
+  get slotCounts(): ReadonlyMap<number, number> {
+    return this.#index.slotCounts;
+  }
+
   /** True while space is being freed. */
   get isCompacting(): boolean {
     return this.#compactor.isWorking;

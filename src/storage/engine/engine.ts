@@ -2,7 +2,7 @@
  * A storage engine: ordered keys and values on one node, with atomic, durable batches and consistent snapshots.
  * Implementations: `host/lmdb/lmdb-engine.ts` (LMDB) and `memory-engine.ts` (a log on the Disk port, for the
  * simulator). Every stored value has a CRC-32 of key and value, because LMDB does not notice flipped bits. A wrong
- * checksum throws DATA_CORRUPT, and the replica is rebuilt from another node.
+ * checksum throws DATA_CORRUPT with the detail `key`, and the replica is rebuilt from another node.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { ReaderThread } from "./reader-thread.ts";

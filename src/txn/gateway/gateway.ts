@@ -22,7 +22,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
-import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage } from "../deadlock.ts";
+import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage, type WaitCounts } from "../deadlock.ts";
 import type { SendEffect } from "../retried-request.ts";
 import type { FreshRead, Routing, TabletLink } from "../tablet-link.ts";
 import type { ReadRequest, RequestOf, TabletResponse, TransactionId } from "../tablet-protocol.ts";
@@ -144,7 +144,7 @@ export class Gateway implements TransactionService {
       recentTimestamp: () => (clock.monotonicMs() - this.#respondedMs < RECENT_MS ? this.#newest : undefined),
       register: (transaction, start, options) => this.#register(transaction, start, options),
       unblocked: (transaction, key) => void this.#detector.step({ type: "unblocked", transaction, key }),
-      waitsOf: (transaction) => this.#detector.waitsOf(transaction, clock.monotonicMs()),
+      waitsOf: (transaction) => this.#detector.waitsOf(transaction),
       ended: (transaction) => this.#ended(transaction),
       send: (transaction, effect) => this.#send(transaction, effect),
       respondNow: ({ key, request }) => {
@@ -173,6 +173,11 @@ export class Gateway implements TransactionService {
   /** For metrics: the number of unfinished transactions that have flushed. */
   get large(): number {
     return [...this.#transactions.values()].filter(({ isLarge }) => isLarge).length;
+  }
+
+  /** For metrics. */
+  get waitCounts(): WaitCounts {
+    return this.#detector.counts(this.#options.clock.monotonicMs());
   }
 
   /** For metrics: the number of unfinished transactions. */

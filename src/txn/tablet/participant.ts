@@ -131,6 +131,8 @@ export class Participant {
         return this.#clearRange(command);
       case "collect":
         return this.#collect(command.horizon, command.forget);
+      case "scrub":
+        return { type: "done" };
       case "split":
         return this.#splitAt(command);
     }

@@ -62,6 +62,10 @@ export class PendingRequests {
     return call;
   }
 
+  all(): readonly PendingRequest[] {
+    return [...this.#open.values()];
+  }
+
   get(id: number): PendingRequest | undefined {
     return this.#open.get(id);
   }

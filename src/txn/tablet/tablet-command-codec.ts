@@ -57,6 +57,7 @@ const commandTags = [
   "discard",
   "seal-run",
   "resolve-run",
+  "scrub",
 ] as const;
 
 export function encodeCommand(command: TabletCommand<Write>): Uint8Array {
@@ -104,6 +105,9 @@ export function encodeCommand(command: TabletCommand<Write>): Uint8Array {
     case "clear-range":
       encodeRange(out, command.range);
       out.u53(command.horizon);
+      break;
+    case "scrub":
+      out.u32(command.check);
       break;
     case "collect":
       out.u53(command.horizon).u53(command.forget);
@@ -183,6 +187,8 @@ function readCommand(input: ByteReader): TabletCommand {
       return readSpanRequest(input, type);
     case "clear-range":
       return { type, range: decodeRange(input), horizon: readTimestamp(input) };
+    case "scrub":
+      return { type, check: input.u32() };
     case "collect":
       return { type, horizon: readTimestamp(input), forget: readTimestamp(input) };
     case "split":

@@ -116,6 +116,8 @@ export type TabletCommand<W = StoredWrite> =
    * deleted (safe-point/covers-all-keys).
    */
   | { readonly type: "collect"; readonly horizon: Timestamp; readonly forget: Timestamp }
+  /** Changes nothing. It marks the position at which the replicas are compared (scrub/same-position). */
+  | { readonly type: "scrub"; readonly check: number }
   /** The keys from `at` on become the tablet `child`. `meta`: its group's first checkpoint, equal on all replicas. */
   | {
       readonly type: "split";

@@ -481,6 +481,7 @@ export class TabletLeader {
       case "flush":
       case "forbid":
       case "collect":
+      case "scrub":
       case "clear-range":
         return;
     }

@@ -102,6 +102,8 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
   readonly results: Codec<TabletResult> = { encode: encodeResult, decode: decodeResult };
   /** Called after each command is applied. Set by `TabletServer`. */
   listener: ((command: TabletCommand, result: TabletResult) => void) | undefined;
+  /** Called while a `scrub` command is applied. */
+  onScrub: ((check: number) => void) | undefined;
   /** The content of a sealed tablet, cached on first use. It does not change while the tablet is sealed. */
   #content: Uint8Array | undefined;
 
@@ -135,6 +137,7 @@ export class TabletMachine implements StateMachine<TabletResult, TabletQuery, Ta
 
   #applied(command: TabletCommand, result: TabletResult): TabletResult {
     if ("merge" in command) this.#content = undefined;
+    if (command.type === "scrub") this.onScrub?.(command.check);
     this.listener?.(command, result);
     return result;
   }

@@ -83,6 +83,8 @@ export interface TabletServerOptions {
   readonly limits?: TxnLimits;
   /** Shared by all tablets of the node. Default: this tablet has its own. */
   readonly recoveries?: RecoveryDriver;
+  /** Gets the errors of reads. Returns true if the replica is damaged and will be rebuilt. Otherwise they propagate. */
+  readonly contains?: (error: unknown) => boolean;
 }
 
 /** Commands that no leader has to evaluate: they may be applied in any term. */
@@ -244,7 +246,12 @@ export class TabletServer {
     const { leader } = this.#lifecycle;
     if (this.#behindLarge !== undefined || leader?.term !== term) return undefined;
     this.#lastRequestMs = this.#options.clock.monotonicMs();
-    return leader.readNow(request);
+    try {
+      return leader.readNow(request);
+    } catch (error) {
+      this.#contain(error);
+      return undefined;
+    }
   }
 
   /** tablet-server/proved-timestamp: a proof of leadership in `term` has succeeded, and began after `at` was issued. */
@@ -267,7 +274,12 @@ export class TabletServer {
     const nowMs = this.#options.clock.monotonicMs();
     if (!this.lockGate.admits(request.transaction, nowMs)) return undefined;
     if (request.type === "locked-read" && request.needsProof && !this.#options.group.mayReadNow()) return undefined;
-    const response = this.#lifecycle.leader?.lockNow(request, nowMs);
+    let response: TabletResponse | undefined;
+    try {
+      response = this.#lifecycle.leader?.lockNow(request, nowMs);
+    } catch (error) {
+      this.#contain(error);
+    }
     if (response === undefined) return undefined;
     this.#lastRequestMs = nowMs;
     this.#tickWithin(LOCK_TICK_MS, nowMs);
@@ -331,6 +343,16 @@ export class TabletServer {
     this.#rejectQueue(CLOSED);
     this.#options.machine.listener = undefined;
     if (this.#options.recoveries === undefined) this.#recoveries.close();
+  }
+
+  /** Closes the server of a damaged replica. Every caller gets its response now, and can turn to the next leader. */
+  abort(): void {
+    this.close();
+    for (const call of this.#calls.all()) this.#calls.respond(call, isRead(call.request) ? CLOSED : UNKNOWN);
+  }
+
+  #contain(error: unknown): void {
+    if (this.#options.contains?.(error) !== true) throw error;
   }
 
   // Requests
@@ -415,7 +437,11 @@ export class TabletServer {
     this.#term = term;
     const nowMs = clock.monotonicMs();
     this.#stuck.end();
-    if (term !== undefined) this.#stuck.begin(nowMs);
+    try {
+      if (term !== undefined) this.#stuck.begin(nowMs);
+    } catch (error) {
+      this.#contain(error);
+    }
     this.#tickForStuck(nowMs);
   }
 
@@ -431,7 +457,11 @@ export class TabletServer {
   }
 
   #step(leader: TabletLeader, event: LeaderEvent): void {
-    for (const effect of leader.step(event)) this.#runEffect(leader, effect);
+    try {
+      for (const effect of leader.step(event)) this.#runEffect(leader, effect);
+    } catch (error) {
+      this.#contain(error);
+    }
   }
 
   #runEffect(leader: TabletLeader, effect: LeaderEffect): void {
@@ -506,7 +536,11 @@ export class TabletServer {
     this.#tick?.timer.cancel();
     const timer = clock.timer(delayMs, () => {
       this.#tick = undefined;
-      this.#ticked(clock.monotonicMs());
+      try {
+        this.#ticked(clock.monotonicMs());
+      } catch (error) {
+        this.#contain(error);
+      }
     });
     this.#tick = { timer, atMs };
   }

@@ -155,6 +155,7 @@ export class Ledger {
       case "forbid":
       case "collect":
       case "clear-range":
+      case "scrub":
       case "split":
         return;
     }

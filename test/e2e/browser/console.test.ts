@@ -8,6 +8,7 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import pg from "pg";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { freePorts } from "../../../src/cli/dev/port-check.ts";
@@ -183,6 +184,9 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const { tablets } = (await api("/_althing/v1/tablets")) as { readonly tablets: { readonly tablet: number }[] };
       await page.getByRole("row", { name: String(tablets[0]?.tablet) }).waitFor();
       await expect.poll(() => page.locator(".ranges .leads").count()).toBe(tablets.length);
+      await page.getByRole("link", { name: "Replication" }).click();
+      await page.getByRole("heading", { name: "Replication factor 3" }).waitFor();
+      await page.getByRole("row", { name: /node-1 .* live/ }).waitFor();
     });
 
     test("a blocked transaction is shown with the lock holder", async () => {
@@ -369,6 +373,28 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("button", { name: "Confirm: Compensate" }).click();
       await page.getByText("done, compensated").waitFor();
       expect(await engine.run("order-2").status()).toMatchObject({ status: "aborted" });
+    });
+
+    test("the sessions page shows who blocks whom and the top statements, and terminates the blocker", async () => {
+      const [holder, waiter] = [0, 1].map((i) => new pg.Client(`postgres://althing@${hosts()[i]}/postgres`)) as [
+        pg.Client,
+        pg.Client,
+      ];
+      for (const session of [holder, waiter]) await session.on("error", () => undefined).connect();
+      await holder.query("create extension pg_stat_statements; create table seat (id text primary key)");
+      await holder.query("begin");
+      await holder.query(`insert into seat values ('${HTML}')`);
+      const inserted = waiter.query("insert into seat values ($1)", [HTML]);
+      const page = await at("sessions");
+      await page.getByText(`for row (id)=(${HTML}) of table public.seat, held by`).waitFor();
+      await page.getByRole("region", { name: "Top statements" }).getByText("insert into seat values ($1)").waitFor();
+      expect(await faintTexts(page)).toEqual([]);
+      const terminate = page.getByRole("row", { name: "blocks 1 session" }).getByRole("button", { name: "Terminate" });
+      await terminate.click();
+      await terminate.click();
+      expect((await inserted).rowCount).toBe(1);
+      await waiter.query("drop table seat");
+      await waiter.end();
     });
 
     test("the audit log lists the commands for saga runs, and is verified", async () => {

@@ -133,7 +133,8 @@ describe("the keyspace of a cluster of three", () => {
   });
 
   test("a drained node has no tablets, and gets some again after --undo", async () => {
-    expect(await run(["member", "drain", "3"])).toMatchObject({ code: 0, stdout: "draining 3\n" });
+    expect(await run(["member", "drain", "3"])).toMatchObject({ code: 5, stderr: expect.stringContaining("2 copies") });
+    expect(await run(["member", "drain", "3", "--force"])).toMatchObject({ code: 0, stdout: "draining 3\n" });
     await tablets((all) => all.every(({ leader }) => leader?.members.length === 2));
     expect((await run(["ring", "list"])).stdout).toMatch(/^3 +node-3 +1 +0 +drained$/m);
     expect(await run(["member", "drain", "3", "--undo"])).toMatchObject({ code: 0 });

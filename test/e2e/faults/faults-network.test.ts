@@ -4,6 +4,8 @@
  * random rounds; these tests create each case on purpose, and send requests at the worst moment.
  */
 import { describe, expect, it } from "vitest";
+import { connect } from "../../../src/client.ts";
+import { authorizationFor } from "../lib/admin-token.ts";
 import { althingSpec } from "../lib/althing-spec.ts";
 import { Cluster, type ClusterNode } from "../lib/cluster.ts";
 import { namespaces } from "../lib/faults/machine.ts";
@@ -84,6 +86,40 @@ async function isSure(node: ClusterNode): Promise<boolean> {
   const status = await node.status(1_000);
   return status !== undefined && status.leader === status.memberId;
 }
+
+describeWithNeeds("one cut link", [namespaces], () => {
+  it("is bypassed, so that the node at each end stays ready, and reads and writes keys and files", async () => {
+    await using rig = await Rig.open();
+    const { leader, others } = await rig.leaderAndOthers();
+    const ends = [leader, ...others.slice(0, 1)];
+    const request = (node: ClusterNode, path: string, init: RequestInit = {}): Promise<Response> =>
+      fetch(`http://${node.endpoint}${path}`, { ...init, headers: authorizationFor(node.endpoint) });
+    const untilRelayed = (count: number): Promise<unknown> =>
+      until(`${count} relayed peers`, 3 * SLACK_MS, async () => {
+        const texts = await Promise.all(ends.map(async (node) => await (await request(node, "/metrics")).text()));
+        return texts.every((text) => text.includes(`\nalthing_peers_relayed ${count}\n`)) || undefined;
+      });
+    const token = authorizationFor(leader.endpoint)["authorization"]?.replace("Bearer ", "") ?? "";
+    const clients = await Promise.all(ends.map((node) => connect(`http://${node.endpoint}`, { token })));
+    await clients[0]?.files.createBucket("bucket");
+
+    rig.hosts.cutOneWay(leader.plan.id, others[0]?.plan.id ?? 0);
+    await untilRelayed(1);
+    for (const [i, writer] of clients.entries()) {
+      const contents = `größe ${i}`.repeat(100_000);
+      await writer.files.write("bucket/file", contents);
+      expect(await clients[1 - i]?.files.text("bucket/file")).toBe(contents);
+    }
+    for (const node of ends) {
+      await putThrough([node], "k", "v", SLACK_MS);
+      expect(await (await request(node, "/readyz")).text()).toBe("ready\n");
+    }
+
+    rig.hosts.heal();
+    await untilRelayed(0);
+    await Promise.all(clients.map((client) => client.close()));
+  });
+});
 
 describeWithNeeds("a leader that is cut off", [namespaces], () => {
   it("serves no linearizable read and no write, steps down, and agrees with the others when the network has healed", async () => {

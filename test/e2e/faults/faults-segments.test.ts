@@ -2,11 +2,12 @@
  * Segments and large transactions on three real nodes: damaged files, failing statements, and disks that a statement
  * fills. `ALTHING_LONG=1` adds the tests that wait for disk space with the default settings, and prints their times.
  */
-import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, truncateSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import pg from "pg";
 import { expect, it, onTestFinished } from "vitest";
+import { jsonLines, runCli } from "../../../src/cli/testing/run-cli.ts";
 import { althingSpec, tortureSpec } from "../lib/althing-spec.ts";
 import { Cluster, type ClusterNode } from "../lib/cluster.ts";
 import { loopDevices, root } from "../lib/faults/machine.ts";
@@ -72,6 +73,9 @@ function nodeIn(cluster: Cluster, role: "leader" | "follower"): Promise<ClusterN
   return until(`a ${role}`, LIMIT_MS, () => cluster.nodes.find(hasRole), 200);
 }
 
+const rebuildsOf = ({ process }: ClusterNode): number =>
+  process.logTail(1_000_000).split('"replica-damaged"').length - 1;
+
 const damages = {
   flipped: (file: string) => flipBit(file, sizeOf(file) >> 1),
   truncated: (file: string) => truncateSync(file, sizeOf(file) >> 1),
@@ -98,22 +102,63 @@ it("a damaged segment never gives a wrong result, and is repaired from a peer", 
     const isSaved = (node: ClusterNode, i: number): boolean => segmentBytes(node) >= (sizes[i] ?? 0) + 1_000 * rows;
     await until("the segments", LIMIT_MS, () => cluster.nodes.every(isSaved) || undefined);
     const victim = await nodeIn(cluster, role);
+    const rebuilds = rebuildsOf(victim);
     if (state === "stopped") await victim.process.kill();
     for (const file of segmentFiles(victim)) damages[damage](file);
     if (state === "stopped") victim.process.start();
-    await until("the end of the damaged node", LIMIT_MS, async () => {
-      if (!victim.process.running) return true;
+    await until("the damage to be found", LIMIT_MS, async () => {
+      if (rebuildsOf(victim) > rebuilds || !victim.process.running) return true;
       if (state === "stopped") return undefined; // only the scrub reads its files
       const result = await run(victim, query);
       if (result.startsWith("error")) return undefined;
       expect(result).toBe(expected);
+      if (rebuildsOf(victim) > rebuilds) return true;
       await victim.process.kill(); // the leadership has moved, so the scrub has to find it
       victim.process.start();
       return undefined;
     });
-    expect(victim.process.logTail(40)).toContain("after a restart, the node fetches a copy of the store");
-    victim.process.start();
+    expect(victim.process.running, victim.process.logTail()).toBe(true);
     expect(await surely(victim, query)).toBe(expected);
+  }
+});
+
+it("a flipped bit in a row costs one replica, whether a scrub or a read finds it", {
+  timeout: 4 * LIMIT_MS,
+}, async () => {
+  await using cluster = await Cluster.start(tortureSpec(), { ports: await freePorts(6) });
+  const first = await cluster.ready();
+  await surely(first, `${TABLE}; create table if not exists filler (s text)`);
+  const scrub = async (): Promise<unknown> => {
+    const { stdout } = await runCli(["scrub", "run", "--wait", "--json", "--endpoints", first.endpoint]);
+    return (jsonLines(stdout)[0] as { readonly last: unknown }).last;
+  };
+  for (const [id, role] of [
+    [1, "follower"],
+    [2, "leader"],
+  ] as const) {
+    const text = `the row that is damaged on a ${role}`;
+    await surely(first, `insert into t values (${id}, '${text}') on conflict do nothing`);
+    const victim = await nodeIn(cluster, role);
+    const file = join(victim.plan.folder, "data", "tablets", "engine", "data.mdb");
+    await until(
+      "a checkpoint with the row",
+      LIMIT_MS,
+      async () => {
+        await run(first, "insert into filler select repeat('f', 1000) from generate_series(1, 20)");
+        return readFileSync(file).includes(text) || undefined;
+      },
+      200,
+    );
+    const rebuilds = rebuildsOf(victim);
+    const bytes = readFileSync(file); // old pages have copies of the row
+    for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at + 1)) flipBit(file, at);
+    await until("the damage to be found", LIMIT_MS, async () => {
+      if (role === "leader") expect(await surely(victim, `select s from t where id = ${id}`)).toBe(text);
+      if (rebuildsOf(victim) === rebuilds) await scrub();
+      return rebuildsOf(victim) > rebuilds || undefined;
+    });
+    await expect.poll(scrub, { timeout: LIMIT_MS }).toMatchObject({ incomplete: 0, rebuilt: 0, inconsistent: [] });
+    expect(victim.process.running).toBe(true);
   }
 });
 

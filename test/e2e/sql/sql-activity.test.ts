@@ -1,6 +1,7 @@
 /** The activity views and signals on three real processes, of which one is suspended and then killed. */
 import pg from "pg";
 import { expect, test } from "vitest";
+import { runCli } from "../../../src/cli/testing/run-cli.ts";
 import { althingSpec } from "../lib/althing-spec.ts";
 import { Cluster, type ClusterNode } from "../lib/cluster.ts";
 import { freePorts } from "../lib/free-ports.ts";
@@ -34,6 +35,7 @@ test("shows and ends the sessions of other nodes, and leaves out one that does n
   const rows = async (text: string): Promise<unknown[][]> => (await observer.query({ text, rowMode: "array" })).rows;
   const signal = (action: string, name: string): Promise<unknown> =>
     rows(`select pg_${action}_backend(pid) from pg_stat_activity where application_name = '${name}'`);
+  const cli = (...args: readonly string[]) => runCli([...args, "--endpoints", leader.endpoint, "--timeout", "30s"]);
   await observer.query("create extension pgcrypto; create table t (n int); insert into t values (1)");
   const [holder, waiter] = [await connect(second, "holder"), await connect(third, "waiter")];
 
@@ -47,6 +49,11 @@ test("shows and ends the sessions of other nodes, and leaves out one that does n
     "idle in transaction",
     "127.0.0.1",
   ]);
+  const listed = await until("a list", LIMIT_MS, async () => {
+    const { code, stdout } = await cli("tx", "list");
+    return code === 0 ? stdout : undefined;
+  });
+  expect(listed).toMatch(/\(waiter\), active[^]*waits for row without a primary key of table public\.t[^]*\(holder\)/);
   expect(await signal("terminate", "holder")).toEqual([[true]]);
   expect(await update).toBe("done");
 
@@ -72,5 +79,10 @@ test("shows and ends the sessions of other nodes, and leaves out one that does n
   await third.process.kill();
   expect(await afterFailover()).toEqual([["observer"]]);
   expect(warnings).toContain(`node ${third.plan.id} did not respond, so its sessions are not included`);
+  const silent = { code: 3, stderr: expect.stringContaining(`node ${third.plan.id} did not respond`) };
+  expect(await cli("session", "list")).toMatchObject({
+    ...silent,
+    stdout: expect.stringContaining("pg_stat_activity"),
+  });
   await Promise.all([observer, holder, waiter, shopper].map((client) => client.end()));
 });

@@ -50,6 +50,7 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["execution"],
     ["threads"],
     ["schema-change"],
+    ["restore"],
     ["system"],
     ["utility"],
     ["routines"],

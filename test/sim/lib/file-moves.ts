@@ -62,7 +62,9 @@ export class FileMove<TNode extends MovingNode> {
     const before = blobs.map((id) => ({ id, nodes: this.#nodesWith(id) }));
     const weight = isWatched ? 1 : 100; // with the larger one, all of a few blobs can stay
     await answered(client, async ({ admin }) =>
-      type === "drain" ? await admin.drain(nodeId(node), true) : await admin.place(nodeId(node), { weight }),
+      type === "drain"
+        ? await admin.drain(nodeId(node), true, { force: true })
+        : await admin.place(nodeId(node), { weight }),
     );
     this.#isAsked = true;
     while (isWatched && !this.#isOver) {

@@ -481,7 +481,7 @@ export async function startNode(
   id: number,
   nodes: number,
   { consensus }: FilesRunOptions,
-  tuning: FilesTuning = { blobBytes: BLOB_BYTES, upkeep: { checkMs: 1_500, absentMs: 20_000, restShare: 1 } },
+  tuning: FilesTuning = { blobBytes: BLOB_BYTES, upkeep: { checkMs: 1_500, restShare: 1 } },
 ): Promise<FilesNode> {
   const address = (member: number): string => `node-${member}:7401`;
   const config = {

@@ -20,6 +20,7 @@ import { type GroupId, nodeId } from "../../../src/base/ids.ts";
 import { defaultLimits } from "../../../src/config/limits.ts";
 import { type ConsensusEngine, type NodeConfig, nodeDefaults } from "../../../src/config/node-config.ts";
 import { incomingVoters } from "../../../src/consensus/contract/configuration.ts";
+import { isDataOnly } from "../../../src/consensus/contract/learners.ts";
 import type { Database } from "../../../src/database/database.ts";
 import { encodeKey } from "../../../src/database/database-key.ts";
 import { decodeValue, jsonValues } from "../../../src/database/value-codec.ts";
@@ -89,6 +90,9 @@ export interface KeyspaceRunOptions
   /** Clients read without a transaction where they can. */
   readonly readsOnce?: boolean;
   readonly network?: Scenario<KeyspaceNode>["network"];
+  /** False: a cut link stays cut. Default true. */
+  readonly usesRelays?: boolean;
+  readonly observe?: Scenario<KeyspaceNode>["observe"];
   /** Other engines, for example slow ones. */
   readonly engines?: (ports: Ports, node: number) => EngineOpener;
   /** Default: all queries run on the node's thread, and a scan reads each tablet sequentially. */
@@ -250,6 +254,7 @@ export function keyspaceScenario(
       : (options.faults ?? "none"),
     healWithinMs: 40_000,
     ...(options.network === undefined ? {} : { network: options.network }),
+    ...(options.observe === undefined ? {} : { observe: options.observe }),
     check: () => {
       for (const load of loads) load.check();
     },
@@ -325,7 +330,7 @@ async function operateOnce(
       const drained = views.filter((view) => view.drained);
       const back = drained[0];
       if (back !== undefined) await admin.drain(back.node, false);
-      else await admin.drain(random.pick(views).node, true);
+      else await admin.drain(random.pick(views).node, true, { force: true });
       return true;
     }
   }
@@ -493,6 +498,7 @@ async function startNode(
   // Does nothing before the first session.
   const sql = new LocalSqlServer({
     transactions: keyspace.service,
+    features: node.version,
     clock: ports.clock,
     random: ports.random,
     kernels: ports.kernels,
@@ -540,6 +546,7 @@ export function configOf(id: number, nodes: number, options: KeyspaceRunOptions)
   const address = (member: number): string => `node-${member}:7401`;
   return {
     ...nodeDefaults,
+    usesRelays: options.usesRelays ?? true,
     id,
     name: `node-${id}`,
     peerListen: address(id),
@@ -577,9 +584,15 @@ function declaredHere(keyspace: Keyspace, number: number): readonly (TabletRepli
 }
 
 /** True if a node whose disk was damaged or wiped has a complete copy of a group again. */
-function isIntact(number: number, { incarnation }: AlthingNode, group: Pick<AlthingNode["group"], "status">): boolean {
+function isIntact(
+  number: number,
+  { incarnation, group: meta }: AlthingNode,
+  group: Pick<AlthingNode["group"], "status">,
+): boolean {
   const { damaged, commit, configuration } = group.status();
   const member = configuration.members.find(({ id }) => id === number);
-  const isBound = member?.role === "voter" && member.incarnation === incarnation;
+  const isBound =
+    member?.incarnation === incarnation &&
+    (member.role === "voter" || (group === meta && isDataOnly(configuration, member)));
   return !damaged && isBound && commit > 0 && configuration.outgoing.length === 0;
 }

@@ -83,6 +83,7 @@ export function splitOfGivenUpTablet(consensus: ConsensusEngine): KeyspaceRunOpt
       await split("c");
     },
     network: { datagram: undefined },
+    usesRelays: false,
     faults: [
       {
         type: "partition",

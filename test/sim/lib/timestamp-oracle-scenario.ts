@@ -37,6 +37,7 @@ import type { Ports } from "../../../src/ports/ports.ts";
 import { currentVoters } from "../../../src/sim/faults/current-voters.ts";
 import type { Fault, FaultKind, FaultPlan } from "../../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
+import { WALL_EPOCH_MS } from "../../../src/sim/sim-clock.ts";
 import { simKernels } from "../../../src/sim/sim-kernels.ts";
 import { runSimulation, type Scenario } from "../../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../../src/sim/testing/sim-host.ts";
@@ -223,7 +224,8 @@ function checkPace(takings: readonly Taking[], run: { readonly virtualMs: number
   const steps = run.leaders + Math.ceil(run.virtualMs / PACE_MS);
   const asked = takings.reduce((sum, { first, last }) => sum + last - first + 1, 0);
   const firsts = takings.map(({ first }) => first);
-  const way = Math.max(...firsts) - Math.min(...firsts);
+  // oracle/confirmed-clock: timestamps that began behind the true time may skip to it.
+  const way = Math.max(...firsts) - Math.max(Math.min(...firsts), WALL_EPOCH_MS * 1_000);
   const most = steps * RESERVED_MAX_US + 2 * asked + run.leaders * 2 * WINDOW_US;
   assert(way <= most, "after a clock jumps ahead, timestamps follow in limited steps", { way, most, steps });
 }
@@ -320,6 +322,7 @@ function configOf(id: number, { nodes, consensus, lease = false }: OracleOptions
   const address = (member: number): string => `node-${member}:7401`;
   return {
     ...nodeDefaults,
+    usesRelays: false,
     id,
     name: `node-${id}`,
     peerListen: address(id),

@@ -1,5 +1,5 @@
 /**
- * Kubernetes' own programs: from the `PATH`, or from conda-forge, installed by micromamba into a directory for
+ * Kubernetes' own programs, Helm and Docker Compose: from the `PATH`, or from conda-forge, installed by micromamba into a directory for
  * temporary files. That takes 600 MB. The directory stays for later runs.
  */
 import { spawnSync } from "node:child_process";
@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import type { Need } from "../faults/machine.ts";
 
-const programs = ["kube-apiserver", "kube-controller-manager", "kubectl"] as const;
+const programs = ["kube-apiserver", "kube-controller-manager", "kubectl", "helm", "docker-compose"] as const;
 const installed = join(tmpdir(), "althing-kubernetes");
 const INSTALL_LIMIT_MS = 900_000;
 
@@ -21,7 +21,8 @@ export const kubernetes: Need = {
 export function installKubernetes(): string {
   const found = kubernetesPath();
   if (found !== undefined) return found;
-  const args = ["create", "-y", "-p", installed, "-c", "conda-forge", "kubernetes-server", "kubernetes-client"];
+  const packages = ["kubernetes-server", "kubernetes-client", "kubernetes-helm", "docker-compose"];
+  const args = ["create", "-y", "-p", installed, "-c", "conda-forge", ...packages];
   const { status, stdout, stderr } = spawnSync("micromamba", args, { encoding: "utf8", timeout: INSTALL_LIMIT_MS });
   const path = kubernetesPath();
   if (path !== undefined) return path;

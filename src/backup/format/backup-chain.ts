@@ -1,0 +1,165 @@
+/**
+ * Reads the data of one backup, and of a chain of backups at one timestamp. Methods fail with DATA_CORRUPT, and as the
+ * target does.
+ *
+ * backup-chain/one-segment-per-key. A key with very many versions continues in the next segment. At a given timestamp
+ *     it belongs to only one of them: the first that has a version at or below that timestamp.
+ *
+ * Example: one segment ends with a@30 and a@20, and the next begins with a@10. The position between them is (a, 19). At
+ * 25 the first segment's range includes a, and at 15 the second one's does.
+ */
+import { fromBase64 } from "../../base/base64.ts";
+import { concatBytes } from "../../base/bytes.ts";
+import type { Timestamp } from "../../base/timestamp.ts";
+import { intersectRanges, type KeyRange, rangesOverlap, successor } from "../../keyspace/key-range.ts";
+import { openSegment, type Segment } from "../../keyspace/runs/segment.ts";
+import type { VersionPosition } from "../../keyspace/version-export.ts";
+import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
+import { blobIn, DataFileReader, type FrameEntry, spanIn, type TargetAccess, type VersionSpan } from "./data-file.ts";
+import { damaged } from "./frames.ts";
+import { type Contents, type DataFile, type Manifest, positionOf, type RowsFile } from "./manifest.ts";
+
+export interface BackupSegment {
+  /** Rows of the segment outside this range must be ignored. */
+  readonly range: KeyRange;
+  /** The stamp of a row is its commit timestamp. A value is as in `txn/tablet/stored-value.ts`. */
+  readonly segment: Segment;
+}
+
+export const spanOf = ({ from, to }: Pick<RowsFile, "from" | "to">): VersionSpan => ({
+  from: positionOf(from),
+  to: to === null ? undefined : positionOf(to),
+});
+
+/** backup-chain/one-segment-per-key */
+function rangeAt({ from, to }: VersionSpan, at: Timestamp): KeyRange {
+  const bound = ({ key, upTo }: VersionPosition): Uint8Array => (at > upTo ? successor(key) : key);
+  return { from: bound(from), to: to && bound(to) };
+}
+
+/** The data files of one backup. */
+export class BackupData {
+  readonly id: string;
+  readonly contents: Contents;
+  readonly #access: TargetAccess;
+  #rowFiles: readonly (readonly [RowsFile, VersionSpan])[] | undefined;
+
+  constructor(access: TargetAccess, id: string, contents: Contents) {
+    this.#access = access;
+    this.id = id;
+    this.contents = contents;
+  }
+
+  /** The files that can have rows of `range`, in key order, each with its keys at `at`. */
+  filesIn(range: KeyRange, at: Timestamp): readonly (RowsFile & { readonly range: KeyRange })[] {
+    this.#rowFiles ??= this.contents.rows.map((file) => [file, spanOf(file)]);
+    return this.#rowFiles.flatMap(([file, span]) => {
+      const keys = rangeAt(span, at);
+      return rangesOverlap(keys, range) ? [{ ...file, range: keys }] : [];
+    });
+  }
+
+  /**
+   * The segments that have this backup's newest version at or below `at` of each key in `range`. Their ranges are
+   * disjoint, ascending and within `range`. They also contain versions after `at`.
+   */
+  async *segments(range: KeyRange, at: Timestamp): AsyncGenerator<BackupSegment, void, undefined> {
+    for (const file of this.filesIn(range, at)) {
+      const reader = this.reader(file);
+      const entries = (await reader.index()).map((entry) => ({
+        ...entry,
+        range: intersectRanges(rangeAt(spanIn(entry.label), at), range),
+      }));
+      const first = entries.findIndex((entry) => entry.range !== undefined);
+      const last = entries.findLastIndex((entry) => entry.range !== undefined);
+      for await (const [entry, bytes] of reader.contents(entries.slice(Math.max(first, 0), last + 1)))
+        if (entry.range !== undefined) yield { range: entry.range, segment: this.segment(bytes) };
+    }
+  }
+
+  reader(file: DataFile): DataFileReader {
+    return new DataFileReader(this.#access, this.id, file);
+  }
+
+  segment(content: Uint8Array): Segment {
+    return openSegment(content, this.#access.codec.kernels);
+  }
+
+  /** A file of `coordination/snapshot-file.ts`. It was taken after the backup's `to`. */
+  async *metaSnapshot(): AsyncGenerator<Uint8Array, void, undefined> {
+    for (const file of this.contents.meta) {
+      const reader = this.reader(file);
+      for await (const [, content] of reader.contents(await reader.index())) yield content;
+    }
+  }
+}
+
+export class OpenBackup extends BackupData {
+  readonly manifest: Manifest;
+
+  constructor(access: TargetAccess, manifest: Manifest, contents: Contents) {
+    super(access, manifest.id, contents);
+    this.manifest = manifest;
+  }
+}
+
+export interface StoredBlob {
+  readonly reader: DataFileReader;
+  readonly frames: FrameEntry[];
+}
+
+/** The blobs of these backups, by `blobIdText`. */
+export async function blobsOf(backups: readonly BackupData[]): Promise<ReadonlyMap<string, StoredBlob>> {
+  const blobs = new Map<string, StoredBlob>();
+  for (const backup of backups) {
+    for (const file of backup.contents.blobs) {
+      const reader = backup.reader(file);
+      for (const entry of await reader.index()) {
+        const name = blobIdText(blobIn(entry.label));
+        const known = blobs.get(name);
+        if (known?.reader === reader) known.frames.push(entry);
+        else blobs.set(name, { reader, frames: [entry] });
+      }
+    }
+  }
+  return blobs;
+}
+
+export class BackupChain {
+  readonly at: Timestamp;
+  /** The full backup, and then its increments up to the one that covers `at`. */
+  readonly backups: readonly OpenBackup[];
+  readonly last: OpenBackup;
+  #blobs: Promise<ReadonlyMap<string, StoredBlob>> | undefined;
+
+  constructor(at: Timestamp, ancestors: readonly OpenBackup[], last: OpenBackup) {
+    this.at = at;
+    this.backups = [...ancestors, last];
+    this.last = last;
+  }
+
+  /** The ranges that are empty at `at`, although the backups have rows in them: the storages of dropped tables. */
+  dropped(): readonly KeyRange[] {
+    return this.backups
+      .flatMap(({ contents }) => contents.dropped)
+      .filter(({ at }) => at <= this.at)
+      .map(({ from, to }) => ({ from: fromBase64(from), to: fromBase64(to) }));
+  }
+
+  /** The first call reads the indexes of all files with blobs. */
+  async readBlob(id: BlobId): Promise<Uint8Array> {
+    this.#blobs ??= blobsOf(this.backups).catch((error: unknown) => {
+      this.#blobs = undefined;
+      throw error;
+    });
+    const blob = (await this.#blobs).get(blobIdText(id));
+    if (blob === undefined) throw damaged(`backup ${this.last.id}`, `it lacks blob ${blobIdText(id)}`);
+    const parts: Uint8Array[] = [];
+    for await (const [, content] of blob.reader.contents(blob.frames)) parts.push(content);
+    return concatBytes(parts);
+  }
+
+  metaSnapshot(): AsyncGenerator<Uint8Array, void, undefined> {
+    return this.last.metaSnapshot();
+  }
+}

@@ -1,0 +1,259 @@
+/**
+ * The backups in one target: lists them, finds the chain for a point in time, and adds and removes backups.
+ * Leaves  the layout to `manifest.ts`, and reading data to `backup-chain.ts`.
+ *
+ * backup-collection/one-cluster-one-key. All backups in a target are of one cluster and have one key, or none. So a
+ *     point in time has one meaning, and a wrong key is reported before anything is read or written.
+ * backup-collection/no-downgrade. A reader with a key accepts only encrypted backups. Otherwise a writer of
+ *     the target could replace them with forged, unencrypted ones.
+ * backup-collection/unbroken-chain. A chain begins with a full backup, and each increment begins where its parent ends.
+ */
+import * as v from "valibot";
+import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
+import { type AlthingError, hasCode } from "../../base/errors.ts";
+import type { Timestamp } from "../../base/timestamp.ts";
+import { checkReadableVersion } from "../../config/cluster-version.ts";
+import { DATA_FORMAT } from "../../node/data-directory.ts";
+import { BackupChain, OpenBackup } from "./backup-chain.ts";
+import type { TargetAccess } from "./data-file.ts";
+import { damaged, FileFrames, keyIdOf } from "./frames.ts";
+import {
+  BACKUP_FORMAT,
+  type Contents,
+  contentsName,
+  contentsSchema,
+  dataFolder,
+  formatSchema,
+  isBackupId,
+  MANIFESTS,
+  MARKER_FILE,
+  type Manifest,
+  type Marker,
+  manifestName,
+  manifestSchema,
+  markerSchema,
+} from "./manifest.ts";
+import { backupError } from "./target.ts";
+
+export interface BackupListing {
+  /** Ordered by `to`. */
+  readonly manifests: readonly Manifest[];
+  /** Backups whose manifest cannot be read. */
+  readonly damaged: readonly { readonly id: string; readonly error: AlthingError }[];
+}
+
+const CONCURRENT_READS = 16;
+
+/** A timestamp as a time in UTC, for messages. */
+export const timeText = (at: number): string => new Date(Math.floor(at / 1_000)).toISOString();
+
+/** Methods fail with DATA_CORRUPT, and as the target does. */
+export class BackupCollection {
+  readonly access: TargetAccess;
+  readonly marker: Marker;
+
+  private constructor(access: TargetAccess, marker: Marker) {
+    this.access = access;
+    this.marker = marker;
+  }
+
+  /** Fails with NOT_FOUND (no backups), DATA_NEWER, DATA_OLDER, or REQUEST_INVALID (a wrong or missing key). */
+  static async open(access: TargetAccess): Promise<BackupCollection> {
+    const { target, codec, key } = access;
+    const what = `the backup target ${target.url}`;
+    const bytes = await target.get(MARKER_FILE);
+    if (bytes === undefined) {
+      const next = "check the location; a directory must be mounted on every node";
+      throw backupError("NOT_FOUND", `Cannot use ${what}: it has no file ${MARKER_FILE}`, next);
+    }
+    const { format } = parse(formatSchema, bytes, MARKER_FILE);
+    if (format !== BACKUP_FORMAT) throw otherFormat(what, "backup format", format, BACKUP_FORMAT);
+    const marker = parse(markerSchema, bytes, MARKER_FILE);
+    const keyId = key === undefined ? null : keyIdOf(codec, key);
+    if (keyId === marker.keyId) return new BackupCollection(access, marker);
+    const [reason, next] =
+      marker.keyId === null // backup-collection/no-downgrade
+        ? ["a key was given, but its backups are not encrypted", "omit the key, or use another target"]
+        : [
+            `its backups are encrypted with key ${marker.keyId}, and ${keyId === null ? "no key" : `key ${keyId}`} was given`,
+            "give the key of these backups with --encryption-key-file",
+          ];
+    throw backupError("REQUEST_INVALID", `Cannot use ${what}: ${reason}; nothing was changed`, next);
+  }
+
+  /** Opens a target for new backups, and initializes it if it is empty. Fails as `open` does, and with DATA_FOREIGN. */
+  static async create(access: TargetAccess, owner: Pick<Marker, "cluster" | "clusterId">): Promise<BackupCollection> {
+    const { target, codec, key } = access;
+    const foreign = (reason: string): AlthingError =>
+      backupError(
+        "DATA_FOREIGN",
+        `Cannot write backups to ${target.url}: ${reason}; nothing was changed`,
+        "choose a new directory or prefix",
+      );
+    if ((await target.get(MARKER_FILE)) === undefined) {
+      for await (const { name } of target.list(""))
+        if (!name.startsWith(MARKER_FILE)) throw foreign("it is not empty, and has no backups");
+      const marker: Marker = { format: BACKUP_FORMAT, ...owner, keyId: key === undefined ? null : keyIdOf(codec, key) };
+      await target.put(MARKER_FILE, utf8(`${JSON.stringify(marker)}\n`));
+    }
+    const collection = await BackupCollection.open(access);
+    if (collection.marker.clusterId === owner.clusterId) return collection; // backup-collection/one-cluster-one-key
+    throw foreign(`it has the backups of another cluster (${collection.marker.cluster})`);
+  }
+
+  async list(): Promise<BackupListing> {
+    const ids: string[] = [];
+    for await (const { name } of this.access.target.list(MANIFESTS)) ids.push(name.slice(MANIFESTS.length));
+    const manifests: Manifest[] = [];
+    const unreadable: BackupListing["damaged"][number][] = [];
+    const queue = ids.values();
+    const read = async (): Promise<void> => {
+      for (const id of queue) {
+        try {
+          const manifest = await this.manifest(id);
+          if (manifest !== undefined) manifests.push(manifest);
+        } catch (error) {
+          if (!hasCode(error, "DATA_CORRUPT")) throw error;
+          unreadable.push({ id, error });
+        }
+      }
+    };
+    await Promise.all(Array.from({ length: CONCURRENT_READS }, read));
+    return { manifests: manifests.sort((a, b) => a.to - b.to), damaged: unreadable };
+  }
+
+  /** Undefined: there is no such backup. */
+  async manifest(id: string): Promise<Manifest | undefined> {
+    return isBackupId(id) ? await this.#read(manifestSchema, manifestName(id)) : undefined;
+  }
+
+  /**
+   * The chain that restores the timestamp `at`, or the end of backup `id`, or by default the end of the newest backup.
+   * Fails with NOT_FOUND (no such backup, a time that is not covered, a missing increment), DATA_NEWER or DATA_OLDER.
+   */
+  async chainFor(choice: {
+    readonly at?: Timestamp | undefined;
+    readonly id?: string | undefined;
+  }): Promise<BackupChain> {
+    const { at, id } = choice;
+    const { url } = this.access.target;
+    const listing = await this.list();
+    const { manifests } = listing;
+    const newest = manifests.at(-1);
+    // A damaged manifest may be the one that was asked for, and an older backup must not silently take its place.
+    const suspect = listing.damaged.find((one) =>
+      id === undefined ? at !== undefined || one.id > (newest?.id ?? "") : one.id === id,
+    );
+    const matching = manifests.filter(
+      (one) => (id ?? one.id) === one.id && (at === undefined || (one.from <= at && at <= one.to)),
+    );
+    if (suspect !== undefined && (at === undefined || matching.length === 0)) throw suspect.error;
+    const last = matching.at(at === undefined ? -1 : 0);
+    if (last === undefined) {
+      const subject = [id === undefined ? "a backup" : `backup ${id}`, ...(at === undefined ? [] : [timeText(at)])];
+      const reason = newest === undefined ? "it has no backups" : `its backups cover ${coverageText(manifests)}`;
+      const message = `Cannot find ${subject.join(" of ")} in ${url}: ${reason}`;
+      throw backupError("NOT_FOUND", message, "list the backups with `althing backup list`");
+    }
+    const ancestors: OpenBackup[] = [];
+    for (const manifest of this.ancestorsOf(last, listing)) ancestors.push(await this.openBackup(manifest));
+    return new BackupChain(at ?? last.to, ancestors, await this.openBackup(last));
+  }
+
+  /** backup-collection/unbroken-chain: the full backup first. Fails with NOT_FOUND or DATA_CORRUPT. */
+  ancestorsOf(last: Manifest, listing: BackupListing): readonly Manifest[] {
+    const ancestors: Manifest[] = [];
+    const byId = new Map(listing.manifests.map((manifest) => [manifest.id, manifest]));
+    for (let child = last; child.parent !== null; ) {
+      const parent = byId.get(child.parent);
+      if (parent === undefined || parent.to !== child.from || parent.to >= child.to) {
+        const { parent: missing } = child;
+        const message = `Cannot use backup ${last.id}: it depends on backup ${missing}, which is missing from ${this.access.target.url}`;
+        const next = "copy the missing backup to the target, or choose a time before it";
+        throw listing.damaged.find(({ id }) => id === missing)?.error ?? backupError("NOT_FOUND", message, next);
+      }
+      ancestors.push(parent);
+      child = parent;
+    }
+    return ancestors.reverse();
+  }
+
+  /** Fails with DATA_NEWER or DATA_OLDER if this build cannot interpret the rows. */
+  async openBackup(manifest: Manifest): Promise<OpenBackup> {
+    const { id, dataFormat } = manifest;
+    if (dataFormat !== DATA_FORMAT) throw otherFormat(`backup ${id}`, "data format", dataFormat, DATA_FORMAT);
+    checkReadableVersion(`use backup ${id}`, manifest.clusterVersion);
+    const contents = await this.#read(contentsSchema, contentsName(id));
+    if (contents === undefined) throw damaged(`the backup file ${contentsName(id)}`, "it is missing");
+    return new OpenBackup(this.access, manifest, contents);
+  }
+
+  /** backup/manifest-last. The data files must have been written. Fails with DATA_CORRUPT if one is missing. */
+  async publish(manifest: Manifest, contents: Contents): Promise<void> {
+    const { target } = this.access;
+    const folder = dataFolder(manifest.id);
+    const stored = new Map<string, number>();
+    for await (const { name, bytes } of target.list(folder)) stored.set(name, bytes);
+    for (const { name, bytes } of [...contents.rows, ...contents.blobs, ...contents.meta]) {
+      if (stored.get(`${folder}${name}`) !== bytes) {
+        const message = `Cannot complete the backup: ${folder}${name} was written, but is missing from ${target.url}`;
+        throw backupError("DATA_CORRUPT", message, "check that all nodes reach the same target");
+      }
+      stored.delete(`${folder}${name}`);
+    }
+    stored.delete(contentsName(manifest.id));
+    await this.#write(contentsName(manifest.id), contents);
+    await this.#write(manifestName(manifest.id), manifest);
+    // The files of attempts that were repeated. A target that forbids deletions keeps them.
+    for (const name of stored.keys()) await target.delete(name).catch(() => undefined);
+  }
+
+  /** Removes a backup, or the files of an incomplete one. The caller removes the increments that depend on it first. */
+  async remove(id: string): Promise<void> {
+    const { target } = this.access;
+    await target.delete(manifestName(id)); // backup/manifest-last
+    const names: string[] = [];
+    for await (const { name } of target.list(dataFolder(id))) names.push(name);
+    for (const name of names) await target.delete(name);
+  }
+
+  async #read<T>(schema: v.GenericSchema<unknown, T>, name: string): Promise<T | undefined> {
+    const { target, codec, key } = this.access;
+    const frame = await target.get(name);
+    return frame && parse(schema, await new FileFrames(codec, name, key).decode(frame, 0), name);
+  }
+
+  async #write(name: string, document: Manifest | Contents): Promise<void> {
+    const { target, codec, key } = this.access;
+    const frame = await new FileFrames(codec, name, key).encode(utf8(JSON.stringify(document)), 0);
+    await target.put(name, concatBytes(frame));
+  }
+}
+
+function parse<T>(schema: v.GenericSchema<unknown, T>, bytes: Uint8Array, name: string): T {
+  try {
+    return v.parse(schema, JSON.parse(fromUtf8(bytes)));
+  } catch (cause) {
+    throw damaged(`the backup file ${name}`, "its content is invalid", cause);
+  }
+}
+
+function otherFormat(what: string, format: string, found: number, supported: number): AlthingError {
+  return backupError(
+    found > supported ? "DATA_NEWER" : "DATA_OLDER",
+    `Cannot use ${what}: it has ${format} ${found}, and this build supports only ${supported}; nothing was changed`,
+    "use the version of althing that wrote it",
+  );
+}
+
+/** The intervals that the manifests cover, as text. Only the last few are named. */
+function coverageText(manifests: readonly Manifest[]): string {
+  const intervals: { from: number; to: number }[] = [];
+  for (const { from, to } of manifests) {
+    const last = intervals.at(-1);
+    if (last !== undefined && from <= last.to) last.to = to;
+    else intervals.push({ from, to });
+  }
+  const texts = intervals.map(({ from, to }) => (from === to ? timeText(to) : `${timeText(from)} to ${timeText(to)}`));
+  return [...(texts.length > 3 ? ["…"] : []), ...texts.slice(-3)].join(", ");
+}

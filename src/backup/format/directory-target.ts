@@ -1,0 +1,110 @@
+/** A directory as a backup target. In a cluster, every node must mount the same file system at this path. */
+import { randomBytes } from "node:crypto";
+import { mkdir, open, readdir, rename, rm, rmdir, stat } from "node:fs/promises";
+import path from "node:path";
+import { tryMakeDirectory } from "../../host/make-directory.ts";
+import { syncDirectory } from "../../host/sync-directory.ts";
+import { hasErrno, systemErrorText } from "../../host/system-error.ts";
+import { type BackupTarget, backupError, type TargetFile } from "./target.ts";
+
+const FULL = new Set(["ENOSPC", "EDQUOT", "EFBIG"]);
+const REJECTED = new Set(["EACCES", "EPERM", "EROFS", "ENOTDIR", "EISDIR", "ENAMETOOLONG", "ELOOP"]);
+
+export class DirectoryTarget implements BackupTarget {
+  readonly url: string;
+
+  constructor(directory: string) {
+    this.url = directory;
+  }
+
+  /** Only a file at the top level creates the directory itself, so no data is written below a lost mount point. */
+  async put(name: string, bytes: Uint8Array): Promise<void> {
+    const file = path.join(this.url, name);
+    const partial = `${file}.${randomBytes(4).toString("hex")}.part`;
+    try {
+      await this.#makeParents(name.split("/").slice(0, -1));
+      {
+        await using handle = await open(partial, "wx", 0o600); // a backup holds every value
+        await handle.writeFile(bytes);
+        await handle.sync();
+      }
+      await rename(partial, file); // backup-target/atomic-put
+      await syncDirectory(path.dirname(file));
+    } catch (error) {
+      await rm(partial, { force: true }).catch(() => undefined);
+      throw this.#failure("write to", error);
+    }
+  }
+
+  async get(name: string, part?: { offset: number; length: number }): Promise<Uint8Array | undefined> {
+    try {
+      await using handle = await open(path.join(this.url, name), "r");
+      const { offset, length } = part ?? { offset: 0, length: (await handle.stat()).size };
+      const bytes = new Uint8Array(length);
+      for (let at = 0; at < length; ) {
+        const { bytesRead } = await handle.read(bytes, at, length - at, offset + at);
+        if (bytesRead === 0) return bytes.subarray(0, at);
+        at += bytesRead;
+      }
+      return bytes;
+    } catch (error) {
+      if (isMissing(error)) return undefined;
+      throw this.#failure("read", error);
+    }
+  }
+
+  async *list(folder: string): AsyncGenerator<TargetFile, void, undefined> {
+    const unlessMissing = (error: unknown): undefined => {
+      if (!isMissing(error)) throw this.#failure("list", error);
+    };
+    const entries = await readdir(path.join(this.url, folder), { withFileTypes: true }).catch(unlessMissing);
+    for (const entry of entries ?? []) {
+      const name = `${folder}${entry.name}`;
+      if (name === "lost+found") continue; // the target is the root of a volume
+      if (entry.isDirectory()) yield* this.list(`${name}/`);
+      else {
+        const found = await stat(path.join(this.url, name)).catch(unlessMissing);
+        if (found !== undefined) yield { name, bytes: found.size };
+      }
+    }
+  }
+
+  async delete(name: string): Promise<void> {
+    const file = path.join(this.url, name);
+    try {
+      await rm(file, { force: true });
+      await syncDirectory(path.dirname(file)); // a manifest must be gone before its data
+    } catch (error) {
+      if (!isMissing(error)) throw this.#failure("delete from", error);
+    }
+    if (name.split("/").length > 2) await rmdir(path.dirname(file)).catch(() => undefined); // fails unless it is empty
+  }
+
+  close(): void {}
+
+  async #makeParents(folders: readonly string[]): Promise<void> {
+    if (folders.length === 0) {
+      const failure = await tryMakeDirectory(this.url, 0o700);
+      if (failure?.cause instanceof Error) throw failure.cause; // otherwise it is a file, and the write fails
+      await syncDirectory(path.dirname(this.url));
+    }
+    let parent = this.url;
+    for (const folder of folders) {
+      await mkdir(path.join(parent, folder), { mode: 0o700 }).catch((error: unknown) => {
+        if (!hasErrno(error) || error.code !== "EEXIST") throw error;
+      });
+      await syncDirectory(parent);
+      parent = path.join(parent, folder);
+    }
+  }
+
+  #failure(verb: string, error: unknown): unknown {
+    if (!hasErrno(error)) return error;
+    const message = `Cannot ${verb} the backup target ${this.url}: ${systemErrorText(error)}`;
+    if (FULL.has(error.code)) return backupError("QUOTA_EXCEEDED", message, "free space on the target", error);
+    const next = "check that the directory is mounted on every node, and that the node's user may write to it";
+    return backupError(REJECTED.has(error.code) ? "REQUEST_INVALID" : "UNREACHABLE", message, next, error);
+  }
+}
+
+const isMissing = (error: unknown): boolean => hasErrno(error) && error.code === "ENOENT";

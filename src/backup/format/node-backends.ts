@@ -1,0 +1,43 @@
+/** The targets and the codec of backups on Node.js. The other files of the format also run in the simulator. */
+import { randomBytes } from "node:crypto";
+import path from "node:path";
+import { promisify } from "node:util";
+import { constants, zstdCompress, zstdDecompress } from "node:zlib";
+import { nodeKernels } from "../../host/node-kernels.ts";
+import { DirectoryTarget } from "./directory-target.ts";
+import type { BackupCodec } from "./frames.ts";
+import { S3Target } from "./s3-target.ts";
+import { backupError, type OpenTarget } from "./target.ts";
+
+const compress = promisify(zstdCompress);
+const decompress = promisify(zstdDecompress);
+const params = { [constants.ZSTD_c_compressionLevel]: 1 };
+
+const plain = (bytes: Buffer): Uint8Array => new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+
+/** Zstandard runs in libuv's threads. With one output buffer for the whole result, it needs one round trip. */
+export const nodeCodec: BackupCodec = {
+  kernels: nodeKernels,
+  randomBytes: (length) => plain(randomBytes(length)),
+  compress: async (bytes) => plain(await compress(bytes, { params, chunkSize: bytes.length + 1_024 })),
+  decompress: async (bytes, length) =>
+    plain(await decompress(bytes, { chunkSize: length + 1_024, maxOutputLength: length })),
+};
+
+/** Returns the one spelling of a target's URL. Fails with REQUEST_INVALID. */
+export function canonicalUrl(url: string): string {
+  const [, bucket, prefix = ""] = /^s3:\/\/([\w.-]+)(?:\/(.*))?$/s.exec(url) ?? [];
+  const folders = prefix.split("/").filter((folder) => folder !== "");
+  const isText = url.isWellFormed() && !url.includes("\0");
+  if (isText && bucket !== undefined && !folders.some((folder) => /^\.\.?$/.test(folder)))
+    return [`s3://${bucket}`, ...folders].join("/");
+  if (isText && path.isAbsolute(url)) return path.resolve(url);
+  const message = `Cannot use ${url.slice(0, 200)} as a backup target: it is neither a directory nor an S3 location`;
+  throw backupError("REQUEST_INVALID", message, "give an absolute path, or s3://BUCKET/PREFIX");
+}
+
+/** Sends no request. Fails with REQUEST_INVALID. */
+export const openTarget: OpenTarget = (spec, signal) => {
+  const url = canonicalUrl(spec.url);
+  return url.startsWith("s3://") ? new S3Target({ ...spec, url }, signal) : new DirectoryTarget(url);
+};

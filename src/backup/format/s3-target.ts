@@ -1,0 +1,82 @@
+/** A prefix in a bucket of any S3 server as a backup target. It needs only PUT, GET, DELETE and ListObjectsV2. */
+import { toBase64 } from "../../base/base64.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
+import type { HttpResponse } from "../../client/http/transport.ts";
+import { objectTarget, type S3Call, S3Client, type S3Request } from "../../client/s3-client.ts";
+import { type BackupTarget, backupError, type TargetFile, type TargetSpec } from "./target.ts";
+
+const ADVICE = "check the bucket, and AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+
+export class S3Target implements BackupTarget {
+  readonly url: string;
+  readonly #bucket: string;
+  readonly #prefix: string;
+  readonly #client: S3Client;
+  readonly #signal: AbortSignal | undefined;
+
+  /** `url` is from `canonicalUrl`. */
+  constructor({ url, s3 = {} }: TargetSpec, signal?: AbortSignal) {
+    const [bucket = "", ...folders] = url.slice("s3://".length).split("/");
+    this.url = url;
+    this.#bucket = bucket;
+    this.#prefix = folders.map((folder) => `${folder}/`).join("");
+    this.#client = new S3Client(s3, { ca: s3.ca });
+    this.#signal = signal;
+  }
+
+  /** The server verifies the checksum, which buckets with Object Lock require. WebCrypto computes it in a thread. */
+  async put(name: string, bytes: Uint8Array): Promise<void> {
+    const digest = toBase64(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)));
+    const headers = { "x-amz-checksum-sha256": digest };
+    (await this.#send("write to", name, { method: "PUT", body: bytes, headers })).close();
+  }
+
+  async get(name: string, part?: { offset: number; length: number }): Promise<Uint8Array | undefined> {
+    const headers = part === undefined ? {} : { range: `bytes=${part.offset}-${part.offset + part.length - 1}` };
+    try {
+      const response = await this.#send("read", name, { headers });
+      const bytes = await response.bytes();
+      const isWhole = part !== undefined && response.status !== 206;
+      return isWhole ? bytes.subarray(part.offset, part.offset + part.length) : bytes;
+    } catch (error) {
+      if (hasCode(error, "NOT_FOUND")) return error.details["status"] === 416 ? new Uint8Array(0) : undefined;
+      if (!hasCode(error, "OUTCOME_UNKNOWN")) throw error;
+      throw new AlthingError("UNREACHABLE", error.message, { cause: error }); // the download broke off
+    }
+  }
+
+  async *list(folder: string): AsyncGenerator<TargetFile, void, undefined> {
+    for await (const { key, size } of this.#client.list(this.#call("list"), `${this.#prefix}${folder}`))
+      if (!key.endsWith("/")) yield { name: key.slice(this.#prefix.length), bytes: size };
+  }
+
+  async delete(name: string): Promise<void> {
+    try {
+      (await this.#send("delete from", name, { method: "DELETE" })).close();
+    } catch (error) {
+      if (!hasCode(error, "NOT_FOUND")) throw error;
+    }
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+
+  #send(verb: string, name: string, request: Pick<S3Request, "method" | "headers" | "body">): Promise<HttpResponse> {
+    return this.#client.send({ ...this.#call(verb), target: objectTarget(`${this.#prefix}${name}`), ...request });
+  }
+
+  #call(verb: string): S3Call {
+    const action = `${verb} the backup target ${this.url}`;
+    const rejected = (status: number, reason: string): AlthingError => {
+      const message = `Cannot ${action}: ${reason}`;
+      if (status === 507 || /Quota|StorageFull/.test(reason))
+        return backupError("QUOTA_EXCEEDED", message, "free space on the target, or raise its quota");
+      if (status === 416 || (status === 404 && reason.includes("NoSuchKey")))
+        return new AlthingError("NOT_FOUND", message, { details: { status } });
+      // S3 reports an upload that was slow or damaged in transit as an error of the client.
+      return backupError(/RequestTimeout|BadDigest/.test(reason) ? "TIMEOUT" : "REQUEST_INVALID", message, ADVICE);
+    };
+    return { action, bucket: this.#bucket, rejected, signal: this.#signal };
+  }
+}

@@ -1,0 +1,43 @@
+/**
+ * A backup target: a flat store of immutable files, such as a directory or a prefix in an S3 bucket.
+ *
+ * backup-target/atomic-put. A file is visible with all its bytes or not at all, and is durable when `put` resolves.
+ */
+import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import type { S3Access } from "../../client/s3-client.ts";
+
+export interface TargetSpec {
+  /** An absolute directory, or `s3://BUCKET/PREFIX`. */
+  readonly url: string;
+  /** `ca`: the certificates that verify the server, in PEM. */
+  readonly s3?: (S3Access & { readonly ca?: string | undefined }) | undefined;
+}
+
+export interface TargetFile {
+  readonly name: string;
+  readonly bytes: number;
+}
+
+/**
+ * Names are relative paths with `/`. Methods fail with QUOTA_EXCEEDED (the target is full), REQUEST_INVALID (it rejects
+ * the request), TIMEOUT or UNREACHABLE (it may recover), or ABORTED.
+ */
+export interface BackupTarget {
+  /** Contains no credentials. */
+  readonly url: string;
+  /** backup-target/atomic-put */
+  put(name: string, bytes: Uint8Array): Promise<void>;
+  /** The file, or a part of it, which is shorter if the file ends earlier. Undefined: there is no such file. */
+  get(name: string, part?: { readonly offset: number; readonly length: number }): Promise<Uint8Array | undefined>;
+  /** The files below `folder`, which is empty or ends with `/`, in any order. */
+  list(folder: string): AsyncIterable<TargetFile>;
+  /** Succeeds if there is no such file. */
+  delete(name: string): Promise<void>;
+  close(): void;
+}
+
+export type OpenTarget = (spec: TargetSpec, signal?: AbortSignal) => BackupTarget;
+
+/** An error with advice for the operator. */
+export const backupError = (code: ErrorCode, message: string, next: string, cause?: unknown): AlthingError =>
+  new AlthingError(code, message, { details: { next }, cause });

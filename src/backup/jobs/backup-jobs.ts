@@ -1,0 +1,205 @@
+/**
+ * Creates, lists and cancels jobs and schedules, on any node. `job-runner.ts` executes them.
+ *
+ * backup-jobs/one-per-target. At most one job uses a target at a time. So chains do not fork, and retention never
+ *     removes a backup that a job of this cluster reads.
+ */
+import * as v from "valibot";
+import { hexOf } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
+import type { DatabaseTransaction } from "../../database/database-transaction.ts";
+import { retryIdempotent } from "../../database/retry-idempotent.ts";
+import type { JsonCompatible } from "../../database/value-codec.ts";
+import type { Calendar } from "../../ports/calendar.ts";
+import type { Ports } from "../../ports/ports.ts";
+import { backupError } from "../format/target.ts";
+import {
+  type BackupRows,
+  dueAtMs,
+  isActive,
+  type JobRow,
+  type JobSecrets,
+  jobKey,
+  jobSchema,
+  rowOf,
+  type ScheduleRow,
+  scheduleKey,
+  scheduleSchema,
+} from "./job-rows.ts";
+import { type JobView, jobViewSchema, type ScheduleView, scheduleViewSchema } from "./job-views.ts";
+
+export interface BackupRequest {
+  /** `auto`: an increment if the chain can be continued and its full backup is younger than `fullEveryMs`. */
+  readonly mode: "full" | "incremental" | "auto";
+  readonly fullEveryMs?: number;
+  /** How long the history for the next increment is held. */
+  readonly keepHistoryMs: number;
+  /** Removes the chains of the job's schedule that ended longer ago. */
+  readonly retainMs?: number;
+}
+
+export type ScheduleRequest = Pick<
+  ScheduleView,
+  "name" | "target" | "cron" | "fullEveryMs" | "retainMs" | "keepHistoryMs"
+>;
+
+export interface BackupJobsOptions {
+  readonly ports: Pick<Ports, "clock" | "random">;
+  readonly rows: BackupRows;
+  readonly calendar: () => Promise<Calendar>;
+  /** False: there are no rows, and reading them would create the keyspace. */
+  readonly hasKeyspace: () => boolean;
+  /** Asks the leader of the meta group to read the rows. */
+  readonly wakeRunner: () => void;
+}
+
+const HOUR_MS = 3_600_000;
+export const DAY_MS: number = 24 * HOUR_MS;
+const SCHEDULES_MAX = 32;
+/** The end of the year 9999, for a pattern that has no further match. */
+const NEVER_MS = 253_402_300_799_000;
+
+const viewOf = (row: JobRow): JobView => v.parse(jobViewSchema, row);
+
+/** Methods fail as transactions do. */
+export class BackupJobs {
+  readonly #options: BackupJobsOptions;
+  readonly #rows: BackupRows;
+
+  constructor(options: BackupJobsOptions) {
+    this.#options = options;
+    this.#rows = options.rows;
+  }
+
+  /** `target` is from `canonicalUrl`. Fails with CONFLICT (backup-jobs/one-per-target). */
+  async submit(kind: string, target: string, request: object, secrets: JobSecrets): Promise<JobView> {
+    const row = this.#newJob({ kind, target, request, schedule: null, sealed: this.#rows.seal(secrets, target) });
+    const other = await retryIdempotent(() => this.#rows.db.transaction((tx) => this.#insert(tx, row)));
+    if (other !== undefined) {
+      const message = `Cannot start the ${kind}: job ${other.id} is using ${target}; nothing was changed`;
+      throw backupError("CONFLICT", message, `wait for it, or stop it with \`althing backup cancel ${other.id}\``);
+    }
+    this.#options.wakeRunner();
+    return viewOf(row);
+  }
+
+  /** The newest first. */
+  async list(): Promise<readonly JobView[]> {
+    return this.#options.hasKeyspace() ? (await this.#rows.jobs()).map(viewOf).reverse() : [];
+  }
+
+  /** Fails with NOT_FOUND. */
+  async get(id: string): Promise<JobView> {
+    const row = requireJob(id, await this.#rows.db.get(jobKey(id)));
+    if (isActive(row) && row.attempt === 0) this.#options.wakeRunner();
+    return viewOf(row);
+  }
+
+  /** Fails with NOT_FOUND, or with REQUEST_INVALID if the job has ended or is completing. */
+  async cancel(id: string): Promise<JobView> {
+    const canceled = await this.#rows.db.transaction(async (tx) => {
+      const row = requireJob(id, await tx.get(jobKey(id)));
+      if (row.state === "stopping" || row.state === "canceled") return row;
+      if (row.state !== "running" || !row.isCancellable) {
+        const reason = row.state === "running" ? "it is completing" : `it has ${row.state}`;
+        throw new AlthingError("REQUEST_INVALID", `Cannot cancel job ${id}: ${reason}`);
+      }
+      const stopping: JobRow = { ...row, state: "stopping", error: null };
+      tx.put(jobKey(id), stopping);
+      return stopping;
+    });
+    this.#options.wakeRunner();
+    return viewOf(canceled);
+  }
+
+  async schedules(): Promise<readonly ScheduleView[]> {
+    return this.#options.hasKeyspace()
+      ? (await this.#rows.schedules()).map((one) => v.parse(scheduleViewSchema, one))
+      : [];
+  }
+
+  /** Fails with REQUEST_INVALID. */
+  async checkCron(cron: string): Promise<void> {
+    if ((await this.#options.calendar()).next(cron, "UTC", this.#options.ports.clock.wallMs()) === undefined)
+      throw new AlthingError("REQUEST_INVALID", `Cannot use the cron pattern ${cron}: it matches no future time`);
+  }
+
+  /**
+   * Creates a schedule, whose first backup starts now. With `replace`, an existing one gets the new settings and
+   * credentials, and continues its chain. Fails with ALREADY_EXISTS or REQUEST_INVALID.
+   */
+  async putSchedule(request: ScheduleRequest, secrets: JobSecrets, replace: boolean): Promise<ScheduleView> {
+    const { name, target } = request;
+    await this.checkCron(request.cron);
+    const nowMs = this.#options.ports.clock.wallMs();
+    const settings = { ...request, isEncrypted: secrets.key !== undefined, sealed: this.#rows.seal(secrets, target) };
+    const row = await this.#rows.db.transaction(async (tx) => {
+      const all = await this.#rows.schedules(tx);
+      const old = all.find((one) => one.name === name);
+      if (old !== undefined && !replace) {
+        const message = `Cannot create the schedule ${name}: it exists; nothing was changed`;
+        throw backupError("ALREADY_EXISTS", message, "change it with --replace");
+      }
+      if (old === undefined && all.length >= SCHEDULES_MAX)
+        throw new AlthingError("REQUEST_INVALID", `Cannot create the schedule ${name}: the limit is ${SCHEDULES_MAX}`);
+      const first = { createdAtMs: nowMs, lastSuccessAtMs: null, failures: 0, error: null };
+      const created: ScheduleRow = { ...first, ...old, ...settings, nextAtMs: nowMs, isNew: true };
+      tx.put(scheduleKey(name), created);
+      return created;
+    });
+    this.#options.wakeRunner();
+    return v.parse(scheduleViewSchema, row);
+  }
+
+  /** Its backups remain, and a running one continues. Fails with NOT_FOUND. */
+  async deleteSchedule(name: string): Promise<void> {
+    await this.#rows.db.transaction(async (tx) => {
+      if ((await tx.get(scheduleKey(name))) === undefined)
+        throw new AlthingError("NOT_FOUND", `Cannot delete the schedule ${name}: there is none of this name`);
+      tx.delete(scheduleKey(name));
+    });
+    this.#options.wakeRunner();
+  }
+
+  /** Starts the backup of a schedule that is due, unless its target is in use. Missed runs are not repeated. */
+  async startScheduled(name: string): Promise<boolean> {
+    const calendar = await this.#options.calendar();
+    return await this.#rows.db.transaction(async (tx) => {
+      const nowMs = this.#options.ports.clock.wallMs();
+      const schedule = rowOf(scheduleSchema, await tx.get(scheduleKey(name)));
+      if (schedule === undefined || dueAtMs(schedule) > nowMs) return false;
+      const { cron, target, sealed, fullEveryMs, retainMs } = schedule;
+      const nextAtMs = calendar.next(cron, "UTC", nowMs) ?? NEVER_MS;
+      const afterNextMs = calendar.next(cron, "UTC", nextAtMs) ?? nowMs;
+      const keepHistoryMs = schedule.keepHistoryMs ?? Math.max(DAY_MS, afterNextMs - nowMs + HOUR_MS);
+      const request: BackupRequest = { mode: "auto", fullEveryMs, retainMs, keepHistoryMs };
+      const job = this.#newJob({ kind: "backup", target, request, schedule: name, sealed });
+      if ((await this.#insert(tx, job)) !== undefined) return false;
+      tx.put(scheduleKey(name), { ...schedule, nextAtMs, isNew: false });
+      return true;
+    });
+  }
+
+  /** backup-jobs/one-per-target. Returns the job that uses the target, and then writes nothing. */
+  async #insert(tx: DatabaseTransaction<JsonCompatible>, row: JobRow): Promise<JobRow | undefined> {
+    const jobs = await this.#rows.jobs(tx);
+    if (jobs.some(({ id }) => id === row.id)) return undefined; // a retry
+    const other = jobs.find((job) => isActive(job) && job.target === row.target);
+    if (other === undefined) tx.put(jobKey(row.id), row);
+    return other;
+  }
+
+  #newJob(fields: Pick<JobRow, "kind" | "target" | "request" | "schedule" | "sealed">): JobRow {
+    const { clock, random } = this.#options.ports;
+    const createdAtMs = clock.wallMs();
+    const id = `${new Date(createdAtMs).toISOString().replaceAll(/[-:]|\.\d+/g, "")}-${hexOf(random.bytes(3))}`;
+    const pending = { finishedAtMs: null, progress: null, error: null, result: null };
+    return { id, state: "running", createdAtMs, attempt: 0, isCancellable: true, ...pending, ...fields };
+  }
+}
+
+function requireJob(id: string, value: unknown): JobRow {
+  const row = rowOf(jobSchema, value);
+  if (row !== undefined) return row;
+  throw backupError("NOT_FOUND", `Cannot find job ${id}`, "list the recent jobs with `althing backup list`");
+}

@@ -1,0 +1,109 @@
+/**
+ * Holds old versions and the blobs of deleted files while a backup runs, and until the next increment has copied them.
+ * Leaves  the effect of a hold to `database/held-snapshot.ts` and `fs/upkeep/holds.ts`. A hold is a liveness session
+ *         in each of them, whose heartbeats the leader of the meta group sends.
+ *
+ * history-hold/overlapping. A backup's hold begins before its timestamp is taken, and ends only after the next backup
+ *     of its chain is complete. So no version and no blob between the two is removed before it is copied.
+ * history-hold/bounded. A hold ends at its deadline, unless a job that began before is still running. So a schedule
+ *     that keeps failing does not fill the disks. Its next backup is then a full one.
+ */
+import { hasCode } from "../../base/errors.ts";
+import type { Timestamp } from "../../base/timestamp.ts";
+import { holdRows, newSnapshot } from "../../database/held-snapshot.ts";
+import { blobHoldRows } from "../../fs/upkeep/holds.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { TransactionService } from "../../txn/transaction-service.ts";
+import { type BackupRows, type HoldRow, holdKey, isActive, type JobRow, type ScheduleRow } from "./job-rows.ts";
+
+type Chain = Pick<HoldRow, "target" | "schedule">;
+
+export const HEARTBEAT_MS = 30_000;
+
+const isOfChain = (a: Chain, b: Chain): boolean => a.target === b.target && a.schedule === b.schedule;
+
+/** Methods fail as transactions do. */
+export class HistoryHolds {
+  readonly #rows: BackupRows;
+  readonly #service: TransactionService;
+  readonly #clock: Clock;
+  readonly #versions: ReturnType<typeof holdRows>;
+  readonly #blobs: ReturnType<typeof blobHoldRows>;
+  #renewedAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(rows: BackupRows, service: TransactionService, clock: Clock) {
+    this.#rows = rows;
+    this.#service = service;
+    this.#clock = clock;
+    this.#versions = holdRows(rows.db);
+    this.#blobs = blobHoldRows(rows.db);
+  }
+
+  /** history-hold/overlapping. Begins the hold of a backup, and returns a timestamp that it covers. */
+  async begin({ id, target, schedule }: Chain & { readonly id: string }): Promise<Timestamp> {
+    const row: HoldRow = { id, target, schedule, sinceMs: this.#clock.wallMs(), untilMs: 0 };
+    await this.#rows.db.put(holdKey(id), row);
+    await this.#blobs.create(id, {});
+    await this.#versions.create(id, { at: await newSnapshot(this.#service) });
+    return await newSnapshot(this.#service);
+  }
+
+  /** The id of the chain's newest backup, if all history since then was held when the job was created. */
+  async previous(job: Chain & { readonly createdAtMs: number }): Promise<string | undefined> {
+    const hold = (await this.#rows.holds()).find((one) => isOfChain(one, job) && one.untilMs > job.createdAtMs);
+    if (hold === undefined) return undefined;
+    const isHeld = (await this.#versions.get(hold.id)) !== undefined && (await this.#blobs.get(hold.id)) !== undefined;
+    return isHeld ? hold.id : undefined;
+  }
+
+  /** Called when a backup is complete. Its hold lasts for `keepMs`, and the earlier ones of its chain end. */
+  async advance(job: Chain & { readonly id: string }, keepMs: number): Promise<void> {
+    for (const hold of await this.#rows.holds()) {
+      if (!isOfChain(hold, job)) continue;
+      if (hold.id !== job.id || keepMs === 0) await this.#end(hold.id);
+      else await this.#rows.db.put(holdKey(hold.id), { ...hold, untilMs: this.#clock.wallMs() + keepMs });
+    }
+  }
+
+  /** history-hold/bounded. Ends the holds that are not needed, renews the others, and returns those. */
+  async maintain(
+    holds: readonly HoldRow[],
+    jobs: readonly JobRow[],
+    schedules: readonly ScheduleRow[],
+  ): Promise<readonly HoldRow[]> {
+    const [nowMs, monotonicMs] = [this.#clock.wallMs(), this.#clock.monotonicMs()];
+    const active = jobs.filter(isActive);
+    const isDue = monotonicMs - this.#renewedAtMs >= HEARTBEAT_MS;
+    const kept: HoldRow[] = [];
+    for (const hold of holds) {
+      const isUsed = active.some(
+        (job) => job.id === hold.id || (isOfChain(job, hold) && job.createdAtMs < hold.untilMs),
+      );
+      const hasOwner =
+        hold.schedule === null || schedules.some((one) => isOfChain({ ...one, schedule: one.name }, hold));
+      if (!isUsed && (hold.untilMs <= nowMs || !hasOwner)) await this.#end(hold.id);
+      else if (!isDue || (await this.#renew(hold.id, nowMs)) || isUsed) kept.push(hold);
+      else await this.#end(hold.id);
+    }
+    if (isDue) this.#renewedAtMs = monotonicMs;
+    return kept;
+  }
+
+  /** False: a session has expired, or does not exist yet. */
+  async #renew(id: string, beat: number): Promise<boolean> {
+    try {
+      await this.#versions.heartbeat(id, beat);
+      await this.#blobs.heartbeat(id, beat);
+      return true;
+    } catch (error) {
+      if (hasCode(error, "SESSION_EXPIRED")) return false;
+      throw error;
+    }
+  }
+
+  async #end(id: string): Promise<void> {
+    await this.#versions.end(id);
+    await this.#blobs.end(id);
+    await this.#rows.db.delete(holdKey(id));
+  }
+}

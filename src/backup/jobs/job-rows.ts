@@ -1,0 +1,151 @@
+/**
+ * The rows of backup and restore jobs, of schedules, and of the history that is held for increments (ADR 143).
+ *
+ *     ["althing backup", "job", id]              a job
+ *     ["althing backup", "step", id, name]       one of its checkpoints
+ *     ["althing backup", "schedule", name]       a schedule
+ *     ["althing backup", "hold", id]             history that is held since backup `id`
+ *
+ * backup-rows/sealed-secrets. Credentials and encryption keys are stored only encrypted with the cluster secret, and
+ *     are removed from a job when it ends. None of these rows is part of a backup.
+ */
+import * as v from "valibot";
+import { SecretBox } from "../../access/secret-box.ts";
+import { fromBase64, toBase64 } from "../../base/base64.ts";
+import { hexOf, utf8 } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
+import type { Database } from "../../database/database.ts";
+import type { Reader } from "../../database/database-transaction.ts";
+import { type JsonCompatible, jsonValues } from "../../database/value-codec.ts";
+import type { KeyRange } from "../../keyspace/key-range.ts";
+import { type Tuple, tupleRange } from "../../keyspace/tuple.ts";
+import type { Ports } from "../../ports/ports.ts";
+import { backupError, type TargetSpec } from "../format/target.ts";
+import { type JobView, jobViewSchema, type ScheduleView, type Schema, scheduleViewSchema } from "./job-views.ts";
+
+const SPACE = "althing backup";
+export const BACKUP_ROWS: KeyRange = tupleRange([SPACE]);
+
+export const jobKey = (id: string): Tuple => [SPACE, "job", id];
+export const stepsKey = (id: string): Tuple => [SPACE, "step", id];
+export const scheduleKey = (name: string): Tuple => [SPACE, "schedule", name];
+export const holdKey = (id: string): Tuple => [SPACE, "hold", id];
+
+export interface JobRow extends JobView {
+  /** backup-job/fenced. Rises whenever a node takes over the job. */
+  readonly attempt: number;
+  readonly isCancellable: boolean;
+  readonly request: unknown;
+  readonly sealed: string;
+}
+
+export interface ScheduleRow extends ScheduleView {
+  /** It was created or changed, and no backup has started since. */
+  readonly isNew: boolean;
+  readonly sealed: string;
+}
+
+export interface HoldRow {
+  /** The backup, which may still be running. Also the id of its liveness sessions. */
+  readonly id: string;
+  readonly target: string;
+  readonly schedule: string | null;
+  readonly sinceMs: number;
+  /** 0 until the backup has succeeded. */
+  readonly untilMs: number;
+}
+
+export interface JobSecrets {
+  readonly s3?: TargetSpec["s3"];
+  /** The encryption key, in base64. */
+  readonly key?: string | undefined;
+}
+
+export const jobSchema: Schema<JobRow> = v.intersect([
+  jobViewSchema,
+  v.object({ attempt: v.number(), isCancellable: v.boolean(), request: v.unknown(), sealed: v.string() }),
+]);
+export const scheduleSchema: Schema<ScheduleRow> = v.intersect([
+  scheduleViewSchema,
+  v.object({ isNew: v.boolean(), sealed: v.string() }),
+]);
+const holdSchema: Schema<HoldRow> = v.object({
+  id: v.string(),
+  target: v.string(),
+  schedule: v.nullable(v.string()),
+  sinceMs: v.number(),
+  untilMs: v.number(),
+});
+
+/** An invalid row counts as absent (ADR 63). */
+export function rowOf<T>(schema: Schema<T>, value: unknown): T | undefined {
+  const parsed = v.safeParse(schema, value);
+  return parsed.success ? parsed.output : undefined;
+}
+
+export const dueAtMs = ({ isNew, nextAtMs }: ScheduleRow): number => (isNew ? 0 : nextAtMs);
+
+export const isActive = ({ state }: JobView): boolean => state === "running" || state === "stopping";
+
+/** Methods fail as transactions do. */
+export class BackupRows {
+  readonly db: Database<JsonCompatible>;
+  readonly #ports: Pick<Ports, "kernels" | "random">;
+  readonly #clusterSecret: () => Uint8Array | undefined;
+
+  constructor(db: Database, ports: Pick<Ports, "kernels" | "random">, clusterSecret: () => Uint8Array | undefined) {
+    this.db = db.withValues(jsonValues, "reserved");
+    this.#ports = ports;
+    this.#clusterSecret = clusterSecret;
+  }
+
+  /** The oldest first. */
+  async jobs(reader: Reader<JsonCompatible> = this.db): Promise<readonly JobRow[]> {
+    return (await all(reader, "job", jobSchema)).sort((a, b) => a.createdAtMs - b.createdAtMs);
+  }
+
+  schedules(reader: Reader<JsonCompatible> = this.db): Promise<readonly ScheduleRow[]> {
+    return all(reader, "schedule", scheduleSchema);
+  }
+
+  holds(reader: Reader<JsonCompatible> = this.db): Promise<readonly HoldRow[]> {
+    return all(reader, "hold", holdSchema);
+  }
+
+  /** Differs between a cluster and one that was restored or recovered from it. */
+  get clusterId(): string {
+    return hexOf(this.#ports.kernels.hmacSha256(this.#secret, utf8("althing backups")).subarray(0, 12));
+  }
+
+  /** backup-rows/sealed-secrets. They are bound to the target, so a changed row cannot send them elsewhere. */
+  seal(secrets: JobSecrets, target: string): string {
+    const { kernels, random } = this.#ports;
+    return toBase64(new SecretBox(kernels, this.#secret).seal(JSON.stringify(secrets), ownerOf(target), random));
+  }
+
+  /** Fails with DATA_FOREIGN. */
+  unseal({ sealed, target }: { readonly sealed: string; readonly target: string }): JobSecrets {
+    const bytes = v.is(v.pipe(v.string(), v.base64()), sealed) ? fromBase64(sealed) : new Uint8Array(0);
+    const text = new SecretBox(this.#ports.kernels, this.#secret).open(bytes, ownerOf(target));
+    if (text !== undefined) return JSON.parse(text) as JobSecrets; // `seal` wrote it
+    const message = `Cannot use the credentials for ${target}: another cluster has stored them`;
+    throw backupError("DATA_FOREIGN", message, "create the job or the schedule again, with a new target");
+  }
+
+  get #secret(): Uint8Array {
+    const secret = this.#clusterSecret();
+    if (secret !== undefined) return secret;
+    throw new AlthingError("GROUP_NO_LEADER", "Cannot use backups: this node has not joined its cluster yet");
+  }
+}
+
+const ownerOf = (target: string) => ({ id: "backup target", user: JSON.stringify(target) });
+
+async function all<T>(reader: Reader<JsonCompatible>, type: string, schema: Schema<T>): Promise<T[]> {
+  const rows: T[] = [];
+  for await (const [, value] of reader.scan({ prefix: [SPACE, type] })) {
+    const row = rowOf(schema, value);
+    if (row !== undefined) rows.push(row);
+  }
+  return rows;
+}

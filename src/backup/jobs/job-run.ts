@@ -1,0 +1,256 @@
+/**
+ * One node's attempt at a job: runs it, retries transient errors, and records how it ends.
+ *
+ * backup-job/fenced. Every write of a job's rows checks that no other node has taken over the job since.
+ * backup-job/resumable. A job is run again after an error, a crash or a change of leader. It finds its checkpoints.
+ * backup-job/stops-cleanly. The decision to stop is stored before anything is removed, so a job never resumes on
+ *     checkpoints whose files are gone.
+ */
+import { AssertionError } from "../../base/assert.ts";
+import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
+import type { DatabaseTransaction } from "../../database/database-transaction.ts";
+import { retryIdempotent } from "../../database/retry-idempotent.ts";
+import type { JsonCompatible } from "../../database/value-codec.ts";
+import type { Ports } from "../../ports/ports.ts";
+import { Retries } from "../../ports/retry.ts";
+import {
+  type BackupRows,
+  isActive,
+  type JobRow,
+  type JobSecrets,
+  jobKey,
+  jobSchema,
+  rowOf,
+  scheduleKey,
+  scheduleSchema,
+  stepsKey,
+} from "./job-rows.ts";
+import type { JobError, JobProgress, JobView } from "./job-views.ts";
+
+/** What a kind of job sees. Its methods fail with ABORTED once the job is canceled or runs elsewhere. */
+export interface RunningJob extends Pick<JobRow, "id" | "target" | "schedule" | "createdAtMs" | "request"> {
+  readonly secrets: JobSecrets;
+  readonly signal: AbortSignal;
+  checkpoints(): Promise<ReadonlyMap<string, unknown>>;
+  checkpoint(name: string, value: JsonCompatible): Promise<void>;
+  /** Stored about once per second. */
+  progress(progress: JobProgress): void;
+  /** From now on the job cannot be canceled. */
+  commit(): Promise<void>;
+}
+
+export interface JobKind {
+  /** Resolves with the job's result. It is called again after errors for which `isTransient` is true. */
+  run(job: RunningJob): Promise<JsonCompatible>;
+  /** Removes the effects of a job that has failed or was canceled. It may be called more than once. */
+  cleanUp(job: RunningJob): Promise<void>;
+}
+
+export interface JobRunOptions {
+  readonly ports: Pick<Ports, "clock" | "observer">;
+  readonly rows: BackupRows;
+  readonly kind: () => Promise<JobKind>;
+  /** A job fails after this long with errors and without a checkpoint. */
+  readonly retryMs: number;
+}
+
+type Transaction = DatabaseTransaction<JsonCompatible>;
+
+const BACKOFF = { initialDelayMs: 200, maxDelayMs: 10_000 };
+const DELETED_PER_TRANSACTION = 1_000;
+/** The rate of a shorter time gives no useful estimate. */
+const ETA_AFTER_MS = 1_000;
+
+export const isTransient = (error: unknown): boolean =>
+  error instanceof AlthingError && (error.retry !== "never" || hasCode(error, "GROUP_DAMAGED"));
+
+export function jobErrorOf(error: unknown): JobError {
+  if (!(error instanceof AlthingError)) return { code: "JOB_FAILED", message: messageOf(error), next: null };
+  const { next } = error.details;
+  return { code: error.code, message: error.message, next: typeof next === "string" ? next : null };
+}
+
+export class JobRun {
+  readonly #options: JobRunOptions;
+  readonly #row: JobRow;
+  /** This node no longer runs the job. */
+  readonly #abandoned = new AbortController();
+  /** The job is abandoned or canceled. */
+  readonly #stopped = new AbortController();
+  #retries: Retries | undefined;
+  #progress: JobView["progress"] = null;
+  #phaseStart = { atMs: 0, doneBytes: 0 };
+  #error: JobError | null = null;
+  #isDirty = false;
+
+  /** `row` has this node's attempt. */
+  constructor(options: JobRunOptions, row: JobRow) {
+    this.#options = options;
+    this.#row = row;
+  }
+
+  /** Resolves with the final state, or undefined if the job was abandoned. Fails as transactions do. */
+  async run(): Promise<JobView["state"] | undefined> {
+    const kind = await this.#options.kind();
+    let end: Pick<JobView, "state" | "result" | "error">;
+    try {
+      if (this.#row.state !== "running") throw stopped();
+      end = { state: "succeeded", result: await this.#retrying(kind), error: null };
+    } catch (error) {
+      if (error instanceof AssertionError) throw error;
+      if (this.#abandoned.signal.aborted) return undefined;
+      // backup-job/stops-cleanly
+      const row = await this.#update((it) =>
+        it.state === "running" ? { ...it, state: "stopping", error: jobErrorOf(error) } : it,
+      );
+      await this.#cleanUp(kind);
+      end = { state: row.error === null ? "canceled" : "failed", result: null, error: row.error };
+    }
+    await this.#finish(end);
+    return end.state;
+  }
+
+  /** Stores the progress, and notices a cancellation. */
+  async sync(row: JobRow | undefined): Promise<void> {
+    if (row?.attempt !== this.#row.attempt) this.abandon();
+    else if (row.state !== "running") this.#stopped.abort();
+    else if (this.#isDirty) {
+      this.#isDirty = false;
+      await this.#update((it) =>
+        it.state === "running" ? { ...it, progress: this.#progress, error: this.#error } : it,
+      )
+        // The job has just ended.
+        .catch((error: unknown) => {
+          if (!hasCode(error, "ABORTED")) throw error;
+        });
+    }
+  }
+
+  abandon(): void {
+    this.#abandoned.abort();
+    this.#stopped.abort();
+  }
+
+  /** backup-job/resumable */
+  async #retrying(kind: JobKind): Promise<JsonCompatible> {
+    const { ports, retryMs } = this.#options;
+    const { signal } = this.#stopped;
+    for (;;) {
+      try {
+        return await kind.run(this.#job(signal));
+      } catch (error) {
+        if (!isTransient(error) || signal.aborted) throw error;
+        this.#error = jobErrorOf(error);
+        this.#isDirty = true;
+        this.#retries ??= new Retries(ports, { ...BACKOFF, timeoutMs: retryMs, signal });
+        if (!(await this.#retries.wait())) throw error;
+      }
+    }
+  }
+
+  async #cleanUp(kind: JobKind): Promise<void> {
+    try {
+      await kind.cleanUp(this.#job(this.#abandoned.signal));
+    } catch (error) {
+      if (error instanceof AssertionError || this.#abandoned.signal.aborted) throw error;
+      const event = { type: "backup-cleanup-failed", level: "warn", job: this.#row.id } as const;
+      this.#options.ports.observer.observe({ ...event, why: messageOf(error) });
+    }
+  }
+
+  async #finish(end: Pick<JobView, "state" | "result" | "error">): Promise<void> {
+    const { ports, rows } = this.#options;
+    const finishedAtMs = ports.clock.wallMs();
+    const { id, kind, schedule: name, createdAtMs } = this.#row;
+    await this.#update(async (row, tx) => {
+      const schedule = name === null ? undefined : rowOf(scheduleSchema, await tx.get(scheduleKey(name)));
+      if (schedule !== undefined && end.state !== "canceled") {
+        const outcome =
+          end.error === null ? { lastSuccessAtMs: createdAtMs, failures: 0 } : { failures: schedule.failures + 1 };
+        tx.put(scheduleKey(schedule.name), { ...schedule, ...outcome, error: end.error });
+      }
+      return { ...row, ...end, finishedAtMs, progress: null, sealed: "" };
+    });
+    const level = end.state === "failed" ? "warn" : "info";
+    const why = end.error?.message;
+    ports.observer.observe({ type: "backup-job-ended", level, job: id, kind, state: end.state, why });
+    await deleteCheckpoints(rows, id);
+  }
+
+  #job(signal: AbortSignal): RunningJob {
+    const { rows } = this.#options;
+    const { id, target, schedule, createdAtMs, request } = this.#row;
+    const write = async (change: (row: JobRow, tx: Transaction) => JobRow): Promise<void> => {
+      await this.#update((row, tx) => {
+        if (signal === this.#stopped.signal && row.state !== "running") this.#stopped.abort();
+        if (signal.aborted) throw stopped();
+        return change(row, tx);
+      });
+    };
+    return {
+      ...{ id, target, schedule, createdAtMs, request, signal },
+      secrets: rows.unseal(this.#row),
+      checkpoints: async () => {
+        const found = new Map<string, unknown>();
+        for await (const [key, value] of rows.db.scan({ prefix: stepsKey(id) })) {
+          const name = key.at(-1);
+          if (typeof name === "string") found.set(name, value);
+        }
+        return found;
+      },
+      checkpoint: async (name, value) => {
+        await write((row, tx) => {
+          tx.put([...stepsKey(id), name], value);
+          return row;
+        });
+        this.#retries = undefined;
+        this.#error = null;
+      },
+      progress: (progress) => this.#noteProgress(progress),
+      commit: () => write((row) => ({ ...row, isCancellable: false })),
+    };
+  }
+
+  #noteProgress(progress: JobProgress): void {
+    const { phase, doneBytes, totalBytes } = progress;
+    const nowMs = this.#options.ports.clock.monotonicMs();
+    if (phase !== this.#progress?.phase || doneBytes < this.#phaseStart.doneBytes)
+      this.#phaseStart = { atMs: nowMs, doneBytes };
+    const [ms, bytes] = [nowMs - this.#phaseStart.atMs, doneBytes - this.#phaseStart.doneBytes];
+    const etaMs =
+      ms < ETA_AFTER_MS || bytes <= 0 ? null : Math.round((Math.max(0, totalBytes - doneBytes) * ms) / bytes);
+    this.#progress = { ...progress, etaMs };
+    this.#isDirty = true;
+  }
+
+  /** backup-job/fenced. `change` must be idempotent. */
+  #update(change: (row: JobRow, tx: Transaction) => JobRow | Promise<JobRow>): Promise<JobRow> {
+    const { id, attempt } = this.#row;
+    return retryIdempotent(() =>
+      this.#options.rows.db.transaction(async (tx) => {
+        const row = rowOf(jobSchema, await tx.get(jobKey(id)));
+        if (row?.attempt !== attempt || !isActive(row)) {
+          this.abandon();
+          throw stopped();
+        }
+        const changed = await change(row, tx);
+        if (changed !== row) tx.put(jobKey(id), changed);
+        return changed;
+      }),
+    );
+  }
+}
+
+const stopped = (): AlthingError =>
+  new AlthingError("ABORTED", "Cannot continue the job: it was canceled, or another node has taken it over");
+
+export async function deleteCheckpoints({ db }: BackupRows, id: string): Promise<void> {
+  for (let count = DELETED_PER_TRANSACTION; count === DELETED_PER_TRANSACTION; ) {
+    count = await db.transaction(async (tx) => {
+      const keys = [];
+      for await (const [key] of tx.scan({ prefix: stepsKey(id), limit: DELETED_PER_TRANSACTION })) keys.push(key);
+      for (const key of keys) tx.delete(key);
+      return keys.length;
+    });
+  }
+}

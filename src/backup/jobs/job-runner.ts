@@ -1,0 +1,167 @@
+/**
+ * Runs backup and restore jobs on the leader of the meta group, starts the backups of schedules, and maintains the held
+ * history. All state is in rows, so a new leader continues where the previous one stopped.
+ * Leaves  one job to `job-run.ts`.
+ */
+import { AlthingError } from "../../base/errors.ts";
+import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
+import type { Ports } from "../../ports/ports.ts";
+import type { BackupJobs } from "./backup-jobs.ts";
+import { HEARTBEAT_MS, type HistoryHolds } from "./history-holds.ts";
+import {
+  type BackupRows,
+  dueAtMs,
+  type HoldRow,
+  isActive,
+  type JobRow,
+  jobKey,
+  jobSchema,
+  rowOf,
+  type ScheduleRow,
+} from "./job-rows.ts";
+import { deleteCheckpoints, type JobKind, JobRun } from "./job-run.ts";
+
+export interface JobRunnerOptions {
+  readonly ports: Pick<Ports, "clock" | "observer" | "tasks">;
+  readonly meta: { readonly isReadyLeader: boolean; onChange(listener: () => void): () => void };
+  readonly rows: BackupRows;
+  readonly jobs: BackupJobs;
+  readonly holds: HistoryHolds;
+  readonly hasKeyspace: () => boolean;
+  readonly kindOf: (name: string) => Promise<JobKind | undefined>;
+  readonly retryMs: number;
+}
+
+export interface RunnerState {
+  readonly jobs: readonly JobRow[];
+  readonly schedules: readonly ScheduleRow[];
+  readonly holds: readonly HoldRow[];
+}
+
+const ACTIVE_MS = 1_000;
+/** In case a request to wake the runner is lost. */
+const IDLE_MS = 300_000;
+const ENDED_JOBS_KEPT = 100;
+
+export class JobRunner {
+  /** The jobs that have ended on this node, by `KIND STATE`. */
+  readonly ended: Map<string, number> = new Map<string, number>();
+  /** The rows as of the last step. Undefined unless this node is the leader. */
+  state: RunnerState | undefined;
+  readonly #options: JobRunnerOptions;
+  readonly #task: BackgroundTask;
+  readonly #runs = new Map<string, JobRun>();
+  readonly #stopListening: () => void;
+
+  constructor(options: JobRunnerOptions) {
+    const { ports, meta } = options;
+    this.#options = options;
+    this.#task = new BackgroundTask(ports, {
+      name: "backup-jobs",
+      step: () => this.#step(),
+      intervalMs: () => this.#intervalMs(),
+      backlog: () => this.#runs.size,
+    });
+    let wasLeader = false;
+    const onChange = (): void => {
+      if (meta.isReadyLeader === wasLeader) return;
+      wasLeader = meta.isReadyLeader;
+      if (wasLeader) this.#task.wake(ACTIVE_MS);
+      else this.#abandon();
+    };
+    this.#stopListening = meta.onChange(onChange);
+    onChange();
+  }
+
+  wake(): void {
+    this.#task.wake();
+  }
+
+  /** Does not wait for the jobs. The next leader resumes them. */
+  close(): void {
+    this.#stopListening();
+    this.#task.stop();
+    this.#abandon();
+  }
+
+  get #isLeader(): boolean {
+    return this.#options.meta.isReadyLeader && !this.#task.signal.aborted;
+  }
+
+  #abandon(): void {
+    this.state = undefined;
+    for (const run of this.#runs.values()) run.abandon();
+    this.#runs.clear();
+  }
+
+  #intervalMs(): number | undefined {
+    const { meta, ports } = this.#options;
+    if (!meta.isReadyLeader) return undefined;
+    const { jobs = [], schedules = [], holds = [] } = this.state ?? {};
+    if (jobs.some(isActive)) return ACTIVE_MS;
+    const dueMs = schedules.map((schedule) => Math.max(ACTIVE_MS, dueAtMs(schedule) - ports.clock.wallMs()));
+    return Math.min(holds.length > 0 ? HEARTBEAT_MS : IDLE_MS, ...dueMs);
+  }
+
+  async #step(): Promise<StepResult> {
+    const { rows, jobs: store, holds, hasKeyspace, ports } = this.#options;
+    if (!this.#isLeader || !hasKeyspace()) return "idle";
+    const running = [...this.#runs];
+    // One snapshot: a hold from before its deadline was set, with its job already ended, would count as abandoned.
+    const [held, jobs, schedules] = await rows.db.snapshot(
+      async (reader) => [await rows.holds(reader), await rows.jobs(reader), await rows.schedules(reader)] as const,
+    );
+    // The metrics must show a failing schedule even if the writes below fail.
+    if (this.#isLeader) this.state = { jobs, schedules, holds: held };
+    const kept = await holds.maintain(held, jobs, schedules);
+    if (this.#isLeader) this.state = { jobs, schedules, holds: kept };
+    for (const [id, run] of running) await run.sync(jobs.find((job) => job.id === id));
+    for (const job of jobs) if (isActive(job) && !running.some(([id]) => id === job.id)) await this.#takeOver(job.id);
+    const ended = jobs.filter((job) => !isActive(job));
+    for (const { id } of ended.slice(0, Math.max(0, ended.length - ENDED_JOBS_KEPT))) {
+      await deleteCheckpoints(rows, id);
+      await rows.db.delete(jobKey(id));
+    }
+    let hasStarted = false;
+    for (const schedule of schedules)
+      if (dueAtMs(schedule) <= ports.clock.wallMs() && (await store.startScheduled(schedule.name))) hasStarted = true;
+    return hasStarted ? "busy" : "idle";
+  }
+
+  /** backup-job/fenced */
+  async #takeOver(id: string): Promise<void> {
+    const { ports, rows, kindOf, retryMs } = this.#options;
+    const row = await rows.db.transaction(async (tx) => {
+      const found = rowOf(jobSchema, await tx.get(jobKey(id)));
+      if (found === undefined || !isActive(found) || !this.#isLeader) return undefined;
+      // Deadlines are on the leader's clock, which may differ from that of the node that created the job.
+      const createdAtMs = found.attempt === 0 ? ports.clock.wallMs() : found.createdAtMs;
+      const taken = { ...found, createdAtMs, attempt: found.attempt + 1 };
+      tx.put(jobKey(id), taken);
+      return taken;
+    });
+    if (row === undefined || !this.#isLeader) return;
+    const kind = async (): Promise<JobKind> => (await kindOf(row.kind)) ?? unknownKind;
+    const run = new JobRun({ ports, rows, retryMs, kind }, row);
+    this.#runs.set(id, run);
+    void this.#follow(row, run);
+  }
+
+  async #follow({ id, kind }: JobRow, run: JobRun): Promise<void> {
+    let delayMs = 0;
+    try {
+      const state = await run.run();
+      if (state !== undefined) this.ended.set(`${kind} ${state}`, (this.ended.get(`${kind} ${state}`) ?? 0) + 1);
+    } catch (error) {
+      this.#task.reportError(error, { job: id }); // its end could not be stored, so it is taken over again
+      delayMs = ACTIVE_MS;
+    }
+    if (this.#runs.get(id) === run) this.#runs.delete(id);
+    this.#task.wake(delayMs);
+  }
+}
+
+const unknownKind: JobKind = {
+  run: () => Promise.reject(new AlthingError("DATA_NEWER", "Cannot run the job: this build does not know its kind")),
+  cleanUp: () => Promise.resolve(),
+};

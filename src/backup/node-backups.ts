@@ -1,0 +1,124 @@
+/** Backups on one node: wires the job runner, the worker that writes data files, and the operations of the API. */
+import { AssertionError } from "../base/assert.ts";
+import { EMPTY_BYTES, fromUtf8, utf8 } from "../base/bytes.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
+import type { BlobExport } from "../fs/upkeep/holds.ts";
+import { CallService } from "../group/peers/node-calls.ts";
+import type { AlthingNode } from "../node/node.ts";
+import type { Keyspace } from "../node/tablets/keyspace.ts";
+import type { Ports } from "../ports/ports.ts";
+import { BLOB_BYTES_MAX } from "../storage/blobs/blob-format.ts";
+import type { BackupEnvironment, BackupLimits } from "./backup-environment.ts";
+import type { WorkRequest } from "./create/backup-worker.ts";
+import type { JobCode } from "./job-code.ts";
+import { BackupJobs } from "./jobs/backup-jobs.ts";
+import { HistoryHolds } from "./jobs/history-holds.ts";
+import { BackupRows, type JobSecrets } from "./jobs/job-rows.ts";
+import { type JobKind, jobErrorOf } from "./jobs/job-run.ts";
+import { JobRunner } from "./jobs/job-runner.ts";
+
+export interface NodeBackupsOptions {
+  readonly node: AlthingNode;
+  readonly keyspace: Keyspace;
+  readonly files: Pick<BlobExport, "readBlob">;
+  readonly ports: Ports;
+  readonly destinations?: BackupEnvironment["destinations"];
+  /** For simulations. Default: directories, S3 and native compression. */
+  readonly load?: () => Promise<JobCode>;
+  readonly limits?: Partial<BackupLimits>;
+}
+
+const LIMITS: BackupLimits = {
+  pageBytes: 1024 * 1024,
+  fileBytes: 32 * 1024 * 1024,
+  blobBytes: BLOB_BYTES_MAX,
+  retryMs: 5 * 60_000,
+};
+
+const loadJobCode = async (): Promise<JobCode> => (await import("./job-code.ts")).jobCode;
+
+export class NodeBackups {
+  readonly jobs: BackupJobs;
+  readonly runner: JobRunner;
+  readonly env: BackupEnvironment;
+  readonly #load: () => Promise<JobCode>;
+  readonly #closing = new AbortController();
+
+  constructor({
+    node,
+    keyspace,
+    files,
+    ports: hostPorts,
+    load = loadJobCode,
+    limits,
+    destinations,
+  }: NodeBackupsOptions) {
+    const ports = { ...hostPorts, tasks: node.tasks };
+    const { group: meta, coordination } = node;
+    const { calls } = keyspace;
+    const rows = new BackupRows(keyspace.database, ports, () => node.clusterSecret);
+    const holds = new HistoryHolds(rows, keyspace.service, ports.clock);
+    const env: BackupEnvironment = {
+      ...{ ports, keyspace, rows, holds, destinations, backends: load },
+      cluster: node.config.cluster,
+      clusterVersion: () => node.version.active,
+      nodes: () => meta.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id])),
+      readBlob: (id) => files.readBlob(id),
+      metaSnapshot: (signal) => coordination.maintenance.snapshot({ signal }),
+      limits: { ...LIMITS, ...limits },
+      counts: { writtenBytes: 0 },
+      closing: this.#closing.signal,
+    };
+    this.env = env;
+    this.#load = load;
+    const hasKeyspace = (): boolean => keyspace.tabletCount > 0;
+    this.jobs = new BackupJobs({
+      ...{ ports, rows, hasKeyspace },
+      calendar: async () => (await load()).calendar,
+      wakeRunner: () => {
+        if (meta.leader !== undefined) calls.notify(meta.leader, CallService.backups, EMPTY_BYTES);
+      },
+    });
+    const kindOf = async (name: string): Promise<JobKind | undefined> => {
+      const { kinds } = await load();
+      return Object.hasOwn(kinds, name) ? kinds[name]?.(env) : undefined;
+    };
+    const { retryMs } = env.limits;
+    this.runner = new JobRunner({ ports, meta, rows, jobs: this.jobs, holds, hasKeyspace, kindOf, retryMs });
+    calls.handle(CallService.backups, (request) => this.#serve(request));
+  }
+
+  /** Initializes an empty target, or checks that it is this cluster's. Fails with REQUEST_INVALID. */
+  async prepareTarget(target: string, secrets: JobSecrets): Promise<void> {
+    try {
+      await (await this.#load()).prepareTarget(this.env, { target, secrets });
+    } catch (cause) {
+      if (!(cause instanceof AlthingError) || hasCode(cause, "GROUP_NO_LEADER") || hasCode(cause, "ABORTED"))
+        throw cause;
+      // With the target's own code, a client would take the error for one of the cluster, and try another node.
+      const { message, next } = jobErrorOf(cause);
+      throw new AlthingError("REQUEST_INVALID", next === null ? message : `${message}; ${next}`, { cause });
+    }
+  }
+
+  close(): void {
+    this.#closing.abort();
+    this.runner.close();
+  }
+
+  /** An empty request wakes the runner. Errors are part of the response, so that they keep their advice. */
+  async #serve(request: Uint8Array): Promise<Uint8Array> {
+    if (request.length === 0) {
+      this.runner.wake();
+      return EMPTY_BYTES;
+    }
+    try {
+      const { doWork } = await this.#load();
+      const work = JSON.parse(fromUtf8(request)) as WorkRequest; // a member wrote it
+      return utf8(JSON.stringify(await doWork(this.env, work)));
+    } catch (error) {
+      if (error instanceof AssertionError) throw error;
+      return utf8(JSON.stringify({ error: jobErrorOf(error) }));
+    }
+  }
+}

@@ -1,0 +1,71 @@
+/** The initial state of a new cluster, from a chain of backups. */
+import { createHash } from "node:crypto";
+import { describeSnapshotFile, type SnapshotSummary } from "../../coordination/snapshot-file.ts";
+import { REFERENCING } from "../../fs/objects/object-keys.ts";
+import { nodeKernels } from "../../host/node-kernels.ts";
+import { EVERY_KEY, type KeyRange } from "../../keyspace/key-range.ts";
+import { encodeTuple } from "../../keyspace/tuple.ts";
+import { blobIdText } from "../../storage/blobs/blob-id.ts";
+import type { BackupChain } from "../format/backup-chain.ts";
+import { damaged } from "../format/frames.ts";
+import { type KeyspaceRows, type KeyspaceSize, measureKeyspace } from "../keyspace-rows.ts";
+import { eachReferencedBlob } from "../referenced-blobs.ts";
+import type { SavedBlobs } from "../restored-blobs.ts";
+import type { ClusterContent } from "../restored-node.ts";
+import { ChainRows } from "./chain-rows.ts";
+
+/** What a restore will contain. `bytes` and `digest` cover all of it. */
+export interface ContentSummary extends SnapshotSummary {
+  /** Undefined for a snapshot of the key-value store alone. */
+  readonly keyspace: KeyspaceSize | undefined;
+  readonly blobs: { readonly blobs: number; readonly bytes: number } | undefined;
+  /** True for an etcd snapshot with users. They are not restored. */
+  readonly hadEtcdUsers?: boolean;
+}
+
+export interface CheckedContent {
+  readonly content: ClusterContent;
+  readonly summary: ContentSummary;
+}
+
+/** Reads everything once, so that damage is found before a directory is written. Fails as the chain does. */
+export async function chainContent(chain: BackupChain, onProgress: (bytes: number) => void): Promise<CheckedContent> {
+  const source = new ChainRows(chain);
+  const rowsIn =
+    (range: KeyRange): KeyspaceRows =>
+    async (visit) => {
+      for await (const page of source.pages(range)) await visit(page.map(([key, value]) => ({ key, value })));
+    };
+  const referencing = rowsIn({ from: encodeTuple(REFERENCING.from), to: encodeTuple(REFERENCING.to) });
+  const blobs: SavedBlobs = async (visit) => {
+    const seen = new Set<string>();
+    await eachReferencedBlob(referencing, async ({ id, bytesMin }) => {
+      if (seen.has(blobIdText(id))) return;
+      seen.add(blobIdText(id));
+      const body = await chain.readBlob(id);
+      if (body.length < bytesMin) throw damaged(`backup ${chain.last.id}`, `blob ${blobIdText(id)} is too short`);
+      await visit({ id, body });
+    });
+  };
+  const rows = rowsIn(EVERY_KEY);
+  const snapshot = await describeSnapshotFile(chain.metaSnapshot(), nodeKernels);
+  let readBytes = 0;
+  const keyspace = await measureKeyspace((visit) =>
+    rows((page) => {
+      for (const { key, value } of page) readBytes += key.length + value.length;
+      onProgress(readBytes);
+      return visit(page);
+    }),
+  );
+  const files = { blobs: 0, bytes: 0 };
+  await blobs(({ body }) => {
+    files.blobs++;
+    files.bytes += body?.length ?? 0;
+    onProgress(readBytes + files.bytes);
+  });
+  const digest = createHash("sha256").update(snapshot.digest).update(`${chain.last.id} ${chain.at}`).digest();
+  return {
+    content: { snapshot: () => chain.metaSnapshot(), rows, blobs },
+    summary: { ...snapshot, bytes: snapshot.bytes + keyspace.bytes + files.bytes, digest, keyspace, blobs: files },
+  };
+}

@@ -1,0 +1,81 @@
+/**
+ * The job that restores a database, a table or a bucket into the running cluster (ADR 145).
+ * Leaves  loading and publishing to `sql/restore/` and `fs/objects/bucket-restore.ts`.
+ *
+ * restore-job/fixed-time. The backup and the point in time are chosen before the job starts, so that all its attempts
+ *     read the same rows, whatever backups are added meanwhile.
+ */
+import { assert } from "../../base/assert.ts";
+import { type Timestamp, timestamp } from "../../base/timestamp.ts";
+import { checkReadableVersion } from "../../config/cluster-version.ts";
+import type { RestoreControl } from "../../database/restore-source.ts";
+import { abandonBucket, restoreBucket } from "../../fs/objects/bucket-restore.ts";
+import { retry } from "../../ports/retry.ts";
+import type { SqlRestoreRequest } from "../../sql/contract/sql-restore.ts";
+import type { BackupEnvironment } from "../backup-environment.ts";
+import { accessOf } from "../create/backup-worker.ts";
+import { BackupCollection } from "../format/backup-collection.ts";
+import { isTransient, type JobKind, type RunningJob } from "../jobs/job-run.ts";
+import { ChainRows } from "./chain-rows.ts";
+
+export type RestoredObject = SqlRestoreRequest | { readonly bucket: string; readonly newName?: string | undefined };
+
+export interface RestorePoint {
+  readonly backup: string;
+  readonly at: number;
+}
+
+export type RestoreRequest = RestorePoint & RestoredObject;
+
+const CLEAN_UP = { initialDelayMs: 200, maxDelayMs: 10_000, timeoutMs: 600_000 };
+
+const requestOf = ({ request }: RunningJob): RestoreRequest => request as unknown as RestoreRequest; // from the route
+
+/** restore-job/fixed-time. Fails as `BackupCollection.open` and `chainFor` do, and with DATA_NEWER. */
+export async function choosePoint(
+  env: BackupEnvironment,
+  source: Pick<RunningJob, "target" | "secrets">,
+  choice: { readonly at?: Timestamp | undefined; readonly id?: string | undefined },
+): Promise<RestorePoint> {
+  using access = await accessOf(env, source, env.closing);
+  const { last, at } = await (await BackupCollection.open(access)).chainFor(choice);
+  checkReadableVersion(`restore backup ${last.id}`, last.manifest.clusterVersion, { active: env.clusterVersion() });
+  return { backup: last.id, at };
+}
+
+export function restoreKind(env: BackupEnvironment): JobKind {
+  assert(env.destinations !== undefined, "a node that accepts restores can run them");
+  const { sql, buckets } = env.destinations;
+  return {
+    run: async (job) => {
+      const request = requestOf(job);
+      const { backup, at } = request;
+      using access = await accessOf(env, job, job.signal);
+      const chain = await (await BackupCollection.open(access)).chainFor({ id: backup, at: timestamp(at) });
+      const source = new ChainRows(chain);
+      const phase = "bucket" in request ? "files" : "rows";
+      let done = 0;
+      const control: RestoreControl = {
+        ...{ id: job.id, signal: job.signal, commit: () => job.commit() },
+        progress: (doneBytes, totalBytes) => job.progress({ phase, doneBytes: (done = doneBytes), totalBytes }),
+      };
+      try {
+        if (!("bucket" in request)) {
+          const { name, rows, warnings } = await (await sql()).restore(request, source, control);
+          return { backup, at, name, count: rows, warnings: [...warnings] };
+        }
+        const { name, objects, warnings } = await restoreBucket(buckets, request, source, control);
+        return { backup, at, name, count: objects, warnings: [...warnings] };
+      } catch (error) {
+        // An attempt that came further than all earlier ones restarts the time limit for retries.
+        const before = job.signal.aborted ? done : Number((await job.checkpoints()).get("furthest") ?? 0);
+        if (done > before) await job.checkpoint("furthest", done);
+        throw error;
+      }
+    },
+    cleanUp: (job) =>
+      retry(env.ports, { ...CLEAN_UP, signal: job.signal, retryIf: isTransient }, async () => {
+        await ("bucket" in requestOf(job) ? abandonBucket(buckets, job.id) : (await sql()).abandon(job.id));
+      }),
+  };
+}

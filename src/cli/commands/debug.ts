@@ -1,0 +1,138 @@
+/**
+ * `althing debug bundle`: collects the state of all nodes for a bug report (ADR 148).
+ *
+ * bundle/best-effort. A node or request that fails does not prevent the rest. The manifest says what is missing.
+ */
+import { writeFile } from "node:fs/promises";
+import { gzipSync } from "node:zlib";
+import * as v from "valibot";
+import { AlthingError, messageOf } from "../../base/errors.ts";
+import { formatId } from "../../client/etcd/format-id.ts";
+import type { MemberReport } from "../../client/health/member-report.ts";
+import { ApiClient, type ResponseSchema } from "../../client/http/api-client.ts";
+import type { ClientOptions, CommandContext } from "../context.ts";
+import { redacted } from "../debug/redaction.ts";
+import { tarOf } from "../debug/tar.ts";
+import type { ExitName } from "../exit-codes.ts";
+import { CliFailure } from "../failure.ts";
+import { plural, showBytes } from "../parse.ts";
+import { type QueryOptions, queryMembers } from "../status/query-members.ts";
+import { appliedBy, reportJson } from "../status/view.ts";
+import { printable } from "../text-width.ts";
+import { VERSION } from "../version.ts";
+
+const TIMEOUT_MS = 10_000;
+/** The paths of the JSON API that describe the whole cluster. */
+const CLUSTER_PATHS = [
+  "nodes",
+  "tablets",
+  "transactions",
+  "sessions",
+  "statements",
+  "settings",
+  "replication",
+  "upgrade",
+];
+
+const anyObject = v.looseObject({});
+const debugResponse = v.object({ process: anyObject, config: anyObject, log: v.array(anyObject), metrics: v.string() });
+
+class Bundle {
+  readonly files = new Map<string, string>();
+  readonly missing: { readonly part: string; readonly reason: string }[] = [];
+  readonly #limits: QueryOptions;
+
+  constructor(limits: QueryOptions) {
+    this.#limits = limits;
+  }
+
+  /** bundle/no-secrets */
+  addJson(path: string, value: unknown): void {
+    this.files.set(`${path}.json`, `${JSON.stringify(redacted(value), undefined, 2)}\n`);
+  }
+
+  async addNode({ member, status, unreachableReason = "unreachable" }: MemberReport): Promise<void> {
+    const directory = `node-${formatId(member.id)}`;
+    if (status === undefined) return void this.missing.push({ part: directory, reason: unreachableReason });
+    const paths = member.isAcceptor ? ["node"] : ["node", "tasks"];
+    const [debug] = await Promise.all([
+      member.isAcceptor ? undefined : this.#get(member.clientUrls, directory, "debug", debugResponse),
+      this.addPaths(member.clientUrls, directory, paths),
+    ]);
+    if (debug === undefined) return;
+    this.addJson(`${directory}/process`, debug.process);
+    this.addJson(`${directory}/config`, debug.config);
+    this.files.set(`${directory}/log.jsonl`, debug.log.map((line) => `${JSON.stringify(redacted(line))}\n`).join(""));
+    this.files.set(`${directory}/metrics.txt`, debug.metrics);
+  }
+
+  async addPaths(urls: readonly string[], directory: string, paths: readonly string[]): Promise<void> {
+    const add = async (path: string): Promise<void> => {
+      const json = await this.#get(urls, directory, path, anyObject);
+      if (json !== undefined) this.addJson(`${directory}/${path}`, json);
+    };
+    await Promise.all(paths.map(add));
+  }
+
+  /** bundle/best-effort */
+  async #get<T>(
+    urls: readonly string[],
+    directory: string,
+    path: string,
+    schema: ResponseSchema<T>,
+  ): Promise<T | undefined> {
+    try {
+      return await new ApiClient(urls, this.#limits).get(path, schema);
+    } catch (error) {
+      if (!(error instanceof AlthingError) || this.#limits.signal.aborted) throw error;
+      this.missing.push({ part: `${directory}/${path}`, reason: error.message });
+      return undefined;
+    }
+  }
+}
+
+export async function bundle(
+  context: CommandContext,
+  given: string | undefined,
+  options: ClientOptions,
+): Promise<ExitName> {
+  const { output, signal } = context;
+  const now = new Date();
+  const name = `althing-debug-${now.toISOString().replaceAll(/[-:]|\.\d+/g, "")}`;
+  const file = given ?? `${name}.tar.gz`;
+  const client = await context.client(options);
+  const limits = { timeoutMs: options.timeout ?? TIMEOUT_MS, signal, credentials: client.credentials };
+  const reports = await queryMembers(client, limits);
+  output.note(`Collecting from ${plural(reports.length, "node")}`);
+
+  const collected = new Bundle(limits);
+  const applied = appliedBy(reports);
+  collected.addJson("cluster/members", { members: reports.map((report) => reportJson(report, applied)) });
+  const serving = reports.filter(
+    ({ status, member, isNonMember }) => status !== undefined && !member.isAcceptor && isNonMember !== true,
+  );
+  // The leader is the most likely to reach the others.
+  const asked = serving.find(({ status, member }) => status?.leader === member.id) ?? serving[0];
+  await Promise.all([
+    collected.addPaths(asked?.member.clientUrls ?? client.endpoints, "cluster", CLUSTER_PATHS),
+    ...reports.map((report) => collected.addNode(report)),
+  ]);
+  const { files, missing } = collected;
+  collected.addJson("manifest", { createdAt: now.toISOString(), commandVersion: VERSION, missing });
+
+  const paths = [...files.keys()].sort();
+  const archive = gzipSync(
+    tarOf(new Map(paths.map((path) => [`${name}/${path}`, files.get(path) ?? ""])), Number(now)),
+  );
+  await writeFile(file, archive, { flag: "wx", mode: 0o600 }).catch((error: unknown) => {
+    throw new CliFailure("usage", `Cannot write the bundle: ${messageOf(error)}`, { next: "name a new file" });
+  });
+  output.record({ file, bytes: archive.length, files: paths, missing });
+  output.line(`Wrote ${printable(file)}: ${plural(paths.length, "file")}, ${showBytes(archive.length)}`);
+  for (const { part, reason } of missing)
+    output.note(`${output.noteStyle.bad("!")} ${part} is missing: ${printable(reason)}`);
+  output.note(
+    "It has no credentials or stored data, but it names users, tables and addresses. Review it before sharing",
+  );
+  return missing.length === 0 ? "success" : "unhealthy";
+}

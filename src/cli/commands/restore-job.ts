@@ -1,0 +1,62 @@
+/** `althing restore table`, `database` and `bucket`: start a job in the cluster, and wait for it. */
+import * as v from "valibot";
+import { jobViewSchema } from "../../backup/jobs/job-views.ts";
+import { apiClient } from "../api-client.ts";
+import { followJob } from "../backup/follow-job.ts";
+import { type TargetOptions, targetFrom } from "../backup/target-options.ts";
+import type { ClientOptions, CommandContext } from "../context.ts";
+import { hint } from "../invocation.ts";
+import { plural, showTime } from "../parse.ts";
+import { printable } from "../text-width.ts";
+
+interface RestoreOptions extends ClientOptions, TargetOptions {
+  readonly at?: number;
+  readonly backup?: string;
+  readonly as?: string;
+  readonly detach?: boolean;
+  readonly database?: string;
+  readonly intoDatabase?: string;
+}
+
+type Restore = (context: CommandContext, location: string, name: string, options: RestoreOptions) => Promise<void>;
+
+/** The node reads the manifests before it responds. */
+const TIMEOUT_MS = 30_000;
+const resultSchema = v.object({ at: v.number(), name: v.string(), count: v.number(), warnings: v.array(v.string()) });
+
+export const table: Restore = (context, location, name, options) => {
+  const dot = name.indexOf(".");
+  const qualified = { schema: dot < 0 ? "public" : name.slice(0, dot), name: name.slice(dot + 1) };
+  const object = { database: options.database, table: qualified, intoDatabase: options.intoDatabase };
+  return run(context, location, { kind: "table", object }, options);
+};
+
+export const database: Restore = (context, location, name, options) =>
+  run(context, location, { kind: "database", object: { database: name } }, options);
+
+export const bucket: Restore = (context, location, name, options) =>
+  run(context, location, { kind: "bucket", object: { bucket: name } }, options);
+
+async function run(
+  context: CommandContext,
+  location: string,
+  { kind, object }: { readonly kind: "table" | "database" | "bucket"; readonly object: object },
+  options: RestoreOptions,
+): Promise<void> {
+  const { output } = context;
+  const target = await targetFrom(context, location, options);
+  const api = await apiClient(context, options, TIMEOUT_MS);
+  const request = { target, atMs: options.at, backup: options.backup, newName: options.as, ...object };
+  const started = await api.post("backups/restores", request, jobViewSchema);
+  const job = options.detach === true ? started : await followJob(context, api, started);
+  output.record({ ...job });
+  if (options.detach === true) {
+    output.line(job.id);
+    output.note(`Follow it: ${hint(`backup show ${job.id} --wait`)}`);
+    return;
+  }
+  const { at, name, count, warnings } = v.parse(resultSchema, job.result);
+  const contents = plural(count, kind === "bucket" ? "object" : "row");
+  output.line(`restored ${kind} ${printable(name)} as of ${showTime(at / 1_000)} UTC: ${contents}`);
+  for (const warning of warnings) output.note(printable(warning));
+}

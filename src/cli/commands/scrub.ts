@@ -1,0 +1,78 @@
+/** `althing scrub status | run`. */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import * as v from "valibot";
+import { apiClient } from "../api-client.ts";
+import type { ClientOptions, CommandContext } from "../context.ts";
+import type { ExitName } from "../exit-codes.ts";
+import { hint } from "../invocation.ts";
+
+const counts = {
+  startedAtMs: v.number(),
+  tablets: v.number(),
+  incomplete: v.number(),
+  rebuilt: v.number(),
+  inconsistent: v.array(v.number()),
+};
+const statusResponse = v.looseObject({
+  running: v.nullable(v.looseObject(counts)),
+  last: v.nullable(v.looseObject({ ...counts, finishedAtMs: v.number() })),
+});
+type Status = v.InferOutput<typeof statusResponse>;
+
+const POLL_MS = 500;
+const columns = ["PASS", "TIME", "TABLETS", "INCOMPLETE", "REBUILT", "INCONSISTENT"].map((title) => ({ title }));
+
+export async function status(context: CommandContext, options: ClientOptions): Promise<ExitName> {
+  const client = await apiClient(context, options);
+  return show(context, await client.get("scrub", statusResponse));
+}
+
+export async function run(
+  context: CommandContext,
+  options: ClientOptions & { readonly wait?: boolean },
+): Promise<ExitName> {
+  const { output, signal } = context;
+  const client = await apiClient(context, options);
+  let current = await client.post("scrub/run", {}, statusResponse, { idempotent: true });
+  if (options.wait !== true) {
+    output.record(current);
+    output.line(`started; ${hint("scrub status")} shows the progress`);
+    return "success";
+  }
+  const startedAtMs = current.running?.startedAtMs;
+  for (let shown = 0; current.running !== null && current.running.startedAtMs === startedAtMs; ) {
+    if (current.running.tablets > shown) output.note(`Tablets checked: ${current.running.tablets}`);
+    shown = current.running.tablets;
+    await sleep(POLL_MS, undefined, { signal });
+    current = await client.get("scrub", statusResponse);
+  }
+  return show(context, current);
+}
+
+function show({ output }: CommandContext, { running, last }: Status): ExitName {
+  output.record({ running, last });
+  const row = (name: string, atMs: number, pass: NonNullable<Status["running"]>): string[] => {
+    const numbers = [pass.tablets, pass.incomplete, pass.rebuilt, pass.inconsistent.length];
+    return [name, `${new Date(atMs).toISOString().slice(0, 19)}Z`, ...numbers.map(String)];
+  };
+  const rows = [
+    running && row("started", running.startedAtMs, running),
+    last && row("finished", last.finishedAtMs, last),
+  ];
+  if (running === null && last === null) output.line(`no scrub has run yet; ${hint("scrub run")} starts one`);
+  else
+    output.table(
+      columns,
+      rows.filter((one) => one !== null),
+    );
+  const inconsistent = new Set([...(running?.inconsistent ?? []), ...(last?.inconsistent ?? [])]);
+  if (inconsistent.size === 0) return "success";
+  output.note(
+    `No majority of replicas agrees for these tablets, and nothing was changed: ${[...inconsistent].join(", ")}`,
+  );
+  output.note(
+    "Next: start the stopped nodes and run the scrub again. If the tablets remain, restore their data from a backup",
+  );
+  return "unhealthy";
+}

@@ -1,0 +1,65 @@
+/** Reads the replication report for `althing status`. */
+
+import * as v from "valibot";
+import { AlthingError, hasCode } from "../../base/errors.ts";
+import type { Advice } from "../../client/health/diagnose-cluster.ts";
+import type { MemberReport } from "../../client/health/member-report.ts";
+import { ApiClient, type ResponseSchema } from "../../client/http/api-client.ts";
+import type { ReplicationReport } from "../../node/replication/replication-report.ts";
+import type { QueryOptions } from "./query-members.ts";
+
+const counts = { total: v.number(), underReplicated: v.number(), unavailable: v.number() };
+const ids = v.array(v.number());
+const schema: ResponseSchema<ReplicationReport> = v.object({
+  factor: v.number(),
+  copiesWanted: v.number(),
+  deadNodeTimeoutMs: v.number(),
+  tablets: v.object({ ...counts, moving: v.number() }),
+  blobs: v.object(counts),
+  nodes: v.array(
+    v.object({
+      ...{ node: v.number(), name: v.string(), zone: v.string(), drained: v.boolean() },
+      ...{ state: v.picklist(["live", "down", "dead"]), downMs: v.number() },
+      ...{ replicas: v.number(), leaders: v.number(), load: v.number() },
+      ...{ dataBytes: v.nullable(v.number()), freeBytes: v.nullable(v.number()), isNearlyFull: v.boolean() },
+    }),
+  ),
+  problems: v.array(
+    v.object({
+      tablet: v.number(),
+      state: v.picklist(["unavailable", "under-replicated"]),
+      ...{ replicas: ids, copies: ids, pinned: v.boolean() },
+    }),
+  ),
+});
+
+/** The node waits up to two seconds for the others. */
+const TIMEOUT_MS = 5_000;
+
+/**
+ * Asks the leader, which sees what the repair sees. Without a leader there is no report, and that is a problem already.
+ * An etcd server has none either. `failure`: the leader should have sent one, so the cluster cannot be called healthy.
+ */
+export async function queryReplication(
+  reports: readonly MemberReport[],
+  options: QueryOptions,
+): Promise<{ readonly report?: ReplicationReport; readonly failure?: Advice }> {
+  const leader = reports.find(({ member, status }) => status?.leader === member.id && status.consensus !== "");
+  if (leader === undefined) return {};
+  try {
+    const client = new ApiClient(leader.member.clientUrls, { ...options, timeoutMs: TIMEOUT_MS });
+    return { report: await client.get("replication", schema) };
+  } catch (error) {
+    if (options.signal.aborted || !(error instanceof AlthingError)) throw error;
+    if (hasCode(error, "NOT_FOUND")) return {};
+    return { failure: { problem: `the state of replication is unknown: ${error.message}`, next: "try again" } };
+  }
+}
+
+/** One line for a cluster that has data. */
+export function replicationSummary({ factor, tablets, blobs }: ReplicationReport): string {
+  const part = (name: string, { total, underReplicated, unavailable }: ReplicationReport["blobs"]): string =>
+    `${name} ${total} (${underReplicated} under-replicated, ${unavailable} unavailable)`;
+  const moving = tablets.moving === 0 ? "" : `; moving tablets ${tablets.moving}`;
+  return `Replication factor ${factor}: ${part("tablets", tablets)}, ${part("blobs", blobs)}${moving}`;
+}

@@ -1,0 +1,28 @@
+/** Chooses the commands that replace an unreachable member, from what it holds and where that can go. */
+import type { ReplicationReport } from "../../node/replication/replication-report.ts";
+import { formatId } from "../etcd/format-id.ts";
+
+/** Formats a command that connects to the cluster being checked. */
+export type Command = (args: string) => string;
+
+export const ADD = "member add NAME --peer HOST:PORT";
+
+/** What to do about an unreachable member. The commands are accepted in this order, without `--force`. */
+export function unreachableRemedy(id: bigint, report: ReplicationReport | undefined, command: Command): string {
+  const [drain, remove] = [command(`member drain ${formatId(id)}`), command(`member remove ${formatId(id)}`)];
+  const node = report?.nodes.find((one) => BigInt(one.node) === id);
+  if (report === undefined || node === undefined) return `start it, or ${remove}`;
+  const hasTarget = canRepair(report);
+  const ownsBlobs =
+    report.blobs.total > 0 && !node.drained && !(node.state === "dead" && hasTarget && report.factor > 1);
+  if (node.replicas === 0 && !ownsBlobs) return `start it, or ${remove}`;
+  if (report.tablets.unavailable + report.blobs.unavailable > 0) return "start it";
+  if (node.drained) return `start it, or ${remove} when its data has been re-replicated`;
+  if (hasTarget) return `start it; if it is lost, ${drain}, and then ${remove}`;
+  return `start it; if it is lost, ${command(ADD)}, then ${drain}, and then ${remove}`;
+}
+
+/** Whether enough nodes can hold the copies. */
+export function canRepair({ nodes, copiesWanted }: ReplicationReport): boolean {
+  return nodes.filter(({ state, drained }) => state === "live" && !drained).length >= copiesWanted;
+}

@@ -1,0 +1,155 @@
+/**
+ * Requests to any S3 server, for the input of jobs and for backups.
+ * Source  Amazon S3 API Reference: ListObjectsV2; "Best practices design patterns" (timeouts and retries).
+ */
+import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
+import { NodeClock } from "../host/node-clock.ts";
+import { Retries } from "../ports/retry.ts";
+import { encode } from "../protocols/aws/signature.ts";
+import { childOf, childrenOf, readXml, textOf } from "../protocols/aws/xml-reader.ts";
+import { type HttpResponse, HttpTransport } from "./http/transport.ts";
+import type { AccessKey } from "./request-signer.ts";
+
+export interface S3Access {
+  /** As in `https://s3.example.com`. Default: Amazon's for the region. */
+  readonly endpoint?: string | undefined;
+  /** Default: us-east-1. */
+  readonly region?: string | undefined;
+  /** Default: requests are not signed, which is enough for public buckets. */
+  readonly accessKey?: AccessKey | undefined;
+  /** The session token of temporary credentials. */
+  readonly sessionToken?: string | undefined;
+}
+
+export interface S3Call {
+  /** Completes "Cannot …" in error messages. */
+  readonly action: string;
+  readonly bucket: string;
+  /** Returns the error for a response that is not retried. `reason` has the server's status, code and message. */
+  readonly rejected: (status: number, reason: string) => AlthingError;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface S3Request extends S3Call {
+  /** Default: GET. The request must be idempotent. */
+  readonly method?: string;
+  /** The part after the bucket, percent-encoded. */
+  readonly target: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array;
+}
+
+export interface S3Object {
+  readonly key: string;
+  readonly size: number;
+  readonly etag: string;
+}
+
+export const S3_ATTEMPTS = 5;
+const RETRY_POLICY = { maxAttempts: S3_ATTEMPTS, initialDelayMs: 50, maxDelayMs: 3_000, factor: 5 } as const;
+const IDLE_TIMEOUT_MS = 30_000;
+const INSUFFICIENT_STORAGE = 507;
+const ports = { clock: new NodeClock({ keepsAlive: true }) };
+/** A page of a list has 1,000 names of up to 1 KiB, each of them encoded. */
+const RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
+
+export const objectTarget = (key: string): string => `/${key.split("/").map(encode).join("/")}`;
+
+export class S3Client {
+  readonly #access: S3Access;
+  readonly #transport: HttpTransport;
+
+  /** `ca`: the certificates that verify the server, in PEM. Default: those of Node.js. */
+  constructor(access: S3Access, options: { readonly ca?: string | undefined; readonly idleTimeoutMs?: number } = {}) {
+    const { accessKey, region } = access;
+    const { ca, idleTimeoutMs = IDLE_TIMEOUT_MS } = options;
+    this.#access = access;
+    this.#transport = new HttpTransport({ credentials: { accessKey, ca }, region, idleTimeoutMs });
+  }
+
+  /** Resolves with a successful response. Fails with the error of `rejected`, ABORTED, or TIMEOUT after retries. */
+  async send(request: S3Request): Promise<HttpResponse> {
+    const { action, bucket, method = "GET", target, headers = {}, body, signal } = request;
+    const { sessionToken } = this.#access;
+    const { url, front } = addressOf(this.#access, bucket);
+    const all = sessionToken === undefined ? headers : { ...headers, "x-amz-security-token": sessionToken };
+    const sent = { method, path: `${front}${target}`, headers: all, body, signal, readOnly: true };
+    const retries = new Retries(ports, { ...RETRY_POLICY, signal });
+    for (;;) {
+      let reason: string;
+      let rejectedWith: number | undefined;
+      try {
+        const response = await this.#transport.open(url, sent);
+        const { status } = response;
+        if (status >= 200 && status < 300) return response;
+        const text = await textIn(response);
+        const details = ["Code", "Message"].flatMap(
+          (name) => new RegExp(`<${name}>([^<]{0,300}[^<.])`).exec(text)?.[1] ?? [],
+        );
+        reason = `${url} responded with ${[status, ...details].join(", ")}`;
+        if ((status < 500 && status !== 429) || status === INSUFFICIENT_STORAGE) rejectedWith = status;
+      } catch (error) {
+        if (hasCode(error, "ABORTED")) throw error;
+        reason = messageOf(error).replace(/^Cannot .*? (?=https?:)/, "");
+      }
+      if (rejectedWith !== undefined) throw request.rejected(rejectedWith, reason);
+      if (!(await retries.wait()))
+        throw new AlthingError("TIMEOUT", `Cannot ${action}: ${reason}, ${retries.attempt} times`);
+    }
+  }
+
+  /** The objects whose keys begin with `prefix`, in key order. Fails as `send` does, and with REQUEST_INVALID. */
+  async *list(call: S3Call, prefix: string, pageSize = 1_000): AsyncGenerator<S3Object, void, undefined> {
+    const first = `/?list-type=2&encoding-type=url&max-keys=${pageSize}&prefix=${encode(prefix)}`;
+    for (let target: string | undefined = first; target !== undefined; ) {
+      const text = await textIn(await this.send({ ...call, target }));
+      const page = await readXml(text, "ListBucketResult").catch((cause: unknown) => {
+        const message = `Cannot ${call.action}: the response is not from an S3 server`;
+        throw new AlthingError("REQUEST_INVALID", message, { cause });
+      });
+      const isEncoded = textOf(page, "EncodingType") === "url";
+      for (const object of childrenOf(page, "Contents")) {
+        const name = childOf(object, "Key")?.text ?? "";
+        yield {
+          key: isEncoded ? decodeURIComponent(name.replaceAll("+", " ")) : name,
+          size: Number(textOf(object, "Size")),
+          etag: textOf(object, "ETag") ?? "",
+        };
+      }
+      const next: string | undefined =
+        textOf(page, "IsTruncated") === "true" ? textOf(page, "NextContinuationToken") : undefined;
+      target = next === undefined ? undefined : `${first}&continuation-token=${encode(next)}`;
+    }
+  }
+
+  close(): void {
+    this.#transport.close();
+  }
+}
+
+async function textIn(response: HttpResponse): Promise<string> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of response.chunks()) {
+    chunks.push(chunk);
+    length += chunk.length;
+    if (length > RESPONSE_BYTES_MAX) break; // a truncated response is not valid XML
+  }
+  return Buffer.concat(chunks).toString();
+}
+
+/** Amazon has the bucket in the hostname, unless a dot in it would break the certificate; others in the path. */
+export function addressOf(
+  { endpoint, region = "us-east-1" }: S3Access,
+  bucket: string,
+): { readonly url: string; readonly front: string } {
+  if (endpoint === undefined && !bucket.includes("."))
+    return { url: `https://${bucket}.s3.${region}.amazonaws.com`, front: "" };
+  const url = URL.parse(endpoint ?? `https://s3.${region}.amazonaws.com`);
+  if (url === null || !/^https?:$/.test(url.protocol))
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot use the S3 at ${endpoint}: write it as http://HOST:PORT or https://HOST`,
+    );
+  return { url: url.origin, front: `${url.pathname.replace(/\/$/, "")}/${bucket}` };
+}

@@ -1,0 +1,70 @@
+/** The liveness records under leaders that change and pause. */
+import { expect, test } from "vitest";
+import { logIndex, nodeId } from "../../base/ids.ts";
+import { defaultSettings } from "../../config/cluster-settings.ts";
+import type { Member } from "../../consensus/contract/configuration.ts";
+import { noopObserver } from "../../ports/observer.ts";
+import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { MapDirectory } from "../tablets/testing/map-directory.ts";
+import { downRecord, NodeLiveness } from "./node-liveness.ts";
+
+const THIRD = nodeId(3);
+const members = [1, 2, 3].map((id): Member => {
+  return { id: nodeId(id), incarnation: id, role: "voter", promote: false, name: "", address: "", clientUrls: [] };
+});
+
+function world() {
+  const [clock, directory] = [new ManualClock(), new MapDirectory()];
+  const state = { isThirdUp: false, pausedMs: 0 };
+  const contact = (id: number): number =>
+    id === 2 || state.isThirdUp ? clock.monotonicMs() : Number.NEGATIVE_INFINITY;
+  const peers = () =>
+    [2, 3].map((id) => ({ peer: nodeId(id), match: logIndex(0), state: "probe" as const, lastContactMs: contact(id) }));
+  const paused = {
+    timer: clock.timer.bind(clock),
+    wallMs: () => clock.wallMs(),
+    monotonicMs: () => clock.monotonicMs() + state.pausedMs,
+  };
+  /** A new leader, which knows only the directory. */
+  const lead = async (forMs: number, halfway = (): void => undefined): Promise<void> => {
+    const meta = { members, status: () => ({ peers: peers() }) };
+    const ports = { clock: paused, observer: noopObserver };
+    const liveness = new NodeLiveness({ ports, directory, settings: defaultSettings, meta, isActive: () => true });
+    await clock.advance(forMs / 2);
+    halfway();
+    await clock.advance(forMs / 2);
+    await liveness.close();
+  };
+  return { clock, directory, state, lead };
+}
+
+test("liveness/survives-leaders: a node is dead after five minutes, under leaders that last 20 s each", async () => {
+  const { directory, lead } = world();
+  for (let leaders = 0; leaders < 15; leaders++) await lead(20_000);
+  expect(downRecord(directory, THIRD)?.isDead).toBe(false);
+  for (let leaders = 0; leaders < 3; leaders++) await lead(20_000);
+  expect(downRecord(directory, THIRD)?.isDead).toBe(true);
+  expect(downRecord(directory, nodeId(2))).toBeUndefined();
+  const { version } = directory;
+  await lead(60_000);
+  expect(directory.version, "a dead node causes no further writes").toBe(version);
+});
+
+test("liveness/observed-silence: neither a day without a leader nor a paused leader makes a node dead", async () => {
+  const { clock, directory, state, lead } = world();
+  await lead(30_000);
+  await clock.advance(86_400_000);
+  await lead(30_000, () => {
+    state.pausedMs = 3_600_000;
+  });
+  expect(downRecord(directory, THIRD)?.downMs).toBeLessThan(62_000);
+});
+
+test("liveness/contact-revives: one response deletes the record", async () => {
+  const { directory, state, lead } = world();
+  await lead(320_000);
+  expect(downRecord(directory, THIRD)?.isDead).toBe(true);
+  state.isThirdUp = true;
+  await lead(2_000);
+  expect(downRecord(directory, THIRD)).toBeUndefined();
+});

@@ -1,0 +1,54 @@
+/**
+ * Decides whether some nodes can be stopped together without making anything unavailable. A pure function of a survey.
+ * Source  `ceph osd ok-to-stop`, and MinIO's maintenance health check.
+ *
+ * ok-to-stop/quorums-remain. Nodes may be stopped only if the meta group, every tablet and every blob of which they
+ *     have a copy retains a quorum of copies without them. A node that is down already takes nothing away.
+ */
+import type { NodeId } from "../../base/ids.ts";
+import type { Configuration } from "../../consensus/contract/configuration.ts";
+import { majority } from "../../consensus/quorum/quorum.ts";
+import { hasQuorum } from "../../group/members/majority.ts";
+import { copiesWanted, type Survey, type SurveyedTablet, votersOf } from "./survey.ts";
+
+export interface MetaVoters {
+  readonly configuration: Configuration;
+  readonly isReachable: (node: NodeId) => boolean;
+}
+
+/** ok-to-stop/quorums-remain. Returns the reasons against stopping; none: the nodes may be stopped now. */
+export function reasonsNotToStop(survey: Survey, meta: MetaVoters, stopping: readonly NodeId[]): readonly string[] {
+  const stays = (node: NodeId): boolean => !stopping.includes(node);
+  const reasons: string[] = [];
+  const voters = meta.configuration.members.filter(({ role }) => role === "voter").map(({ id }) => id);
+  const reachable = voters.filter(meta.isReachable);
+  const remaining = reachable.filter(stays);
+  if (remaining.length < reachable.length && !hasQuorum(meta.configuration, (id) => remaining.includes(id), false))
+    reasons.push(`the meta group would have no quorum, with ${remaining.length} of ${voters.length} voters`);
+
+  const losesQuorum = (tablet: SurveyedTablet): boolean => {
+    const left = tablet.copies.filter(stays).length;
+    // Without a leader it is unknown which copies are current.
+    return left < tablet.copies.length && (tablet.leader === undefined || left < majority(votersOf(tablet).length));
+  };
+  const tablets = survey.tablets.filter(losesQuorum);
+  const [first] = tablets;
+  if (first !== undefined) {
+    const left = `${first.copies.filter(stays).length} of ${votersOf(first).length} copies`;
+    const example = `tablet ${first.descriptor.tablet} ${first.leader === undefined ? "has no leader now" : `would have ${left}`}`;
+    reasons.push(`${tablets.length} of ${survey.tablets.length} tablets would be unavailable (${example})`);
+  }
+
+  const needed = majority(copiesWanted(survey));
+  let blobsAtRisk = 0;
+  for (const { blobs, held } of survey.slots) {
+    if (!stopping.some((node) => (held.get(node) ?? 0) > 0)) continue;
+    const left = [...held].flatMap(([node, count]) => (stays(node) ? [count] : [])).sort((a, b) => b - a);
+    blobsAtRisk += blobs - (left[needed - 1] ?? 0);
+  }
+  if (blobsAtRisk > 0) {
+    const copies = needed === 1 ? "no copy" : `fewer than ${needed} copies`;
+    reasons.push(`${Math.ceil(blobsAtRisk)} of the blobs of files would have ${copies}`);
+  }
+  return reasons;
+}

@@ -1,0 +1,153 @@
+/**
+ * Self-repair and the replication report on one node.
+ * Owns    wiring the components, surveying the cluster, and responding to the surveys of other nodes.
+ * Leaves  each component to its own file.
+ * Source  ADR 137.
+ */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
+import type { NodeId } from "../../base/ids.ts";
+import { Scope } from "../../base/scope.ts";
+import type { ClusterSettings } from "../../config/cluster-settings.ts";
+import type { Directory } from "../../coordination/directory.ts";
+import type { GroupHandle } from "../../group/handle.ts";
+import { CallService } from "../../group/peers/node-calls.ts";
+import type { NodeFiles } from "../files/node-files.ts";
+import type { NodeRuntime } from "../node-runtime.ts";
+import type { Keyspace } from "../tablets/keyspace.ts";
+import { NodeLiveness } from "./node-liveness.ts";
+import { decodeNodeReport, encodeNodeReport, type NodeReport, reportReplicas } from "./node-report.ts";
+import { reasonsNotToStop } from "./ok-to-stop.ts";
+import { PlacementController } from "./placement-controller.ts";
+import { type ReplicationReport, replicationReport } from "./replication-report.ts";
+import { combineReports, holdsData, type Survey } from "./survey.ts";
+
+export interface ReplicationOptions {
+  readonly runtime: NodeRuntime;
+  readonly directory: Directory;
+  readonly settings: ClusterSettings;
+  readonly meta: Pick<GroupHandle<unknown, never, unknown>, "members" | "isReadyLeader" | "status" | "onChange">;
+  readonly keyspace: Keyspace;
+  readonly files: NodeFiles;
+}
+
+/** A node that has not responded by then counts as down in this survey. */
+const SURVEY_MS = 2_000;
+/** Callers without credentials share one verdict for this long, so that they cannot load the cluster. */
+const PROBE_MS = 1_000;
+
+export class Replication {
+  /** For metrics. */
+  readonly controller: Pick<PlacementController, "report" | "moves">;
+  readonly #options: ReplicationOptions;
+  readonly #scope = new Scope();
+  #probe: { readonly reasons: Promise<readonly string[]>; untilMs: number } | undefined;
+
+  constructor(options: ReplicationOptions) {
+    this.#options = options;
+    const { runtime, directory, settings, meta, keyspace } = options;
+    const { splitBytes, busyWorkPerSecond } = keyspace.controllerLimits;
+    const isActive = (): boolean => meta.isReadyLeader && keyspace.map.isBootstrapped;
+    const shared = { ports: runtime.ports, directory, settings, isActive };
+    const liveness = this.#scope.own(new NodeLiveness({ ...shared, meta }));
+    const controller = this.#scope.own(
+      new PlacementController({
+        ...shared,
+        map: () => keyspace.map,
+        members: () => meta.members,
+        survey: (signal) => this.#survey(signal),
+        limits: { tabletBaseBytes: splitBytes / 16, incomingBytesMax: 2 * splitBytes, busyWork: busyWorkPerSecond },
+      }),
+    );
+    this.controller = controller;
+    const wake = (): void => {
+      liveness.wake();
+      controller.wake();
+    };
+    this.#scope.defer(directory.onChange(wake));
+    this.#scope.defer(meta.onChange(wake));
+    keyspace.calls.handle(CallService.survey, async () => encodeNodeReport(await this.#ownReport()));
+  }
+
+  /** Asks all nodes, and takes at most two seconds. It needs no leader, and describes what this node can reach. */
+  async report(): Promise<ReplicationReport> {
+    return replicationReport(await this.#survey(), this.#options.settings.get("replication.dead_node_timeout"));
+  }
+
+  /**
+   * The reasons why these nodes should not be stopped together now; none: they may be. The verdict reserves nothing.
+   * Fails with NOT_FOUND, or as `Directory.refresh`.
+   */
+  async reasonsNotToStop(nodes: readonly NodeId[]): Promise<readonly string[]> {
+    const { directory, meta, runtime } = this.#options;
+    await directory.refresh(); // an old map may lack tablets that the nodes have
+    const unknown = nodes.find((node) => !meta.members.some(({ id }) => id === node));
+    if (unknown !== undefined)
+      throw new AlthingError("NOT_FOUND", `Cannot check node ${unknown}: the cluster has no such node`);
+    const survey = await this.#survey();
+    const isReachable = (node: NodeId): boolean => {
+      const state = survey.nodes.find(({ id }) => id === node)?.state;
+      return state === undefined ? runtime.peers.isConnected(node) : state === "live"; // acceptors are not surveyed
+    };
+    return reasonsNotToStop(survey, { configuration: meta.status().configuration, isReachable }, nodes);
+  }
+
+  /** As `reasonsNotToStop` for this node, for callers without credentials. An operating error is a reason too. */
+  probe(): Promise<readonly string[]> {
+    const { ports, nodeId } = this.#options.runtime;
+    if (this.#probe !== undefined && ports.clock.monotonicMs() < this.#probe.untilMs) return this.#probe.reasons;
+    const reasons = this.reasonsNotToStop([nodeId])
+      .catch((error: unknown) => {
+        if (!(error instanceof AlthingError)) throw error;
+        return [error.message];
+      })
+      .finally(() => {
+        probe.untilMs = ports.clock.monotonicMs() + PROBE_MS;
+      });
+    const probe = { reasons, untilMs: Number.POSITIVE_INFINITY };
+    this.#probe = probe;
+    return reasons;
+  }
+
+  async close(): Promise<void> {
+    await this.#scope.close();
+  }
+
+  async #survey(signal?: AbortSignal): Promise<Survey> {
+    const { directory, settings, meta, keyspace, files } = this.#options;
+    const { members } = meta;
+    const before = keyspace.map;
+    const reports = new Map<NodeId, NodeReport>();
+    const options = { timeoutMs: SURVEY_MS, ...(signal === undefined ? {} : { signal }) };
+    const responses = members.filter(holdsData).map(async ({ id }) => {
+      try {
+        return [id, await keyspace.calls.call(id, CallService.survey, EMPTY_BYTES, options)] as const;
+      } catch (error) {
+        if (!(error instanceof AlthingError) || hasCode(error, "ABORTED")) throw error;
+        return undefined;
+      }
+    });
+    for (const response of await Promise.all(responses))
+      if (response !== undefined) reports.set(response[0], decodeNodeReport(response[1]));
+    // A tablet that was created or merged away meanwhile may be in no report.
+    const descriptors = before.descriptors.filter(({ tablet }) => keyspace.map.descriptorOf(tablet) !== undefined);
+    const factor = settings.get("replication.factor");
+    return combineReports({ factor, directory, members, descriptors, placement: files.placement, reports });
+  }
+
+  async #ownReport(): Promise<NodeReport> {
+    const { runtime, keyspace, files } = this.#options;
+    const [diskBytes, blobs, { bytes }] = await Promise.all([
+      runtime.ports.disk.freeBytes(),
+      files.slotCopies(),
+      files.state(),
+    ]);
+    const { intact, led, dataBytes } = reportReplicas(keyspace.services, runtime.identity.incarnation);
+    return {
+      freeBytes: Math.min(Math.floor(diskBytes + keyspace.reusableBytes), Number.MAX_SAFE_INTEGER),
+      dataBytes: dataBytes + bytes,
+      reserveBytes: runtime.config.limits.diskReserveBytes,
+      ...{ intact, led, blobs },
+    };
+  }
+}

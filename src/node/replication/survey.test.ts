@@ -1,0 +1,98 @@
+/** From the nodes' reports to the replication report and the verdict on stopping nodes. */
+import { describe, expect, test } from "vitest";
+import { groupId, nodeId } from "../../base/ids.ts";
+import type { Member } from "../../consensus/contract/configuration.ts";
+import { MapDirectory } from "../tablets/testing/map-directory.ts";
+import { decodeNodeReport, encodeNodeReport, type LeaderReport, type NodeReport } from "./node-report.ts";
+import { reasonsNotToStop } from "./ok-to-stop.ts";
+import { replicationReport } from "./replication-report.ts";
+import { combineReports } from "./survey.ts";
+import { ModelCluster } from "./testing/model-cluster.ts";
+
+const TABLET = groupId(1_000);
+const TABLE_VERSION = 7;
+const members = [1, 2, 3, 4, 5].map((id): Member => {
+  return { id: nodeId(id), incarnation: id, role: "voter", promote: false, name: "", address: "", clientUrls: [] };
+});
+const descriptors = new ModelCluster([], [{ replicas: [1, 2, 3] }]).survey().tablets.map((one) => one.descriptor);
+
+const leading = (third: LeaderReport["members"][number]["state"], term = 1): Partial<NodeReport> => {
+  const group = [1, 2, 3].map((id) => ({ id: nodeId(id), state: id === 3 ? third : "current" }));
+  return { led: [{ tablet: TABLET, term, bytes: 10, work: 0, members: group }] };
+};
+const blobs = (held: number, missing = 0, auditedVersion = TABLE_VERSION): Pick<NodeReport, "blobs"> => ({
+  blobs: { auditedVersion, damaged: 0, lost: 0, slots: new Map(held + missing === 0 ? [] : [[5, { held, missing }]]) },
+});
+
+/** Nodes 1 to 3 have the tablet and ten blobs, and node 1 leads. `changes`: by node; null: it does not respond. */
+function judge(changes: Readonly<Record<number, Partial<NodeReport> | null>>) {
+  const reports = members.flatMap(({ id }) => {
+    const empty = { freeBytes: 2 ** 40, dataBytes: 0, reserveBytes: 0, intact: [], led: [], ...blobs(0) };
+    const usual = {
+      ...empty,
+      ...(id <= 3 ? { intact: [TABLET], ...blobs(10) } : {}),
+      ...(id === 1 ? leading("current") : {}),
+    };
+    return changes[id] === null
+      ? []
+      : [[id, decodeNodeReport(encodeNodeReport({ ...usual, ...changes[id] }))] as const];
+  });
+  const placement = { version: TABLE_VERSION, owners: () => [1, 2, 3].map(nodeId) };
+  const input = { factor: 3, directory: new MapDirectory(), members, descriptors, placement };
+  const survey = combineReports({ ...input, reports: new Map(reports) });
+  const meta = { configuration: { members, outgoing: [] }, isReachable: (id: number) => changes[id] !== null };
+  const stop = (...nodes: readonly number[]) => reasonsNotToStop(survey, meta, nodes.map(nodeId));
+  return { ...replicationReport(survey, 0), stop };
+}
+
+describe("tablets", () => {
+  test("a healthy cluster can stop any one node, or two that share nothing", () => {
+    const { tablets, stop } = judge({});
+    expect(tablets).toEqual({ total: 1, underReplicated: 0, unavailable: 0, moving: 0 });
+    expect([stop(1), stop(3, 4)]).toEqual([[], []]);
+    expect(stop(1, 2)).toEqual([
+      "1 of 1 tablets would be unavailable (tablet 1000 would have 1 of 3 copies)",
+      "10 of the blobs of files would have fewer than 2 copies",
+    ]);
+    expect(stop(3, 4, 5)).toEqual(["the meta group would have no quorum, with 2 of 5 voters"]);
+  });
+
+  test.each([
+    ["is down", { 3: null }],
+    ["was wiped, and the leader does not know", { 3: { intact: [] } }],
+    ["is a learner", { 1: leading("learner") }],
+    ["needs a snapshot", { 1: leading("behind") }],
+    ["is behind according to the newer of two leaders", { 2: leading("behind", 2) }],
+  ])("survey/real-copies, ok-to-stop/quorums-remain: a replica that %s is no copy", (_, changes) => {
+    const { problems, stop } = judge(changes);
+    expect(problems).toMatchObject([{ state: "under-replicated", copies: [1, 2] }]);
+    expect(stop(2)[0]).toContain("1 of 1 tablets would be unavailable");
+    expect(stop(3)).toEqual([]);
+  });
+
+  test.each([
+    ["no leader", { 1: { led: [] } }],
+    ["a leader without followers", { 2: null, 3: null }],
+  ])("a tablet with %s is unavailable", (_, changes) => {
+    expect(judge(changes).tablets).toMatchObject({ underReplicated: 0, unavailable: 1 });
+  });
+});
+
+describe("blobs", () => {
+  test.each([
+    ["an upload that has not reached all owners", { 1: blobs(11) }, 0, 0],
+    ["an owner that is down", { 3: null }, 10, 0],
+    ["an owner that is down, and a substitute with some", { 3: null, 4: blobs(4) }, 6, 0],
+    ["a wiped owner before its first audit", { 3: blobs(0, 0, 0) }, 10, 0],
+    ["a restarted owner that lacks nothing", { 3: blobs(10, 0, 0) }, 0, 0],
+    ["an owner that is fetching", { 3: blobs(7, 3) }, 3, 0],
+    ["a new owner, while the old one has its copies", { 3: blobs(7, 3), 4: blobs(10) }, 0, 0],
+    ["new owners without a source", { 1: blobs(0, 10), 2: blobs(0, 10), 3: blobs(0, 10) }, 0, 10],
+  ])("%s", (_, changes, underReplicated, unavailable) => {
+    expect(judge(changes).blobs).toMatchObject({ underReplicated, unavailable });
+  });
+
+  test("ok-to-stop/quorums-remain: no other owner may stop while a wiped one has no blobs", () => {
+    expect(judge({ 3: blobs(0, 0, 0) }).stop(1)).toEqual(["10 of the blobs of files would have fewer than 2 copies"]);
+  });
+});

@@ -1,0 +1,147 @@
+/**
+ * A node's part in the scrub of a tablet: it computes the digest of its replica, which reads and verifies every row.
+ * Leaves  the choice of the tablet and the comparison to `tablet-scrub.ts`.
+ *
+ * scrub/same-position. The state is frozen while the `scrub` command is applied, so all replicas hash the same prefix
+ *     of the log. Only a check that was announced starts, so replaying the log starts none.
+ * scrub/bounded-steps. A node computes one digest at a time, in steps of about 1,000 rows, with a pause after each.
+ */
+import { fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
+import { hasCode } from "../../base/errors.ts";
+import type { GroupId, NodeId } from "../../base/ids.ts";
+import type { ClusterSettings } from "../../config/cluster-settings.ts";
+import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import { digestSteps, type TabletDigest } from "../../keyspace/tablet-statistics.ts";
+import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
+import type { Ports } from "../../ports/ports.ts";
+import type { TabletEngine } from "../tablets/tablet-engine.ts";
+import type { TabletReplica, TabletReplicas } from "../tablets/tablet-replicas.ts";
+import type { TabletService } from "../tablets/tablet-service.ts";
+import type { CheckResult } from "./scrub-verdict.ts";
+
+/** `start` makes the tablet's leader log the command, and does nothing on a follower. */
+export interface CheckRequest {
+  readonly type: "announce" | "start" | "poll" | "rebuild";
+  readonly tablet: GroupId;
+  readonly check: number;
+}
+
+/** The tablet at the position of the check. */
+export interface CheckedTablet {
+  readonly voters: readonly NodeId[];
+  /** The end of its range, in hexadecimal. null: it is the last tablet. */
+  readonly end: string | null;
+}
+
+export interface CheckResponse {
+  readonly result: CheckResult;
+  readonly checked?: CheckedTablet;
+}
+
+export interface ReplicaCheckerOptions {
+  readonly ports: TaskPorts & Pick<Ports, "kernels">;
+  readonly calls: NodeCalls;
+  readonly settings: ClusterSettings;
+  readonly engine: Pick<TabletEngine, "readable">;
+  readonly replicas: Pick<TabletReplicas<TabletService>, "get" | "rebuild">;
+}
+
+interface Check {
+  readonly id: number;
+  readonly replica: TabletReplica;
+  response: CheckResponse;
+  work?: { readonly steps: Iterator<number, TabletDigest>; readonly close: () => void } | undefined;
+}
+
+const MIB = 1024 * 1024;
+const UNKNOWN: CheckResponse = { result: { type: "unknown" } };
+
+export class ReplicaChecker {
+  readonly #options: ReplicaCheckerOptions;
+  readonly #task: BackgroundTask;
+  #check: Check | undefined;
+  #readBytes = 0;
+
+  constructor(options: ReplicaCheckerOptions) {
+    this.#options = options;
+    const { ports, calls, settings } = options;
+    const busyDelayMs = (): number => (1_000 * this.#readBytes) / (settings.get("scrub.mib_per_second") * MIB);
+    this.#task = new BackgroundTask(ports, { name: "replica-check", step: () => this.#step(), busyDelayMs });
+    calls.handle(CallService.scrub, async (bytes) => {
+      const response = await this.#handle(JSON.parse(fromUtf8(bytes)) as CheckRequest); // a member has written it
+      return utf8(JSON.stringify(response));
+    });
+  }
+
+  async close(): Promise<void> {
+    await this.#task.close();
+    this.#end(UNKNOWN.result);
+  }
+
+  async #handle({ type, tablet, check: id }: CheckRequest): Promise<CheckResponse> {
+    const { replicas } = this.#options;
+    const service = replicas.get(tablet);
+    if (service === undefined || this.#task.signal.aborted) return UNKNOWN;
+    const { replica, server } = service;
+    if (type === "announce") {
+      this.#end(UNKNOWN.result);
+      const check: Check = { id, replica, response: { result: { type: "pending" } } };
+      this.#check = check;
+      replica.machine.onScrub = (applied) => {
+        if (applied === id && this.#check === check) this.#freeze(check); // scrub/same-position
+      };
+      replica.group.hurry();
+    }
+    const check = this.#check;
+    if (check?.id !== id || check.replica !== replica) return UNKNOWN;
+    if (type === "start") await server.propose({ type: "scrub", check: id });
+    if (type === "rebuild")
+      replicas.rebuild(tablet, check.response.result.type === "corrupt" ? "checksum" : "mismatch");
+    return check.response;
+  }
+
+  #freeze(check: Check): void {
+    if (check.response.result.type !== "pending") return; // two leaders may each have logged the command
+    const { store, group } = check.replica;
+    const voters = group.members.flatMap(({ id, role }) => (role === "voter" ? [id] : []));
+    const checked = { voters, end: store.range.to === undefined ? null : hexOf(store.range.to) };
+    try {
+      const { state, close } = store.freezeState();
+      check.work = { steps: digestSteps(state, undefined, this.#options.ports.kernels), close };
+      check.response = { result: { type: "running" }, checked };
+      this.#task.wake();
+    } catch (error) {
+      if (!hasCode(error, "GROUP_OVERLOADED")) throw error;
+      check.response = UNKNOWN;
+    }
+  }
+
+  /** scrub/bounded-steps */
+  #step(): StepResult {
+    const [work, engine] = [this.#check?.work, this.#options.engine.readable];
+    if (work === undefined || engine === undefined) return "idle";
+    try {
+      const step = engine.withoutReports(() => work.steps.next()); // scrub/majority-decides
+      if (step.done !== true) {
+        this.#readBytes = step.value;
+        return "busy";
+      }
+      const { crc, rows, bytes } = step.value;
+      this.#end({ type: "digest", digest: `${crc}/${rows}/${bytes}` });
+    } catch (error) {
+      const isCorrupt = hasCode(error, "DATA_CORRUPT");
+      this.#end({ type: isCorrupt ? "corrupt" : "unknown" });
+      if (!isCorrupt) throw error;
+    }
+    return "idle";
+  }
+
+  #end(result: CheckResult): void {
+    const check = this.#check;
+    if (check?.work === undefined) return;
+    check.work.steps.return?.();
+    check.work.close();
+    check.work = undefined;
+    check.response = { ...check.response, result };
+  }
+}

@@ -1,0 +1,221 @@
+/**
+ * The scrub of all tablets (ADR 150). The leader of the meta group visits them in key order, one at a time, has each
+ * replica compute a digest, and has those rebuilt that differ from the majority.
+ * Leaves  the digests to `replica-checker.ts`, the comparison to `scrub-verdict.ts`, and rebuilding to
+ *         `tablets/tablet-replicas.ts`.
+ * Source  Chandra, Griesemer & Redstone 2007 (Paxos made live), section 6.2: a checksum request in the log.
+ *
+ * scrub/resumes. The progress is an entry of the directory, so a pass continues after restarts and leader changes.
+ * scrub/covers-all-keys. The cursor is a key, and advances to the end of the range that was hashed. So a split or a
+ *     merge during a pass cannot make it skip keys.
+ */
+import { fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
+import type { GroupId, NodeId } from "../../base/ids.ts";
+import type { ClusterSettings } from "../../config/cluster-settings.ts";
+import type { Directory } from "../../coordination/directory.ts";
+import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
+import type { TabletMap } from "../../keyspace/tablet-map.ts";
+import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
+import { sleep } from "../../ports/clock.ts";
+import type { Ports } from "../../ports/ports.ts";
+import type { CheckRequest, CheckResponse } from "./replica-checker.ts";
+import { type Verdict, verdictOf } from "./scrub-verdict.ts";
+
+export interface ScrubPass {
+  /** In milliseconds since 1970. */
+  readonly startedAtMs: number;
+  /** The tablets that were visited. */
+  readonly tablets: number;
+  /** Those of which some voter has given no result. */
+  readonly incomplete: number;
+  /** The replicas that were rebuilt. */
+  readonly rebuilt: number;
+  /** The first 100 tablets whose replicas differ or are corrupt, without a majority that agrees. */
+  readonly inconsistent: readonly GroupId[];
+}
+
+export interface ScrubStatus {
+  /** The pass in progress. `cursor` is its next key, in hexadecimal. */
+  readonly running: (ScrubPass & { readonly cursor: string }) | null;
+  /** The last complete pass. */
+  readonly last: (ScrubPass & { readonly finishedAtMs: number }) | null;
+}
+
+export interface TabletScrubOptions {
+  readonly ports: TaskPorts & Pick<Ports, "clock" | "random">;
+  readonly directory: Directory;
+  readonly settings: ClusterSettings;
+  readonly calls: NodeCalls;
+  readonly map: () => TabletMap;
+  readonly meta: { readonly isReadyLeader: boolean; onChange(listener: () => void): () => void };
+}
+
+interface Outcome extends Verdict {
+  /** As in `CheckedTablet`. */
+  readonly end: string | null;
+}
+
+const ENTRY = "scrub";
+const IDLE_MS = 60_000;
+const POLL_MS = 200;
+/** How long a replica may take to apply the command. */
+const PENDING_MS = 5_000;
+const ATTEMPTS_MAX = 3;
+/** A cluster that has never had a pass starts one when its leader has run this long, or for `scrub.interval`. */
+const FIRST_PASS_MS = 3_600_000;
+const INCONSISTENT_MAX = 100;
+
+export class TabletScrub {
+  readonly #options: TabletScrubOptions;
+  readonly #task: BackgroundTask;
+  readonly #stopListening: readonly (() => void)[];
+  readonly #openedMs: number;
+
+  constructor(options: TabletScrubOptions) {
+    this.#options = options;
+    const { ports, directory, meta } = options;
+    this.#openedMs = ports.clock.monotonicMs();
+    const step = (signal: AbortSignal): Promise<StepResult> => this.#step(signal);
+    this.#task = new BackgroundTask(ports, { name: "tablet-scrub", step, intervalMs: IDLE_MS });
+    const wake = (): void => {
+      if (meta.isReadyLeader && this.known.running !== null) this.#task.wake();
+    };
+    this.#stopListening = [directory.onChange(wake), meta.onChange(wake)];
+  }
+
+  /** The status according to this node's copy of the directory. */
+  get known(): ScrubStatus {
+    const bytes = this.#options.directory.get(ENTRY)?.bytes;
+    if (bytes === undefined) return { running: null, last: null };
+    return JSON.parse(fromUtf8(bytes)) as ScrubStatus; // `#save` wrote it
+  }
+
+  /** The current status. Fails as `Directory.refresh` does. */
+  async status(): Promise<ScrubStatus> {
+    await this.#options.directory.refresh();
+    return this.known;
+  }
+
+  /** Starts a pass, unless one is running. Fails as `Directory.update` does. */
+  async start(): Promise<ScrubStatus> {
+    const { running, last } = await this.status();
+    if (running !== null) return { running, last };
+    const counts = { tablets: 0, incomplete: 0, rebuilt: 0, inconsistent: [] };
+    const started = {
+      running: { startedAtMs: Math.floor(this.#options.ports.clock.wallMs()), cursor: "", ...counts },
+      last,
+    };
+    return (await this.#save(this.#version, started)) ? started : await this.status();
+  }
+
+  close(): Promise<void> {
+    for (const stop of this.#stopListening) stop();
+    return this.#task.close();
+  }
+
+  get #version(): number {
+    return this.#options.directory.get(ENTRY)?.version ?? 0;
+  }
+
+  /** scrub/resumes. False: another node has changed the entry. */
+  #save(version: number, status: ScrubStatus): Promise<boolean> {
+    const changes = [{ name: ENTRY, bytes: utf8(JSON.stringify(status)) }];
+    return this.#options.directory.update(
+      { expect: [{ name: ENTRY, version }], changes },
+      { signal: this.#task.signal },
+    );
+  }
+
+  async #step(signal: AbortSignal): Promise<StepResult> {
+    const { meta, map, ports } = this.#options;
+    if (!meta.isReadyLeader) return "idle";
+    const [{ running, last }, version] = [this.known, this.#version];
+    if (running === null) {
+      if (map().isBootstrapped && this.#isDue(last)) await this.start();
+      return "idle";
+    }
+    const { cursor, ...before } = running;
+    const visited = map().isBootstrapped ? await this.#visit(cursor, before, signal) : { pass: before, end: null };
+    const { pass, end } = visited;
+    const finished = { running: null, last: { ...pass, finishedAtMs: Math.floor(ports.clock.wallMs()) } };
+    await this.#save(version, end === null ? finished : { running: { ...pass, cursor: end }, last });
+    return "busy";
+  }
+
+  #isDue(last: ScrubStatus["last"]): boolean {
+    const { settings, ports } = this.#options;
+    const intervalMs = settings.get("scrub.interval");
+    if (intervalMs < 0) return false;
+    if (last !== null) return ports.clock.wallMs() - last.finishedAtMs >= intervalMs;
+    return ports.clock.monotonicMs() - this.#openedMs >= Math.min(intervalMs, FIRST_PASS_MS);
+  }
+
+  /** Checks the tablet that has the key `cursor`. Returns the new counts and the next key. */
+  async #visit(cursor: string, pass: ScrubPass, signal: AbortSignal): Promise<{ pass: ScrubPass; end: string | null }> {
+    const { map, ports } = this.#options;
+    const key = Uint8Array.from(cursor.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+    for (let attempt = 1; ; attempt++) {
+      const { descriptor } = map().at(key);
+      const { tablet, range } = descriptor;
+      const outcome = await this.#check(descriptor, signal);
+      // scrub/covers-all-keys. Hexadecimal keys sort as their bytes do. A split may have taken the cursor's key away.
+      const covers = outcome !== undefined && (outcome.end === null || outcome.end > cursor);
+      const hasFinding = outcome !== undefined && (outcome.isInconsistent || outcome.outvoted.length > 0);
+      const isComplete = covers && outcome.isComplete;
+      if (!isComplete && !(covers && hasFinding) && attempt < ATTEMPTS_MAX) {
+        await sleep(ports.clock, POLL_MS, signal);
+        continue;
+      }
+      const isInconsistent = outcome?.isInconsistent === true;
+      if (isInconsistent) ports.observer.observe({ type: "tablet-inconsistent", level: "error", tablet });
+      return {
+        end: covers ? outcome.end : range.to === undefined ? null : hexOf(range.to),
+        pass: {
+          startedAtMs: pass.startedAtMs,
+          tablets: pass.tablets + 1,
+          incomplete: pass.incomplete + Number(!isComplete),
+          rebuilt: pass.rebuilt + (outcome?.outvoted.length ?? 0),
+          inconsistent: [...pass.inconsistent, ...(isInconsistent ? [tablet] : [])].slice(0, INCONSISTENT_MAX),
+        },
+      };
+    }
+  }
+
+  /** Compares the replicas, and has the outvoted ones rebuilt. Undefined: no replica has applied the command. */
+  async #check({ tablet, replicas }: TabletDescriptor, signal: AbortSignal): Promise<Outcome | undefined> {
+    const { clock, random } = this.#options.ports;
+    const check = random.below(0x1_0000_0000);
+    const ask = async (type: CheckRequest["type"], nodes: readonly NodeId[]): Promise<Map<NodeId, CheckResponse>> =>
+      new Map(await Promise.all(nodes.map((node) => this.#call(node, { type, tablet, check }, signal))));
+    const announced = await ask("announce", replicas);
+    const nodes = replicas.filter((node) => announced.get(node)?.result.type === "pending");
+    let responses = await ask("start", nodes);
+    const pendingUntilMs = clock.monotonicMs() + PENDING_MS;
+    const isWorking = ({ result: { type } }: CheckResponse): boolean =>
+      type === "running" || (type === "pending" && clock.monotonicMs() < pendingUntilMs);
+    while ([...responses.values()].some(isWorking)) {
+      await sleep(clock, POLL_MS, signal);
+      responses = await ask("poll", nodes);
+    }
+    const checked = [...responses.values()].find((response) => response.checked !== undefined)?.checked;
+    if (checked === undefined) return undefined;
+    const verdict = verdictOf(checked.voters, new Map([...responses].map(([node, { result }]) => [node, result])));
+    const confirmed = await ask("rebuild", verdict.outvoted);
+    const outvoted = verdict.outvoted.filter((node) => confirmed.get(node)?.result.type !== "unknown");
+    const isComplete = verdict.isComplete && outvoted.length === verdict.outvoted.length;
+    return { ...verdict, outvoted, isComplete, end: checked.end };
+  }
+
+  async #call(node: NodeId, request: CheckRequest, signal: AbortSignal): Promise<[NodeId, CheckResponse]> {
+    if (signal.aborted) throw new AlthingError("CLOSED", "Cannot continue the scrub: the node is closing");
+    try {
+      const bytes = await this.#options.calls.call(node, CallService.scrub, utf8(JSON.stringify(request)), { signal });
+      return [node, JSON.parse(fromUtf8(bytes)) as CheckResponse]; // a member has written it
+    } catch (error) {
+      if (!(error instanceof AlthingError) || signal.aborted) throw error;
+      return [node, { result: { type: "unknown" } }];
+    }
+  }
+}

@@ -1,0 +1,49 @@
+/** `GET debug`: the process, configuration, log and metrics of the node that receives the request (ADR 148). */
+import { availableParallelism, freemem, loadavg, release, totalmem } from "node:os";
+import type { NodeConfig } from "../../config/node-config.ts";
+import type { RecentLog } from "../../host/observers/recent-log.ts";
+import { none, parseRequest } from "../../protocols/api/fields.ts";
+import type { ApiRoute } from "../../protocols/api/route.ts";
+import { OPERATE } from "../../protocols/http/http-access.ts";
+
+export interface DebugSources {
+  readonly config: NodeConfig;
+  readonly log: RecentLog;
+}
+
+/** A list of what to include, so that a later option with a secret is not included by default. */
+const OPTIONS = [
+  ...["id", "name", "cluster", "peerListen", "peerAddress", "clientUrls", "initialMembers", "consensus", "quorums"],
+  ...["priority", "limits", "timings", "snapshotBytesPerSecond", "walSegmentBytes", "autoCompaction"],
+];
+
+export function debugRoute({ config, log }: DebugSources, metrics: () => Promise<{ readonly text: string }>): ApiRoute {
+  return {
+    method: "GET",
+    path: "debug",
+    rule: OPERATE,
+    handle: async ({ input }) => {
+      parseRequest(none, input, "collect the diagnostics");
+      const { platform, arch, version } = process;
+      return {
+        process: {
+          ...{ platform, arch, kernel: release(), nodejs: version, time: new Date().toISOString() },
+          ...{
+            cpus: availableParallelism(),
+            load: loadavg(),
+            totalMemoryBytes: totalmem(),
+            freeMemoryBytes: freemem(),
+          },
+          ...{
+            memoryLimitBytes: process.constrainedMemory(),
+            memory: process.memoryUsage(),
+            usage: process.resourceUsage(),
+          },
+        },
+        config: Object.fromEntries(Object.entries(config).filter(([name]) => OPTIONS.includes(name))),
+        log: log.lines(),
+        metrics: (await metrics()).text,
+      };
+    },
+  };
+}

@@ -1,0 +1,166 @@
+// Restores on in-memory tablets. The backup is a copy of all rows of another, or the same, server.
+import { beforeAll, expect, test } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
+import { newSnapshot, rowsAt } from "../../database/held-snapshot.ts";
+import { SQL_ROWS } from "../../database/reserved-rows.ts";
+import type { RestoreSource } from "../../database/restore-source.ts";
+import { containsKey } from "../../keyspace/key-range.ts";
+import type { Row } from "../../txn/transaction-service.ts";
+import { StorageCleaner } from "../catalog/dropped-storages.ts";
+import type { SqlRestoreRequest, SqlRestoreResult } from "../contract/sql-restore.ts";
+import { MemoryServer, type TestSession, withChunksOf } from "../session/testing/memory-server.ts";
+import { defaultBatchSizes } from "../storage/batch-sizes.ts";
+import { storageOfKey } from "../storage/row-keys.ts";
+import { loadParser } from "../syntax/parse-statement.ts";
+
+beforeAll(loadParser);
+
+async function start(script: string): Promise<{ server: MemoryServer; sql: TestSession; backup: readonly Row[] }> {
+  const server = new MemoryServer([], {
+    batchSizes: { ...defaultBatchSizes, ...withChunksOf(200).batchSizes, segmentBytes: 1 },
+  });
+  const sql = await server.connect();
+  expect((await sql.run(script)).at(-1)).not.toMatch(/^\d\w{4} /);
+  return { server, sql, backup: await allRows(server) };
+}
+
+async function allRows({ cluster }: MemoryServer): Promise<readonly Row[]> {
+  const at = await cluster.until(newSnapshot(cluster.gateway));
+  return (await cluster.collect(rowsAt(cluster.gateway, SQL_ROWS, at))).flat();
+}
+
+/** `beforeRow` may wait or fail. */
+const sourceOf = (rows: readonly Row[], beforeRow: () => unknown = () => undefined): RestoreSource => ({
+  async *visit(range, visitor) {
+    for (const [key, value] of rows.filter(([it]) => containsKey(range, it))) {
+      await beforeRow();
+      visitor(key, key.length, value, 0, value.length);
+      yield 1;
+    }
+  },
+  async *pages(range) {
+    yield rows.filter(([key]) => containsKey(range, key));
+  },
+  bytesIn: () => Promise.resolve(rows.length),
+});
+
+let restores = 0;
+
+async function restore(
+  server: MemoryServer,
+  source: RestoreSource,
+  request: Partial<SqlRestoreRequest>,
+  id = `restore ${++restores}`,
+): Promise<SqlRestoreResult> {
+  const restorer = await server.until(server.server.restorer());
+  const control = { id, signal: new AbortController().signal, progress: () => undefined, commit: async () => {} };
+  return await server.until(restorer.restore({ database: "althing", ...request }, source, control));
+}
+
+const table = (name: string): Pick<SqlRestoreRequest, "table"> => ({ table: { schema: "public", name } });
+
+const SHOP = `create type mood as enum ('ok', 'süß'); create table customers (id int primary key);
+  create function stamp() returns trigger language plpgsql as $$ begin new.note := 'stamped'; return new; end $$;
+  create table orders (id serial primary key, n int generated always as identity, customer int references customers,
+    previous int references orders, mood mood, moods mood[], code text unique check (orders.code <> ''), note text);
+  create index on orders (lower(code)); insert into customers values (1);
+  insert into orders (customer, mood, moods, code, note) values (1, 'süß', '{ok}', 'Ä', repeat('long ', 500)), (1, 'ok', null, 'b', '');
+  create trigger stamp before insert on orders for each row execute function stamp()`;
+const ORDERS = "select id, mood, moods, code, md5(note) from";
+
+test("a table under a new name has its rows, and its own indexes, sequences, constraints and triggers", async () => {
+  const { server, sql, backup } = await start(SHOP);
+  const before = await sql.run(`${ORDERS} orders`);
+  await sql.run("alter type mood add value 'new' before 'ok'; truncate orders");
+  expect(await restore(server, sourceOf(backup), { ...table("orders"), newName: "früher" })).toEqual({
+    name: "public.früher",
+    rows: 2,
+    warnings: ['The foreign key "orders_customer_fkey" to table "customers" was not restored'],
+  });
+  await sql.run("drop table orders");
+  server.cluster.link.collectGarbage();
+  await server.until(new StorageCleaner(server.cluster.gateway, server.cluster.link.clock).cleanAll());
+  expect(await sql.run(`${ORDERS} früher`)).toEqual(before);
+  expect(await sql.run("select id from früher where code = 'b'")).toEqual(["2"]);
+  expect(await sql.run("insert into früher (code) values ('c') returning id > 2, n > 2, note")).toEqual([
+    "t|t|stamped",
+  ]);
+  expect(await sql.run("insert into früher (code) values ('b')")).toEqual([
+    expect.stringMatching(/^23505 .*früher_code_key/),
+  ]);
+  expect(await sql.run("insert into früher (code) values ('')")).toEqual([expect.stringMatching(/^23514/)]);
+  expect(await sql.run("insert into früher (previous) values (99)")).toEqual([expect.stringMatching(/^23503/)]);
+});
+
+test("a partitioned table comes with its partitions, and a partition alone becomes a table", async () => {
+  const { server, sql, backup } = await start(`create table log (day int primary key) partition by range (day);
+    create table log_old partition of log for values from (0) to (10); create table recent partition of log default;
+    insert into log values (1), (20)`);
+  await restore(server, sourceOf(backup), { ...table("log"), newName: "copy" });
+  await restore(server, sourceOf(backup), { ...table("recent"), newName: "alone" });
+  await sql.run("drop table log; insert into copy values (2); insert into alone values (3)");
+  expect(await sql.run("select tableoid::regclass, day from copy order by 2; table alone")).toEqual([
+    "copy_old|1\ncopy_old|2\nrecent_restored|20",
+    "3\n20",
+  ]);
+});
+
+test("a database is restored into another cluster with all its objects", async () => {
+  const { sql, backup } = await start(`${SHOP}; create view v as select count(*) from orders`);
+  const other = await start("create table unrelated (n int); insert into unrelated values (1)");
+  await expect(restore(other.server, sourceOf(backup), {})).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
+  expect(await restore(other.server, sourceOf(backup), { newName: "shop" })).toMatchObject({ rows: 3 });
+  const shop = await other.server.connect(other.server.server, "shop");
+  expect(await shop.run(`${ORDERS} orders; table v`)).toEqual(await sql.run(`${ORDERS} orders; table v`));
+  expect(await shop.run("delete from customers")).toEqual([expect.stringMatching(/^23503/)]);
+  expect(await other.sql.run("table unrelated")).toEqual(["1"]);
+});
+
+test("restored-table/same-encoding: a missing or changed dependency is rejected", async () => {
+  const { server, sql, backup } = await start(`${SHOP}; create function one() returns int immutable return 1;
+    create table plain (n int default one())`);
+  const failure = (request: Partial<SqlRestoreRequest>): Promise<string> =>
+    restore(server, sourceOf(backup), request).then(String, (error: AlthingError) => `${error.code} ${error.message}`);
+  expect(await failure(table("orders"))).toMatch(/^ALREADY_EXISTS/);
+  expect(await failure(table("nothing"))).toMatch(/^NOT_FOUND .* in the backup/);
+  expect(await failure({ ...table("orders"), intoDatabase: "nothing" })).toMatch(/^NOT_FOUND .* in the cluster/);
+  await sql.run("drop table orders, plain; drop type mood; drop function one");
+  expect(await failure(table("plain"))).toMatch(/^REQUEST_INVALID .* one\(\) does not exist/);
+  expect(await failure(table("orders"))).toMatch(/^REQUEST_INVALID .* "public.mood" does not exist/);
+  await sql.run("create type mood as enum ('süß', 'ok')");
+  expect(await failure(table("orders"))).toMatch(/^REQUEST_INVALID .* "public.mood" has changed/);
+});
+
+const NUMBERS =
+  "create table t (n int primary key, m int unique); insert into t select n, -n from generate_series(1, 100) n";
+const failingAfter = (rows: number) => (): void => {
+  if (rows-- === 0) throw new AlthingError("UNREACHABLE", "Cannot read the backup");
+};
+
+test("restore-staging/position-with-rows: attempts that keep failing complete the table together", async () => {
+  const { server, sql, backup } = await start(NUMBERS);
+  const attempt = (): Promise<unknown> =>
+    restore(server, sourceOf(backup, failingAfter(70)), { ...table("t"), newName: "u" }, "resumed");
+  for (let i = 0; i < 2; i++) {
+    await expect(attempt()).rejects.toMatchObject({ code: "UNREACHABLE" });
+    expect(await sql.run("table u")).toEqual([expect.stringMatching(/^42P01/)]); // sql-restore/atomic
+  }
+  expect(await attempt()).toMatchObject({ rows: 100 });
+  expect(await attempt()).toMatchObject({ rows: 100 }); // the response was lost
+  expect(await sql.run("select sum(n) from u; select count(*) from u where m < 0")).toEqual(["5050", "100"]);
+});
+
+test("restore-staging/fenced: an abandoned restore leaves no rows, although its attempt continues", async () => {
+  const { server, backup } = await start(NUMBERS);
+  const restorer = await server.until(server.server.restorer());
+  const request = { ...table("t"), newName: "u" };
+  await expect(restore(server, sourceOf(backup, failingAfter(70)), request, "ended")).rejects.toThrow();
+  let abandoned: Promise<void> | undefined;
+  const late = sourceOf(backup, () => (abandoned ??= restorer.abandon("ended")));
+  await expect(restore(server, late, request, "ended")).rejects.toMatchObject({ code: "TXN_RETRY" });
+  const loaded = async (): Promise<number> => (await allRows(server)).filter(([key]) => storageOfKey(key) > 0).length;
+  expect(await loaded()).toBeLessThan(200 + 70);
+  server.cluster.link.collectGarbage();
+  await server.until(new StorageCleaner(server.cluster.gateway, server.cluster.link.clock).cleanAll());
+  expect(await loaded()).toBe(200);
+});

@@ -1,0 +1,39 @@
+import fc from "fast-check";
+import { beforeAll, describe, expect, it } from "vitest";
+import { loadParser, parseStatements } from "./parse-statement.ts";
+import { redactedStatement } from "./statement-text.ts";
+
+beforeAll(loadParser);
+
+describe("redactedStatement() (statement-text/no-constants)", () => {
+  it.each([
+    ["select  a1, $2, -1.5e3,\n'x''y' from \"t'ä\" -- note", 'select a1, $2, -$3, $4 from "t\'ä"'],
+    ["alter role a password 'secret'", "alter role a password $1"],
+    ["select /* /* */ ' */ 'secret'", "select $1"],
+    ["select $é$ secret $É$ secret $é$, a$b$", "select $1, a$b$"],
+    ["select e'a' -- '\n'\\' secret', U&'secret', 0xff, 1_000", "select $1, $2, $3, $4"],
+    ["select 'trunca", "select $1"],
+    ["begin; SET LOCAL app.key TO secret; update t set a = b", "begin; SET LOCAL app.key TO …; update t set a = b"],
+  ])("of %j", (text, expected) => expect(redactedStatement(text)).toBe(expected));
+
+  it("agrees with PostgreSQL's scanner on what is inside a string, wherever the text is truncated", () => {
+    const pieces = ["'", "'", "e'", "\\", "$$", "$é$", "/*", "*/", "--", "\n", "\u2028", "\u00a0", " ", "||", '"'];
+    const texts = fc.array(fc.constantFrom(...pieces), { maxLength: 4 }).map((parts) => parts.join(""));
+    const isInString = (text: string): boolean => {
+      try {
+        return /"sval":\{"sval":"(?:[^"\\]|\\.)*Q/.test(JSON.stringify(parseStatements(text).map(({ node }) => node)));
+      } catch {
+        return false;
+      }
+    };
+    let strings = 0;
+    const property = fc.property(texts, fc.constantFrom("'", "$$", "$é$"), (before, end) => {
+      const text = `select ${before}Q${end}`;
+      if (!isInString(text)) return;
+      strings++;
+      expect(redactedStatement(text) + redactedStatement(text.slice(0, -1))).not.toContain("Q");
+    });
+    fc.assert(property, { numRuns: 3_000, seed: 1 });
+    expect(strings).toBeGreaterThan(100);
+  });
+});

@@ -1,0 +1,63 @@
+/**
+ * Reads the values of a key for display, as the inverse of `key-codec.ts` for the types that keys usually have. A value
+ * compares equal to the one that was encoded, but may be written differently (sql-key/canonical).
+ */
+import { ByteReader, BytesError, fromUtf8, hexOf } from "../../base/bytes.ts";
+import { INTEGER, type KeyColumn, NULL_FIRST, NULL_LAST, NUMERIC, TRUE } from "./key-codec.ts";
+import { Numeric } from "./numeric.ts";
+import type { SqlType } from "./sql-type.ts";
+import type { SqlValue } from "./sql-value.ts";
+
+/** The leading values, up to the first that is incomplete or has another type. */
+export function leadingKeyValues(key: Uint8Array, columns: readonly KeyColumn[]): readonly SqlValue[] {
+  const values: SqlValue[] = [];
+  let rest = key;
+  for (const { type, isDescending } of columns) {
+    const isNull = rest[0] === NULL_FIRST || rest[0] === NULL_LAST;
+    const input = new ByteReader(isDescending ? rest.map((byte) => 0xff - byte) : rest);
+    try {
+      const value = isNull ? null : readValue(input, type);
+      if (value === undefined) break;
+      values.push(value);
+    } catch (error) {
+      if (error instanceof BytesError) break;
+      throw error;
+    }
+    rest = rest.subarray(isNull ? 1 : rest.length - input.remaining);
+  }
+  return values;
+}
+
+function readValue(input: ByteReader, { representation }: SqlType): SqlValue | undefined {
+  const tag = input.u8();
+  if (representation === "boolean") return tag === TRUE;
+  if (representation === "integer") return Number(readInteger(input, tag));
+  if (representation === "bigint") return readInteger(input, tag);
+  if (representation === "numeric") return readNumber(input, tag);
+  if (representation === "uuid") return hexOf(input.raw(16)).replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+  return representation === "text" || representation === "padded-text" ? readText(input) : undefined;
+}
+
+function readInteger(input: ByteReader, tag: number): bigint {
+  const mask = tag < INTEGER ? 0xff : 0;
+  const size = input.raw(Math.abs(tag - INTEGER)).reduce((sum, byte) => (sum << 8n) | BigInt(byte ^ mask), 0n);
+  return tag < INTEGER ? -size : size;
+}
+
+function readNumber(input: ByteReader, tag: number): Numeric | undefined {
+  if (tag === NUMERIC.zero) return Numeric.ZERO;
+  if (tag !== NUMERIC.positive && tag !== NUMERIC.negative) return undefined;
+  const [sign, mask] = tag === NUMERIC.negative ? [-1n, 0xff] : [1n, 0];
+  const exponent = Number(sign * readInteger(input, input.u8()));
+  let digits = "";
+  for (let pair = input.u8() ^ mask; pair !== 0; pair = input.u8() ^ mask) digits += String(pair - 1).padStart(2, "0");
+  digits = digits.replace(/0$/, "").padEnd(exponent, "0");
+  return new Numeric(sign * BigInt(digits), digits.length - exponent);
+}
+
+/** Text has no zero bytes, so the first one ends it. */
+function readText(input: ByteReader): string {
+  const bytes: number[] = [];
+  for (let byte = input.u8(); byte !== 0; byte = input.u8()) bytes.push(byte);
+  return fromUtf8(Uint8Array.from(bytes));
+}

@@ -1,0 +1,115 @@
+/**
+ * A rolling upgrade from an earlier commit under a load of all systems: forwards, back, forwards again, and finalized.
+ * The races are in `test/sim/mixed-versions.test.ts`.
+ *
+ * The earlier commit is `ALTHING_UPGRADE_FROM`, else the last release tag, else the last commit that changed a format.
+ * If it has no older cluster version of its own, it runs with `clusterVersionMax`.
+ */
+import { execFileSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import { formatsPath } from "../../../scripts/lib/formats.ts";
+import { root } from "../../../scripts/lib/repository.ts";
+import { CLI, type CliResult, runCli } from "../../../src/cli/testing/run-cli.ts";
+import { supportedVersions } from "../../../src/config/cluster-version.ts";
+import { althingSpec } from "../lib/althing-spec.ts";
+import { Cluster, type ClusterNode, type ClusterSpec, type NodePlan } from "../lib/cluster.ts";
+import { freePorts } from "../lib/free-ports.ts";
+import { MixedLoad } from "../lib/mixed-load.ts";
+import { until } from "../lib/until.ts";
+
+interface Release {
+  readonly program: string;
+  readonly config: { readonly clusterVersionMax?: number };
+}
+
+const folder = mkdtempSync(join(tmpdir(), "althing-upgrade-"));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+const git = (...args: readonly string[]): string => execFileSync("git", args, { cwd: root, encoding: "utf8" }).trim();
+
+function earlierCommit(): string {
+  const [tag = ""] = git("tag", "--merged", "HEAD^", "--sort=-version:refname", "--list", "v*").split("\n");
+  return process.env["ALTHING_UPGRADE_FROM"] ?? (tag === "" ? git("log", "-1", "--format=%H", "--", formatsPath) : tag);
+}
+
+async function buildEarlier(): Promise<Release> {
+  const checkout = join(folder, "earlier");
+  const run = (file: string, ...args: readonly string[]): void => void execFileSync(file, args, { cwd: checkout });
+  mkdirSync(checkout);
+  git("archive", "--output", join(folder, "earlier.tar"), earlierCommit());
+  run("tar", "-xf", "../earlier.tar");
+  const lockOf = (directory: string): string => readFileSync(join(directory, "package-lock.json"), "utf8");
+  if (lockOf(checkout) === lockOf(root)) symlinkSync(join(root, "node_modules"), join(checkout, "node_modules"));
+  else run("npm", "ci");
+  run(join(checkout, "node_modules/.bin/tsc"), "-b", "tsconfig.entries.json", "--noCheck");
+  run(process.execPath, "scripts/bundle.ts");
+  const versions = (await import(join(checkout, "src/config/cluster-version.ts"))) as {
+    readonly supportedVersions: typeof supportedVersions;
+  };
+  const isOlder = versions.supportedVersions.max < supportedVersions.max;
+  const config = isOlder ? {} : { clusterVersionMax: supportedVersions.max - 1 };
+  return { program: join(checkout, "dist/bundle/main.js"), config };
+}
+
+/** A node runs what these two files name. */
+function install(plan: NodePlan, { program, config }: Release): void {
+  rmSync(join(plan.folder, "althing"), { force: true });
+  symlinkSync(program, join(plan.folder, "althing"));
+  writeFileSync(join(plan.folder, "althing.json"), JSON.stringify(config));
+}
+
+function specOf(first: Release): ClusterSpec {
+  const spec = althingSpec();
+  const command: ClusterSpec["command"] = (self, ...rest) => {
+    install(self, first);
+    const plain = spec.command(self, ...rest);
+    const args = plain.args.map((arg) => (arg === CLI ? join(self.folder, "althing") : arg));
+    return { ...plain, args: [...args, "--config", join(self.folder, "althing.json")] };
+  };
+  return { ...spec, command };
+}
+
+test("a cluster under load is upgraded, rolled back, upgraded and finalized, and loses nothing", async () => {
+  const earlier = await buildEarlier();
+  const current: Release = { program: CLI, config: {} };
+  await using cluster = await Cluster.start(specOf(earlier), { ports: await freePorts(6) });
+  await using load = await MixedLoad.start(cluster.endpoints);
+  const upgrade = (command: string): Promise<CliResult> =>
+    runCli(["upgrade", command, "--endpoints", cluster.endpoints.join(",")]);
+  const restart = async (node: ClusterNode, release: Release): Promise<void> => {
+    await node.process.stop(60_000);
+    install(node.plan, release);
+    node.process.start();
+    await cluster.ready();
+    await load.advance();
+  };
+  const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+  await load.advance();
+
+  for (const node of [first, second]) await restart(node, current);
+  expect(await upgrade("finalize")).toMatchObject({
+    code: 5,
+    stderr: expect.stringMatching(/node 3 \(.*\) supports only .*; nothing was changed/),
+  });
+  await restart(third, current);
+  expect((await upgrade("status")).stdout).toContain(`upgrade finalize activates version ${supportedVersions.max}`);
+  for (const node of cluster.nodes) await restart(node, earlier);
+  for (const node of cluster.nodes.toReversed()) await restart(node, current);
+  expect(await upgrade("finalize")).toMatchObject({ code: 0, stdout: expect.stringMatching(/version \d+ is active/) });
+  await load.advance();
+
+  await second.process.stop(60_000);
+  const identity = (): string => readFileSync(join(second.plan.folder, "data", "identity"), "utf8");
+  const before = identity();
+  install(second.plan, earlier);
+  second.process.start();
+  await until("the end of the earlier build", 60_000, () => !second.process.running || undefined);
+  expect(second.process.logTail(3)).toContain(`it has cluster version ${supportedVersions.max}, and this build`);
+  expect(identity()).toBe(before);
+  await restart(second, current);
+  await load.finish();
+  process.stderr.write(`Operations: ${load.summary}\n`);
+}, 1_800_000);

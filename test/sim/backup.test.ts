@@ -1,0 +1,282 @@
+/**
+ * Backups of whole nodes under faults. Tablets split, merge and move, nodes crash, the target is slow and fails, and
+ * pages and files have one row. Clients write meanwhile, and read snapshots. Afterwards the backups must contain each
+ * of these snapshots.
+ * To run more seeds: `ALTHING_BACKUP_SEED=1 ALTHING_BACKUP_SEEDS=50 npx vitest run test/sim/backup.test.ts`.
+ */
+import { expect, test } from "vitest";
+import type { BackupChain } from "../../src/backup/format/backup-chain.ts";
+import { BackupCollection } from "../../src/backup/format/backup-collection.ts";
+import { jobCode } from "../../src/backup/job-code.ts";
+import type { JobView } from "../../src/backup/jobs/job-views.ts";
+import { NodeBackups } from "../../src/backup/node-backups.ts";
+import { MemoryTarget, syncCodec, type TargetFault } from "../../src/backup/testing/memory-target.ts";
+import { verifyChain } from "../../src/backup/verify-backup.ts";
+import { assert } from "../../src/base/assert.ts";
+import { hexOf } from "../../src/base/bytes.ts";
+import { AlthingError } from "../../src/base/errors.ts";
+import type { Timestamp } from "../../src/base/timestamp.ts";
+import { storeWorks } from "../../src/coordination/reader/reader-works.ts";
+import { encodeKey } from "../../src/database/database-key.ts";
+import { newSnapshot, rowsAt } from "../../src/database/held-snapshot.ts";
+import { nodeKernels } from "../../src/host/node-kernels.ts";
+import { type KeyRange, prefixRange } from "../../src/keyspace/key-range.ts";
+import { RowKind } from "../../src/keyspace/runs/block.ts";
+import { segmentCursor } from "../../src/keyspace/runs/row-merge.ts";
+import { versionExportWorks } from "../../src/keyspace/version-export.ts";
+import { sleep } from "../../src/ports/clock.ts";
+import type { Ports } from "../../src/ports/ports.ts";
+import type { SimClient } from "../../src/sim/sim-client.ts";
+import { withReaders } from "../../src/sim/sim-reader.ts";
+import { runSimulation } from "../../src/sim/simulate.ts";
+import { isLong } from "../../src/sim/testing/engines.ts";
+import { fakeRandom } from "../../src/sim/testing/fake-ports.ts";
+import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
+import type { Load } from "./lib/keyspace-loads.ts";
+import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+
+const firstSeed = Number(process.env["ALTHING_BACKUP_SEED"] ?? 1);
+const seeds = Array.from(
+  { length: Number(process.env["ALTHING_BACKUP_SEEDS"] ?? (isLong ? 40 : 2)) },
+  (_, i) => firstSeed + i,
+);
+
+const TARGET = "/backups";
+const KEY = new Uint8Array(32).fill(1);
+const SECRETS = { key: Buffer.from(KEY).toString("base64") };
+const ACCOUNTS = prefixRange(encodeKey("scan", "account/", 100).slice(0, -1));
+
+type Client = SimClient<KeyspaceNode>;
+
+class World {
+  readonly files = new Map<string, Uint8Array>();
+  fault: TargetFault = () => undefined;
+  readonly #backups = new WeakMap<KeyspaceNode, NodeBackups>();
+
+  async run(seed: number, options: KeyspaceRunOptions): Promise<void> {
+    const engines = (ports: Ports) =>
+      withReaders(memoryEngineOpener(ports), { ...storeWorks, ...versionExportWorks }, ports);
+    // A simulated reader thread is sometimes lost for ten seconds, so pages of one row are read without one.
+    const scenario = keyspaceScenario(seed, { ...options, ...(seed % 2 === 0 ? {} : { engines }) });
+    const start: typeof scenario.factory.start = async (ports, ...rest) => {
+      const started = await scenario.factory.start(ports, ...rest);
+      const { node, keyspace } = started;
+      assert(node.files !== undefined, "a node with files");
+      const openTarget = (_: unknown, signal?: AbortSignal): MemoryTarget => {
+        const fault: TargetFault = async (...call) => {
+          await sleep(ports.clock, ports.random.below(10));
+          await this.fault(...call);
+        };
+        return new MemoryTarget({ files: this.files, fault, signal });
+      };
+      const backups = new NodeBackups({
+        ...{ node, keyspace, files: node.files, ports },
+        load: () => Promise.resolve({ ...jobCode, openTarget, codec: syncCodec(ports.random) }),
+        limits: { pageBytes: seed % 2 === 0 ? 1 : 300, fileBytes: 2_000, retryMs: 60_000 },
+      });
+      const close = async (): Promise<void> => {
+        backups.close();
+        await started.close();
+      };
+      const running = { ...started, close };
+      this.#backups.set(running, backups);
+      return running;
+    };
+    await runSimulation({ ...scenario, factory: { start } });
+  }
+
+  /** Calls any node until one succeeds. */
+  async call<T>(client: Client, work: (backups: NodeBackups, node: KeyspaceNode) => Promise<T>): Promise<T> {
+    for (const startMs = client.nowMs; ; await client.sleep(100)) {
+      const call = await client.call(client.anyNode(), (at) => work(this.#backups.get(at) ?? expect.unreachable(), at));
+      if (call.type === "response") return call.value;
+      assert(
+        client.nowMs - startMs < 60_000,
+        `a call succeeds: ${call.type === "error" ? String(call.error) : call.type}`,
+      );
+    }
+  }
+
+  /** Starts a backup, and returns the newest job once none is running. */
+  async backUp(
+    client: Client,
+    mode: "full" | "incremental",
+    meanwhile?: (id: string) => Promise<unknown>,
+  ): Promise<JobView> {
+    const { id } = await this.call(client, async (backups) => {
+      await backups.prepareTarget(TARGET, SECRETS);
+      return await backups.jobs.submit("backup", TARGET, { mode, keepHistoryMs: 86_400_000 }, SECRETS);
+    });
+    await meanwhile?.(id);
+    for (const startMs = client.nowMs; ; await client.sleep(200)) {
+      const job = await this.call(client, ({ jobs }) => jobs.get(id));
+      if (job.finishedAtMs !== null) return job;
+      assert(client.nowMs - startMs < 120_000, "the job ends", job);
+    }
+  }
+
+  open(): Promise<BackupCollection> {
+    const target = new MemoryTarget({ files: this.files });
+    return BackupCollection.open({ target, codec: syncCodec(fakeRandom()), key: KEY });
+  }
+}
+
+async function rowsOf({ backups, at }: BackupChain, keys: KeyRange): Promise<Record<string, string>> {
+  const rows = new Map<string, string>();
+  for (const backup of backups) {
+    for await (const { range, segment } of backup.segments(keys, at)) {
+      for (const cursor = segmentCursor(segment, range); cursor.isValid; cursor.next()) {
+        const row = cursor.rows.slice(0, cursor.count).find(({ stamp }) => stamp <= at);
+        if (row?.kind === RowKind.put) rows.set(hexOf(cursor.key()), hexOf(row.bytes.subarray(row.start + 1, row.end)));
+        else if (row !== undefined) rows.delete(hexOf(cursor.key()));
+      }
+    }
+  }
+  return Object.fromEntries(rows);
+}
+
+/** The scenario's nodes are whole nodes. */
+const loadOf = (step: (client: Client) => ReturnType<Load["step"]>): Load => ({
+  step: (client) => step(client as Client),
+  last: () => Promise.resolve(true),
+  check: () => undefined,
+});
+
+/** Writes and deletes rows in several tablets, and records snapshots of them. */
+function writesAndSnapshots(snapshots: Map<Timestamp, Record<string, string>>): Load {
+  const step = async (client: Client): ReturnType<Load["step"]> => {
+    const keys = [0, 1, 2].map(() => `account/${String(client.random.below(12)).padStart(2, "0")}`);
+    const value = client.random.below(1_000);
+    const call = await client.call(client.anyNode(), async ({ database, keyspace: { service } }) => {
+      await database.transaction((tx) => {
+        for (const [i, key] of keys.entries()) {
+          if ((value + i) % 4 === 0) tx.delete(key);
+          else tx.put(key, value);
+        }
+      });
+      const at = await newSnapshot(service);
+      const rows: Record<string, string> = {};
+      for await (const page of rowsAt(service, ACCOUNTS, at))
+        for (const [key, bytes] of page) rows[hexOf(key)] = hexOf(bytes);
+      snapshots.set(at, rows);
+    });
+    await client.sleep(100);
+    return call.type === "response" ? "committed" : "unknown";
+  };
+  return loadOf(step);
+}
+
+/** A load whose first client runs `story` once. */
+function storyOf(story: (client: Client) => Promise<void>): Load {
+  let hasStarted = false;
+  const step = async (client: Client): ReturnType<Load["step"]> => {
+    const isFirst = !hasStarted;
+    hasStarted = true;
+    await (isFirst ? story(client) : client.sleep(1_000));
+    return "committed";
+  };
+  return loadOf(step);
+}
+
+test.each(seeds)("a chain has every snapshot (backup/covers-interval, backup-job/resumable), seed %i", async (seed) => {
+  const world = new World();
+  const snapshots = new Map<Timestamp, Record<string, string>>();
+  const jobs: JobView[] = [];
+  const backups = storyOf(async (client) => {
+    world.fault = () => {
+      if (!client.stopping && client.random.chance(0.03)) throw new AlthingError("UNREACHABLE", "Cannot reach it");
+    };
+    for (let i = 0; i < 3 || !client.stopping; i++) {
+      jobs.push(await world.backUp(client, i % 4 === 0 ? "full" : "incremental"));
+      await client.sleep(1_500); // longer than the history of a cluster without holds
+    }
+  });
+  const faults = ["crash", "pause", "partition", "reset", "kill-at-write"] as const;
+  const loads = [backups, writesAndSnapshots(snapshots)];
+  await world.run(seed, {
+    ...shapeOf(seed),
+    faults,
+    durationMs: 12_000,
+    loads,
+    operations: ["split", "merge", "move"],
+  });
+  expect(jobs.filter(({ state }) => state !== "succeeded")).toEqual([]);
+  const collection = await world.open();
+  const { manifests } = await collection.list();
+  const [from, to] = [manifests[0]?.from ?? 0, manifests.at(-1)?.to ?? 0];
+  const covered = [...snapshots].filter(([at]) => from <= at && at <= to);
+  if (firstSeed === 1 && seed <= 2)
+    expect(covered.filter(([, rows]) => Object.keys(rows).length > 0).length).toBeGreaterThan(5);
+  for (const [at, rows] of covered)
+    expect(await rowsOf(await collection.chainFor({ at }), ACCOUNTS), `at ${at}`).toEqual(rows);
+  await verifyChain(await collection.chainFor({}), { kernels: nodeKernels });
+});
+
+const calm = { ...shapeOf(1), faults: "none", operations: [], clients: 1, durationMs: 1_000 } as const;
+
+test("a full, absent or canceled backup leaves no files, and the chain continues (backup-job/stops-cleanly)", async () => {
+  const world = new World();
+  const ended: JobView[] = [];
+  const story = storyOf(async (client) => {
+    await world.call(client, (_, { database }) => database.put("account/01", 1));
+    ended.push(await world.backUp(client, "incremental"), await world.backUp(client, "full"));
+    const before = [...world.files.keys()];
+    world.fault = (operation, name) => {
+      if (operation === "put" && name.includes("/meta-"))
+        throw new AlthingError("QUOTA_EXCEEDED", "Cannot write: full");
+    };
+    await world.call(client, (_, { database }) => database.put("account/02", 2));
+    ended.push(await world.backUp(client, "incremental"));
+    expect([...world.files.keys()]).toEqual(before);
+    world.fault = (_, name) => {
+      if (name.includes("/meta-")) throw new AlthingError("UNREACHABLE", "Cannot write: gone");
+    };
+    ended.push(await world.backUp(client, "incremental"));
+    const cancel = (id: string) => client.sleep(3_000).then(() => world.call(client, ({ jobs }) => jobs.cancel(id)));
+    ended.push(await world.backUp(client, "incremental", cancel));
+    expect([...world.files.keys()]).toEqual(before);
+    world.fault = () => undefined;
+    ended.push(await world.backUp(client, "incremental"));
+  });
+  await world.run(1, { ...calm, loads: [story], durationMs: 100_000 });
+  expect(ended.map(({ state, error }) => `${state} ${error?.code ?? ""}`.trim())).toEqual([
+    ...["failed REQUEST_INVALID", "succeeded", "failed QUOTA_EXCEEDED", "failed UNREACHABLE", "canceled", "succeeded"],
+  ]);
+  const chain = await (await world.open()).chainFor({});
+  expect([chain.backups.length, Object.keys(await rowsOf(chain, ACCOUNTS)).length]).toEqual([2, 2]);
+});
+
+test("a schedule keeps whole chains, and releases its history when it keeps failing (history-hold/bounded)", async () => {
+  const world = new World();
+  const story = storyOf(async (client) => {
+    const schedule = { name: "often", target: TARGET, cron: "*/5 * * * * *", fullEveryMs: 12_000, retainMs: 20_000 };
+    await world.call(client, async (backups) => {
+      await backups.prepareTarget(TARGET, SECRETS);
+      await backups.jobs.putSchedule({ ...schedule, keepHistoryMs: 15_000 }, SECRETS, false);
+    });
+    await client.sleep(62_000);
+    const { manifests } = await (await world.open()).list();
+    expect(manifests.map(({ parent }) => (parent === null ? "F" : "i")).join("")).toMatch(/^(Fii)+Fi?i?$/);
+    expect(manifests.slice(1).map(({ from }) => from)).toEqual(manifests.slice(0, -1).map(({ to }) => to));
+    const coveredMs = ((manifests.at(-1)?.to ?? 0) - (manifests[0]?.from ?? 0)) / 1_000;
+    expect([coveredMs >= 20_000, coveredMs < 40_000]).toEqual([true, true]);
+    world.fault = (operation) => {
+      if (operation === "put") throw new AlthingError("QUOTA_EXCEEDED", "Cannot write: full");
+    };
+    await client.sleep(30_000);
+    const [failing] = await world.call(client, ({ jobs }) => jobs.schedules());
+    expect(failing?.failures).toBeGreaterThan(3);
+    const holds = await world.call(client, ({ env }) => env.rows.holds());
+    expect(holds.filter(({ untilMs }) => untilMs > 0)).toEqual([]);
+    expect((await (await world.open()).list()).manifests).toEqual(manifests);
+    world.fault = () => undefined;
+    await client.sleep(6_000);
+    await world.call(client, ({ jobs }) => jobs.deleteSchedule("often"));
+    await client.sleep(3_000);
+    const next = (await (await world.open()).list()).manifests.find(({ to }) => to > (manifests.at(-1)?.to ?? 0));
+    expect([next?.parent, next?.from]).toEqual([null, next?.to]);
+    expect(await world.call(client, ({ env }) => env.rows.holds())).toEqual([]);
+  });
+  // The test counts runs and seconds. Another leader would have another clock, and would skip timestamps.
+  await world.run(2, { ...calm, nodes: 1, loads: [story], durationMs: 105_000 });
+});

@@ -1,0 +1,142 @@
+/** Upgrades, rollbacks and finalization with two builds in one cluster (ADR 134). With processes: `upgrade.test.ts`. */
+import { describe, expect, test } from "vitest";
+import { hasCode } from "../../src/base/errors.ts";
+import { supportedVersions } from "../../src/config/cluster-version.ts";
+import { MixedCluster } from "./lib/mixed-builds.ts";
+import { openSession, rowsOf } from "./lib/sql-load.ts";
+
+const NEWEST = supportedVersions.max;
+const SEEDS = process.env["ALTHING_LONG"] === "1" ? 200 : 12;
+
+const query = (cluster: MixedCluster, node: number, text: string): Promise<unknown> =>
+  cluster.at(node, async ({ sql }) => {
+    const session = await openSession(sql);
+    const rows = await rowsOf(session, text);
+    await session.close();
+    return rows[0]?.[0];
+  });
+
+const finalize = (cluster: MixedCluster, at: number): Promise<unknown> =>
+  cluster.at(at, ({ node }) => node.version.finalize());
+
+const reaches = (cluster: MixedCluster, at: number, version: number): Promise<void> =>
+  cluster.until(`node ${at} has version ${version}`, () =>
+    cluster.at(at, ({ node }) => node.version.known === version),
+  );
+
+/** Node 1 inserts rows while node 3 changes the table. Returns how many acknowledged rows `condition` misses. */
+async function missingAfter(cluster: MixedCluster, ddl: string, condition: string): Promise<number> {
+  await query(cluster, 3, "create table stock (id int primary key, lot int)");
+  await query(cluster, 3, "insert into stock select g, g from generate_series(1, 60) g");
+  let inserted = 0;
+  let isChanged = false;
+  const writing = async (): Promise<void> => {
+    while (!isChanged) await query(cluster, 1, `insert into stock (id, lot) values (${-++inserted}, -7)`);
+  };
+  const changing = async (): Promise<void> => {
+    await cluster.until("the writer has begun", () => inserted > 2);
+    await query(cluster, 3, ddl);
+    isChanged = true;
+  };
+  await Promise.all([writing(), writing(), changing()]);
+  return inserted - Number(await query(cluster, 3, `select count(*) from stock where ${condition}`));
+}
+
+describe.each([
+  ["alter table stock add tag uuid default gen_random_uuid()", "lot + 0 = -7"],
+  ["create index on stock (lot)", "lot = -7"],
+])("an old node writes while a new one runs %s", (ddl, condition) => {
+  const builds = ["old", "old", "new"] as const;
+
+  test("no row is lost", async () => {
+    await MixedCluster.run({ builds }, async (cluster) => expect(await missingAfter(cluster, ddl, condition)).toBe(0));
+  });
+
+  test("rows are lost if the new node ignores the gate", async () => {
+    await MixedCluster.run({ builds, ignoresGates: true }, async (cluster) => {
+      expect(await missingAfter(cluster, ddl, condition)).toBeGreaterThan(0);
+    });
+  });
+});
+
+test("cluster-version/new-cluster: a new cluster starts at the newest version", async () => {
+  await MixedCluster.run({ builds: ["new", "new", "new"] }, async (cluster) => {
+    for (const node of [1, 2, 3]) await reaches(cluster, node, NEWEST);
+    expect(await finalize(cluster, 2)).toEqual({ from: NEWEST, to: NEWEST });
+  });
+});
+
+test.each(["raft", "paxos"] as const)(
+  "cluster-version/rollback-until-pending: an upgrade on %s is rolled back, repeated, and then final",
+  async (consensus) => {
+    const acceptor = consensus === "paxos" ? { acceptor: 3 } : {};
+    await MixedCluster.run({ builds: ["old", "old", "old"], consensus, ...acceptor }, async (cluster) => {
+      await query(cluster, 1, "create table t (n int)");
+      for (const build of ["new", "old"] as const) {
+        for (const node of [1, 2, 3]) {
+          await cluster.restart(node, build);
+          await query(cluster, 1, "insert into t values (1)");
+        }
+      }
+      for (const node of [1, 2]) await cluster.restart(node, "new");
+      await expect(finalize(cluster, 1)).rejects.toThrow(/node 3 \(unknown\) supports only 1; nothing was changed/);
+      await cluster.restart(3, "new");
+      await cluster.install(3, "new");
+      await expect(finalize(cluster, 1)).rejects.toThrow(/node 3 does not respond; nothing was changed/);
+      await cluster.restart(2, "old");
+      await cluster.restart(2, "new");
+      const isPossible = async (): Promise<boolean> =>
+        (await cluster.at(1, ({ node }) => node.version.status())).blockers.length === 0;
+      await cluster.until("all members respond", isPossible);
+      expect(cluster.refusals).toEqual([]);
+      expect(await finalize(cluster, 1)).toEqual({ from: 1, to: NEWEST });
+
+      await cluster.install(3, "old");
+      await cluster.until("the old build refuses", () => cluster.refusals.length > 0);
+      expect(cluster.refusals[0]).toMatch(/^3: Cannot use the data directory: it has cluster version \d+, and this/);
+      await cluster.restart(3, "new");
+      expect(Number(await query(cluster, 2, "select count(*) from t"))).toBe(6);
+    });
+  },
+);
+
+test("version-floor/too-old-stops, version-floor/compatible-peers: an old node cannot join", async () => {
+  await MixedCluster.run({ builds: ["new", "new", "new", "old"], founders: 3 }, async (cluster) => {
+    await reaches(cluster, 1, NEWEST);
+    const member = { peerUrls: ["http://node-4:7401"], isLearner: false, isAcceptor: false, quorums: "" };
+    await cluster.at(1, ({ node }) => node.coordination.cluster.add(member));
+    await cluster.until("the old node stops", () => cluster.refusals.length > 0);
+    expect(cluster.refusals[0]).toMatch(/^4: Cannot run in this cluster: it requires cluster version \d+, and this/);
+    const peers = await cluster.at(1, ({ node }) => node.group.members.map(({ incarnation }) => incarnation !== 0));
+    expect(peers).toEqual([true, true, true, false]);
+    await cluster.restart(4, "new");
+    await reaches(cluster, 4, NEWEST);
+  });
+});
+
+test("cluster-version/floors-first: a node returns to the old build during the finalization", async () => {
+  const outcomes = new Set<string>();
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    await MixedCluster.run({ seed, builds: ["new", "new", "old"] }, async (cluster) => {
+      const { client } = cluster;
+      await reaches(cluster, 3, 1);
+      await cluster.restart(3, "new");
+      await client.sleep(1_500);
+      const downgrade = client.sleep(1.6 ** (seed % 12) - 1).then(() => cluster.install(3, "old"));
+      const outcome = await finalize(cluster, 1).then(
+        () => "active",
+        (error: unknown) => {
+          if (!hasCode(error, "CONFLICT")) throw error;
+          return error.message.includes("nothing was changed") ? "unchanged" : "pending";
+        },
+      );
+      await downgrade;
+      outcomes.add(outcome);
+      if (outcome === "unchanged") return await cluster.restart(3, "old");
+      await cluster.until("the old build refuses", () => cluster.refusals.length > 0);
+      await cluster.restart(3, "new");
+      for (const node of [1, 2, 3]) await reaches(cluster, node, NEWEST); // the leader resumes
+    });
+  }
+  expect([...outcomes].sort()).toEqual(["active", "pending", "unchanged"]);
+});

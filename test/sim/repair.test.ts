@@ -1,0 +1,217 @@
+/** Self-repair and placement on whole nodes (ADR 137, 138). Every run ends with the checks of `keyspace-scenario.ts`. */
+import { expect, test } from "vitest";
+import { assert } from "../../src/base/assert.ts";
+import { nodeId } from "../../src/base/ids.ts";
+import { encodeKey } from "../../src/database/database-key.ts";
+import type { Replication } from "../../src/node/replication/replication.ts";
+import type { ReplicationReport } from "../../src/node/replication/replication-report.ts";
+import type { SimClient } from "../../src/sim/sim-client.ts";
+import { runSimulation } from "../../src/sim/simulate.ts";
+import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { story } from "./lib/read-stories.ts";
+import { lead } from "./lib/tablet-stories.ts";
+
+type Client = SimClient<KeyspaceNode>;
+
+const tuning = { controller: {}, files: { blobBytes: 8_192, upkeep: { checkMs: 1_500, restShare: 1 } } };
+const network = { datagram: undefined };
+const keys = (count: number): string[] => Array.from({ length: count }, (_, i) => `k${String(i).padStart(2, "0")}`);
+/** Eight consecutive blobs share a slot. With ten slots, every node owns some of them. */
+const FILES = 80;
+const isLong = process.env["ALTHING_LONG"] === "1";
+
+async function at<T>(client: Client, node: number, work: (node: KeyspaceNode) => Promise<T>): Promise<T> {
+  const call = await client.call(node, work, { timeoutMs: 20_000 });
+  if (call.type === "error") throw call.error;
+  assert(call.type === "response", "the node responds", call);
+  return call.value;
+}
+
+function replicationOf({ node }: KeyspaceNode): Replication {
+  assert(node.replication !== undefined, "a data node");
+  return node.replication;
+}
+
+const report = (client: Client): Promise<ReplicationReport> => at(client, 1, (node) => replicationOf(node).report());
+const stop = (client: Client, id: number): Promise<readonly string[]> =>
+  at(client, 1, (node) => replicationOf(node).reasonsNotToStop([nodeId(id)]));
+const set = (client: Client, name: string, value: string): Promise<unknown> =>
+  at(client, 1, ({ node }) => node.coordination.settings.set(name, value));
+const isWhole = ({ tablets, blobs }: ReplicationReport): boolean =>
+  tablets.underReplicated + tablets.unavailable + tablets.moving + blobs.underReplicated + blobs.unavailable === 0;
+
+async function reportWhen(
+  client: Client,
+  withinMs: number,
+  isDone: (report: ReplicationReport) => boolean,
+): Promise<ReplicationReport> {
+  for (const untilMs = client.nowMs + withinMs; ; await client.sleep(250)) {
+    const now = await report(client);
+    if (isDone(now)) return now;
+    assert(client.nowMs < untilMs, `the cluster gets there in time: ${JSON.stringify(now)}`);
+  }
+}
+
+/** Creates a tablet for each key, and some files of one blob each. */
+async function fill(client: Client, starts: readonly string[]): Promise<void> {
+  await at(client, 1, async ({ keyspace, node }) => {
+    await keyspace.database.put("first", 1);
+    for (const start of starts) {
+      const key = encodeKey("split", start, 1_000);
+      await keyspace.admin.split(keyspace.map.at(key).descriptor.tablet, key);
+    }
+    const objects = node.files?.objects ?? expect.unreachable();
+    await objects.createBucket("bucket", { owner: "" });
+    for (const key of keys(FILES)) {
+      const writer = objects.contents.write();
+      await writer.write(new Uint8Array(6_000));
+      const content = await writer.finish();
+      await objects.put({ bucket: "bucket", key, content, etag: key, headers: {}, metadata: {}, tags: {} });
+    }
+  });
+}
+
+/** The blobs on the disks of these nodes, whatever the report says. */
+async function blobCopies(client: Client, nodes: readonly number[]): Promise<number> {
+  let sum = 0;
+  for (const id of nodes) sum += await at(client, id, async ({ node }) => (await node.files?.state())?.blobs ?? 0);
+  return sum;
+}
+
+test.each(isLong ? (["raft", "paxos"] as const) : (["raft"] as const))(
+  "%s: a dead node is replaced across zones while the meta leader changes, and gets its share back",
+  async (consensus) => {
+    const zones = ["a", "b", "c", "a", "b"];
+    const faults = [{ type: "crash", atMs: 15_000, node: 5, mode: "power", downMs: 45_000 }] as const;
+    await story({ consensus, nodes: 5, durationMs: 80_000, tuning, network, faults }, async (client, until) => {
+      for (const [i, zone] of zones.entries())
+        await at(client, 1, ({ keyspace }) => keyspace.admin.place(nodeId(i + 1), { zone }));
+      await set(client, "replication.dead_node_timeout", "15s");
+      await fill(client, keys(7));
+      await until(14_000);
+      expect(isWhole(await report(client))).toBe(true);
+      expect(await stop(client, 3)).toEqual([]);
+
+      await until(20_000);
+      const down = await report(client);
+      expect(down.nodes[4]).toMatchObject({ state: "down", replicas: down.tablets.underReplicated });
+      expect(Math.min(down.tablets.underReplicated, down.blobs.underReplicated)).toBeGreaterThan(0);
+      expect((await stop(client, 3)).join()).toContain("tablets would be unavailable");
+      // No leader lasts for the timeout.
+      for (let turn = 0; (await report(client)).nodes[4]?.state !== "dead"; turn++) {
+        expect(turn).toBeLessThan(3);
+        await lead(client, undefined, 1 + (turn % 3));
+        await client.sleep(8_000);
+      }
+      await reportWhen(client, 12_000, (now) => isWhole(now) && now.nodes[4]?.replicas === 0);
+      for (const { replicas } of await at(client, 1, async ({ keyspace }) => keyspace.descriptors))
+        expect(replicas.map((id) => zones[id - 1] ?? "").sort()).toEqual(["a", "b", "c"]);
+      expect(await blobCopies(client, [1, 2, 3, 4])).toBe(3 * FILES);
+      expect(await stop(client, 3)).toEqual([]);
+
+      await until(60_000);
+      // It shares eight tablets of unequal size with node 2, and a difference of two tablets may remain.
+      await reportWhen(client, 18_000, (now) => isWhole(now) && (now.nodes[4]?.replicas ?? 0) >= 3);
+    });
+  },
+);
+
+test("the replication factor changes tablets and blobs on a running cluster", async () => {
+  await story({ nodes: 5, durationMs: 50_000, tuning, network }, async (client) => {
+    await fill(client, keys(3));
+    for (const factor of [5, 1, 3]) {
+      await set(client, "replication.factor", String(factor));
+      const replicas = ({ nodes }: ReplicationReport): number => nodes.reduce((sum, node) => sum + node.replicas, 0);
+      await reportWhen(client, 10_000, (now) => isWhole(now) && replicas(now) === 4 * factor);
+      for (let tries = 0; (await blobCopies(client, [1, 2, 3, 4, 5])) !== factor * FILES; tries++) {
+        expect(tries, `every blob gets ${factor} copies`).toBeLessThan(20);
+        await client.sleep(500);
+      }
+    }
+  });
+});
+
+test("a drain that lowers redundancy needs force and is reported; a dead node is drained and removed without", async () => {
+  const faults = [{ type: "crash", atMs: 15_000, node: 3, mode: "power", downMs: 25_000 }] as const;
+  await story({ durationMs: 42_000, tuning, network, faults }, async (client, until) => {
+    const drain = (id: number, drained: boolean, force = false): Promise<void> =>
+      at(client, 1, ({ keyspace }) => keyspace.admin.drain(nodeId(id), drained, { force }));
+    await set(client, "replication.dead_node_timeout", "10s");
+    await fill(client, keys(1));
+    await expect(drain(3, true)).rejects.toMatchObject({ code: "CONFLICT" });
+    await drain(3, true, true);
+    await reportWhen(
+      client,
+      6_000,
+      ({ tablets, blobs }) => tablets.underReplicated === 2 && blobs.underReplicated === FILES,
+    );
+    await drain(3, false);
+    await reportWhen(client, 6_000, isWhole);
+
+    await until(16_000);
+    await reportWhen(client, 16_000, ({ nodes }) => nodes[2]?.state === "dead");
+    await expect(drain(2, true)).rejects.toMatchObject({ code: "CONFLICT" });
+    await drain(3, true);
+    await until(39_000);
+    await at(client, 1, async ({ keyspace, node }) => {
+      await keyspace.checkRemovable(nodeId(3));
+      await node.files?.checkRemovable(nodeId(3));
+    });
+  });
+});
+
+test("leaders are spread by load, replicas by bytes, and a nearly full node sheds; then nothing moves", async () => {
+  const controller = { splitBytes: 64 * 1_024, busyWorkPerSecond: 10 };
+  const faults = [{ type: "full-disk", atMs: 62_000, node: 4, freeBytes: 420 * 1_024, forMs: 12_000 }] as const;
+  await story({ nodes: 4, durationMs: 76_000, tuning: { controller }, network, faults }, async (client, until) => {
+    const starts = keys(12);
+    const [hot, large] = [starts.slice(0, 4), starts.slice(4, 8)];
+    const placed = (some: readonly string[]) =>
+      at(client, 1, async ({ keyspace }) =>
+        some.map((key) => keyspace.map.at(encodeKey("get", key, 1_000)).descriptor),
+      );
+    const load = async (forMs: number): Promise<void> => {
+      for (const untilMs = client.nowMs + forMs; client.nowMs < untilMs; await client.sleep(100))
+        await client.call(1, ({ database }) => Promise.all(hot.map((key) => database.get(key))));
+    };
+    await fill(client, starts);
+    for (const key of large) await at(client, 1, ({ database }) => database.put(key, key.repeat(10_000)));
+    // All hot tablets are led by node 1, and node 4 has no large one.
+    const gathered = await placed([...hot, ...large]);
+    for (const to of [[1, 2, 3].map(nodeId), []]) {
+      for (const { tablet } of gathered) await at(client, 1, ({ keyspace }) => keyspace.admin.move(tablet, to));
+      await load(to.length === 0 ? 25_000 : 12_000);
+    }
+    const settled = await placed(starts);
+    expect(new Set((await placed(hot)).map(({ replicas }) => replicas[0])).size).toBe(4);
+    const sizes = (await report(client)).nodes.map(({ replicas, dataBytes }) => ({ replicas, dataBytes }));
+    const holders = (await placed(large)).flatMap(({ replicas }) => replicas);
+    expect(holders.filter((id) => id === 4).length, JSON.stringify(sizes)).toBeGreaterThanOrEqual(2);
+    await load(15_000);
+    expect(await placed(starts)).toEqual(settled);
+
+    await until(62_000);
+    const before = (await report(client)).nodes[3]?.replicas ?? 0;
+    await reportWhen(client, 11_500, ({ nodes }) => (nodes[3]?.replicas ?? before) < before);
+  });
+});
+
+const seeds = Array.from({ length: isLong ? 60 : 2 }, (_, i) => i + 1);
+
+test.each(seeds)("seed %i: the factor and the zones change under load and faults", async (seed) => {
+  const operations = async (client: Client): Promise<void> => {
+    const { random } = client;
+    while (!client.stopping) {
+      await client.sleep(random.between(500, 3_000));
+      // One copy would not survive the wiped disks.
+      const [factor, node, zone] = [random.pick(["3", "5"]), nodeId(client.anyNode()), random.pick(["a", "b", "c"])];
+      await client.call(client.anyNode(), async ({ node: { coordination }, keyspace }) => {
+        await coordination.settings.set("replication.factor", factor);
+        await keyspace.admin.place(node, { zone });
+      });
+    }
+  };
+  const scenario = keyspaceScenario(seed, { ...shapeOf(seed), nodes: 5, clients: 1, commitsMin: 20, operations });
+  await runSimulation(scenario);
+  expect(scenario.tally.committed).toBeGreaterThanOrEqual(20);
+});

@@ -1,0 +1,24 @@
+/** What must not grow with the cluster (ADR 151, ADR 152). `ALTHING_LONG=1` runs the sizes of `npm run bench scale`. */
+import { expect, test } from "vitest";
+import { isLong } from "../../src/sim/testing/engines.ts";
+import { runUnderFaults } from "./lib/scale-faults.ts";
+import { measureTraffic } from "./lib/scale-measurements.ts";
+
+const timeout = isLong ? 3_600_000 : 600_000;
+
+test("idle traffic per node and frames per transaction do not grow with the cluster", { timeout }, async () => {
+  const small = await measureTraffic({ nodes: 5 });
+  const large = await measureTraffic({ nodes: isLong ? 100 : 15 });
+  expect(large.idle.median).toBeLessThanOrEqual(small.idle.median); // checks/bounded
+  expect(large.idle.most).toBeLessThanOrEqual(2 * small.idle.most); // learners/heartbeats-in-turn
+  const before = new Map(Object.entries(small.perTransaction));
+  for (const [name, frames] of Object.entries(large.perTransaction))
+    expect(frames, name).toBeLessThanOrEqual(1.5 * (before.get(name) ?? 0)); // learners/not-in-reads
+});
+
+test("many nodes and tablets lose nothing under faults, and replace dead voters", { timeout }, async () => {
+  const size = isLong ? { nodes: 100, tablets: 10_000, clients: 16 } : { nodes: 10, tablets: 20, clients: 1 };
+  const run = await runUnderFaults(size);
+  expect(run.votersReplaced).toBeGreaterThanOrEqual(2);
+  expect(run.committed).toBeGreaterThan(run.aborted + run.unknown);
+});

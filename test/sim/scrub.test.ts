@@ -1,0 +1,241 @@
+/**
+ * The scrub and the repair of single replicas (scrub/same-position, scrub/resumes, scrub/covers-all-keys,
+ * replicas/damage-is-local, shared-engine/damage-has-owners). The scenario checks the clients' results, and at its end
+ * that all replicas are equal. `ALTHING_SCRUB_SEEDS` sets the number of seeds.
+ */
+import { expect, test } from "vitest";
+import { assert } from "../../src/base/assert.ts";
+import { hexOf } from "../../src/base/bytes.ts";
+import { AlthingError } from "../../src/base/errors.ts";
+import type { ConsensusEngine } from "../../src/config/node-config.ts";
+import { encodeKey } from "../../src/database/database-key.ts";
+import { EVERY_KEY } from "../../src/keyspace/key-range.ts";
+import { storageIdOf } from "../../src/keyspace/stored-keys.ts";
+import type { ScrubStatus } from "../../src/node/scrub/tablet-scrub.ts";
+import type { Ports } from "../../src/ports/ports.ts";
+import type { SimClient } from "../../src/sim/sim-client.ts";
+import { runSimulation } from "../../src/sim/simulate.ts";
+import type { Engine, EngineOpener, EngineReader } from "../../src/storage/engine/engine.ts";
+import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
+import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario } from "./lib/keyspace-scenario.ts";
+import { lead } from "./lib/tablet-stories.ts";
+
+type Client = SimClient<KeyspaceNode>;
+/** `checksum`: reading the row fails. `silent`: it has another value, with a valid checksum. */
+type Damage = "checksum" | "silent";
+
+const SEEDS = Number(process.env["ALTHING_SCRUB_SEEDS"] ?? (process.env["ALTHING_LONG"] === "1" ? 200 : 2));
+
+/** The tablet engines of all nodes, in which rows can be damaged until they are overwritten or deleted. */
+class DamagedDisks {
+  readonly #engines = new Map<number, Engine>();
+  readonly #damaged = new Map<string, Damage>();
+
+  readonly engines = (ports: Ports, node: number): EngineOpener => {
+    const opener = memoryEngineOpener(ports);
+    const open = async (directory: string): Promise<Engine> => {
+      const engine = await opener.open(directory);
+      if (!directory.startsWith("tablets")) return engine;
+      this.#engines.set(node, engine);
+      return {
+        ...this.#reader(node, engine),
+        write: (writes) => engine.write(writes),
+        snapshot: () => {
+          const snapshot = engine.snapshot();
+          return { ...this.#reader(node, snapshot), close: () => snapshot.close() };
+        },
+        size: () => engine.size(),
+        reusableBytes: () => engine.reusableBytes(),
+        close: () => engine.close(),
+      };
+    };
+    return { ...opener, open };
+  };
+
+  /** Damages one row of a tablet on the disk of `node`. Returns false if `pick` has chosen none. */
+  damage(node: number, how: Damage, pick: (keys: readonly Uint8Array[]) => Uint8Array | undefined): boolean {
+    const rows = [...(this.#engines.get(node)?.range(EVERY_KEY) ?? [])].filter(([key]) => storageIdOf(key) > 0);
+    const picked = pick(rows.map(([key]) => key));
+    const row = rows.find(([key]) => key === picked);
+    if (row !== undefined) this.#damaged.set(nameOf(node, ...row), how);
+    return row !== undefined;
+  }
+
+  /** The damaged rows that are still stored. */
+  get remaining(): number {
+    const rows = [...this.#engines].flatMap(([node, engine]) =>
+      [...engine.range(EVERY_KEY)].map((row) => nameOf(node, ...row)),
+    );
+    return rows.filter((name) => this.#damaged.has(name)).length;
+  }
+
+  #reader(node: number, reader: EngineReader): EngineReader {
+    const read = (key: Uint8Array, value: Uint8Array): Uint8Array => {
+      const how = this.#damaged.size === 0 ? undefined : this.#damaged.get(nameOf(node, key, value));
+      if (how !== "checksum") return how === undefined ? value : value.with(-1, (value.at(-1) ?? 0) ^ node);
+      throw new AlthingError("DATA_CORRUPT", "Cannot read: a value fails its checksum", {
+        details: { key: hexOf(key) },
+      });
+    };
+    return {
+      get: (key) => {
+        const value = reader.get(key);
+        return value && read(key, value);
+      },
+      *range(range) {
+        for (const [key, value] of reader.range(range)) yield [key, read(key, value)];
+      },
+      readPart: (...args) => reader.readPart(...args),
+    };
+  }
+}
+
+const nameOf = (node: number, key: Uint8Array, value: Uint8Array): string => `${node} ${hexOf(key)} ${hexOf(value)}`;
+const keyOf = (name: string): Uint8Array => encodeKey("split", name, 1_000);
+const named = (name: string) => (keys: readonly Uint8Array[]) =>
+  keys.find((key) => hexOf(key).endsWith(hexOf(keyOf(name))));
+
+async function call<T>(client: Client, node: number, work: (at: KeyspaceNode) => Promise<T>): Promise<T> {
+  const answer = await client.call(node, work, { timeoutMs: 20_000 });
+  assert(answer.type === "response", "the node answers", answer);
+  return answer.value;
+}
+
+const checkpoint = (client: Client, node: number): Promise<unknown> =>
+  call(client, node, ({ keyspace }) => Promise.all([...keyspace.replicas].map(({ group }) => group.checkpoint())));
+
+/** Runs a pass to its end. `meanwhile` runs once, after the first tablet. */
+async function scrub(client: Client, meanwhile?: () => Promise<void>): Promise<ScrubStatus["last"]> {
+  await call(client, 1, ({ keyspace }) => keyspace.scrub.start());
+  for (let pending = meanwhile; ; await client.sleep(50)) {
+    const { running, last } = await call(client, 1, ({ keyspace }) => keyspace.scrub.status());
+    if (running === null) return last;
+    if (running.tablets === 0) continue;
+    await pending?.();
+    pending = undefined;
+  }
+}
+
+async function rebuilt(client: Client): Promise<readonly unknown[]> {
+  const counts = [];
+  for (const node of [1, 2, 3])
+    counts.push(await call(client, node, async (at) => ({ ...at.keyspace.rebuiltReplicas })));
+  return counts.map((count) =>
+    Object.entries(count)
+      .filter(([, value]) => value > 0)
+      .join(" "),
+  );
+}
+
+/** Three nodes with three tablets, which have the rows `x`, `y` and `z` on disk. */
+async function play(consensus: ConsensusEngine, story: (client: Client, disks: DamagedDisks) => Promise<void>) {
+  const disks = new DamagedDisks();
+  let isTold = false;
+  const operations = async (client: Client): Promise<void> => {
+    await call(client, 1, async ({ database, keyspace: { admin } }) => {
+      for (const name of ["x", "y", "z"]) await database.transaction((tx) => tx.put(name, `row ${name}`));
+      for (const name of ["y", "z"]) {
+        const { tablet } = (await admin.tablets()).at(-1) ?? expect.unreachable();
+        await admin.split(tablet, keyOf(name));
+      }
+    });
+    await client.sleep(1_000);
+    for (const node of [1, 2, 3]) await checkpoint(client, node);
+    await story(client, disks);
+    isTold = true;
+  };
+  const options = { consensus, loads: [], durationMs: 40_000, engines: disks.engines, operations };
+  await runSimulation(keyspaceScenario(1, options));
+  expect(isTold).toBe(true);
+}
+
+const clean = { tablets: 3, incomplete: 0, rebuilt: 0, inconsistent: [] };
+
+test.for(["raft", "paxos"] as const)("%s: a scrub rebuilds exactly the damaged replicas", (consensus) =>
+  play(consensus, async (client, disks) => {
+    const tablets = await call(client, 1, ({ keyspace }) => keyspace.admin.tablets());
+    await lead(client, tablets[1]?.tablet, 2); // a leader is outvoted like any replica
+    expect([disks.damage(2, "silent", named("y")), disks.damage(3, "checksum", named("z"))]).toEqual([true, true]);
+    expect(await scrub(client)).toMatchObject({ ...clean, rebuilt: 2 });
+    await client.sleep(3_000);
+    expect(await scrub(client)).toMatchObject(clean);
+    expect(await rebuilt(client)).toEqual(["", "mismatch,1", "checksum,1"]);
+  }),
+);
+
+test.for(["read", "write"])("a %s of a corrupt row succeeds, and costs only that replica", (action) =>
+  play("raft", async (client, disks) => {
+    const tablets = await call(client, 1, ({ keyspace }) => keyspace.admin.tablets());
+    await lead(client, tablets[1]?.tablet, action === "read" ? 2 : 3);
+    expect(disks.damage(2, "checksum", named("y"))).toBe(true);
+    if (action === "write") await call(client, 2, ({ database }) => database.transaction((tx) => tx.put("y", "row y")));
+    expect(await call(client, 2, ({ database }) => database.transaction((tx) => tx.get("y")))).toBe("row y");
+    await client.sleep(3_000);
+    expect(await rebuilt(client)).toEqual(["", "checksum,1", ""]);
+    expect(await scrub(client)).toMatchObject(clean);
+  }),
+);
+
+test("without a majority that agrees, a scrub reports the tablet and changes nothing", async () => {
+  const reported = play("raft", async (client, disks) => {
+    expect([disks.damage(1, "checksum", named("y")), disks.damage(2, "silent", named("y"))]).toEqual([true, true]);
+    const last = await scrub(client);
+    expect([last?.inconsistent.length, await rebuilt(client), disks.remaining]).toEqual([1, ["", "", ""], 2]);
+  });
+  await expect(reported).rejects.toThrow("tablet-inconsistent"); // the simulator fails at an event of level error
+});
+
+test("a pass continues under the next leader, and covers a tablet that is split meanwhile", () =>
+  play("raft", async (client, disks) => {
+    await lead(client, undefined, 1);
+    expect(disks.damage(3, "silent", named("z"))).toBe(true);
+    const last = await scrub(client, async () => {
+      await lead(client, undefined, 2);
+      await call(client, 1, async ({ keyspace: { admin } }) => {
+        const { tablet } = (await admin.tablets())[0] ?? expect.unreachable();
+        await admin.split(tablet, keyOf("x")); // behind the cursor: a pass that began again would count four
+      });
+    });
+    expect(last).toMatchObject({ ...clean, rebuilt: 1 });
+  }));
+
+test.for(Array.from({ length: SEEDS }, (_, i) => i + 1))(
+  "seed %i: corrupt rows and scrubs during transactions, splits, merges, moves and GC",
+  { timeout: 120_000 },
+  async (seed) => {
+    const disks = new DamagedDisks();
+    const reasons: unknown[] = [];
+    const victim = 1 + (seed % 3); // one node, so that a majority of each tablet stays intact
+    const options: KeyspaceRunOptions = {
+      consensus: seed % 2 === 1 ? "raft" : "paxos",
+      clients: 1,
+      durationMs: 8_000,
+      writeBufferRowsMax: seed % 4 < 2 ? 2 : 1_000,
+      tuning: { controller: { historyMs: 1_000 } },
+      engines: disks.engines,
+      observe: (_, event) => {
+        if (event.type === "replica-damaged") reasons.push(event["reason"]);
+      },
+    };
+    const scenario = keyspaceScenario(seed, options);
+    const { clients = 0, client: others } = scenario;
+    const saboteur = async (client: Client): Promise<void> => {
+      while (!client.stopping) {
+        await client.sleep(client.random.between(200, 900));
+        await client.call(client.anyNode(), ({ keyspace }) => keyspace.scrub.start());
+        await client.call(victim, ({ keyspace }) =>
+          Promise.all([...keyspace.replicas].map(({ group }) => group.checkpoint())),
+        );
+        if (client.nowMs < 5_000)
+          disks.damage(victim, "checksum", (keys) => keys[client.random.below(keys.length + 1)]);
+      }
+    };
+    await runSimulation({
+      ...scenario,
+      clients: clients + 1,
+      client: async (c) => await (c.number > clients ? saboteur(c) : others?.(c)),
+    });
+    expect(reasons).not.toContain("mismatch");
+    expect([reasons.length > 0, scenario.tally.committed > 0]).toEqual([true, true]);
+  },
+);
