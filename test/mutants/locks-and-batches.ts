@@ -135,8 +135,8 @@ export const lockAndBatchMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/ddl/table-changes.ts",
-        find: "isCopied ? childrenOf(ddl, table) : []",
-        replace: "isCopied ? childrenOf(ddl, table).slice(0, 1) : []",
+        find: "movesKeys ? childrenOf(ddl, table) : []",
+        replace: "movesKeys ? childrenOf(ddl, table).slice(0, 1) : []",
       },
     ],
     why: "after a rewrite, a parent is deleted while its child waits for its commit",

@@ -480,7 +480,7 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/ddl/table-changes.ts",
-        find: "isCopied ? childrenOf(ddl, table) : []",
+        find: "movesKeys ? childrenOf(ddl, table) : []",
         replace: "childrenOf(ddl, table).slice(0, 0)",
       },
     ],

@@ -25,6 +25,7 @@ import { alterRole, alterRoleSet, createRole, dropRole } from "./privileges/role
 import { dropOwned, reassignOwned } from "./privileges/role-uses.ts";
 import { createRange } from "./range-types.ts";
 import { cluster } from "./recorded-options.ts";
+import { reindex } from "./reindex.ts";
 import { changeOwner, comment, rename, setSchema } from "./rename.ts";
 import { createAggregate } from "./routines/create-aggregate.ts";
 import { alterRoutine, createRoutine } from "./routines/create-routine.ts";
@@ -97,6 +98,7 @@ const statements: DdlStatements = {
   GrantStmt: ["GRANT", grant],
   IndexStmt: ["CREATE INDEX", createIndex],
   ReassignOwnedStmt: ["REASSIGN OWNED", reassignOwned],
+  ReindexStmt: ["REINDEX", reindex],
   RenameStmt: ["ALTER %", rename],
   TruncateStmt: ["TRUNCATE TABLE", truncate],
   ViewStmt: ["CREATE VIEW", createView],

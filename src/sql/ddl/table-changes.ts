@@ -1,4 +1,4 @@
-/** Updates a table's rows for a changed descriptor. Used by ALTER TABLE and DROP … CASCADE. */
+/** Updates a table's rows for a changed descriptor. Used by ALTER TABLE, REINDEX and DROP … CASCADE. */
 
 import { withoutLog } from "../catalog/announced-checks.ts";
 import { ancestorsOf } from "../catalog/partitions.ts";
@@ -64,7 +64,9 @@ export async function changeRows(
   const isNew = ({ oid }: Constraint): boolean => !before.constraints.some((old) => old.oid === oid);
   const hasReferences = references.length + work.fromChildren.length > 0 || referencesOf(table).some(isNew);
   const online = readsRows && !hasReferences ? await startOnline?.(before) : undefined;
-  const children = isCopied ? childrenOf(ddl, table) : [];
+  const movesKeys =
+    isCopied || work.newIndexes.some((it) => it.isUnique && before.indexes.some(({ oid }) => oid === it.oid));
+  const children = movesKeys ? childrenOf(ddl, table) : [];
   const lock = async (): Promise<void> => {
     if (startOnline !== undefined) await ddl.change.lockTable(before.rows);
     for (const child of children) await ddl.change.blockWriters(child.rows);
@@ -99,8 +101,8 @@ export async function changeRows(
 
 /**
  * Returns the other tables that reference this one. A writer of a child locks the parent's key, not the parent's table.
- * After a rewrite the parent row has another key, which that lock would not protect. So these writers have to end first
- * (foreign-key/parent-exists).
+ * After a rewrite or a REINDEX the parent has another key, which that lock would not protect. So these writers have to
+ * end first (foreign-key/parent-exists).
  */
 function childrenOf({ change: { catalog } }: DdlContext, table: Table): readonly Table[] {
   const oids = [table, ...ancestorsOf(catalog, table)].map(({ oid }) => oid);

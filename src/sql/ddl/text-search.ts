@@ -102,7 +102,7 @@ export function createDictionary(ddl: DdlContext, { defnames, definition: nodes 
   return "CREATE TEXT SEARCH DICTIONARY";
 }
 
-/** The entries of an index would no longer be those of its rows, and REINDEX does not rebuild them. */
+/** The entries of an index would no longer be those of its rows. */
 function checkUnindexed(ddl: DdlContext, object: SearchObject): void {
   const dependencies = allDependencies(ddl.plan);
   const users = new Set<Oid>([object.oid]);

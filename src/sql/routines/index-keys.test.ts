@@ -24,17 +24,6 @@ describe("the key of an index scan", async () => {
   });
 });
 
-test("REINDEX rejects an index that a replaced function may have made stale", async () => {
-  const session = await new MemoryServer().connect();
-  await session.run(`create table t (id int primary key, n int); create index plain on t (abs(n));
-    create function k(a int) returns int immutable return a; create schema other;
-    create index keyed on t (k(n)); create index partial on t (n) where k(n) > 0`);
-  for (const target of ["index keyed", "index partial", "table t", "schema public", "database althing"])
-    expect((await session.run(`reindex ${target}`)).join(), target).toMatch(/^0A000 cannot reindex index/);
-  for (const target of ["index plain", "schema other"])
-    expect(await session.run(`reindex ${target}`), target).toEqual(["REINDEX"]);
-});
-
 test("a default can call an inlined function that computes a value once", async () => {
   const session = await new MemoryServer().connect();
   await session.run(`create function tenant() returns int stable language sql

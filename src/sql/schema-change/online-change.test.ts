@@ -118,6 +118,7 @@ const forms = [
   ["alter table t add unique (n)", "update t set n = 8"],
   ["alter table t add unique (n) deferrable", "update t set n = 8"],
   ["alter table t add unique (n), add check (id < 99), alter n set not null", "update t set n = 8"],
+  ["reindex table t", "select id from t where n = 22"],
   ["create index on t (p, n) include (s)", "select s from t where p = 2 and n = 22"],
   ["create unique index on t ((n + 1)) where id > 0", "update t set n = 8"],
 ];
@@ -297,6 +298,13 @@ describe.each([REWRITE, `${REWRITE}; select 1`])("%s", (text) => {
     await server.until(Promise.all([result, adding]));
     expect(await b.run("select n from t where id = 1")).toEqual(["12"]);
   });
+});
+
+test("foreign-key/parent-exists: REINDEX of a referenced index waits for the writers of children", async () => {
+  const { b, c } = await setUp();
+  await c.run("begin; insert into c values (2, 's2')");
+  expect(await b.run("reindex index t_n_idx")).toEqual(["REINDEX"]);
+  expect((await b.run("reindex index t_s_key")).join()).toMatch(/^55P03 /);
 });
 
 test("the writer of a child may proceed to the parent while the switch waits for it", async () => {

@@ -1,6 +1,6 @@
 /**
- * Online schema change for an ALTER TABLE or CREATE INDEX that is alone in its transaction and has to read a large
- * table. Other transactions can write the table meanwhile (ADR 49).
+ * Online schema change for an ALTER TABLE, CREATE INDEX or REINDEX that is alone in its transaction and has to read a
+ * large table. Other transactions can write the table meanwhile (ADR 49).
  * Source  a snapshot, then a change log, then a short lock: Mohan & Narang 1992, section 3 (the side-file).
  *
  * 1. The statement runs normally. If it needs the rows of a large table that has no change log, it is rolled back.
@@ -52,17 +52,21 @@ class LogNeeded extends Error {
   }
 }
 
+/** Returns the command tag. */
+export type OnlineWork = (ddl: DdlContext, startOnline: OnlineStart) => Promise<string>;
+
 /** `define` runs and commits the session's transaction. */
 export async function changeOnline(
   session: SessionContext,
   statement: ParsedStatement,
   define: (definition: Definition) => Promise<StatementRun>,
+  change: OnlineWork = (ddl, startOnline) => runOnce(ddl, statement.node, startOnline),
 ): Promise<StatementRun> {
   const { runner, services, database } = session;
   let announcements = 0;
   const work = (ddl: DdlContext): Promise<string> => {
     if (announcements > 0) ddl.mute(); // step 1 has already sent the notices
-    return runOnce(session, ddl, statement.node);
+    return change(ddl, onlineStart(session, ddl));
   };
   try {
     // Another statement may withdraw the log between steps 2 and 3.
@@ -101,9 +105,9 @@ async function announceLog({ change }: DdlContext, oid: Oid): Promise<void> {
   change.put({ ...table, changeLog: await change.newStorage() });
 }
 
-async function runOnce(session: SessionContext, ddl: DdlContext, node: Node): Promise<string> {
+function onlineStart(session: SessionContext, ddl: DdlContext): OnlineStart {
   const { backfillBatchRows: batchRows = BACKFILL_BATCH_ROWS } = session.services;
-  const startOnline: OnlineStart = async (table) => {
+  return async (table) => {
     if (table.changeLog === undefined) {
       // An older node would not log its writes, so the statement locks the table instead.
       if (session.services.features?.isActive("change-log") === false) return undefined;
@@ -112,6 +116,9 @@ async function runOnce(session: SessionContext, ddl: DdlContext, node: Node): Pr
     }
     return await onlineRows(session, ddl, table, { log: table.changeLog, batchRows });
   };
+}
+
+async function runOnce(ddl: DdlContext, node: Node, startOnline: OnlineStart): Promise<string> {
   if ("IndexStmt" in node) return await createIndex(ddl, node.IndexStmt, startOnline);
   assert("AlterTableStmt" in node, "only these two statements come here");
   return (await alterTable(ddl, node.AlterTableStmt, undefined, startOnline)).tag;

@@ -12,6 +12,7 @@ import { isTemporary, type Relation, TEMPORARY_SCHEMA } from "../catalog/relatio
 import { DdlContext, type DdlOptions } from "../ddl/ddl-context.ts";
 import { withPrivileges } from "../ddl/privileges/ddl-checks.ts";
 import { RoleChanges } from "../ddl/privileges/role-changes.ts";
+import { hasReindexOption } from "../ddl/reindex.ts";
 import { nameOfDdl, preservingReferences } from "../ddl/run-ddl.ts";
 import { listDeferred } from "../dml/trigger-events.ts";
 import { type ActiveRelations, checkTablesUnchanged } from "../execution/active-tables.ts";
@@ -106,8 +107,12 @@ function ignoreLockNeeded(error: unknown): undefined {
   if (!(error instanceof CatalogLockNeeded)) throw error;
 }
 
-/** The name of a statement with CONCURRENTLY, which a transaction block does not allow. */
-export function concurrentName(node: Node): string | undefined {
+/** The name of a statement that a transaction block does not allow. */
+export function standaloneName(node: Node): string | undefined {
+  if ("ReindexStmt" in node) {
+    if (hasReindexOption(node.ReindexStmt, "concurrently")) return "REINDEX CONCURRENTLY";
+    if (node.ReindexStmt.relation === undefined) return node.ReindexStmt.kind?.replace("_OBJECT_", " ");
+  }
   if (as(node, "IndexStmt")?.concurrent === true) return "CREATE INDEX CONCURRENTLY";
   if (as(node, "DropStmt")?.concurrent === true) return "DROP INDEX CONCURRENTLY";
   const command = as(as(node, "AlterTableStmt")?.cmds?.[0], "AlterTableCmd");
@@ -123,7 +128,7 @@ export function alteredRelation(setup: StatementSetup, block: TransactionBlock, 
 
 /** Whether an attempt without the catalog lock is worthwhile (catalog/temporary-unlocked). */
 function mayBeTemporary(setup: StatementSetup, block: TransactionBlock, node: Node): boolean {
-  if (/Role|Owned|Database|Extension|DefaultPrivileges|CreateSchema/.test(tagOf(node))) return false;
+  if (/Role|Owned|Database|Extension|DefaultPrivileges|CreateSchema|Reindex/.test(tagOf(node))) return false;
   if (block.state.temporary.isEmpty)
     return setup.path.includes(TEMPORARY_SCHEMA) || /"relpersistence":"t"|"pg_temp"/.test(JSON.stringify(node));
   const altered = alteredRelation(setup, block, node);

@@ -48,6 +48,7 @@ import { RoutineRunner } from "../routines/routine-runner.ts";
 import { addsOnlyChecks, alterTableOnline, type Definition } from "../schema-change/alter-table-online.ts";
 import { createIndexOnline } from "../schema-change/create-index-online.ts";
 import { changeOnline } from "../schema-change/online-change.ts";
+import { reindexOnline } from "../schema-change/reindex-online.ts";
 import { hasState, readOnly, SqlError } from "../sql-error.ts";
 import { type Prepared, runOfRows, type StatementRun } from "../state/portal.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
@@ -57,7 +58,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { BufferedRows } from "./buffered-rows.ts";
 import { DirectReads } from "./direct-reads.ts";
-import { alteredRelation, concurrentName, executeDdl } from "./execute-ddl.ts";
+import { alteredRelation, executeDdl, standaloneName } from "./execute-ddl.ts";
 import { executeTruncate } from "./execute-truncate.ts";
 import { runFrom, withFirst } from "./first-rows.ts";
 import { FollowerReads } from "./follower-reads.ts";
@@ -149,9 +150,13 @@ export class StatementRunner implements StatementServices {
     const isSingleStatement = options.mayCommit && session.begin().isUntouched;
     const altered = alteredRelation(this.setup, session.begin(), node);
     const isShared = altered === undefined || !isTemporary(altered);
-    const concurrent = concurrentName(node);
-    if (concurrent !== undefined) checkOutsideBlock(session, concurrent);
-    if ("IndexStmt" in node && concurrent !== undefined && isShared)
+    const standalone = standaloneName(node);
+    if (standalone !== undefined) checkOutsideBlock(session, standalone);
+    const define = async (definition: Definition): Promise<StatementRun> =>
+      await runCoroutine(this.#runWithRetry(statement, options, true, definition));
+    if ("ReindexStmt" in node && (isSingleStatement || standalone !== undefined))
+      return reindexOnline(session, statement, node.ReindexStmt, define);
+    if ("IndexStmt" in node && standalone !== undefined && isShared)
       return createIndexOnline(session, statement, node.IndexStmt).then((tag) => ({ type: "done", tag }));
     if (
       isSingleStatement &&
@@ -159,8 +164,6 @@ export class StatementRunner implements StatementServices {
       ("AlterTableStmt" in node || "IndexStmt" in node) &&
       session.begin().level === "read-committed"
     ) {
-      const define = async (definition: Definition): Promise<StatementRun> =>
-        await runCoroutine(this.#runWithRetry(statement, options, true, definition));
       return "AlterTableStmt" in node && addsOnlyChecks(node.AlterTableStmt)
         ? alterTableOnline(session, statement, node.AlterTableStmt, define)
         : changeOnline(session, statement, define);

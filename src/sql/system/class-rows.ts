@@ -90,7 +90,7 @@ function indexRow(table: Table, index: Index): SystemRow {
   const relation = { ...index, schema: table.schema, owner: table.owner };
   return classRow(relation, table.partitioning === undefined ? "i" : "I", index.key.length + index.included.length, {
     relam: accessMethodOid(accessMethodOf(index)),
-    relfilenode: index.storage,
+    relfilenode: table.partitioning === undefined ? index.storage : 0,
     relpages: 1,
     reltuples: tuplesOf(table, 0),
     relispartition: index.inheritedFrom !== undefined,

@@ -4,19 +4,14 @@
  * Source  standard_ProcessUtility() in src/backend/tcop/utility.c of PostgreSQL 15, for tags and messages.
  */
 
-import type { Node, ReindexStmt, TransactionStmt, VariableSetStmt } from "@pgsql/types";
-import type { Index, Table } from "../catalog/relation.ts";
+import type { Node, TransactionStmt, VariableSetStmt } from "@pgsql/types";
 import type { StatementDescription } from "../contract/sql-session.ts";
-import { isSystemSchema } from "../ddl/ddl-context.ts";
-import { expressionDependencies } from "../ddl/expression-dependencies.ts";
 import { queueNotification, textColumn, warn } from "../execution/notices.ts";
 import { isPlannable } from "../execution/planned-statement.ts";
 import type { RunOptions, SessionContext } from "../execution/session-context.ts";
-import { missingRelation } from "../execution/statement-setup.ts";
 import { changeSetting, checkOutsideBlock, formatSetting, resetSetting } from "../execution/transaction-settings.ts";
 import { quotedName } from "../functions/quote.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
-import type { PlanContext } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { inMemoryRows, type StatementRun } from "../state/portal.ts";
 import { asOfIn } from "../syntax/as-of-clause.ts";
@@ -138,7 +133,6 @@ async function runOther(
   if ("ConstraintsSetStmt" in node) return done(await setConstraints(session, node.ConstraintsSetStmt));
   if ("LockStmt" in node) return done(await lockTables(session, node.LockStmt));
   if ("CheckPointStmt" in node) return done("CHECKPOINT");
-  if ("ReindexStmt" in node) return done(await reindex(session, node.ReindexStmt));
   throw notSupported(nameOfStatement(node));
 }
 
@@ -356,51 +350,4 @@ async function setConstraints(
   const names = constraints?.flatMap((node) => as(node, "RangeVar") ?? []);
   await session.runner.constraints.setMode(block, names, deferred === true ? "deferred" : "immediate");
   return "SET CONSTRAINTS";
-}
-
-/** A replaced function may have left stale entries, and REINDEX must not report them as repaired. */
-function checkNoRoutineCalls(context: PlanContext, tables: readonly Table[], only?: Index): void {
-  for (const table of tables) {
-    for (const index of table.indexes.filter(({ oid }) => only === undefined || oid === only.oid)) {
-      const callsRoutine = [index.where, ...index.key.map(({ expression }) => expression)]
-        .flatMap((stored) => (stored === undefined ? [] : expressionDependencies(context, stored, table)))
-        .some(({ oid }) => context.catalog.objectOf(oid)?.kind === "routine");
-      if (!callsRoutine) continue;
-      const message = `cannot reindex index "${index.name}" because it calls a user-defined function`;
-      throw new SqlError("0A000", message, { hint: "No index was rebuilt. Drop the index, and create it again." });
-    }
-  }
-}
-
-/** Rebuilds nothing, and so rejects the indexes that may need it: those with functions, and invalid ones. */
-async function reindex(session: SessionContext, statement: ReindexStmt): Promise<string> {
-  const { relation, kind = "REINDEX_OBJECT_INDEX", name = "", params } = statement;
-  if (params?.some((it) => as(it, "DefElem")?.defname === "concurrently") === true)
-    checkOutsideBlock(session, "REINDEX CONCURRENTLY");
-  if (relation === undefined) checkOutsideBlock(session, kind.replace("_OBJECT_", " "));
-  const { catalog, searchPath, context } = await session.runner.binding("");
-  if (kind === "REINDEX_OBJECT_SCHEMA" && catalog.schema(name) === undefined && !isSystemSchema(name))
-    throw new SqlError("3F000", `schema "${name}" does not exist`);
-  if (relation === undefined) {
-    const isIncluded = ({ schema }: Table): boolean =>
-      kind === "REINDEX_OBJECT_SCHEMA" ? schema === catalog.schema(name)?.oid : kind === "REINDEX_OBJECT_DATABASE";
-    checkNoRoutineCalls(context, catalog.tables().filter(isIncluded));
-    return "REINDEX";
-  }
-  const { relname = "", schemaname } = relation;
-  const path = schemaname === undefined ? searchPath : [schemaname];
-  const index = catalog.index(relname, path)?.index;
-  const found = catalog.relation(relname, path);
-  if ((index ?? found) === undefined) throw missingRelation(relation);
-  if (kind === "REINDEX_OBJECT_INDEX" && index === undefined)
-    throw new SqlError("42809", `"${relname}" is not an index`);
-  if (kind === "REINDEX_OBJECT_TABLE" && found?.kind !== "table")
-    throw new SqlError("42809", `"${relname}" is not a table or materialized view`);
-  const table = catalog.index(relname, path)?.table ?? found;
-  if (table !== undefined) session.roles.authority.requireOwner({ ...table, name: relname }, index && "index");
-  const indexes = found?.kind === "table" ? found.indexes : [index];
-  if (indexes.some((it) => it !== undefined && it.state !== "public"))
-    throw notSupported("REINDEX of an invalid index");
-  if (table?.kind === "table") checkNoRoutineCalls(context, [table], index);
-  return "REINDEX";
 }

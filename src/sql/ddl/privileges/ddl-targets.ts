@@ -59,6 +59,7 @@ const rules: Rules = {
   IndexStmt: (ddl, { relation }) => ownsRelation(ddl, relation),
   ReassignOwnedStmt: ownChecks,
   RefreshMatViewStmt: (ddl, { relation }) => ownsRelation(ddl, relation),
+  ReindexStmt: ownChecks,
   RenameStmt: (ddl, statement) =>
     statement.renameType === "OBJECT_ROLE" || ownsNamed(ddl, statement.renameType, statement),
   TruncateStmt: ownChecks,
