@@ -8,7 +8,7 @@ import { notSupported, type SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
-import { constantOf, keyOf, mapChildren, variableOf, variablesInAll } from "../bound/expression.ts";
+import { childrenOf, constantOf, keyOf, mapChildren, variableOf, variablesInAll } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { mapTree } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
@@ -42,9 +42,11 @@ export function groupBy(
   scope.clause = "GROUP BY";
   const expressions: Expression[] = [];
   const numbers = new Map<string, number>();
+  const hasSets = groupClause.some((node) => "GroupingSet" in node);
+  const repeats = repeatedOutputs(hasSets ? outputs : []);
   const add = (node: Node): number => {
     const e = groupExpression(binding, scope, node, outputs);
-    const key = keyOf(e);
+    const key = repeats.get(e) ?? keyOf(e);
     let number = numbers.get(key);
     if (number === undefined) {
       checkSortable(binding, e, "equality");
@@ -65,7 +67,19 @@ export function groupBy(
     const seen = new Map(sets.map((set) => [set.toSorted((a, b) => a - b).join(), set]));
     sets = [...seen.values()];
   }
+  for (const [number, e] of expressions.entries())
+    if (repeats.has(e) && !numbers.has(keyOf(e))) numbers.set(keyOf(e), number);
   return new GroupedScope(binding, scope, expressions, numbers, sets);
+}
+
+/**
+ * A key of its own for each output that repeats an earlier one. In `SELECT n AS a, n AS b … GROUP BY a, ROLLUP (b)`,
+ * the two are separate grouping columns, and only `b` is null in the subtotals.
+ */
+function repeatedOutputs(outputs: readonly Computed[]): ReadonlyMap<Expression, string> {
+  const equal = Map.groupBy(outputs, ({ expression }) => keyOf(expression));
+  const repeats = [...equal.values()].flatMap((group) => group.slice(1));
+  return new Map(repeats.map(({ expression }, i) => [expression, `repeat ${i}`]));
 }
 
 function groupExpression(binding: Binding, scope: NameScope, node: Node, outputs: readonly Computed[]): Expression {
@@ -83,7 +97,8 @@ function groupExpression(binding: Binding, scope: NameScope, node: Node, outputs
 
 /** Rejects a position or an alias that refers to an aggregate. */
 function rejectAggregates(binding: Binding, scope: NameScope, e: Expression): Expression {
-  if (e.type !== "variable") return mapChildren(e, (child) => rejectAggregates(binding, scope, child));
+  for (const child of childrenOf(e)) rejectAggregates(binding, scope, child);
+  if (e.type !== "variable") return e;
   const isRead = ({ variable }: Pick<Computed, "variable">): boolean => variable.id === e.variable.id;
   if (scope.aggregates.some(isRead))
     throw binding.error("42803", "aggregate functions are not allowed in GROUP BY", e.location);
@@ -128,6 +143,7 @@ class GroupedScope implements Grouping {
   readonly #scope: NameScope;
   readonly #keys: Computed[];
   readonly #byKey: Map<string, Variable>;
+  readonly #byIdentity: ReadonlyMap<Expression, Variable>;
   readonly #numbers: ReadonlyMap<string, number>;
   readonly #sets: number[][];
   readonly #setNumber: Variable | undefined;
@@ -146,7 +162,8 @@ class GroupedScope implements Grouping {
     this.#sets = sets.map((set) => [...set]);
     // a grouping column is null in sets that omit it, so it needs a variable of its own
     this.#keys = expressions.map((expression) => ({ variable: this.#variableFor(expression), expression }));
-    this.#byKey = new Map(this.#keys.map(({ variable, expression }) => [keyOf(expression), variable]));
+    this.#byIdentity = new Map(this.#keys.map(({ variable, expression }) => [expression, variable]));
+    this.#byKey = new Map([...numbers].map(([key, i]) => [key, (this.#keys[i] as Computed).variable])); // in bounds
     this.#setNumber = scope.groupings.length === 0 ? undefined : binding.variable("set", binding.type("int4"));
   }
 
@@ -169,7 +186,7 @@ class GroupedScope implements Grouping {
   };
 
   #map(e: Expression, isInner: boolean): Expression {
-    const group = this.#byKey.get(keyOf(e));
+    const group = this.#byIdentity.get(e) ?? this.#byKey.get(keyOf(e));
     if (group !== undefined) return variableOf(group, e.location);
     if (e.type === "variable") {
       const grouping = this.#scope.groupings.find(({ variable }) => variable.id === e.variable.id);

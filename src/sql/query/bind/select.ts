@@ -87,6 +87,8 @@ function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, o
   const outputs = targets.map(({ name, expression }): Computed => {
     const known = options.keepUnknown === true ? expression : resolveUnknown(binding, expression);
     const variable = outputVariable(binding, name, known);
+    // Grouping sets tell equal outputs apart by identity, and `*` does not copy the expressions of its columns.
+    if (statement.groupClause !== undefined && known.type === "variable") return { variable, expression: { ...known } };
     return { variable, expression: isSentAsIs ? withLiteralsOf(expression, known) : known };
   });
   const order = (statement.sortClause ?? []).map((node) => {
