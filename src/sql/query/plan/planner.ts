@@ -18,7 +18,7 @@ import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import { bindStored } from "../bind/stored-expressions.ts";
 import type { Expression, QueryNode, SetColumn, SortKey, Variable } from "../bound/bound-tree.ts";
-import { conjunctsOf, hasSideEffects, isVolatile, variableOf, variablesInAll } from "../bound/expression.ts";
+import { conjunctsOf, hasSideEffects, isVolatile, some, variableOf, variablesInAll } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { hasLocks, idsOf, inputsOf, variablesOf } from "../bound/query-node.ts";
 import { typedFilter, typedProjection } from "../loops/typed-operators.ts";
@@ -231,8 +231,17 @@ export class Planner implements Planning {
 
   #functionScan(node: QueryNode & { readonly type: "functions" }, { frame }: RequiredProperties): Planned {
     const layout = this.layoutOf({ variables: [] }, frame);
+    // As in PostgreSQL, a lateral reference in ROWS FROM repeats only the call that has it.
+    const isConstant = node.functions.map(({ args }) =>
+      args.every((arg) => !some(arg, ({ type }) => type === "variable" || type === "subquery")),
+    );
+    const isLateral = isConstant.includes(false);
     const sets = node.functions.map(
-      (set): CompiledSet => ({ set, args: set.args.map((arg) => compileAsync(arg, layout)) }),
+      (set, i): CompiledSet => ({
+        set,
+        args: set.args.map((arg) => compileAsync(arg, layout)),
+        runsOnce: isLateral && isConstant[i] === true,
+      }),
     );
     const name = node.functions.map(({ call }) => call.name).join(", ");
     const title = `Function Scan on ${name}${node.alias === "" || node.alias === name ? "" : ` ${node.alias}`}`;

@@ -12,23 +12,37 @@ import {
   type Operator,
   type OperatorInfo,
 } from "./operator.ts";
-import type { Runtime } from "./runtime.ts";
+import { bytesOf, type Runtime } from "./runtime.ts";
 
 export interface CompiledSet {
   readonly set: SetFunction;
   readonly args: readonly AsyncCompute[];
+  /** The call runs once for the statement, however often its operator is opened. */
+  readonly runsOnce?: boolean;
+}
+
+interface Call {
+  readonly values: readonly SqlValue[];
+  /** undefined: a built-in function computes them from `values`. */
+  readonly rows: readonly SqlValue[] | undefined;
 }
 
 /** The rows of one call, each with one value for each of the set's variables. */
-async function start(
-  { set, args }: CompiledSet,
-  row: SqlRow,
-  runtime: Runtime,
-): Promise<Iterator<readonly SqlValue[]>> {
-  const values: SqlValue[] = [];
-  for (const arg of args) values.push(await arg(row, runtime));
-  if (set.call.isStrict && values.includes(null)) return [][Symbol.iterator]();
-  const rows = set.sessionRows && (await set.sessionRows(runtime.execution, values));
+async function start(compiled: CompiledSet, row: SqlRow, runtime: Runtime): Promise<Iterator<readonly SqlValue[]>> {
+  const { set, args, runsOnce = false } = compiled;
+  const saved = runsOnce ? runtime.stateOf(compiled, (): { call?: Call } => ({})) : undefined;
+  let call = saved?.call;
+  if (call === undefined) {
+    const given: SqlValue[] = [];
+    for (const arg of args) given.push(await arg(row, runtime));
+    const isEmpty = set.call.isStrict && given.includes(null);
+    call = { values: given, rows: isEmpty ? [] : set.sessionRows && (await set.sessionRows(runtime.execution, given)) };
+    if (saved !== undefined) {
+      runtime.retain(bytesOf(given) + bytesOf(call.rows ?? []));
+      saved.call = call;
+    }
+  }
+  const { values, rows } = call;
   const isSpread = set.variables.length > 1;
   return (function* () {
     for (const value of rows ?? set.call.rows(runtime.environment, ...values)) {
