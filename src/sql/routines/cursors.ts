@@ -64,7 +64,7 @@ export function compileOpen(
             new StatementSite({ ...source, statement: { ...source.statement, node: stored.query } }),
           );
     const { site, ...whole } = yield* openQuery(frame, () => ({ ...command, sites }));
-    const { columns, rows } = stored?.visible(whole) ?? whole;
+    const { columns, rows } = (yield* awaited(stored?.visible(whole, session.begin().transaction))) ?? whole;
     let name = slots[variable.slot];
     while (typeof name !== "string" || session.portals.has(name)) name = `<unnamed portal ${++stack.unnamedCursors}>`;
     const portal = new Portal(name, { type: "rows", columns, rows, tag: "SELECT" }, { isHeld: false });

@@ -1,14 +1,21 @@
 /**
  * The stored rows behind the rows of a cursor, for WHERE CURRENT OF. The cursor's query selects the `ctid` of its
  * tables in additional columns, which the client does not see.
+ *
+ * The query locks all its rows when the cursor opens. PostgreSQL locks a row at FETCH, and skips it if the transaction
+ * has changed it meanwhile (TM_SelfModified in nodeLockRows.c). So FETCH compares the row with its version at opening.
  */
 import type { Node, RangeVar } from "@pgsql/types";
-import { andThen } from "../maybe-promise.ts";
+import { equalBytes } from "../../base/bytes.ts";
 import type { QueryRows } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
-import { as } from "../syntax/node-tag.ts";
+import type { SqlStatement } from "../storage/sql-statement.ts";
+import type { SqlTransaction } from "../storage/sql-transaction.ts";
+import { as, nodesOf } from "../syntax/node-tag.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+
+const COMPARED_ROWS_MAX = 100;
 
 interface Result {
   readonly columns: readonly ResultColumn[];
@@ -31,9 +38,12 @@ export class CursorRows {
   /** The query to run. */
   readonly query: Node;
   readonly #tables: readonly number[];
+  /** For each table. FOR KEY SHARE does not count, because it lets other transactions update a row. */
+  readonly #isLocked: readonly boolean[];
   readonly #keys = new WeakMap<SqlRow, SqlRow>();
 
-  private constructor(query: Node, tables: readonly number[]) {
+  private constructor(query: Node, tables: readonly number[], isLocked: readonly boolean[]) {
+    this.#isLocked = isLocked;
     this.query = query;
     this.#tables = tables;
   }
@@ -45,21 +55,52 @@ export class CursorRows {
     const ranges = (select.fromClause ?? []).flatMap(rangesIn).filter((range) => tableOf(range) !== undefined);
     const targetList = [...(select.targetList ?? []), ...ranges.map(ctidOf)];
     const tables = ranges.flatMap((range) => tableOf(range) ?? []);
-    return ranges.length === 0 ? undefined : new CursorRows({ SelectStmt: { ...select, targetList } }, tables);
+    const lists = nodesOf(select.lockingClause, "LockingClause")
+      .filter(({ strength }) => strength !== "LCS_FORKEYSHARE")
+      .map((it) => nodesOf(it.lockedRels, "RangeVar"));
+    const isLocked = ranges.map(({ alias, relname }) =>
+      lists.some((list) => list.length === 0 || list.some((it) => it.relname === (alias?.aliasname ?? relname))),
+    );
+    return ranges.length === 0
+      ? undefined
+      : new CursorRows({ SelectStmt: { ...select, targetList } }, tables, isLocked);
   }
 
-  /** The result of `query` without the additional columns. */
-  visible({ columns, rows }: Result): Result {
+  /** The result of `query` without the additional columns, and without the rows that change before their FETCH. */
+  async visible({ columns, rows }: Result, transaction: SqlTransaction): Promise<Result> {
+    const opened = transaction.statement();
+    await opened.timestamp();
     const width = columns.length - this.#tables.length;
     const split = (row: SqlRow): SqlRow => {
       const shown = row.slice(0, width);
       this.#keys.set(shown, row.slice(width));
       return shown;
     };
-    return {
-      columns: columns.slice(0, width),
-      rows: { next: (rowsMax) => andThen(rows.next(rowsMax), (batch) => batch?.map(split)), close: () => rows.close() },
+    let batch: readonly SqlRow[] | undefined = [];
+    let at = 0;
+    const next = async (rowsMax = COMPARED_ROWS_MAX): Promise<readonly SqlRow[] | undefined> => {
+      for (;;) {
+        if (at === batch?.length) [batch, at] = [await rows.next(rowsMax), 0];
+        if (batch === undefined) return undefined;
+        const taken = batch.slice(at, at + Math.min(rowsMax, COMPARED_ROWS_MAX)).map(split);
+        at += taken.length;
+        const unchanged = transaction.hasWritten ? await this.#unchanged(taken, opened) : taken;
+        if (unchanged.length > 0) return unchanged;
+      }
     };
+    return { columns: columns.slice(0, width), rows: { next, close: () => rows.close() } };
+  }
+
+  /** Only this transaction can have changed the rows of the locked tables. */
+  async #unchanged(rows: readonly SqlRow[], opened: SqlStatement): Promise<readonly SqlRow[]> {
+    const keysOf = (row: SqlRow): readonly Uint8Array[] =>
+      (this.#keys.get(row) ?? []).filter((_, i) => this.#isLocked[i] === true).filter((it) => it instanceof Uint8Array);
+    const keys = rows.flatMap(keysOf);
+    const [before, now] = [await opened.get(keys), await opened.getNewest(keys)];
+    const same = new Set(
+      keys.filter((_, i) => before[i] !== undefined && now[i] !== undefined && equalBytes(before[i], now[i])),
+    );
+    return rows.filter((row) => keysOf(row).every((key) => same.has(key)));
   }
 
   /** `row`: the current row of the cursor, if it has one. Fails with 24000. */

@@ -37,7 +37,8 @@ export async function declareCursor(
   const statement = { ...innerStatement(query, enclosing), node: stored?.query ?? query };
   const whole = await session.runner.run(statement, { index: 0, ...bound, mayCommit: false, rowsRequested: 0 });
   if (whole.type !== "rows") throw new SqlError("42P11", "cannot open a statement without rows as cursor");
-  const run = stored === undefined ? whole : { type: whole.type, tag: whole.tag, ...stored.visible(whole) };
+  const visible = await stored?.visible(whole, session.begin().transaction);
+  const run = visible === undefined ? whole : { type: whole.type, tag: whole.tag, ...visible };
   const portal = new Portal(name, run, { isHeld });
   const atMs = session.services.clock.wallMs();
   portal.declared = { text: enclosing.text, atMs, isScrollable: (options & NO_SCROLL) === 0, reads: whole.reads ?? [] };
