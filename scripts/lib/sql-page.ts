@@ -2,6 +2,7 @@
 
 import { sessionFunctions } from "../../src/sql/execution/session-functions.ts";
 import { allFunctions } from "../../src/sql/functions/function-catalog.ts";
+import { systemCatalog, tableFunctionNames } from "../../src/sql/system/system-catalog.ts";
 import { type SqlFeature, sqlFeatures, testedFeatures } from "../../test/sql/features.ts";
 
 export const sqlPagePath = "docs/reference/sql.md";
@@ -38,16 +39,21 @@ function functionLines(): readonly string[] {
     allFunctions().flatMap(({ name, type }) => (types.includes(type) && /^\w/.test(name) ? name : []));
   const groups = {
     Scalar: named("scalar"),
-    "Set-returning": named("set"),
+    "Set-returning": [...named("set"), ...tableFunctionNames],
     Aggregate: named("aggregate"),
     Window: named("window"),
     Session: [...sessionFunctions.keys()].filter((name) => !name.startsWith("althing_")),
+    "System information and administration": [...systemCatalog.functions.values()]
+      .flat()
+      .filter(({ name, extension }) => extension === undefined && !sessionFunctions.has(name))
+      .map(({ name }) => name),
   };
   return [
     "",
     "## Functions",
     "",
-    "Other PostgreSQL 15 functions fail with 0A000, except in queries on the system catalogs.",
+    "[Extensions](../guide/extensions.md) and [triggers](../guide/triggers.md) have further functions. Other functions of",
+    "PostgreSQL 15 fail with 0A000.",
     ...Object.entries(groups).flatMap(([group, names]) => [
       "",
       `**${group}:** ${[...new Set(names)]

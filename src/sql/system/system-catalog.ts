@@ -126,6 +126,11 @@ const FUNCTION_VIEWS: ReadonlyMap<string, string> = new Map([
   ["pg_lock_status()", "pg_locks"],
 ]);
 
+export const tableFunctionNames: readonly string[] = [
+  KEYWORDS.name,
+  ...[...FUNCTION_VIEWS.keys()].map((call) => call.replace("()", "")),
+];
+
 function findTable(catalog: Catalog, name: string, schemas: readonly string[]): VirtualTable | undefined {
   if (name.endsWith("()") && schemas.includes("pg_catalog")) {
     const relation =
