@@ -403,6 +403,8 @@ export interface Sequence extends Relation {
   readonly max: string;
   readonly cache: string;
   readonly isCycled: boolean;
+  /** Only recorded in the catalog, as for a table. */
+  readonly isUnlogged?: boolean;
   /** Table and column that own it: it is dropped with them. */
   readonly ownedBy?: { readonly table: Oid; readonly column: number };
 }

@@ -21,7 +21,8 @@ export function alterRelation(ddl: DdlContext, found: View | Sequence, statement
     if (subtype === "AT_ChangeOwner") relation = { ...relation, owner: ddl.owner(command.newowner) };
     else if (relation.kind === "view" && isOfParameters(command)) relation = alterParameters("view", relation, command);
     else if (relation.kind === "view" && subtype === "AT_ColumnDefault") relation = withDefault(ddl, relation, command);
-    else if (relation.kind === "sequence" && subtype.endsWith("Logged")) throw notSupported("an unlogged sequence");
+    else if (relation.kind === "sequence" && subtype.endsWith("Logged"))
+      relation = { ...relation, isUnlogged: subtype === "AT_SetUnLogged" };
     else throw ddl.error("42809", `"${found.name}" is not a table`);
   }
   if (relation.kind === "view") checkCheckOption(ddl, relation);

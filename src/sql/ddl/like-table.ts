@@ -85,6 +85,7 @@ export class LikeTable {
       schema: table.schema,
       name: uniqueName(table.name, name, "seq", isTaken),
       owner: table.owner,
+      isUnlogged: table.isUnlogged === true,
       storage: await change.newStorage(),
       ownedBy: { table: table.oid, column: column.number },
     };

@@ -82,7 +82,6 @@ export function sequenceParameters(ddl: DdlContext, options: readonly Node[], be
 
 export async function createSequence(ddl: DdlContext, statement: CreateSeqStmt): Promise<string> {
   const { sequence: name, options = [], if_not_exists: isOptional } = statement;
-  if (name?.relpersistence === "u") throw notSupported("an unlogged sequence");
   const schema = ddl.schemaOfRelation(name);
   const plain = name?.relname ?? "";
   if (ddl.isTaken(schema, plain)) {
@@ -98,6 +97,7 @@ export async function createSequence(ddl: DdlContext, statement: CreateSeqStmt):
     owner: ddl.user,
     storage: await ddl.change.newStorage(),
     ...sequenceParameters(ddl, options),
+    isUnlogged: name?.relpersistence === "u",
     ...(ownedBy === undefined || ownedBy === "none" ? {} : { ownedBy }),
   });
   return "CREATE SEQUENCE";
@@ -167,7 +167,7 @@ function ownerOf(ddl: DdlContext, options: readonly Node[], owner: string): Sequ
 /** The sequence of a serial or identity column. The caller stores the table with it. */
 export async function columnSequence(
   ddl: DdlContext,
-  table: Pick<Table, "oid" | "name" | "schema">,
+  table: Pick<Table, "oid" | "name" | "schema" | "isUnlogged">,
   column: { readonly number: number; readonly name: string; readonly type: number },
   options: readonly Node[],
   name: string,
@@ -186,6 +186,9 @@ export async function columnSequence(
     owner: ddl.user,
     storage: await ddl.change.newStorage(),
     ...sequenceParameters(ddl, [typeOption(ddl, column.type), ...options]),
+    isUnlogged:
+      optionNamed(options, "unlogged") !== undefined ||
+      (table.isUnlogged === true && optionNamed(options, "logged") === undefined),
     ownedBy: { table: table.oid, column: column.number },
   };
 }

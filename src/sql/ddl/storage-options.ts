@@ -216,6 +216,8 @@ export function alterTableStorage(ddl: DdlContext, table: Table, command: AlterT
     case "AT_SetAccessMethod":
       checkAccessMethod(name);
       return table;
+    case "AT_SetCompression":
+      throw notSupported("COMPRESSION").with({ hint: "pg_dump omits it with --no-toast-compression." });
     // drizzle-kit writes this one before each DROP TABLE.
     case "AT_DisableRowSecurity":
     case "AT_NoForceRowSecurity":
@@ -236,5 +238,7 @@ function withLogging(ddl: DdlContext, table: Table, isUnlogged: boolean): Table 
     const message = `could not change table "${table.name}" to ${own} because it references ${its} table "${other.name}"`;
     throw new SqlError("42P16", message);
   }
+  for (const owned of [...ddl.change.catalog.objects()])
+    if (owned.kind === "sequence" && owned.ownedBy?.table === table.oid) ddl.change.put({ ...owned, isUnlogged });
   return { ...table, isUnlogged };
 }

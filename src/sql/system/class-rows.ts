@@ -48,7 +48,7 @@ export function classRow(relation: Owned, relkind: string, relnatts: number, own
     relkind,
     relnatts,
     reltuples: -1,
-    relpersistence: isTemporary(relation) ? "t" : "p",
+    relpersistence: persistenceOf(relation),
     relispopulated: true,
     relreplident: "n",
     reloptions: optionsOf(relation.parameters),
@@ -56,7 +56,8 @@ export function classRow(relation: Owned, relkind: string, relnatts: number, own
   };
 }
 
-const persistenceOf = (table: Table): string => (isTemporary(table) ? "t" : table.isUnlogged === true ? "u" : "p");
+const persistenceOf = (it: Pick<Table, "oid" | "schema" | "isUnlogged">): string =>
+  isTemporary(it) ? "t" : it.isUnlogged === true ? "u" : "p";
 
 /** `isReferenced`: a foreign key refers to the table. PostgreSQL enforces these keys with triggers. */
 function tableRow(table: Table, isReferenced: boolean): SystemRow {
@@ -69,7 +70,6 @@ function tableRow(table: Table, isReferenced: boolean): SystemRow {
     relpages: pagesOf(table),
     reltuples: tuplesOf(table),
     relhasindex: table.indexes.length > 0,
-    relpersistence: persistenceOf(table),
     relchecks: constraints.filter(({ type }) => type === "check").length,
     relhasrules: kind === "m",
     relhastriggers:
