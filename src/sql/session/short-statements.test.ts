@@ -183,6 +183,19 @@ describe("a template", () => {
     expect(counts.fromTemplate).toBe(hits);
   });
 
+  it("gives the results and errors of the general path for searches", async () => {
+    const schema = `CREATE TABLE t (a int[], j jsonb, w tsvector, r int4range, s text);
+      CREATE INDEX ON t USING gin (a, j, w); INSERT INTO t VALUES ('{1}', '["1"]', '1', '[1,3)', '1')`;
+    const [short, general] = [await open(schema, "short"), await open(schema, "general")];
+    for (const search of ["a @>", "a <@", "a &&", "j @>", "j ?", "j ?|", "j @@", "w @@", "r @>", "r &&", "s @@"]) {
+      for (const operand of ["'{1}'", "'{}'", "'1'", "1", `'["1"]'`, "'[1,2)'"]) {
+        const text = `SELECT s FROM t WHERE ${search} ${operand}`;
+        expect(await short.client.rows(text), text).toEqual(await general.client.rows(text));
+      }
+    }
+    expect(short.counts.fromTemplate).toBeGreaterThan(20);
+  });
+
   const TYPES = ["smallint", "bigint", "numeric(6,2)", "real", "char(3)", "varchar(4)", "bool", "date", "interval day"];
   const NUMBERS = ["0", "-0", "7", "007", "-7", "32768", "2147483648", "-2147483648", "-9223372036854775807", "1.50"];
   const STRINGS = ["''", "'7'", "' 7 '", "'é''東'", "'abcde'", "'t'", "'2024-02-29'", "'1.005'", "'7'::int", "7 / 0"];

@@ -39,6 +39,7 @@ describe("statementTemplate (statement-template/same-meaning)", () => {
     ["INSERT INTO t VALUES (1, '東京', now()), (-1.5, '5'::int, lower('A'))", "1 東京 -1.5 5"],
     ["SELECT 1 FROM t WHERE a IN (2, 3) AND b BETWEEN 4 AND 5 AND (c = 6 OR d = 7) ORDER BY 1 LIMIT 8", "2 3 4 5"],
     ["DELETE FROM t WHERE a = 'x'\n'y' AND b LIKE 'z%' AND c = - 1 AND d = 2 AND e = -2147483648", "2"],
+    ["SELECT 1 FROM t WHERE a @> '{2}' AND b ? 'k' AND c @@ 'x'::tsquery AND d @@ to_tsquery('y')", "{2} k x"],
     ["INSERT INTO t VALUES ('1') LIMIT 1", undefined],
     ["SELECT 'a'::varchar(3), interval '1' day FROM t GROUP BY 1", undefined],
   ])("%s", (text, expected) => {

@@ -24,12 +24,15 @@ export interface StatementTemplate {
   readonly parameters: readonly { readonly literal: number; readonly sign: string }[];
   /** The literals that are no parameters. */
   readonly fixed: readonly { readonly literal: number; readonly value: string }[];
-  /** The columns that are compared with a parameter: by equality, and by order. */
+  /** The columns that are compared with a parameter: by equality or a search operator, and by order. */
   readonly equalColumns: readonly string[];
   readonly rangeColumns: readonly string[];
 }
 
 const OIDS: Readonly<Record<Exclude<LiteralType, "other">, number>> = { int4: 23, int8: 20, numeric: 1700, unknown: 0 };
+
+/** The planner estimates these without their operands, and a GIN scan computes its terms when it runs. */
+const SEARCH_OPERATORS = /^(@>|<@|&&|@@|\?[|&]?)$/;
 
 /** `literals`: those of the statement's text. Returns undefined if none of them can be a parameter. */
 export function statementTemplate(
@@ -111,6 +114,7 @@ class TemplateBuilder {
     const { kind = "AEXPR_OP" } = comparison;
     const operator = operatorOf(comparison);
     if (operator === "=" && (kind === "AEXPR_OP" || kind === "AEXPR_IN")) return this.equalColumns;
+    if (kind === "AEXPR_OP" && SEARCH_OPERATORS.test(operator)) return this.equalColumns;
     const isRange = kind === "AEXPR_BETWEEN" || (kind === "AEXPR_OP" && /^[<>]=?$/.test(operator));
     return isRange ? this.rangeColumns : undefined;
   }
