@@ -5,7 +5,7 @@
 
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { root } from "../scripts/lib/repository.ts";
 import { atExit } from "../test/e2e/lib/at-exit.ts";
@@ -72,6 +72,7 @@ function partsOf(directory: string, flags: { readonly scale: string; readonly ti
 interface Run extends PartOptions {
   readonly report: SqlReport;
   readonly directory: string;
+  readonly profiles: string | undefined;
 }
 
 /** After the timeout the servers are stopped, which makes the part's pending requests fail. */
@@ -92,7 +93,7 @@ async function runPart(name: string, part: Part, run: Run, timeoutSeconds: numbe
     closing = close();
   }, timeoutSeconds * 1_000);
   await run.report.attempt(name, async () => {
-    const own = keep(await startAlthing(run.nodes, run.directory));
+    const own = keep(await startAlthing(run.nodes, run.directory, run.profiles && resolve(run.profiles, name)));
     await part({ ...run, own, startPeer: async () => keep(await startPostgres(run.nodes)) });
   });
   clearTimeout(timer);
@@ -114,6 +115,7 @@ export async function benchSql(args: readonly string[]): Promise<void> {
       times: { type: "string", default: "1000" },
       timeout: { type: "string" },
       only: { type: "string" },
+      profile: { type: "string" },
       out: { type: "string" },
     },
   });
@@ -133,6 +135,7 @@ export async function benchSql(args: readonly string[]): Promise<void> {
     rows: values.rows === undefined ? undefined : Number(values.rows),
     report: new SqlReport(),
     directory,
+    profiles: values.profile,
   };
   for (const { name, part } of selected) {
     const timeoutSeconds =
@@ -141,7 +144,7 @@ export async function benchSql(args: readonly string[]): Promise<void> {
   }
   const page = headOf(run, args) + run.report.toMarkdown();
   process.stdout.write(page);
-  const isComplete = values.only === undefined && values.rows === undefined && run.size === 1;
+  const isComplete = (values.only ?? values.rows ?? values.profile) === undefined && run.size === 1;
   const published = join(root, "bench/results", run.nodes === 1 ? "sql.md" : "sql-cluster.md");
   const out = values.out ?? (isComplete ? published : undefined);
   if (out !== undefined) {

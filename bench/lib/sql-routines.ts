@@ -10,6 +10,8 @@ const ITERATIONS_PER_ROW = 25;
 const EDITED_ARE_NEWER = `SELECT min(updated_at) FILTER (WHERE edits > 0)
   > coalesce(max(updated_at) FILTER (WHERE edits = 0), '-infinity') FROM notes`;
 
+const WITHOUT_TRIGGER = "UPDATE plain_notes SET edits = edits + 1, updated_at = now() WHERE id = :id";
+
 const schemaOf = (rows: number): string => `
   CREATE TABLE results (n int, checksum bigint);
   CREATE FUNCTION checksum(n int) RETURNS bigint LANGUAGE plpgsql AS $$
@@ -22,6 +24,8 @@ const schemaOf = (rows: number): string => `
     END $$;
   CREATE TABLE notes (id int PRIMARY KEY, edits int NOT NULL, body text, updated_at timestamptz);
   INSERT INTO notes SELECT g, 0, 'nöte ' || g FROM generate_series(1, ${rows}) g;
+  CREATE TABLE plain_notes (LIKE notes INCLUDING ALL);
+  INSERT INTO plain_notes TABLE notes;
   CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.updated_at := now(); RETURN NEW; END $$;
   CREATE TRIGGER touch BEFORE UPDATE ON notes FOR EACH ROW EXECUTE FUNCTION touch()`;
 
@@ -57,6 +61,11 @@ export async function routinesPart(context: PartContext): Promise<void> {
         target: TARGET,
         isOnOneTablet: true,
         run: scriptRun(16, `\\set id random(1, ${rows})\nUPDATE notes SET edits = edits + 1 WHERE id = :id;\n`),
+      },
+      {
+        name: "the same UPDATE without a trigger, 16 clients",
+        isOnOneTablet: true,
+        run: scriptRun(16, `\\set id random(1, ${rows})\n${WITHOUT_TRIGGER};\n`),
       },
     ],
     [EDITED_ARE_NEWER],

@@ -21,18 +21,24 @@ const SETTLE_MS = 14_000;
 
 export const althingName = (nodes: number): string => `Althing, ${nodes === 1 ? "one node" : `${nodes} nodes`}`;
 
-/** Starts the built program with new data directories below `parent`. */
-export async function startAlthing(nodes: number, parent: string, attemptsLeft = START_ATTEMPTS): Promise<System> {
+/** Starts the built program with new data directories below `parent`. `profiles`: where CPU profiles go. */
+export async function startAlthing(
+  nodes: number,
+  parent: string,
+  profiles?: string,
+  attemptsLeft = START_ATTEMPTS,
+): Promise<System> {
   const [port = 0] = await freePorts(1);
   const program = join(root, "dist/bundle/main.js");
   if (!existsSync(program)) throw new Error("Run `npm run build` first: the benchmark measures the published program");
   const directory = mkdtempSync(join(parent, "nodes-"));
   const args = ["dev", "--nodes", String(nodes), "--port", String(port), "--dir", directory, "--json"];
-  const env = { ...process.env, ALTHING_GUEST_ACCESS: "all" }; // the benchmarks split tablets
+  const flags = profiles === undefined ? {} : { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir="${profiles}"` };
+  const env = { ...process.env, ...flags, ALTHING_GUEST_ACCESS: "all" }; // the benchmarks split tablets
   const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "ignore"], env });
   const exited = once(child, "exit");
   if (!(await isReady(child.stdout))) {
-    if (attemptsLeft > 1) return await startAlthing(nodes, parent, attemptsLeft - 1);
+    if (attemptsLeft > 1) return await startAlthing(nodes, parent, profiles, attemptsLeft - 1);
     throw new Error(`Cannot start the nodes. To see why, run: node ${program} ${args.join(" ")}`);
   }
   child.stdout.resume();
