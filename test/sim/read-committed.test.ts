@@ -23,6 +23,7 @@ const firstSeed = Number(process.env["ALTHING_SQL_SEED"] ?? 1);
 const count = Number(process.env["ALTHING_SQL_SEEDS"] ?? (isLong ? 40 : 2));
 const seeds = Array.from({ length: count }, (_, i) => firstSeed + i);
 const TRANSACTIONS_MIN = 20;
+const EXTRA_SEEDS_MAX = 10;
 
 beforeAll(loadParser);
 
@@ -74,6 +75,9 @@ describe.each(workloadNames)("%s", (workload) => {
   test("held-locks/first-grant: under faults, transactions that have lost a lock fail, and no update is lost", async () => {
     let lostLocks = 0;
     for (const seed of seeds) lostLocks += (await run(seed, "all", workload)).lostLocks;
-    if (firstSeed === 1) expect(lostLocks).toBeGreaterThan(0);
+    // Whether a seed's faults hit a lock depends on every message before them, so continue until one does.
+    for (let extra = 0; lostLocks === 0 && extra < EXTRA_SEEDS_MAX; extra++)
+      lostLocks += (await run(firstSeed + count + extra, "all", workload)).lostLocks;
+    expect(lostLocks).toBeGreaterThan(0);
   });
 });
