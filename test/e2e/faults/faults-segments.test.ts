@@ -76,6 +76,16 @@ function nodeIn(cluster: Cluster, role: "leader" | "follower"): Promise<ClusterN
 const rebuildsOf = ({ process }: ClusterNode): number =>
   process.logTail(1_000_000).split('"replica-damaged"').length - 1;
 
+async function scrub(node: ClusterNode): Promise<unknown> {
+  const { stdout } = await runCli(["scrub", "run", "--wait", "--json", "--endpoints", node.endpoint]);
+  return (jsonLines(stdout)[0] as { readonly last: unknown }).last;
+}
+
+async function untilRepaired(node: ClusterNode): Promise<void> {
+  const clean = { incomplete: 0, rebuilt: 0, inconsistent: [] };
+  await expect.poll(() => scrub(node), { timeout: LIMIT_MS }).toMatchObject(clean);
+}
+
 const damages = {
   flipped: (file: string) => flipBit(file, sizeOf(file) >> 1),
   truncated: (file: string) => truncateSync(file, sizeOf(file) >> 1),
@@ -97,9 +107,10 @@ it("a damaged segment never gives a wrong result, and is repaired from a peer", 
   ] as const;
   for (const [role, state, damage] of isLong ? cases : cases.slice(0, 2)) {
     // With these limits the segments of a repaired node are too small for files, so the rows are loaded each time.
-    const sizes = cluster.nodes.map(segmentBytes);
+    const oldFiles = new Set(cluster.nodes.flatMap(segmentFiles));
     await surely(await cluster.ready(), `truncate t; ${fill(1, rows)}`);
-    const isSaved = (node: ClusterNode, i: number): boolean => segmentBytes(node) >= (sizes[i] ?? 0) + 1_000 * rows;
+    const isSaved = (node: ClusterNode): boolean =>
+      segmentFiles(node).reduce((sum, file) => sum + (oldFiles.has(file) ? 0 : sizeOf(file)), 0) >= 1_000 * rows;
     await until("the segments", LIMIT_MS, () => cluster.nodes.every(isSaved) || undefined);
     const victim = await nodeIn(cluster, role);
     const rebuilds = rebuildsOf(victim);
@@ -119,6 +130,7 @@ it("a damaged segment never gives a wrong result, and is repaired from a peer", 
     });
     expect(victim.process.running, victim.process.logTail()).toBe(true);
     expect(await surely(victim, query)).toBe(expected);
+    await untilRepaired(victim);
   }
 });
 
@@ -128,10 +140,6 @@ it("a flipped bit in a row costs one replica, whether a scrub or a read finds it
   await using cluster = await Cluster.start(tortureSpec(), { ports: await freePorts(6) });
   const first = await cluster.ready();
   await surely(first, `${TABLE}; create table if not exists filler (s text)`);
-  const scrub = async (): Promise<unknown> => {
-    const { stdout } = await runCli(["scrub", "run", "--wait", "--json", "--endpoints", first.endpoint]);
-    return (jsonLines(stdout)[0] as { readonly last: unknown }).last;
-  };
   for (const [id, role] of [
     [1, "follower"],
     [2, "leader"],
@@ -154,10 +162,10 @@ it("a flipped bit in a row costs one replica, whether a scrub or a read finds it
     for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at + 1)) flipBit(file, at);
     await until("the damage to be found", LIMIT_MS, async () => {
       if (role === "leader") expect(await surely(victim, `select s from t where id = ${id}`)).toBe(text);
-      if (rebuildsOf(victim) === rebuilds) await scrub();
+      if (rebuildsOf(victim) === rebuilds) await scrub(first);
       return rebuildsOf(victim) > rebuilds || undefined;
     });
-    await expect.poll(scrub, { timeout: LIMIT_MS }).toMatchObject({ incomplete: 0, rebuilt: 0, inconsistent: [] });
+    await untilRepaired(first);
     expect(victim.process.running).toBe(true);
   }
 });
