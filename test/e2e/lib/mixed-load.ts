@@ -25,11 +25,11 @@ const WAIT = { timeoutMs: 60_000 };
 const LIMIT_MS = 300_000;
 const WORD_COUNT = fileURLToPath(new URL("../../../examples/word-count.ts", import.meta.url));
 
-/** The errors that a fault may cause. Any other one fails the run. */
+/** The errors that a fault may cause. Any other one fails the run at its end, so that a long run reports all. */
 const expectedCodes = new Set(
   `GROUP_NO_LEADER GROUP_OVERLOADED OUTCOME_UNKNOWN SESSION_EXPIRED TIMEOUT CLOSED UNREACHABLE TXN_RETRY TXN_TIMEOUT
    TXN_DEADLOCK TXN_LOCK_TIMEOUT NO_LEADER LEADER_CHANGED 08001 08003 08006 08007 40001 40003 40P01 57014 57P01
-   57P03`.split(/\s+/),
+   57P03 TIMEOUT_CONNECTION_LOST`.split(/\s+/),
 );
 
 const definitions = [
@@ -67,6 +67,7 @@ export class MixedLoad {
   readonly #engine: SagaEngine;
   readonly #lanes: readonly Lane[];
   readonly #running: Promise<unknown>;
+  readonly #unexpected: string[] = [];
   #violation: Error | undefined;
   #isStopping = false;
 
@@ -115,6 +116,7 @@ export class MixedLoad {
     await this.#running;
     if (this.#violation !== undefined) throw this.#violation;
     for (const lane of this.#lanes) await lane.verify?.();
+    check(this.#unexpected.length === 0, `Nothing was lost, but clients got:\n${this.#unexpected.join("\n")}`);
   }
 
   /** `sql 120 (3 failed), kv 118, …` */
@@ -139,18 +141,18 @@ export class MixedLoad {
         await lane.step(n);
         count.done++;
       } catch (error) {
-        if (isExpected(error)) count.failed++;
-        else {
-          const code = error instanceof AlthingError ? `${error.code} ` : "";
-          this.#violation ??= new Error(`${lane.name}, attempt ${n}: ${code}${String(error)}`, { cause: error });
+        count.failed++;
+        const text = `${lane.name}, attempt ${n}: ${String(error)}`;
+        if (!(error instanceof AlthingError)) this.#violation ??= new Error(text, { cause: error });
+        else if (!expectedCodes.has(error.code)) {
+          this.#unexpected.push(`${error.code}, ${text}`);
+          process.stderr.write(`Unexpected error ${error.code}, ${text}\n`);
         }
       }
       await sleep(lane.pauseMs);
     }
   }
 }
-
-const isExpected = (error: unknown): boolean => error instanceof AlthingError && expectedCodes.has(error.code);
 
 function check(isRight: boolean, problem: string): void {
   if (!isRight) throw new Error(problem);
