@@ -20,7 +20,7 @@ export type CatalogChange = CatalogObject | { readonly kind: "dropped"; readonly
 interface VersionOptions {
   readonly overlay?: number;
   readonly shared?: CatalogVersion;
-  /** Starts with a copy of this version's names, which the caller updates. */
+  /** Has this version's names. Those of relations are a copy, which the caller updates. */
   readonly namesOf?: CatalogVersion;
 }
 
@@ -46,10 +46,10 @@ export class CatalogVersion implements Catalog {
     this.overlay = overlay;
     this.shared = shared ?? this;
     this.#objects = objects;
-    this.#schemas = new Map(namesOf === undefined ? [] : namesOf.#schemas);
+    this.#schemas = namesOf === undefined ? new Map<string, Schema>() : namesOf.#schemas;
     this.#relations = new Map(namesOf === undefined ? [] : namesOf.#relations);
-    this.#userTypes = new Map(namesOf === undefined ? [] : namesOf.#userTypes);
-    this.#routines = new Map(namesOf === undefined ? [] : namesOf.#routines);
+    this.#userTypes = namesOf === undefined ? new Map<string, UserType>() : namesOf.#userTypes;
+    this.#routines = namesOf === undefined ? new Map<string, Routine[]>() : namesOf.#routines;
     if (namesOf !== undefined) return;
     for (const object of objects.values()) if (object.kind === "schema") this.#schemas.set(object.name, object);
     for (const object of objects.values()) this.#addNames(object);
@@ -74,6 +74,7 @@ export class CatalogVersion implements Catalog {
         next.#relations.delete(nameIn(schema, name));
     }
     for (const relation of after) next.#addNames(relation);
+    if (oids.every((oid) => hasSameRowType(this.relationOf(oid), next.relationOf(oid)))) next.#types = this.#types;
     return next;
   }
 
@@ -176,6 +177,12 @@ export class CatalogVersion implements Catalog {
   objects(): Iterable<CatalogObject> {
     return this.#objects.values();
   }
+}
+
+/** True after a change of indexes, constraints or privileges, for example. A sequence has no row type. */
+function hasSameRowType(...versions: readonly (Table | View | Sequence | undefined)[]): boolean {
+  const [a, b] = versions.map((relation) => (relation?.kind === "sequence" ? undefined : relation));
+  return a?.columns === b?.columns && a?.name === b?.name && a?.schema === b?.schema && a?.rowType === b?.rowType;
 }
 
 /** No name contains NUL. */
