@@ -11,12 +11,17 @@ const tier = tiers.find((name) => name === process.env["ALTHING_TIER"]);
 /** A time limit detects a test that hangs. It says nothing about speed: under load, a test of one second has taken a minute. */
 const HANGS_AFTER_MS = 300_000;
 
-/** `isolate: false` runs files one after another in one process. Starting a process for each file took longer than the tests. */
+/**
+ * Files run one after another in one process, because starting a process for each took longer than the tests. Node.js
+ * loads the modules itself: Vite's module runner turns every use of an import into the call of a getter.
+ */
+const inProcess = { isolate: false, experimental: { viteModuleRunner: false, nodeLoader: false } } as const;
+
 const settings = {
-  unit: { isolate: false },
-  scenario: { isolate: false },
+  unit: inProcess,
+  scenario: inProcess,
   repository: {},
-  sim: { isolate: false, testTimeout: 600_000 },
+  sim: { ...inProcess, testTimeout: 600_000 },
   e2e: { fileParallelism: false },
 } as const satisfies Record<Project, object>;
 

@@ -1,8 +1,9 @@
 /** Exports that fail. Those that succeed: `examples/jobs.test.ts`. */
 import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { registerHooks } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { exportJob } from "./export-job.ts";
 
 test("an export of a broken job, or onto one of its modules, names the cause and writes nothing", async () => {
@@ -48,8 +49,10 @@ test("an export does not contain the runtime behind run(), even if the job's fil
 }, 60_000);
 
 test("an export without vite, or with an old one, says what to install", async () => {
-  vi.doMock("vite", () => Promise.reject(new Error("Cannot find package 'vite'")));
+  let vite = "not-installed";
+  const hooks = registerHooks({ resolve: (name, context, next) => next(name === "vite" ? vite : name, context) });
+  onTestFinished(() => hooks.deregister());
   await expect(exportJob("job.ts", "job.mjs")).rejects.toThrow(/vite is missing.*npm install --save-dev vite@8/);
-  vi.doMock("vite", () => ({ version: "7.1.0" }));
+  vite = "data:text/javascript,export const version = '7.1.0'";
   await expect(exportJob("job.ts", "job.mjs")).rejects.toThrow(/vite 7.1.0 is too old.*vite@8/);
 });
