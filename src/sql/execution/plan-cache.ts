@@ -1,4 +1,9 @@
-/** An LRU cache of plans, shared by all sessions of a node. Most statements take longer to plan than to run. */
+/**
+ * An LRU cache of plans, shared by all sessions of a node. Most statements take longer to plan than to run.
+ *
+ * A plan keeps its catalog version in memory, so a new plan evicts those for older versions of its database. Otherwise
+ * frequent DDL would fill the cache with catalogs that no statement uses.
+ */
 
 /** Plans are a few kilobytes each. */
 const PLANS_MAX = 2_000;
@@ -9,6 +14,12 @@ const TEXT_MAX = 20_000;
  * `id IN (…)` with a thousand numbers that differ each time.
  */
 const TOTAL_TEXT_MAX = 1024 * 1024;
+
+/** The catalog version for which a plan is made. */
+export interface PlanOrigin {
+  readonly databaseOid: number;
+  readonly version: number;
+}
 
 export type Plans = Pick<PlanCache, "mayCache" | "get">;
 
@@ -36,7 +47,9 @@ export class DescribedPlan {
 }
 
 export class PlanCache {
-  readonly #plans = new Map<string, unknown>();
+  readonly #plans = new Map<string, { readonly plan: object; readonly origin: PlanOrigin }>();
+  /** By database, the version of the last plan that was inserted. */
+  readonly #versions = new Map<number, number>();
   /** Includes evicted plans, which sessions may still use. */
   readonly #cached = new WeakSet<object>();
   #length = 0;
@@ -52,26 +65,42 @@ export class PlanCache {
   }
 
   /** `build` also reports whether the plan is reusable. */
-  get<T extends object>(key: string, build: () => { readonly plan: T; readonly isReusable: boolean }): T {
+  get<T extends object>(
+    key: string,
+    build: () => { readonly plan: T; readonly isReusable: boolean },
+    origin: PlanOrigin,
+  ): T {
     const cached = this.#plans.get(key);
     if (cached !== undefined) {
       this.#plans.delete(key);
       this.#plans.set(key, cached);
-      return cached as T; // a key belongs to one kind of plan
+      return cached.plan as T; // a key belongs to one kind of plan
     }
     const { plan, isReusable } = build();
-    if (isReusable && key.length <= TEXT_MAX) this.#insert(key, plan);
+    if (isReusable && key.length <= TEXT_MAX) this.#insert(key, plan, origin);
     return plan;
   }
 
-  #insert(key: string, plan: object): void {
+  #insert(key: string, plan: object, origin: PlanOrigin): void {
+    if (this.#versions.get(origin.databaseOid) !== origin.version) this.#evictOlder(origin);
     this.#cached.add(plan);
-    this.#plans.set(key, plan);
+    this.#plans.set(key, { plan, origin });
     this.#length += key.length;
     for (const oldest of this.#plans.keys()) {
       if (this.#plans.size <= PLANS_MAX && this.#length <= TOTAL_TEXT_MAX) return;
-      this.#plans.delete(oldest);
-      this.#length -= oldest.length;
+      this.#evict(oldest);
     }
+  }
+
+  #evictOlder({ databaseOid, version }: PlanOrigin): void {
+    if (this.#versions.size >= PLANS_MAX) this.#versions.clear(); // it includes dropped databases
+    this.#versions.set(databaseOid, version);
+    for (const [key, { origin }] of this.#plans)
+      if (origin.databaseOid === databaseOid && origin.version < version) this.#evict(key);
+  }
+
+  #evict(key: string): void {
+    this.#plans.delete(key);
+    this.#length -= key.length;
   }
 }

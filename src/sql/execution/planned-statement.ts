@@ -68,7 +68,8 @@ export function planStatement(
     JSON.stringify(searchPath),
     parameterTypes.join(","),
   ].join("\u0000");
-  return cache.get(`${where}\u0000${statement.inner ?? index}\u0000${text}`, build);
+  const origin = { databaseOid, version: catalog.version };
+  return cache.get(`${where}\u0000${statement.inner ?? index}\u0000${text}`, build, origin);
 }
 
 /** Compares the column properties that a client relies on after a Describe. */
