@@ -93,7 +93,8 @@ async function runPart(name: string, part: Part, run: Run, timeoutSeconds: numbe
     closing = close();
   }, timeoutSeconds * 1_000);
   await run.report.attempt(name, async () => {
-    const own = keep(await startAlthing(run.nodes, run.directory, run.profiles && resolve(run.profiles, name)));
+    const profiles = run.profiles === undefined ? undefined : resolve(run.profiles, name);
+    const own = keep(await startAlthing(run.nodes, run.directory, profiles));
     await part({ ...run, own, startPeer: async () => keep(await startPostgres(run.nodes)) });
   });
   clearTimeout(timer);
