@@ -69,6 +69,17 @@ describe("CREATE INDEX CONCURRENTLY", () => {
     },
   );
 
+  test("leaves an invalid index after an error, which REINDEX completes", async () => {
+    const { a } = await setUp({ backfillBatchRows: 2 });
+    await a.run("create table t (n int); insert into t values (1), (2), (0), (3)");
+    expect((await a.run("create index concurrently i on t ((6 / n))")).join()).toMatch(/^22012 /);
+    await a.run("truncate t; insert into t values (1), (2), (3); set default_transaction_isolation = serializable");
+    expect((await a.run("reindex index concurrently i")).join()).toMatch(/^0A000 /);
+    expect(await a.run("select indisvalid from pg_index")).toEqual(["f"]);
+    expect(await a.run("reindex index i")).toEqual(["REINDEX"]);
+    expect(await a.run("select indisvalid from pg_index; select n from t where 6 / n = 2")).toEqual(["t", "3"]);
+  });
+
   test("is rejected in a transaction block, and names the duplicate key", async () => {
     const { a } = await setUp({ backfillBatchRows: 2 });
     await a.run("create table t (id int primary key, n int); insert into t values (1, 5), (2, 6), (3, 5)");
