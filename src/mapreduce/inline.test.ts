@@ -310,7 +310,7 @@ test("map/bad-record-emits-nothing a map that throws ends the job, or leaves not
       reduce: sum(),
     });
   expect(() => runInline(parse(0), { input: "1\nx\n2\n" })).toThrow(
-    /^Cannot map the record at 2 of input: no number \(.*inline\.test\.ts:\d+:\d+\)\. The record is "x"\. With `badRecords/,
+    /^Cannot map the record at 2 of input: no number \(.*inline\.test\.ts\?vitest=\d+:\d+:\d+\)\. The record is "x"\. With `badRecords/,
   );
   const { text, badRecords, counters } = runInline(parse(1), { input: "1\nx\n2\n" });
   expect(text).toBe("seen\t2\nsum\t3\n");
