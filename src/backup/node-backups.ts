@@ -97,7 +97,7 @@ export class NodeBackups {
         throw cause;
       // With the target's own code, a client would take the error for one of the cluster, and try another node.
       const { message, next } = jobErrorOf(cause);
-      throw new AlthingError("REQUEST_INVALID", next === null ? message : `${message}; ${next}`, { cause });
+      throw new AlthingError("REQUEST_INVALID", message, { cause, details: next === null ? {} : { next } });
     }
   }
 

@@ -153,7 +153,11 @@ export class BackupCollection {
       const subject = [id === undefined ? "a backup" : `backup ${id}`, ...(at === undefined ? [] : [timeText(at)])];
       const reason = newest === undefined ? "it has no backups" : `its backups cover ${coverageText(manifests)}`;
       const message = `Cannot find ${subject.join(" of ")} in ${url}: ${reason}`;
-      throw backupError("NOT_FOUND", message, "list the backups with `althing backup list`");
+      const next =
+        id === undefined && at !== undefined && newest !== undefined && at > newest.to
+          ? `choose an earlier time, or save the changes since with \`althing backup create ${url} --incremental\``
+          : `list the backups with \`althing backup list ${url}\``;
+      throw backupError("NOT_FOUND", message, next);
     }
     const ancestors: OpenBackup[] = [];
     for (const manifest of this.ancestorsOf(last, listing)) ancestors.push(await this.openBackup(manifest));

@@ -175,6 +175,7 @@ test("bad input fails with its cause, and leaves nothing", async () => {
   };
   const table = ["table", at("backups"), "t"];
   expect(await failure(...table, "--at", "2020-01-01 00:00")).toContain("its backups cover");
+  expect(await failure(...table, "--at", await mark())).toMatch(/Next: .*backup create .* --incremental/);
   await expect(failure(...table, "--at", "2026-02-30 00:00")).rejects.toThrow("Expected a time");
   expect(await failure("table", at("backups"), "other")).toContain("does not exist in the backup");
   const ids = (await readdir(at("backups", "backups"))).sort();
