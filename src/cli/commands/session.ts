@@ -96,7 +96,7 @@ export async function top(context: CommandContext, options: ListOptions): Promis
         ...["DATABASE", "USER", "STATEMENT"].map((title) => ({ title, shrink: true })),
       ],
       result.statements.map(({ totalMs, calls, maxMs, rows, database, user, statement }) => [
-        ...[showDuration(totalMs), String(calls), `${(totalMs / calls).toFixed(2)} ms`, showDuration(maxMs)],
+        ...[showDuration(totalMs), String(calls), showDuration(totalMs / calls), showDuration(maxMs)],
         ...[String(rows), database, user, statement].map(printable),
       ]),
     );

@@ -95,19 +95,28 @@ export class SessionActivity implements ActivityState {
     return thresholdMs < 0 ? undefined : new StatementTimer(this.#session, statement, isInScript, thresholdMs);
   }
 
-  /** Undefined unless the database has the extension pg_stat_statements. */
-  #recorder(statement: ParsedStatement, isInScript: boolean): Recorder | undefined {
+  /** Whether the database has the extension pg_stat_statements. Undefined until this node has loaded its catalog. */
+  #hasExtension(): boolean | undefined {
     const { services, database } = this.#session;
     const catalog = services.store.newest(database.oid);
-    if (catalog !== undefined && catalog.version !== this.#version) {
+    if (catalog === undefined) return undefined;
+    if (catalog.version !== this.#version) {
       this.#version = catalog.version;
       this.#isMeasured = findExtension(catalog, "pg_stat_statements") !== undefined;
     }
-    if (!this.#isMeasured) return undefined;
+    return this.#isMeasured;
+  }
+
+  /** Undefined if the statement is not counted. For one that loads the catalog, that is decided when it ends. */
+  #recorder(statement: ParsedStatement, isInScript: boolean): Recorder | undefined {
+    if (this.#hasExtension() === false) return undefined;
+    const { services, database } = this.#session;
     const origin = { database: database.oid, databaseName: database.name, user: this.#session.user, isInScript };
     const startMs = services.clock.monotonicMs();
-    return (rows) =>
+    return (rows) => {
+      if (this.#hasExtension() !== true) return;
       services.activity.statements.record(statement, origin, services.clock.monotonicMs() - startMs, rows);
+    };
   }
 }
 

@@ -106,7 +106,6 @@ describe("pg_stat_statements", () => {
   it("sums the executions of a statement with any constants on all nodes, until the reset", async () => {
     const { a, b, ask } = await setUp();
     await a.run("create extension pg_stat_statements");
-    await b.run("select from t");
     for (const id of [1, 1, 2]) await a.run(`select n from t where id = ${id}`);
     await b.run("SELECT n /* the count */ FROM t WHERE id=1;");
     await b.run("insert into t select g, length($$a$$ || e'\\'') from generate_series(5, 7) g");
