@@ -6,6 +6,7 @@ import { cluster, maintenance } from "../../client/etcd/api.ts";
 import { GrpcClient } from "../../client/grpc/client.ts";
 import { GrpcError } from "../../client/grpc/status.ts";
 import { isRemoved, type MemberReport } from "../../client/health/member-report.ts";
+import { etcdErrors } from "../../coordination/etcd-error.ts";
 import type { Member } from "../../coordination/messages.ts";
 import { failureReason } from "../call-failure.ts";
 import { CliFailure } from "../failure.ts";
@@ -46,7 +47,16 @@ export async function queryMembers(client: GrpcClient, options: QueryOptions): P
 
 /** Any node returns the members, even one without a leader if the server allows such reads. */
 async function membersOf(client: GrpcClient, signal: AbortSignal): Promise<MemberList> {
-  const response = await client.unary(cluster.memberList, { linearizable: false }, { signal });
+  const response = await client
+    .unary(cluster.memberList, { linearizable: false }, { signal })
+    .catch((error: unknown) => {
+      // A node needs a leader to check a user that it does not know, such as the administrator of a new cluster.
+      if (!(error instanceof GrpcError) || error.message !== etcdErrors.NO_LEADER.text) throw error;
+      const next =
+        "start the missing nodes, and check their peer ports and logs; a new cluster needs all of its initial nodes";
+      const message = `Cannot list the members at ${client.endpoint}: ${failureReason(error)}`;
+      throw new CliFailure("unhealthy", message, { next, cause: error });
+    });
   if (response.members.length === 0)
     throw new CliFailure("unhealthy", `Cannot show the status: ${client.endpoint} knows no members`);
   const secured = (url: string): string => memberUrl(client.endpoint, url);

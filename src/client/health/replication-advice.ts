@@ -58,6 +58,13 @@ export function replicationWarnings(
       problem: `the disk of ${name} is nearly full, so it receives no tablets`,
       next: `free disk space on it, or ${command(ADD)}`,
     }));
+  const storing = nodes.filter(({ drained }) => !drained);
+  const unzoned = storing.filter(({ zone }) => zone === "").map(({ name }) => name);
+  if (unzoned.length > 0 && unzoned.length < storing.length)
+    warnings.push({
+      problem: `${unzoned.join(", ")} ${unzoned.length === 1 ? "has" : "have"} no zone, so several copies may be in one zone`,
+      next: `set zone in the node's configuration, or ${command("ring place ID --zone ZONE")}`,
+    });
   if (tablets.total === 0 || nodes.length === 1 || nodes.length >= factor) return warnings;
   const problem = `the replication factor is ${factor}, but only ${nodes.length} nodes store data`;
   return [...warnings, { problem, next: command(ADD) }];

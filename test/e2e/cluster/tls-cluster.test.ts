@@ -30,6 +30,8 @@ const running: RunningCli[] = [];
 // Each node has its own loopback address. No other test uses those, so the port after `port` is free too.
 const hosts = ["127.0.0.11", "127.0.0.12", "127.0.0.13"] as const;
 let port = 0;
+/** The status before the third node has started. */
+let incomplete: CliResult;
 
 const althing = (...args: readonly string[]): Promise<CliResult> =>
   runCli(args, { cwd, env: { ALTHING_PROFILE: profile } });
@@ -60,13 +62,23 @@ beforeAll(async () => {
     "--password-file",
     "password",
   );
-  await Promise.all([1, 2, 3].map((id) => startNode(["node", "--config", file(`node-${id}`, "node.json")])));
+  const start = (id: number): Promise<void> => startNode(["node", "--config", file(`node-${id}`, "node.json")]);
+  const first = [1, 2].map(start);
+  incomplete = await until("a node that listens", 60_000, async () => {
+    const result = await althing("status");
+    return result.stderr.includes("Cannot reach") ? undefined : result;
+  });
+  await Promise.all([...first, start(3)]);
 });
 
 afterAll(async () => {
   for (const { child } of running) child.kill("SIGKILL");
   await Promise.all(running.map(({ done }) => done));
   rmSync(cwd, { recursive: true });
+});
+
+test("status explains why a new cluster has not formed, although its administrator does not exist yet", () => {
+  expect(incomplete).toMatchObject({ code: 3, stderr: expect.stringContaining("needs all of its initial nodes") });
 });
 
 test("init keeps secrets private and the CA's key off the nodes, and overwrites nothing", async () => {
@@ -292,6 +304,8 @@ test("a node joins with a token that pins the CA and works once, also during a r
 
   await startNode(args, { ALTHING_JOIN_TOKEN: token });
   expect((await healthy()).stdout).toContain("fourth");
+  await succeeds("ring", "place", "1", "--zone", "east");
+  expect((await althing("status")).stderr).toContain("node-2, node-3, fourth have no zone");
   expect((await succeeds("member", "list")).stdout).toContain(` 127.0.0.14:${port + 1}`);
   expect(await rejection(token)).toMatch(/^error: .*it was already used; .*member token 4.*\n$/);
   expect(existsSync(join(cwd, "thief", "certs", "tls.key"))).toBe(false);
