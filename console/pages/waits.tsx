@@ -20,22 +20,25 @@ function formatWait({ transaction, session, key, name }: WaitJson): string {
 }
 
 export function Transactions(): JSX.Element {
-  const { value, error, refresh } = usePolling<{ readonly transactions: readonly TransactionJson[] }>(
-    "transactions?limit=100",
-    { intervalMs: POLL_MS },
-  );
+  const { value, error, refresh } = usePolling<{
+    readonly transactions: readonly TransactionJson[];
+    readonly silentNodes: readonly number[];
+  }>("transactions?limit=100", { intervalMs: POLL_MS });
   const { isBusy, error: failure, run } = useAction();
   const resolve = (id: string): void =>
     run(async () => {
       await request(`transactions/${id}/resolve`, { body: {} });
       refresh();
     });
-  const { transactions = [] } = value ?? {};
+  const { transactions = [], silentNodes = [] } = value ?? {};
   return (
     <section aria-label="Transactions">
       <h2>Blocked and unresolved transactions</h2>
       {(error ?? failure) !== undefined && <Alert>{error ?? failure}</Alert>}
-      {value !== undefined && transactions.length === 0 && (
+      {silentNodes.map((node) => (
+        <Alert key={node}>Node {node} did not respond, so transactions that wait there may be missing.</Alert>
+      ))}
+      {value !== undefined && transactions.length + silentNodes.length === 0 && (
         <p class="empty">No transactions are blocked or unresolved.</p>
       )}
       {transactions.length > 0 && (
@@ -59,7 +62,7 @@ export function Transactions(): JSX.Element {
                   <td>{state}</td>
                   <td class="number">{formatDuration(Math.max(0, Date.now() - began / 1_000))}</td>
                   <td class="number">{gateway}</td>
-                  <td>{waitsFor.map(formatWait).join(", ")}</td>
+                  <td class="wrap">{waitsFor.map(formatWait).join(", ")}</td>
                   <td class="key">
                     {keys.slice(0, KEYS_SHOWN).map(formatKey).join(", ")}
                     {keys.length > KEYS_SHOWN && " …"}

@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 import { ByteWriter, equalBytes, utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import { type GroupId, groupId, type NodeId, nodeId } from "../../base/ids.ts";
+import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { DirectoryUpdate } from "../../coordination/directory.ts";
 import type { NodeCalls } from "../../group/peers/node-calls.ts";
@@ -19,6 +20,7 @@ import {
   TabletMap,
 } from "../../keyspace/tablet-map.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { transactionId } from "../../txn/transaction-id.ts";
 import { AdminService } from "./admin-service.ts";
 import { TabletCallClient } from "./tablet-call-client.ts";
 import {
@@ -361,6 +363,18 @@ describe("AdminService.checkRemovable() rejects a member", () => {
     await expect(cluster.admin.checkRemovable(nodeId(3))).rejects.toThrow(`replicas of 1 tablet, for example ${LEFT}`);
   });
 
+  test("that is still draining, without advising to drain it", async () => {
+    const { admin } = await Cluster.found();
+    await admin.drain(nodeId(3), true, { force: true });
+    await expect(admin.checkRemovable(nodeId(3))).rejects.toThrow("; the node is still draining, and");
+  });
+
+  test("with a command that has its id in hexadecimal, as the command line reads it", async () => {
+    const cluster = await Cluster.found();
+    cluster.groups.set(LEFT, [1, 2, 16]);
+    await expect(cluster.admin.checkRemovable(nodeId(16))).rejects.toThrow("`althing member drain 10`");
+  });
+
   test("only until its last replica is gone", async () => {
     const cluster = await Cluster.found();
     await leave(cluster, LEFT, RIGHT);
@@ -375,5 +389,12 @@ describe("AdminService.transactions()", () => {
     cluster.busy.set(1, []).set(2, [RIGHT]);
     expect((await cluster.admin.surveyTransactions()).silentNodes).toEqual([3, UNMET]);
     expect(cluster.surveyed).toEqual([RIGHT]);
+  });
+
+  test("does not report a transaction as ended while a node does not respond", async () => {
+    const { admin } = await Cluster.found();
+    const id = transactionId({ start: TIMESTAMP_ZERO, process: 1, counter: 1 });
+    await expect(admin.transaction(id)).rejects.toThrow("did not respond");
+    await expect(admin.resolve(id)).rejects.toThrow("did not respond");
   });
 });

@@ -219,7 +219,9 @@ export class AdminService implements KeyspaceAdmin {
     const reason = isLost
       ? `tablet ${first.tablet} has no leader now, so it is unknown whether the node has a replica of it`
       : `it has replicas of ${held.length} tablet${held.length === 1 ? "" : "s"}, for example ${first.tablet}`;
-    const next = `\`althing member drain ${node}\` moves them, and \`althing tablet list\` shows when they have moved`;
+    const { drained } = nodeRecord(this.#options.directory, node);
+    const drain = drained ? "the node is still draining" : `\`althing member drain ${node.toString(16)}\` moves them`;
+    const next = `${drain}, and \`althing tablet list\` shows when they have moved`;
     throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${node}: ${reason}; ${next}`);
   }
 
@@ -283,12 +285,16 @@ export class AdminService implements KeyspaceAdmin {
   }
 
   async transaction(id: TransactionId): Promise<TransactionInfo | undefined> {
-    const all = await this.transactions({ limit: Number.MAX_SAFE_INTEGER });
+    const { transactions: all, silentNodes } = await this.surveyTransactions({ limit: Number.MAX_SAFE_INTEGER });
     const known = all.find(({ transaction }) => transaction === id);
     if (known !== undefined) return known;
     // A transaction that has only locks is known through its waiters.
     const isHeld = all.some(({ waitsFor }) => waitsFor.some(({ transaction }) => transaction === id));
-    return isHeld ? { ...originOf(id), state: "open", anchor: undefined, keys: [], waitsFor: [] } : undefined;
+    if (isHeld) return { ...originOf(id), state: "open", anchor: undefined, keys: [], waitsFor: [] };
+    if (silentNodes.length === 0) return undefined;
+    throw notFound(
+      `Cannot find transaction ${id}: it may be on node ${silentNodes.join(" or ")}, which did not respond`,
+    );
   }
 
   async resolve(transaction: TransactionId): Promise<"committed" | "aborted" | "forgotten"> {

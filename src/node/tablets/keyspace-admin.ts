@@ -100,7 +100,10 @@ export interface KeyspaceAdmin {
   transactions(options?: { readonly limit?: number }): Promise<readonly TransactionInfo[]>;
   /** As `transactions`, with the nodes that have not responded: waits in the tablets that they lead are missing. */
   surveyTransactions(options?: { readonly limit?: number }): Promise<TransactionSurvey>;
-  /** Returns the tablets' view of one transaction, or undefined if it has ended or never existed. */
+  /**
+   * Returns the tablets' view of one transaction, or undefined if it has ended or never existed. Fails with NOT_FOUND
+   * if only a node that does not respond could know it.
+   */
   transaction(id: TransactionId): Promise<TransactionInfo | undefined>;
   /**
    * Resolves a transaction of an unresponsive gateway before its timeout. Fails with CONFLICT if the gateway is alive.

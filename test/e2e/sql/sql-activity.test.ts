@@ -49,10 +49,8 @@ test("shows and ends the sessions of other nodes, and leaves out one that does n
     "idle in transaction",
     "127.0.0.1",
   ]);
-  const listed = await until("a list", LIMIT_MS, async () => {
-    const { code, stdout } = await cli("tx", "list");
-    return code === 0 ? stdout : undefined;
-  });
+  const { code, stdout: listed, stderr } = await cli("tx", "list");
+  expect(code, stderr).toBe(0);
   expect(listed).toMatch(/\(waiter\), active[^]*waits for row without a primary key of table public\.t[^]*\(holder\)/);
   expect(await signal("terminate", "holder")).toEqual([[true]]);
   expect(await update).toBe("done");
