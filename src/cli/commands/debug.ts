@@ -32,6 +32,9 @@ const CLUSTER_PATHS = [
   "settings",
   "replication",
   "upgrade",
+  "scrub",
+  "backups/jobs",
+  "backups/schedules",
 ];
 
 const anyObject = v.looseObject({});

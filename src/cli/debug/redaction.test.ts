@@ -6,6 +6,7 @@ test("redacted() removes what messages quote, and keeps what identifies a fault 
     why: "the node's disk is full: GROUP_NO_LEADER_ANYWHERE at /var/lib/althing",
     transaction: "000662de5bbe39d80001a8387f000005",
     statement: 'select $1 from "T"',
+    job: "20260301T093000Z-1855ef",
     keys: 3,
   };
   expect(redacted(kept)).toEqual(kept);

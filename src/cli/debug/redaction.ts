@@ -17,13 +17,14 @@ const URL_QUERY = /(?<=\?)[\w%-]+=\S*/g;
 /** From the first quote to the end, because a quoted value may contain quotes, or be truncated. */
 const QUOTED = /(?:"|(?<!\w)')[^]*/;
 const LONG_WORD = /[\w+=-]{20,}/g;
+const BACKUP_ID = /^\d{8}T\d{6}Z-[\da-f]{6}$/;
 
 /** Tokens and secret keys are in mixed case, or have 64 hexadecimal digits. Ids are shorter, and in lower case. */
 const isRandom = (word: string): boolean => (/[A-Z]/.test(word) && /[a-z\d]/.test(word)) || /[\da-f]{64}/.test(word);
 
 function redactedText(text: string): string {
   const plain = [URL_CREDENTIALS, URL_QUERY, QUOTED].reduce((rest, pattern) => rest.replace(pattern, REMOVED), text);
-  return plain.replace(LONG_WORD, (word) => (isRandom(word) ? REMOVED : word));
+  return plain.replace(LONG_WORD, (word) => (isRandom(word) && !BACKUP_ID.test(word) ? REMOVED : word));
 }
 
 /** A copy of a JSON value. */

@@ -32,6 +32,9 @@ test("has the state of all nodes that respond (bundle/best-effort), and no secre
     (await api("users/ann/tokens", {}))["token"],
     ...Object.values(await api("users/ann/access-keys", {})),
   ];
+  const target = { url: join(cluster.folder, "backups"), key: Buffer.alloc(32, SECRET).toString("base64") };
+  await api("backups/schedules", { name: "nightly", target, cron: "0 3 * * *" });
+  credentials.push(target.key);
   const holder = new pg.Client(`postgres://althing@${leader.endpoint}/althing`);
   const waiter = new pg.Client(`postgres://althing@${leader.endpoint}/althing`);
   for (const client of [holder, waiter]) await client.on("error", () => undefined).connect();
@@ -57,6 +60,8 @@ test("has the state of all nodes that respond (bundle/best-effort), and no secre
     "create role bob password $1",
     '"slow-statement"',
     "althing_lock_waiters 1",
+    '"cron": "0 3 * * *"',
+    '"kind": "backup"',
   ])
     expect(text).toContain(wanted);
   const adminToken = readFileSync(join(leader.plan.folder, "data", "admin.token"), "utf8").trim();
