@@ -3,6 +3,17 @@
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 tests:
+  - name: AlthingClusterDown
+    interval: 1m
+    input_series:
+      - { series: 'up{job="althing-bad",instance="1"}', values: 0x10 }
+      - { series: 'up{job="althing-bad",instance="2"}', values: 0x10 }
+      - { series: 'up{job="althing-ok",instance="1"}', values: 0x10 }
+      - { series: 'up{job="althing-ok",instance="2"}', values: 1x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingClusterDown",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
   - name: AlthingNodeDown
     interval: 1m
     input_series:
@@ -82,6 +93,15 @@ tests:
     promql_expr_test:
       - expr: count by (job) (ALERTS{alertname="AlthingTabletsUnderReplicated",alertstate="firing"})
         eval_time: 39m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingFilesUnavailable
+    interval: 1m
+    input_series:
+      - { series: 'althing_replication_blobs{job="althing-bad",state="unavailable"}', values: 4x10 }
+      - { series: 'althing_replication_blobs{job="althing-ok",state="under_replicated"}', values: 4x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingFilesUnavailable",alertstate="firing"})
+        eval_time: 9m
         exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
   - name: AlthingFilesLost
     interval: 1m

@@ -3,6 +3,13 @@
 groups:
   - name: althing-availability
     rules:
+      - alert: AlthingClusterDown
+        expr: max by (job, namespace) (up{job=~".*althing.*"}) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Prometheus cannot scrape any node of {{ $labels.job }}."
+          runbook: docs/guide/runbook.md#althingclusterdown
       - alert: AlthingNodeDown
         expr: up{job=~".*althing.*"} == 0
         for: 2m
@@ -62,6 +69,13 @@ groups:
         annotations:
           summary: "{{ $value }} tablets have too few copies."
           runbook: docs/guide/runbook.md#althingtabletsunderreplicated
+      - alert: AlthingFilesUnavailable
+        expr: max by (job, namespace) (althing_replication_blobs{state="unavailable"}) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "No responding node has {{ $value }} blobs, so their files cannot be read."
+          runbook: docs/guide/runbook.md#althingfilesunavailable
       - alert: AlthingFilesLost
         expr: max by (job, namespace) (althing_files_lost_parts) > 0
         for: 5m
