@@ -11,8 +11,8 @@ import { request } from "../data/request.ts";
 const POLL_MS = 4_000;
 const KEYS_SHOWN = 3;
 
-/** Abbreviates a transaction id. */
-const short = (id: string): string => id.slice(0, 12);
+/** Abbreviates a transaction id to its end. It begins with a timestamp, which concurrent transactions nearly share. */
+const short = (id: string): string => `…${id.slice(-12)}`;
 
 function formatWait({ transaction, session, key, name }: WaitJson): string {
   const holder = session === undefined ? short(transaction) : `session ${session.pid} of ${session.user}`;

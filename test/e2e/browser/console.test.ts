@@ -212,7 +212,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
         readonly transactions: { readonly waitsFor: { readonly transaction: string }[] }[];
       };
       expect(shown).toContain(
-        `${transactions.flatMap(({ waitsFor }) => waitsFor)[0]?.transaction.slice(0, 12)} on till`,
+        `${transactions.flatMap(({ waitsFor }) => waitsFor)[0]?.transaction.slice(-12)} on till`,
       );
       await api(`${holder}/rollback`, {});
       await waiting;
