@@ -35,6 +35,8 @@ describe("package.json", () => {
     >;
     const packed = new Set(Object.values(report)[0]?.files.map((file) => file.path));
     for (const built of publishedFiles()) expect([...packed]).toContain(built);
+    for (const file of ["monitoring/alerts.yml", "monitoring/dashboard.json", "systemd/althing.service"])
+      expect([...packed]).toContain(`deploy/${file}`);
     expect(
       [...packed].filter((path) => /\.test\.|^test\/|\/testing\/|tsbuildinfo|invariants\.md|mutants\.md/.test(path)),
     ).toEqual([]);

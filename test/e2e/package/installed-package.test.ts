@@ -35,14 +35,6 @@ test("the code of the README runs, and its data survives a restart", async () =>
   expect(await outputOf(project.program("readme/app.ts"))).toMatch(/^\[ \{ id: (?!1,)\d+, name: 'Ada' \} \]\n$/);
 });
 
-test.each(["monitoring/alerts.yml", "monitoring/dashboard.json", "systemd/althing.service"])(
-  "has deploy/%s",
-  async (file) => {
-    const read = (directory: string): Promise<string> => readFile(join(directory, "deploy", file), "utf8");
-    expect(await read(join(project.directory, "node_modules/althing"))).toBe(await read(root));
-  },
-);
-
 test("the tutorial uses each service of an embedded node", async () => {
   await project.write({ "tutorial/app.ts": codeBlocks("docs/guide/getting-started.md").at(-1) ?? "" });
   expect(await outputOf(project.program("tutorial/app.ts"))).toBe(
