@@ -8,12 +8,14 @@
  * authority/in-plan-key. Privileges are checked and policies are applied when a statement is bound. So a plan is used
  *     only with the catalog version and the `key` of the authority that it was made for.
  */
+
+import { DATABASE_OWNER } from "../../access/role-oids.ts";
 import type { SqlRole } from "../../access/sql-roles.ts";
 import { SqlError } from "../sql-error.ts";
 import { type Acl, aclKindOf, aclOf, type Owned, type Privilege, PUBLIC } from "./acl.ts";
 import type { Catalog } from "./catalog.ts";
 import type { Column, Table } from "./relation.ts";
-import { DATABASE_OWNER, plainRole, type RoleCatalog } from "./roles.ts";
+import { plainRole, type RoleCatalog } from "./roles.ts";
 
 export interface AuthorityScope {
   readonly roles: RoleCatalog;

@@ -20,6 +20,7 @@
  * already be stored. If 7 were allocated again, the next table would start with these rows.
  */
 
+import { DATABASE_OWNER } from "../../access/role-oids.ts";
 import { assert } from "../../base/assert.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { featureVersions, supportedVersions } from "../../config/cluster-version.ts";
@@ -33,7 +34,6 @@ import type { StatementReads } from "../storage/statement-reads.ts";
 import { type Acl, type DefaultAcl, PUBLIC } from "./acl.ts";
 import { CatalogVersion } from "./catalog-version.ts";
 import type { CatalogObject, Oid, Schema } from "./relation.ts";
-import { DATABASE_OWNER } from "./roles.ts";
 
 export interface CatalogHeader {
   readonly version: number;

@@ -3,13 +3,13 @@
  * Source  regclassin(), regclassout() and related functions in src/backend/utils/adt/regproc.c of PostgreSQL 15.
  */
 
+import { oidOfRole } from "../../access/role-oids.ts";
 import { type Builtin, type BuiltinKind, builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { FIRST_OID } from "../catalog/catalog-store.ts";
 import { builtinOfMember, extensionOfMember, extensionViews, visibleExtensions } from "../catalog/extensions.ts";
 import { partitionTreeOf } from "../catalog/partitions.ts";
 import type { CatalogObject, SearchObject, Table } from "../catalog/relation.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { inputTypesOf } from "../catalog/routine.ts";
 import { findSystemRelation, systemRelationOf, withSystemSchema } from "../catalog/system-relations.ts";
 import { findSearchObject, ownSearchObjects, searchObjectOf } from "../catalog/text-search.ts";

@@ -3,13 +3,13 @@
  * Source  PostgreSQL 15, appendix F.10.
  */
 import { utf8 } from "../../base/bytes.ts";
+import { hashBytes } from "../../base/hash-text.ts";
 import { replaceEach } from "../budget/long-strings.ts";
 import { extremesOf } from "../functions/aggregates.ts";
 import { comparisonsOf } from "../functions/comparison-operators.ts";
 import { type FunctionDefinition, fn, operator, setOf } from "../functions/define-function.ts";
 import { functionsNamed, operatorsNamed } from "../functions/function-catalog.ts";
 import { resolveFunction } from "../functions/function-resolution.ts";
-import { hashBytes } from "../functions/hash-text.ts";
 import { lowerCase, upperCase } from "../functions/letter-case.ts";
 import type { Evaluate } from "../functions/resolved-call.ts";
 import { SqlError } from "../sql-error.ts";

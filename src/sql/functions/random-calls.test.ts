@@ -6,11 +6,11 @@
  */
 import { beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
+import { hashBytes } from "../../base/hash-text.ts";
 import { Prng } from "../../base/prng.ts";
 import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import { Oracle } from "../values/testing/oracle.ts";
-import { hashBytes } from "./hash-text.ts";
 import { compareCalls, TEST_TYPES } from "./testing/compare-calls.ts";
 import { isKnownDifference } from "./testing/known-differences.ts";
 import { callSources } from "./testing/random-calls.ts";

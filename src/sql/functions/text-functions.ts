@@ -1,6 +1,7 @@
 /** Functions of text. Positions count characters from 1. */
 
 import { utf8 } from "../../base/bytes.ts";
+import { hashBytes, hashBytesExtended } from "../../base/hash-text.ts";
 import {
   chunksOf,
   listOf,
@@ -34,7 +35,6 @@ import {
   setOf,
   stable,
 } from "./define-function.ts";
-import { hashBytes, hashBytesExtended } from "./hash-text.ts";
 import { lowerCase, upperCase } from "./letter-case.ts";
 import { quoteIdentifier, quoteLiteral } from "./quote.ts";
 import type { Evaluate } from "./resolved-call.ts";

@@ -6,9 +6,9 @@
  *     executed ones are evicted first.
  */
 import { utf8 } from "../../base/bytes.ts";
+import { hashBytes } from "../../base/hash-text.ts";
 import { treeBytes } from "../budget/session-memory.ts";
 import type { StatementFilter, StatementReport } from "../contract/activity.ts";
-import { hashBytes } from "../functions/hash-text.ts";
 import { tryDeparse } from "../syntax/deparse.ts";
 import { tagOf } from "../syntax/node-tag.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";

@@ -1,10 +1,11 @@
 /** `pg_am`, `pg_opclass` and `pg_opfamily`. Each operator class has a family of its own. */
+
+import { oidOfRole } from "../../access/role-oids.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { findExtension } from "../catalog/extensions.ts";
 import { accessMethods, classOfPart, type OperatorClass, operatorClasses } from "../catalog/operator-classes.ts";
 import type { AccessMethod, Extension, IndexPart, Oid } from "../catalog/relation.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { PG_CATALOG } from "../catalog/system-relations.ts";
 import { requireType } from "../values/sql-type.ts";
 import { builtinTypes } from "../values/type-registry.ts";

@@ -2,7 +2,7 @@
  * `pg_stat_activity`, `pg_locks`, `pg_stat_ssl` and `pg_stat_database` for the whole cluster, and the views of the
  * session's own prepared statements and cursors (ADR 131). A statement collects the sessions once for each view.
  */
-import { oidOfRole } from "../catalog/roles.ts";
+import { oidOfRole } from "../../access/role-oids.ts";
 import type { LockReport, SessionReport } from "../contract/activity.ts";
 import { accessTo, askCluster } from "../execution/cluster-activity.ts";
 import type { SessionExecution } from "../execution/session-context.ts";

@@ -1,5 +1,6 @@
 /** `pg_class`, `pg_attribute`, `pg_attrdef`, `pg_sequence` and `pg_rewrite`. */
 
+import { oidOfRole } from "../../access/role-oids.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { oidOfCollation } from "../catalog/collations.ts";
@@ -15,7 +16,6 @@ import {
   type StorageParameters,
   type Table,
 } from "../catalog/relation.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { columnsOf, INFORMATION_SCHEMA, PG_CATALOG, systemRelations } from "../catalog/system-relations.ts";
 import { partitionBoundText } from "../definitions/partition-definitions.ts";
 import type { SqlType } from "../values/sql-type.ts";

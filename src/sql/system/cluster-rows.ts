@@ -1,7 +1,7 @@
 /** Schemas, databases, tablespaces, languages and collations. */
 
+import { oidOfRole } from "../../access/role-oids.ts";
 import { builtins } from "../catalog/builtin-names.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { INFORMATION_SCHEMA, PG_CATALOG, PG_TOAST } from "../catalog/system-relations.ts";
 import { aclCell } from "./acl-text.ts";
 import { BOOTSTRAP_USER, classOid, DEFAULT_TABLESPACE } from "./object-ids.ts";

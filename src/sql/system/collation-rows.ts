@@ -1,7 +1,8 @@
 /** The ICU collations and the user-defined collations in `pg_collation`. */
+
+import { oidOfRole } from "../../access/role-oids.ts";
 import { icuCollations, localeOfName, userCollations } from "../catalog/collations.ts";
 import type { UserCollation } from "../catalog/relation.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { PG_CATALOG } from "../catalog/system-relations.ts";
 import { descriptionRows } from "./description-rows.ts";
 import { BOOTSTRAP_USER } from "./object-ids.ts";

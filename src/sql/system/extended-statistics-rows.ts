@@ -1,7 +1,8 @@
 /** `pg_statistic_ext`, and the functions that print its rows. */
+
+import { oidOfRole } from "../../access/role-oids.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { type ExtendedStatistics, namesOfColumns, type Oid } from "../catalog/relation.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { fullName, relationName } from "../definitions/sql-names.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { descriptionRows } from "./description-rows.ts";

@@ -1,4 +1,6 @@
 /** `pg_extension`, the views of the available extensions, and the objects of those that a database has created. */
+
+import { oidOfRole } from "../../access/role-oids.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import {
   extensionViews,
@@ -8,7 +10,6 @@ import {
   plpgsqlExtension,
 } from "../catalog/extensions.ts";
 import type { Extension } from "../catalog/relation.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { columnsOf } from "../catalog/system-relations.ts";
 import { availableExtensions, plpgsql } from "../extensions/available.ts";
 import { attributeRow, classRow } from "./class-rows.ts";

@@ -2,6 +2,8 @@
  * `has_table_privilege` and its relatives, `pg_has_role`, and the functions that make access control lists.
  * Source  PostgreSQL 15, section 9.26 of its documentation.
  */
+
+import { BOOTSTRAP_ROLE, oidOfRole } from "../../access/role-oids.ts";
 import {
   type AclKind,
   aclKindOf,
@@ -16,7 +18,6 @@ import {
 } from "../catalog/acl.ts";
 import { Authority } from "../catalog/authority.ts";
 import type { Column } from "../catalog/relation.ts";
-import { BOOTSTRAP_ROLE, oidOfRole } from "../catalog/roles.ts";
 import { quotedName } from "../functions/quote.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { SqlError } from "../sql-error.ts";

@@ -5,6 +5,8 @@
  * privilege-rows/statistics. `pg_stats` has values from a column, so it lists only the columns that the current user
  *     may read, and none of a table whose policies apply to that user.
  */
+
+import { oidOfRole } from "../../access/role-oids.ts";
 import {
   type AclKind,
   ALL_PRIVILEGES,
@@ -18,7 +20,6 @@ import {
 import type { Catalog } from "../catalog/catalog.ts";
 import { publicSchema } from "../catalog/catalog-store.ts";
 import type { CatalogObject, Policy, StoredExpression, Table } from "../catalog/relation.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { expressionText } from "../definitions/expression-text.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
 import { aclCell } from "./acl-text.ts";

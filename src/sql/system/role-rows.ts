@@ -4,9 +4,11 @@
  * role-rows/verifiers. `pg_authid` and `pg_shadow` show a password verifier only to a superuser whose client could also
  *     replace that password. The others are secrets of the cluster.
  */
+
+import { oidOfRole } from "../../access/role-oids.ts";
 import { isOnlyForSql, type SqlRole } from "../../access/sql-roles.ts";
 import { CLUSTER, databaseRange, databasesIn, type SqlDatabase } from "../catalog/catalog-store.ts";
-import { oidOfRole, plainRole } from "../catalog/roles.ts";
+import { plainRole } from "../catalog/roles.ts";
 import { SqlError } from "../sql-error.ts";
 import { classOid } from "./object-ids.ts";
 import { type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";

@@ -1,9 +1,9 @@
 /** User-defined rows of `pg_proc` and `pg_aggregate`, their definitions, and their views in `information_schema`. */
 
+import { oidOfRole } from "../../access/role-oids.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Oid } from "../catalog/relation.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { inputTypesOf, isInput, type Routine, type SupportFunction } from "../catalog/routine.ts";
 import { planBodyStatement } from "../ddl/routines/validation.ts";
 import { expressionText } from "../definitions/expression-text.ts";

@@ -5,9 +5,9 @@
  * A row about a relation also has the property `relid`, and one about a column `attnum`, for the filters by privilege.
  */
 
+import { BOOTSTRAP_ROLE, DATABASE_OWNER, oidOfRole } from "../../access/role-oids.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { Column, Oid } from "../catalog/relation.ts";
-import { BOOTSTRAP_ROLE, DATABASE_OWNER, oidOfRole } from "../catalog/roles.ts";
 import { PG_CATALOG } from "../catalog/system-relations.ts";
 import type { RowOperation } from "../catalog/trigger.ts";
 import { hasInsteadTrigger } from "../query/view-targets.ts";

@@ -1,7 +1,7 @@
 /** The view of the extension pg_stat_statements, which sums the counters of all nodes (ADR 131). */
 
+import { oidOfRole } from "../../access/role-oids.ts";
 import { extensionViews } from "../catalog/extensions.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { accessTo, askCluster } from "../execution/cluster-activity.ts";
 import { sumStatements } from "../services/statement-sums.ts";
 import { SqlError } from "../sql-error.ts";

@@ -1,9 +1,10 @@
 /** `pg_ts_config`, `pg_ts_config_map`, `pg_ts_dict`, `pg_ts_parser` and `pg_ts_template`. */
+
+import { oidOfRole } from "../../access/role-oids.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { findExtension, SYSTEM_SCHEMA } from "../catalog/extensions.ts";
 import type { Oid, SearchObject } from "../catalog/relation.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { builtinSearchObjects, ownSearchObjects, UNACCENT_TEMPLATE } from "../catalog/text-search.ts";
 import { stringLiteral } from "../definitions/sql-names.ts";
 import { tokenTypeNames } from "../functions/text-search/tokens.ts";

@@ -1,9 +1,10 @@
 /** `pg_type` and `pg_enum`. The built-in rows are those of the types that Althing implements. */
+
+import { oidOfRole } from "../../access/role-oids.ts";
 import type { Owned } from "../catalog/acl.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogObject, Oid } from "../catalog/relation.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { PG_CATALOG } from "../catalog/system-relations.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { allBuiltinTypes } from "../values/type-registry.ts";

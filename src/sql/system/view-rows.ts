@@ -1,7 +1,8 @@
 /** The views of `pg_catalog` that summarize relations: `pg_tables`, `pg_views`, `pg_indexes` and `pg_sequences`. */
+
+import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { type Sequence, TEMPORARY_SCHEMA_OID } from "../catalog/relation.ts";
-import { BOOTSTRAP_ROLE } from "../catalog/roles.ts";
 import { indexText } from "../definitions/table-definitions.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
 import { SqlError } from "../sql-error.ts";

@@ -3,8 +3,8 @@
  * database, which are in the database's row and replace the built-in defaults.
  */
 import type { AlterDefaultPrivilegesStmt } from "@pgsql/types";
+import { oidOfRole } from "../../../access/role-oids.ts";
 import { type Acl, type AclKind, type DefaultAcl, defaultAcl, PUBLIC, privilegesOf } from "../../catalog/acl.ts";
-import { oidOfRole } from "../../catalog/roles.ts";
 import { SqlError } from "../../sql-error.ts";
 import { as, namesOf, nodesOf, optionNamed } from "../../syntax/node-tag.ts";
 import type { DdlContext } from "../ddl-context.ts";

@@ -4,9 +4,9 @@
  *         messages.
  */
 import type { GrantRoleStmt, RoleSpec } from "@pgsql/types";
+import { DATABASE_OWNER, isPredefinedRole } from "../../../access/role-oids.ts";
 import type { SqlRole } from "../../../access/sql-roles.ts";
 import { Authority } from "../../catalog/authority.ts";
-import { DATABASE_OWNER, isPredefinedRole } from "../../catalog/roles.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { nodesOf } from "../../syntax/node-tag.ts";
 import { booleanOption } from "../../syntax/option-value.ts";

@@ -9,12 +9,13 @@
  */
 import type { RoleSpec, VariableSetStmt } from "@pgsql/types";
 import { ANY } from "../../../access/principal.ts";
+import { isPredefinedRole } from "../../../access/role-oids.ts";
 import type { SqlRole } from "../../../access/sql-roles.ts";
 import { isUserName } from "../../../access/user-rows.ts";
 import { PUBLIC } from "../../catalog/acl.ts";
 import type { Authority } from "../../catalog/authority.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
-import { isPredefinedRole, type RoleCatalog, type RoleDraft } from "../../catalog/roles.ts";
+import { type RoleCatalog, type RoleDraft } from "../../catalog/roles.ts";
 import { SqlError } from "../../sql-error.ts";
 
 /** The client of a session, as far as it matters for changes of roles. `execution/session-roles.ts` implements it. */

@@ -11,10 +11,11 @@ import type {
   Node,
   RoleSpec,
 } from "@pgsql/types";
+import { oidOfRole } from "../../../access/role-oids.ts";
 import { isVerifier, matchesVerifier, SCRAM_SALT_BYTES, scramVerifier } from "../../../access/scram-verifier.ts";
 import type { SqlRole } from "../../../access/sql-roles.ts";
 import { PASSWORD_MAX } from "../../../access/user-rows.ts";
-import { oidOfRole, plainRole } from "../../catalog/roles.ts";
+import { plainRole } from "../../catalog/roles.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, nodesOf } from "../../syntax/node-tag.ts";
 import { requireType } from "../../values/sql-type.ts";

@@ -4,11 +4,11 @@
  * Source  PostgreSQL 15, section 22.4 of its documentation; src/backend/catalog/pg_shdepend.c for the messages.
  */
 import type { DropOwnedStmt, ReassignOwnedStmt } from "@pgsql/types";
+import { BOOTSTRAP_ROLE, isPredefinedRole } from "../../../access/role-oids.ts";
 import { type Acl, type DefaultAcl, ownedDatabase, withOwner } from "../../catalog/acl.ts";
 import { nounOf } from "../../catalog/authority.ts";
 import type { SqlDatabase } from "../../catalog/catalog-store.ts";
 import type { CatalogObject } from "../../catalog/relation.ts";
-import { BOOTSTRAP_ROLE, isPredefinedRole } from "../../catalog/roles.ts";
 import { quotedName } from "../../functions/quote.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { nodesOf } from "../../syntax/node-tag.ts";
