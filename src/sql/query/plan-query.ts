@@ -41,6 +41,7 @@ export interface OperatorPlan extends QueryPlan {
 function planBound(binding: Binding, { node, columns }: BoundQuery): OperatorPlan {
   if (columns.length > columnsMax) throw new SqlError("54011", `target lists can have at most ${columnsMax} entries`);
   const operator = planNode(binding, node, columns);
+  const usesCatalog = binding.reads.size > 0 || binding.resolvesNames || binding.usesCatalogType;
   return {
     operator,
     columns: columns.map(resultColumn),
@@ -49,7 +50,9 @@ function planBound(binding: Binding, { node, columns }: BoundQuery): OperatorPla
     isWriting: binding.isWriting,
     usesSession: binding.usesSession,
     callsVolatile: binding.callsVolatile,
-    resolvesNames: binding.resolvesNames,
+    // A retry would repeat an effect such as an advisory lock, so the catalog is verified first.
+    resolvesNames: binding.resolvesNames || (usesCatalog && binding.hasSideEffects),
+    usesCatalog,
     isReusable: binding.isReusable,
     isDirect: operator.isDirect === true && !binding.isWriting,
     locksByKey: operator.locksByKey === true,

@@ -178,6 +178,8 @@ export interface QueryPlan {
   readonly callsVolatile: boolean;
   /** It looks up names at run time, as `to_regclass` does, so its catalog must be current even if it reads no row. */
   readonly resolvesNames: boolean;
+  /** It names a relation, routine or type that DDL can change (sql-session/verified-plan). */
+  readonly usesCatalog: boolean;
   /** False if a constant depends on the time or on settings ('now'::timestamptz): the plan may run only once. */
   readonly isReusable: boolean;
   /** The plan is a single read by key, and waits for nothing else. */

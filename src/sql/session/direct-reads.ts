@@ -46,6 +46,8 @@ export class DirectReads implements StatementReads {
   #staleAt: Timestamp | undefined;
   /** The running query has sent its read to another node, or waits for a proof of leadership. */
   #isWaiting = false;
+  /** sql-session/verified-plan: only a read verifies the catalog version. */
+  #isUnverified = false;
 
   constructor(service: TransactionService, header: CatalogHeaderRow) {
     this.#service = service;
@@ -66,9 +68,10 @@ export class DirectReads implements StatementReads {
     this.#version = catalog.version;
     this.#staleAt = staleAt;
     this.#isWaiting = false;
+    this.#isUnverified = plan.usesCatalog;
     try {
       const rows = plan.run({ environment, parameters, reads: this, memoryBytesMax: 0, check: bailOut }).next();
-      if (!(rows instanceof Promise)) return wholeResult(rows, environment);
+      if (!(rows instanceof Promise)) return this.#isUnverified ? undefined : wholeResult(rows, environment);
       return this.#isWaiting ? rows.then((batch) => wholeResult(batch, environment), leaveToRegularPath) : undefined;
     } catch (error) {
       if (error === notApplicable) return undefined;
@@ -79,6 +82,7 @@ export class DirectReads implements StatementReads {
   /** direct-read/one-snapshot */
   get(keys: readonly Uint8Array[]): MaybePromise<StoredValues> {
     const service = this.#service;
+    this.#isUnverified = false;
     const [at, held] = [this.#staleAt, this.#header.lease(this.#version)];
     const lease = at === undefined || held?.covers(at) === true ? held : undefined; // it may be newer than the snapshot
     const all = lease === undefined ? [...keys, this.#header.key] : keys;

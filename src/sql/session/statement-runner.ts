@@ -11,6 +11,9 @@
  * Two transactions at READ COMMITTED run `UPDATE t SET n = n + 1 WHERE id = 1`, and n is 5:
  *     T1 reads 5, locks the row, writes 6, commits
  *     T2 read 5 before that, and waits for the lock. Then the row has changed, so it reads again: 6. It writes 7.
+ *
+ * sql-session/verified-plan. A query that uses the catalog verifies its version even if it reads no row. Otherwise a
+ *     plan that has pruned all partitions would keep returning nothing after another node has added one.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -301,8 +304,13 @@ export class StatementRunner implements StatementServices {
     const { reads } = planned.plan;
     execution.work.reads = reads;
     if (planned.type === "query") {
-      const run = yield* this.#query(planned.plan, statement, execution, isSingleStatement, options);
-      return options.rowsRequested === 0 && run.type === "rows" ? { ...run, reads } : run;
+      try {
+        const run = yield* this.#query(planned.plan, statement, execution, isSingleStatement, options);
+        return options.rowsRequested === 0 && run.type === "rows" ? { ...run, reads } : run;
+      } catch (error) {
+        if (mayBeSpurious(error) && isUnverified(planned.plan, execution)) yield* awaited(execution.checked.check());
+        throw error;
+      }
     }
     if (block.isReadOnly && !changesOnlyTemporary(planned.plan, catalog))
       throw readOnly(planned.plan.verb.split(" ")[0] ?? "");
@@ -395,10 +403,11 @@ export class StatementRunner implements StatementServices {
         // `SELECT 1 UNION ALL SELECT n FROM t` has not read a table yet.
         const more = rows.next(rowsRequested - first.length);
         const second = more instanceof Promise ? yield* awaited(more) : more;
+        if (second !== undefined || isUnverified(plan, execution)) yield* awaited(execution.checked.check());
         if (second === undefined) return runOfRows(columns, first, "SELECT", false);
-        yield* awaited(execution.checked.check());
         return { type: "rows", columns, rows: withFirst([first, second], rows), tag: "SELECT" };
       }
+      if (isUnverified(plan, execution)) yield* awaited(execution.checked.check());
       const { hasChanged, transaction } = execution.block;
       if (isSingleStatement && !hasChanged && !transaction.hasWritten) this.session.rollBack(); // it has only read
       return runOfRows(columns, [], "SELECT", false);
@@ -407,6 +416,7 @@ export class StatementRunner implements StatementServices {
     const all = new BufferedRows(execution, columns);
     try {
       yield* all.collect(rows);
+      if (isUnverified(plan, execution)) yield* awaited(execution.checked.check());
       yield* awaited(all.flush());
       yield* awaited(this.finish(execution));
     } catch (error) {
@@ -439,8 +449,7 @@ export class StatementRunner implements StatementServices {
       return { rows, count };
     } catch (error) {
       yield* discard(execution, rows, error);
-      // The error may be spurious: from a constraint of an outdated catalog, or a row of a deposed leader.
-      if (isRunning && error instanceof SqlError && !/^(40|5)/.test(error.sqlState)) yield* recheckCatalog(execution);
+      if (isRunning && mayBeSpurious(error)) yield* recheckCatalog(execution);
       throw error;
     }
   }
@@ -567,6 +576,13 @@ function* discard(execution: SessionExecution, rows: BufferedRows, error: unknow
   if (error instanceof RowChanged || error instanceof CatalogOutdated) undoNestedEffects(execution);
   if (error instanceof RowChanged) statement.abandon();
 }
+
+/** sql-session/verified-plan */
+const isUnverified = (plan: { readonly usesCatalog: boolean }, { checked }: SessionExecution): boolean =>
+  plan.usesCatalog && !checked.mayWrite;
+
+/** The error may come from a constraint of an outdated catalog, or a row of a deposed leader. */
+const mayBeSpurious = (error: unknown): boolean => error instanceof SqlError && !/^(40|5)/.test(error.sqlState);
 
 /** Fails with CatalogOutdated, after which the statement may be retried. */
 function* recheckCatalog(execution: SessionExecution): Coroutine<void> {

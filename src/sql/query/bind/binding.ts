@@ -79,6 +79,10 @@ export class Binding {
   /** Some type has a collation, so results must derive theirs (`collations.ts`). */
   hasCollations = false;
   resolvesNames = false;
+  /** It names a user-defined type, or one such as `regclass`. */
+  usesCatalogType = false;
+  /** It calls a built-in function that changes the session or a sequence. */
+  hasSideEffects = false;
   /** The statement has a locking clause such as FOR UPDATE, or a data-modifying CTE. */
   locksRows = false;
   /** The target of each UPDATE, DELETE and ON CONFLICT DO UPDATE in the statement. */

@@ -129,6 +129,7 @@ export function findFunction(
   const call = binding.context.sessionFunctions?.get(name)?.find(acceptsArguments);
   if (call !== undefined) {
     binding.usesSession = true;
+    binding.hasSideEffects ||= call.hasSideEffects === true;
     const owner = extensions.find(({ object }) => object.name === call.extension);
     if (owner !== undefined) binding.context.onObject?.(owner.contents.named(name)[0]?.oid ?? owner.object.oid);
     return { type: "session", call };

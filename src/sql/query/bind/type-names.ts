@@ -22,6 +22,7 @@ export function typeOf(
     throw binding.error("0A000", `type ${name} is not supported`, location);
   if (base === undefined) throw binding.error("42704", `type "${parts.join(".")}" does not exist`, location);
   binding.context.onObject?.(base.oid);
+  binding.usesCatalogType ||= base.schema !== "pg_catalog" || base.name.startsWith("reg");
   const modifiers = typmods.map((typmod) => {
     const constant = as(typmod, "A_Const");
     if (constant?.ival !== undefined) return String(constant.ival.ival ?? 0);

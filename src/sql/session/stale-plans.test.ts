@@ -1,0 +1,46 @@
+/** sql-session/verified-plan: after DDL on another node, with plans that read no row. */
+import { expect, test } from "vitest";
+import { eagerLeases, MemoryServer } from "./testing/memory-server.ts";
+
+const SCHEMA = `
+  create table p (k int primary key) partition by list (k); create table p1 partition of p for values in (1);
+  create table t (k int primary key); insert into t values (1); alter table t enable row level security;
+  create view v as select 1 as n; create type e as enum ('a'); create domain d as int constraint c check (value > 0);
+  create role clerk; grant all on p, p1, t, v to clerk`;
+const NEW_PARTITION = "create table p2 partition of p for values in (2); insert into p values (2)";
+
+async function setUp(options = {}) {
+  const memory = new MemoryServer();
+  const [ddl, reader] = [await memory.connect(), await memory.connect(memory.newServer(2, options))];
+  await ddl.run(SCHEMA);
+  await reader.run("set role clerk");
+  return { ddl, reader };
+}
+
+test.each([
+  ["select k from p where k = 2", NEW_PARTITION, /^2$/],
+  ["select count(*) from p where k > 1", NEW_PARTITION, /^1$/],
+  ["select k from p where k = 2 for update", NEW_PARTITION, /^2$/],
+  ["table t", "create policy everyone on t using (true)", /^1$/],
+  ["table v", "create or replace view v as select 2 as n", /^2$/],
+  ["table v", "revoke all on v from clerk", /^42501/],
+  ["select k from p1 where k = null", "drop table p1", /^42P01/],
+  ["select enum_range(null::e)", "alter type e add value 'b'", /^\{a,b\}$/],
+  ["select 0::d", "alter domain d drop constraint c", /^0$/],
+  ["select 't'::regclass", "drop table t", /^42P01/],
+])("%s after %s", async (query, change, expected) => {
+  for (const options of [{}, eagerLeases]) {
+    const { ddl, reader } = await setUp(options);
+    for (let i = 0; i < 3; i++) expect((await reader.run(query)).join()).not.toMatch(expected);
+    await ddl.run(change);
+    expect((await reader.run(query)).join()).toMatch(expected);
+  }
+});
+
+test("the retry does not take an advisory lock twice", async () => {
+  const { ddl, reader } = await setUp();
+  await reader.run("table v");
+  await ddl.run(NEW_PARTITION);
+  await reader.run("select pg_advisory_lock(n) from v");
+  expect(await reader.run("select pg_advisory_unlock(1); select pg_advisory_unlock(1)")).toEqual(["t", "f"]);
+});
