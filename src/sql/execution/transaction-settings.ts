@@ -48,6 +48,11 @@ export function changeSetting(session: SessionContext, name: string, value: stri
       throw new SqlError("25001", "SET TRANSACTION ISOLATION LEVEL must not be called in a subtransaction");
     if (block.past !== undefined)
       throw new SqlError("25001", "a transaction with AS OF SYSTEM TIME is always REPEATABLE READ");
+    if (block.state.explicitLocks !== undefined) {
+      throw new SqlError("25001", "SET TRANSACTION ISOLATION LEVEL must be called before LOCK TABLE", {
+        detail: "Changing the level would release the locks.",
+      });
+    }
     session.restartBlock(level);
     session.begin().isUncommitted = settings.get(key) === "read uncommitted";
   } else if (block !== undefined && key === "transaction_read_only") {

@@ -110,6 +110,26 @@ describe("LOCK TABLE", () => {
     expect(new Set(ends)).toEqual(new Set(["40P01", "COMMIT"]));
   });
 
+  test.each(["repeatable read", "serializable"])("table-lock/before-snapshot at %s", async (level) => {
+    const { a, b, pass, blocked } = await setUp();
+    for (const change of ["delete from tä", "truncate tä"]) {
+      await b.run(`begin; ${change}; insert into tä (id, n) values (1, 5)`);
+      const read = a.start(`begin isolation level ${level}; ${lock("share")}; select sum(n) from tä`);
+      await pass(200);
+      await b.run("commit");
+      await pass(200);
+      expect(await read, change).toEqual(["BEGIN", "LOCK TABLE", "5"]);
+      expect(await blocked(), change).toBe(conflicts.share);
+      expect(await a.run("update tä set n = 6; commit")).toEqual(["UPDATE 1", "COMMIT"]);
+    }
+  });
+
+  test("a change of the isolation level does not silently release a lock", async () => {
+    const { a } = await setUp();
+    const results = await a.run(`begin; ${lock("share")}; set transaction isolation level repeatable read`);
+    expect(results.at(-1)).toMatch(/^25001 .* before LOCK TABLE/);
+  });
+
   test("SHARE waits for a writer, and later statements see its rows", async () => {
     const { a, b, pass, blocked } = await setUp();
     await b.run("begin; update tä set n = 5 where id = 1");
