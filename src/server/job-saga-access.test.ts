@@ -223,6 +223,25 @@ describe("rows as input", () => {
     await owner.query("alter role anna bypassrls");
   });
 
+  test("table-access/no-policies the storage that a rewrite leaves behind stays protected", async () => {
+    const owner = await node.connectSql("owner", "shop");
+    await owner.query("create table wages as select 7 as n");
+    type Part = [snapshot: { at: number }, from: string, to: string];
+    const clerk = await node.addUser("payroll", "read database:shop");
+    const own = storageOf(clerk);
+    const wages = await own.list("table:shop.public.wages");
+    expect(await read(own, wages)).toBe('{"n":7}\n');
+    await owner.query("alter table wages enable row level security; alter table wages alter n type text");
+    await expect(read(own, wages), "at the earlier snapshot").rejects.toMatchObject(DENIED);
+    const later = await storageOf(node.root).list("table:shop.public.wages");
+    const [[{ at }], [, from, to]] = [later, wages].map((files) => JSON.parse(files[0]?.version ?? "") as Part) as [
+      Part,
+      Part,
+    ];
+    const scan = { from: { stored: from }, to: { stored: to }, at };
+    expect((await node.post(clerk, "snapshots/parts", scan)).status, "at a later snapshot").toBe(403);
+  });
+
   test("a scan of stored rows at a future timestamp is rejected, and does not end the node", async () => {
     const stored = (last: number) => ({ stored: Buffer.of(0x60, 0x7f, 0, 0, 0, last).toString("base64") });
     const reader = await node.addUser("early", "read database:althing");

@@ -60,9 +60,15 @@ export class RangeOwners {
     const tables = current.has(storage) ? current : await tablesIn(database.oid, scans.snapshot);
     const roles = new RoleCatalog(reader.role.roles, undefined, undefined);
     const authority = new Authority({ roles, database, appliesPolicies: true }, reader.role.name);
+    // The rows of a dropped or rewritten storage remain for a while, and no catalog has their policies.
+    if (!tables.has(storage)) return "no-permission";
     // The rows of a partitioned table are scanned in its partitions.
-    for (let table = tables.get(storage); table !== undefined; table = parentOf(table, tables))
-      if (authority.isSubjectToPolicies(table)) return "row-security";
+    const isProtected = (table: Table | undefined, all: typeof tables): boolean =>
+      table !== undefined &&
+      (authority.isSubjectToPolicies(table) ||
+        isProtected(tableOf(table.partitionOf?.parent, all), all) ||
+        (all !== current && isProtected(tableOf(table.oid, current), current)));
+    if (isProtected(tables.get(storage), tables)) return "row-security";
     return "allowed";
   }
 
@@ -95,8 +101,8 @@ export class RangeOwners {
   }
 }
 
-const parentOf = ({ partitionOf }: Table, tables: ReadonlyMap<number, Table>): Table | undefined =>
-  partitionOf && [...tables.values()].find(({ oid }) => oid === partitionOf.parent);
+const tableOf = (oid: Oid | undefined, tables: ReadonlyMap<number, Table>): Table | undefined =>
+  oid === undefined ? undefined : [...tables.values()].find((table) => table.oid === oid);
 
 async function tablesIn(database: Oid, scan: Scan): Promise<ReadonlyMap<number, Table>> {
   const objects = [...(await objectsIn(scan(databaseRange(database)))).values()];
