@@ -5,6 +5,8 @@
  *     REVOKE also ends the access to old rows. An object that has been dropped since is open only to its owner.
  * past-catalog/old-code-old-owner. A view or a routine keeps its owner of that time, because it runs with the owner's
  *     privileges. A new owner has never approved the old definition.
+ * past-catalog/replaced-code. The old definition of a view or routine is open only to its owner too. Today's grants
+ *     are for today's definition, which may have been written to hide what the old one shows.
  */
 import { type Acl, aclKindOf, aclOf, defaultAcl, type Owned, PUBLIC } from "./acl.ts";
 import { CatalogVersion } from "./catalog-version.ts";
@@ -18,8 +20,10 @@ export function pastCatalog(past: CatalogVersion, current: CatalogVersion): Cata
 }
 
 /** past-catalog/todays-privileges */
-function withPrivilegesOf(object: CatalogObject, today: CatalogObject | undefined): CatalogObject {
+function withPrivilegesOf(object: CatalogObject, current: CatalogObject | undefined): CatalogObject {
   if (aclKindOf(object) === undefined) return object;
+  // past-catalog/replaced-code
+  const today = current !== undefined && codeOf(current) === codeOf(object) ? current : undefined;
   const acl = today === undefined ? ownerOnly(object) : aclOf(today);
   // past-catalog/old-code-old-owner
   const owner = today === undefined || object.kind === "view" || object.kind === "routine" ? object.owner : today.owner;
@@ -32,6 +36,14 @@ function withPrivilegesOf(object: CatalogObject, today: CatalogObject | undefine
   if (object.kind !== "table") return Object.assign({ ...object }, { owner, acl });
   const security = today?.kind === "table" ? rowSecurityOf(today, object) : {};
   return { ...object, owner, acl, columns: object.columns.map(column), ...security };
+}
+
+/** What decides which rows a view or routine shows. */
+function codeOf(object: CatalogObject): string {
+  if (object.kind === "view") return JSON.stringify([object.query, object.parameters]);
+  if (object.kind !== "routine") return "";
+  const { source, standardBody, parameters, isSecurityDefiner, settings, aggregate } = object;
+  return JSON.stringify([source, standardBody, parameters, isSecurityDefiner, settings, aggregate]);
 }
 
 function ownerOnly(object: Owned): Acl {

@@ -95,6 +95,25 @@ describe("AS OF SYSTEM TIME", () => {
     expect(await bob.run(`select * from u ${before}`)).toEqual(["2"]);
   });
 
+  test("past-catalog/replaced-code", async () => {
+    const { server, a, mark } = await start();
+    await a.run(`create role bob login; create table u (n int); insert into u values (1), (2);
+      create view v as table u; create view w as table u; create view same as table u;
+      create function allowed(n int) returns bool language sql as 'select true';
+      alter table u enable row level security; create policy p on u using (allowed(n))`);
+    const before = await mark();
+    await a.run(`create or replace view v as select * from u where n = 2; alter view w set (security_invoker);
+      create or replace function allowed(n int) returns bool language sql as 'select n = 2';
+      grant select (n) on v to bob; grant select on u, w, same to bob`);
+    const bob = await server.connect(server.server, "althing", "bob");
+    for (const name of ["u", "v", "w"]) {
+      expect(await bob.run(`table ${name}`)).toEqual(["2"]);
+      expect((await bob.run(`table ${name} ${before}`)).join(), name).toMatch(/^42501 /);
+    }
+    expect(await bob.run(`select count(*) from same ${before}`)).toEqual(["2"]);
+    expect(await a.run(`select count(*) from v ${before}`)).toEqual(["2"]);
+  });
+
   test("as-of/own-node: rejects writes, locks, and places where it would not apply", async () => {
     const { a, mark } = await start();
     await a.run("create temp table scratch (n int); create sequence s");
