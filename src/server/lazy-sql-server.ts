@@ -51,6 +51,7 @@ export class LazySqlServer implements SqlServer {
 
   /** If the server is not loaded, it has nothing to report. */
   async answer(request: ActivityRequest): Promise<readonly unknown[]> {
+    if (request.type === "refresh-roles") await this.#options.roles?.refresh();
     return (await this.#server)?.answer(request) ?? [];
   }
 

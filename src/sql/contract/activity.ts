@@ -96,6 +96,7 @@ export interface ActivityReports {
   readonly databases: DatabaseReport;
   readonly statements: StatementReport;
   readonly "reset-statements": never;
+  readonly "refresh-roles": never;
   /** Only the keys that the node can name. */
   readonly keys: { readonly key: string; readonly name: KeyName };
 }
@@ -106,6 +107,8 @@ export type ActivityRequest = { readonly processId?: number | undefined } & (
   /** `startedAtMs` identifies the session whose owner was checked, because ids are reused. */
   | { readonly type: "signal"; readonly signal: "cancel" | "terminate"; readonly startedAtMs: number }
   | { readonly type: "databases" }
+  /** The node responds when it has applied all earlier changes of roles. */
+  | { readonly type: "refresh-roles" }
   /** `top`: only this many, with the highest total time. */
   | { readonly type: "statements"; readonly top?: number }
   /** Stored keys in base64. */

@@ -43,6 +43,8 @@ export function answerActivity(services: SharedServices, request: ActivityReques
     case "reset-statements":
       services.activity.statements.reset(request.filter);
       return [];
+    case "refresh-roles":
+      return []; // `LazySqlServer` has waited for them
   }
 }
 

@@ -9,6 +9,7 @@
  *     function that grants SUPERUSER to its author would succeed when an administrator rebuilds the index.
  * session-roles/removal-last. A transaction removes roles only after it has committed, so a failed commit never costs a
  *     user its permissions, keys or tokens.
+ * session-roles/applied-everywhere. A commit that changes roles returns when every node that responds has applied them.
  */
 
 import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
@@ -17,6 +18,7 @@ import { isCoreError } from "../../base/errors.ts";
 import { Authority } from "../catalog/authority.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { plainRole, RoleCatalog, type RoleDraft, reachesBeyondDatabase } from "../catalog/roles.ts";
+import type { AskPeers } from "../contract/activity.ts";
 import type { SqlAction, SqlPermissions } from "../contract/sql-session.ts";
 import type { RoleClient } from "../ddl/privileges/role-changes.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
@@ -25,7 +27,7 @@ import type { RoleRules, SessionSettings } from "../state/settings.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 
 interface RoleSession {
-  readonly services: Pick<RoleRules, "slowStatementMs">;
+  readonly services: Pick<RoleRules, "slowStatementMs"> & { readonly askPeers?: AskPeers | undefined };
   readonly database: SqlDatabase;
   settings: SessionSettings;
   readonly block: TransactionBlock | undefined;
@@ -233,6 +235,8 @@ export class SessionRoles implements RoleRules, RoleClient {
       throw error;
     }
     await this.#remove(all.filter(({ after }) => after === undefined));
+    // session-roles/applied-everywhere. The transaction has committed, so it cannot be cancelled.
+    await this.#session.services.askPeers?.({ type: "refresh-roles" }, new AbortController().signal);
   }
 
   /** session-roles/removal-last. The failure must not be one after which a client retries the transaction. */
