@@ -11,11 +11,11 @@ const ATTEMPTS_MAX = 20;
 export async function updateEntries(
   directory: Directory,
   operation: string,
-  plan: () => DirectoryUpdate,
+  plan: () => DirectoryUpdate | Promise<DirectoryUpdate>,
 ): Promise<void> {
   await directory.refresh(); // this node may not have seen a user just created on another node
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    if (await directory.update(plan())) return;
+    if (await directory.update(await plan())) return;
   }
   throw new AlthingError(
     "CONFLICT",

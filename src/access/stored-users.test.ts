@@ -47,6 +47,25 @@ const ending = (call: Promise<unknown>): Promise<string> =>
   );
 
 describe("StoredUsers", () => {
+  test("rejects a name whose OID a SQL role has", async () => {
+    const users = usersOf(new MapDirectory());
+    await users.create({ ...anna, name: "tenant_3523" });
+    for (const name of ["tenant_25284", "pg_read_all_data"])
+      await expect(users.create({ ...anna, name })).rejects.toThrow("the same OID");
+  });
+
+  test("users/no-inherited-privileges: only the tombstones of names in catalogs accumulate", async () => {
+    const directory = new MapDirectory();
+    const users = usersOf(directory);
+    users.sqlNames = () => Promise.resolve(new Map([["anna", "shop"]]));
+    for (const name of ["anna", "u0", ...Array.from({ length: 300 }, (_, i) => `u${i}`)]) {
+      await users.create({ ...anna, name });
+      await users.remove(name);
+    }
+    expect(directory.list("").length).toBeLessThan(256);
+    await expect(users.create(anna)).rejects.toThrow("privileges in the database shop");
+  });
+
   test("keeps users, their permissions and their passwords; another node sees them", async () => {
     const directory = new MapDirectory();
     const [here, there] = [usersOf(directory), usersOf(directory)];
@@ -142,7 +161,7 @@ describe("StoredUsers", () => {
     await here.createKey("anna");
     const outcomes = await Promise.all([ending(here.remove("anna")), ending(there.createKey("anna"))]);
     expect(outcomes).toEqual(["done", "NOT_FOUND"]);
-    expect(directory.list("")).toEqual([]);
+    expect(directory.list("").map(({ name }) => name)).toEqual(["removed-user/anna"]);
   });
 
   test("a user has a bounded number of keys, so that one update can remove them all", async () => {
@@ -152,7 +171,7 @@ describe("StoredUsers", () => {
     for (let i = 0; i < USER_KEYS_MAX; i++) await users.createKey("anna");
     expect(await ending(users.createKey("anna"))).toBe("REQUEST_TOO_LARGE");
     await users.remove("anna");
-    expect(directory.list("")).toEqual([]);
+    expect(directory.list("").map(({ name }) => name)).toEqual(["removed-user/anna"]);
   });
 
   test("two nodes change one user concurrently, and no change is lost", async () => {

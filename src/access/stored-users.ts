@@ -11,6 +11,8 @@
  *     earlier state.
  * users/empty-after-catch-up. A node reports that there are no users only after it has seen all changes made before its
  *     start. Otherwise a lagging node would serve unsigned S3 requests as those of guests.
+ * users/no-inherited-privileges. SQL catalogs name a user by name. A removal never waits for them, but leaves a
+ *     tombstone, and a name with a tombstone is not given out again while a catalog has it.
  *
  * Example for users/key-has-user: node 1 removes anna, while node 2 creates a key for her.
  *   1. Both have read version 7 of her record.
@@ -25,6 +27,7 @@ import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
 import { newSerial, replaceEntry, updateEntries, userError } from "./entry-updates.ts";
 import { checkPermissions } from "./permissions.ts";
+import { BOOTSTRAP_ROLE, isPredefinedRole, oidOfRole } from "./role-oids.ts";
 import { isVerifier, SCRAM_SALT_BYTES, scramVerifier } from "./scram-verifier.ts";
 import { SecretBox } from "./secret-box.ts";
 import { isOnlyForSql } from "./sql-roles.ts";
@@ -41,6 +44,7 @@ import {
   decodeUser,
   encodeKey,
   encodeUser,
+  TOMBSTONE_PREFIX,
   USER_KEYS_MAX,
   USER_PERMISSIONS_MAX,
   USER_PREFIX,
@@ -58,6 +62,8 @@ export interface StoredUsersOptions {
 }
 
 const LIST_LIMIT = 1_000;
+/** With this many tombstones, the creation of a user deletes up to half of them, if no catalog has their names. */
+const TOMBSTONES_MAX = 256;
 const RETRY_MS = 500;
 const DESCRIPTION_MAX = 200;
 const ID_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
@@ -66,6 +72,7 @@ const SECRET_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0
 export class StoredUsers implements Users {
   readonly roles: StoredRoles;
   readonly sqlRoles: StoredSqlRoles;
+  sqlNames: Users["sqlNames"];
   readonly #options: StoredUsersOptions;
   readonly #signer: TokenSigner;
   /** Keyed by entry: a change creates a new one (directory-state/immutable, users/no-stale-lookup). */
@@ -201,17 +208,60 @@ export class StoredUsers implements Users {
     checkPermissions(permissions, USER_PERMISSIONS_MAX, operation);
     const login = await this.#login(name, password);
     const record = { isAdmin, permissions, ...login, serial: newSerial(this.#options.ports.random) };
-    await this.#update(operation, () => {
+    await this.#update(operation, async () => {
       if (this.record(name) !== undefined) throw userError("user-exists", operation, name);
-      return this.#replace(name, { ...record, roles: this.roles.references(roles, operation), keys: [], tokens: [] });
+      this.#checkOid(name, operation);
+      const user = this.#replace(name, {
+        ...record,
+        roles: this.roles.references(roles, operation),
+        keys: [],
+        tokens: [],
+      });
+      const all = [user, ...(await this.#clearTombstones(name, operation))];
+      return { expect: all.flatMap(({ expect }) => expect), changes: all.flatMap(({ changes }) => changes) };
     });
+  }
+
+  #checkOid(name: string, operation: string): void {
+    const oid = oidOfRole(name);
+    const twin = isPredefinedRole(name) ? name : this.sqlRoles.list().find((it) => oidOfRole(it.name) === oid)?.name;
+    if (twin === undefined) return;
+    const reason = `it would have the same OID as the SQL role ${twin}`;
+    throw new AlthingError(
+      "REQUEST_INVALID",
+      `Cannot ${operation}: ${reason}; nothing was changed; choose another name`,
+    );
+  }
+
+  /** users/no-inherited-privileges. Returns the updates that delete the tombstone of `name`, and unneeded others. */
+  async #clearTombstones(name: string, operation: string): Promise<readonly DirectoryUpdate[]> {
+    const { directory } = this.#options;
+    const removed = directory.list(TOMBSTONE_PREFIX).map((entry) => entry.name.slice(TOMBSTONE_PREFIX.length));
+    const deletionOf = (one: string): DirectoryUpdate => replaceEntry(directory, TOMBSTONE_PREFIX + one, undefined);
+    const own = deletionOf(name);
+    const wasRemoved = removed.includes(name) && name !== BOOTSTRAP_ROLE; // that role exists without a user too
+    if (!wasRemoved && removed.length < TOMBSTONES_MAX) return [{ ...own, changes: [] }];
+    const others = removed.filter((one) => one !== name).map((one) => [one, deletionOf(one)] as const);
+    const named = await this.sqlNames?.();
+    const database = named?.get(name);
+    if (wasRemoved && database !== undefined) {
+      throw new AlthingError(
+        "REQUEST_INVALID",
+        `Cannot ${operation}: a deleted user of this name still has objects or privileges in the database ${database}; ` +
+          `nothing was changed; choose another name, or run there as a superuser: CREATE ROLE "${name}"; ` +
+          `REASSIGN OWNED BY "${name}" TO CURRENT_USER; DROP OWNED BY "${name}"; DROP ROLE "${name}"`,
+      );
+    }
+    const unneeded = others.flatMap(([one, deletion]) => (named?.has(one) === true ? [] : [deletion]));
+    return [own, ...unneeded.slice(0, TOMBSTONES_MAX / 2)];
   }
 
   async remove(name: string): Promise<void> {
     const operation = `remove the user ${name}`;
     await this.#update(operation, () => {
       const { keys } = this.#require(name, operation);
-      const { expect, changes } = this.#replace(name, undefined);
+      const { expect, changes: removal } = this.#replace(name, undefined);
+      const changes = [...removal, { name: TOMBSTONE_PREFIX + name, bytes: Uint8Array.of(1) }];
       // users/key-has-user
       return { expect, changes: [...changes, ...keys.map((id) => ({ name: accessKeyRow(id), bytes: undefined }))] };
     });
@@ -333,7 +383,7 @@ export class StoredUsers implements Users {
     await this.#options.directory.update({ expect: [], changes: [{ name: AUTH_ENABLED_ROW, bytes }] });
   }
 
-  #update(operation: string, plan: () => DirectoryUpdate): Promise<void> {
+  #update(operation: string, plan: () => DirectoryUpdate | Promise<DirectoryUpdate>): Promise<void> {
     return updateEntries(this.#options.directory, operation, plan);
   }
 

@@ -14,6 +14,8 @@ import type { Role, TokenInfo, User } from "./users.ts";
 export const USER_PREFIX = "user/";
 export const ROLE_PREFIX = "role/";
 export const ACCESS_KEY_PREFIX = "access-key/";
+/** users/no-inherited-privileges */
+export const TOMBSTONE_PREFIX = "removed-user/";
 export const AUTH_ENABLED_ROW = "auth/enabled";
 export const userRow = (name: string): string => `${USER_PREFIX}${name}`;
 export const roleRow = (name: string): string => `${ROLE_PREFIX}${name}`;
@@ -21,7 +23,9 @@ export const accessKeyRow = (id: string): string => `${ACCESS_KEY_PREFIX}${id}`;
 
 /** Whether a directory entry is one of these. A restored cluster retains them. */
 export const isAccessRow = (name: string): boolean =>
-  [USER_PREFIX, ROLE_PREFIX, ACCESS_KEY_PREFIX, AUTH_ENABLED_ROW].some((prefix) => name.startsWith(prefix));
+  [USER_PREFIX, ROLE_PREFIX, ACCESS_KEY_PREFIX, TOMBSTONE_PREFIX, AUTH_ENABLED_ROW].some((prefix) =>
+    name.startsWith(prefix),
+  );
 
 /** One update of the directory must hold a user and all their keys. */
 export const USER_KEYS_MAX = 100;

@@ -75,6 +75,8 @@ export interface Roles {
 export interface Users {
   readonly roles: Roles;
   readonly sqlRoles: SqlRoleStore;
+  /** Reads the role names in the SQL catalogs, each with one database that has it. Set by a node that serves SQL. */
+  sqlNames: (() => Promise<ReadonlyMap<string, string>>) | undefined;
   /** Undefined: there is no such user in this node's state, which may be stale. */
   user(name: string): User | undefined;
   /** Undefined: there is no such key, or its secret cannot be decrypted with this cluster's secret. */

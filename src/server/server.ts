@@ -381,6 +381,7 @@ function dataServices(
       pause: () => node.store.lane.pause("a query of SQL"),
     }),
   );
+  users.sqlNames = async () => await (await import("../sql/catalog/named-roles.ts")).namedRoles(keyspace.service);
   const cancels = new SessionCancels({
     self: node.group.nodeId,
     calls: keyspace.calls,

@@ -2,6 +2,10 @@
 import { once } from "node:events";
 import type pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { MemoryRoles } from "../sql/catalog/memory-roles.ts";
+import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
+import { MemoryServer } from "../sql/session/testing/memory-server.ts";
+import { LazySqlServer } from "./lazy-sql-server.ts";
 import { PASSWORD, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
 
 let node: SecuredNode;
@@ -151,9 +155,31 @@ describe("a user with permissions of the cluster", () => {
       "1",
       "42501",
     ]);
-    await node.users.remove("anna");
-    await node.addUser("anna", "connect database:*");
-    expect(await run(await node.connectSql("anna"), "table t")).toBe("42501");
+  });
+
+  test.each([
+    "grant select on t to heir",
+    "grant select (id) on t to heir",
+    "grant create on database other to heir",
+    "create policy inherited on t to heir using (true)",
+    "alter default privileges grant select on tables to heir",
+    "create schema inherited authorization heir",
+  ])("users/no-inherited-privileges: is not created again after %s", async (grant) => {
+    const heir = { name: "heir", isAdmin: false, permissions: [] };
+    await node.users.create(heir);
+    await admin.query(grant);
+    await node.users.remove("heir");
+    const message = await node.users.create(heir).then(
+      () => "created",
+      (error: unknown) => (error as Error).message,
+    );
+    expect(message).toContain("a deleted user of this name");
+    const warning = once(admin, "notice");
+    await admin.query(message.slice(message.indexOf("CREATE ROLE")));
+    expect(await warning).toMatchObject([{ severity: "WARNING" }]);
+    await node.addUser("heir", "connect database:*");
+    expect(await run(admin, "select has_column_privilege('heir', 't', 'id', 'select')")).toBe("false");
+    await node.users.remove("heir");
   });
 
   test("session-roles/owners-code: does not become an administrator through an index on that user's table", async () => {
@@ -248,4 +274,17 @@ test("role-changes/guests-stay-guests, authenticate/guest-passwords: a guest's r
   expect([await logIn("kept"), await logIn("child")]).toEqual(["28P01", "28P01"]);
   await admin.query(`alter role kept password '${PASSWORD}'`);
   expect(await logIn("kept")).toBe("ok");
+});
+
+test("session-roles/applied-everywhere: a commit waits until another node has caught up", async () => {
+  const [memory, roles, lagging] = [new MemoryServer(), new MemoryRoles(), new MemoryRoles()];
+  lagging.refresh = async () => {
+    await new Promise<void>((resolve) => memory.cluster.link.clock.timer(500, resolve));
+    await lagging.apply(roles.list().map((after) => ({ name: after.name, before: undefined, after })));
+  };
+  const options: Partial<SqlServerOptions> = { roles: lagging };
+  const peer = new LazySqlServer(options as SqlServerOptions); // it is never loaded
+  const server = memory.newServer(2, { roles, askPeers: async (it) => [{ node: 3, reports: await peer.answer(it) }] });
+  await (await memory.connect(server)).run("create role prompt");
+  expect(lagging.role("prompt")).toBeDefined();
 });
