@@ -184,6 +184,15 @@ export class DdlContext {
     this.#notice({ severity: "NOTICE", sqlState, message, ...(detail === undefined ? {} : { detail }) });
   }
 
+  /** sql-budget/time-slice. Call it in a loop whose length the client decides. Fails with 57014. */
+  async pace(work: number): Promise<void> {
+    const { budget } = this.execution.environment;
+    budget.spend(work);
+    if (!budget.isDue) return;
+    this.execution.check?.();
+    await this.execution.pause?.();
+  }
+
   warn(sqlState: string, message: string): void {
     this.#notice({ severity: "WARNING", sqlState, message });
   }

@@ -1,4 +1,5 @@
 /** The text of a body in the standard's syntax, with the names that the reader's search path requires. */
+
 import type { Node, RangeVar } from "@pgsql/types";
 import { visibleExtensions } from "../catalog/extensions.ts";
 import type { Oid } from "../catalog/relation.ts";
@@ -7,6 +8,7 @@ import { functionsNamed } from "../functions/function-catalog.ts";
 import { BindTrace } from "../query/bind/bind-trace.ts";
 import { visibleRoutines } from "../query/bind/routine-resolution.ts";
 import { declaredVariables } from "../query/bind/routine-variables.ts";
+import { spend, withinSteps } from "../query/bound/planning-steps.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf, visit } from "../syntax/node-tag.ts";
@@ -15,6 +17,9 @@ import { expressionText } from "./expression-text.ts";
 import type { DefinitionOptions } from "./printer.ts";
 import { viewText } from "./query-text.ts";
 import { hiddenSchemaOf, type NameContext } from "./sql-names.ts";
+
+/** For one node of a parse tree. */
+const PRINTING_STEPS = 10;
 
 /** Plans a statement of the routine's body. */
 type PlanStatement = (context: PlanContext, routine: Routine, statement: ParsedStatement) => unknown;
@@ -46,6 +51,8 @@ export function standardBodyText(
       const trace = new BindTrace();
       plan({ ...options.plan, authority: undefined, trace, onObject: (oid) => trace.object(oid) }, routine, statement);
       for (const [inner, objects] of trace.objects) qualifyOperators(options.plan, inner, objects);
+      // A qualified IN repeats its left operand, so nested ones grow exponentially.
+      withinSteps(() => visit(node, () => spend(PRINTING_STEPS)));
       visit(node, flatten);
       return ` ${qualifiedText({ catalog, searchPath }, node)};`;
     });

@@ -35,6 +35,9 @@ const listOf: Readonly<Record<Exclude<NamedKind, "regrole">, BuiltinKind>> = {
   regcollation: "collations",
 };
 
+/** Enough for a signature with 100 qualified types. Names are parsed on the main thread. */
+const TEXT_LENGTH_MAX = 16 * 1024;
+
 export class SessionNames implements CatalogNames {
   readonly #catalog: Catalog | undefined;
   readonly #path: readonly string[];
@@ -124,6 +127,8 @@ export class SessionNames implements CatalogNames {
   }
 
   oidOf(kind: NamedKind, text: string): number | undefined {
+    if (text.length > TEXT_LENGTH_MAX)
+      throw new SqlError("42622", `the name of an object can have at most ${TEXT_LENGTH_MAX} characters`);
     if (kind === "regtype") return this.#typeOid(text);
     if (kind === "regprocedure" || kind === "regoperator") return this.#signatureOid(listOf[kind], text);
     const { name, schema } = qualified(text);

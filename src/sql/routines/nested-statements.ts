@@ -15,6 +15,7 @@ import { checkStatement } from "../execution/statement-permissions.ts";
 import { Attempts, afterWrites, isRetryable } from "../execution/statement-setup.ts";
 import { awaited, type Coroutine } from "../maybe-promise.ts";
 import type { RoutineVariables } from "../query/bind/binding.ts";
+import { stepsSpent, workSince } from "../query/bound/planning-steps.ts";
 import type { QueryPlan, QueryRows } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { inMemoryRows, type StatementRun } from "../state/portal.ts";
@@ -158,13 +159,14 @@ export class StatementSite {
     const reuse = { isPossible: true };
     const context = { ...runner.setup.context(frame.block, scope.catalog, []), reuse };
     const variables = this.source.variables(frame, guards);
+    const since = stepsSpent();
     const planned = planStatement(
       { ...statement, variables },
       0,
       searchPath === undefined ? context : { ...context, searchPath, isStored: true },
       services.plans,
     ) as SitePlan["planned"]; // it is plannable
-    frame.stack.session.budget.spend(20 * STATEMENT_WORK);
+    frame.stack.session.budget.spend(20 * STATEMENT_WORK + workSince(since));
     if (!reuse.isPossible) guards.push(whileUnchanged(frame));
     this.#plan = { planned, scope, statistics, guards };
     return planned;
@@ -232,6 +234,7 @@ export class StatementSite {
     if (frame.block !== session.block)
       throw new SqlError("0A000", "utility statements are not supported during an online schema change");
     if (isDdl(node)) frame.stack.checkNotInDdl();
+    session.budget.spend(100 * STATEMENT_WORK); // the work of DDL grows with the catalog
     yield* subtransactions.beforeWrite();
     const variables = this.source.variables(frame, []);
     const options = { index: 0, parameters, parameterTypes: [], mayCommit: false };

@@ -274,6 +274,9 @@ const empty: ReadonlyMap<string, string> = new Map();
 const CACHE_MAX = 100;
 const SETTINGS_MAX = 1_000;
 const SETTINGS_LENGTH_MAX = 4 * 1024 * 1024;
+/** The lookup of each name in a statement walks the path. */
+const PATH_SCHEMAS_MAX = 256;
+const PATH_LENGTH_MAX = 32 * 1024;
 
 /** In milliseconds. 0: none. */
 export interface Timeouts {
@@ -522,7 +525,14 @@ export class SessionSettings {
       case "text-search":
         return configurationSetting(value) ?? raise(invalid());
       case "path":
-        return value;
+        if (value.length <= PATH_LENGTH_MAX && schemasOf(value).length <= PATH_SCHEMAS_MAX) return value;
+        throw new SqlError(
+          "54000",
+          `a search path has at most ${PATH_SCHEMAS_MAX} schemas and ${PATH_LENGTH_MAX} characters`,
+          {
+            hint: "Qualify the names of the objects in the other schemas.",
+          },
+        );
     }
   }
 

@@ -6,12 +6,14 @@
  *     its catalog version is the one at its snapshot. Otherwise it would miss a table that another node has just
  *     created, because it may read no stored row that reveals the newer version.
  */
+
 import type { Catalog } from "../catalog/catalog.ts";
 import { CatalogVersion } from "../catalog/catalog-version.ts";
 import { findSystemRelation, type SystemRelation, systemRelation } from "../catalog/system-relations.ts";
 import type { SessionExecution, SystemServices } from "../execution/session-context.ts";
 import { sessionFunctions } from "../execution/session-functions.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { stepsSpent, workSince } from "../query/bound/planning-steps.ts";
 import type { SessionFunction, VirtualTable } from "../query/query-plan.ts";
 import { functionPart } from "./function-rows.ts";
 import { IndexedRows, joined, VersionRows } from "./row-cache.ts";
@@ -151,9 +153,16 @@ function sessionFunctionOf(definition: SystemFunction): SessionFunction {
     isStrict: definition.isStrict ?? true,
     evaluate: (execution, ...args) =>
       // The cast is safe: the session creates every execution.
-      andThen(verified(execution as SessionExecution), (call) =>
-        andThen(definition.evaluate(call, ...args), (value) => value ?? null),
-      ),
+      andThen(verified(execution as SessionExecution), (call) => {
+        const since = stepsSpent();
+        const result = definition.evaluate(call, ...args);
+        const work = workSince(since); // printing a definition binds it
+        return andThen(result, (value) => {
+          const { budget } = execution.environment;
+          budget.spend(work);
+          return andThen(budget.isDue ? execution.pause?.() : undefined, () => value ?? null);
+        });
+      }),
   };
 }
 

@@ -5,6 +5,7 @@
  * acl/grant-chain. A privilege that a role other than the owner has granted lasts only while that role has its grant
  *     option.
  */
+import type { Budget } from "../../budget/budget.ts";
 import { type Acl, type AclItem, common, PUBLIC, union, without } from "../../catalog/acl.ts";
 import { SqlError } from "../../sql-error.ts";
 
@@ -21,7 +22,12 @@ export interface AclContext {
   readonly grantor: string;
   /** The role itself, and the roles whose privileges it inherits. */
   readonly inheritedBy: (role: string) => ReadonlySet<string>;
+  readonly budget: Budget;
 }
+
+/** The work for one item of a list, and for one inherited role. */
+const ITEM_WORK = 100;
+const ROLE_WORK = 2_000;
 
 export function changedAcl(before: Acl, privileges: string, change: AclChange, context: AclContext): Acl {
   const { grantor } = context;
@@ -36,6 +42,7 @@ export function changedAcl(before: Acl, privileges: string, change: AclChange, c
     if (change.isOption && grantee === PUBLIC)
       throw new SqlError("0LP01", "grant options can only be granted to roles");
     if (change.isOption) checkNoCycle(acl, item, context);
+    context.budget.spend(acl.length * ITEM_WORK);
     acl = granted(acl, item);
   }
   return acl;
@@ -54,8 +61,10 @@ export function granted(acl: Acl, added: AclItem): Acl {
 }
 
 /** The grant options that a role has, directly or not. */
-function optionsOf(acl: Acl, role: string, wanted: string, { owner, inheritedBy }: AclContext): string {
+function optionsOf(acl: Acl, role: string, wanted: string, { owner, inheritedBy, budget }: AclContext): string {
+  if (wanted === "") return wanted;
   const roles = inheritedBy(role);
+  budget.spend(roles.size * ROLE_WORK);
   if (roles.has(owner)) return wanted;
   const held = acl.reduce((all, item) => (roles.has(item.grantee) ? union(all, item.grantable) : all), "");
   return common(held, wanted);
@@ -63,6 +72,7 @@ function optionsOf(acl: Acl, role: string, wanted: string, { owner, inheritedBy 
 
 /** acl/grant-chain */
 export function revoked(before: Acl, removed: AclItem, isCascade: boolean, context: AclContext): Acl {
+  context.budget.spend(before.length * ITEM_WORK);
   const old = before.find((item) => isSamePair(item, removed));
   if (old === undefined) return before;
   const privileges = without(old.privileges, removed.privileges);

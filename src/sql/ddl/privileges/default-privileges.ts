@@ -34,7 +34,12 @@ export async function alterDefaultPrivileges(ddl: DdlContext, statement: AlterDe
     if (!ddl.authority.ownsAll) ddl.authority.requireMember(role);
     const change = (entries: Entries, base: Acl): Entries => {
       const before = entryOf(entries, role, kind);
-      const context = { owner: role, grantor: role, inheritedBy: inheritedBy(ddl.authority) };
+      const context = {
+        owner: role,
+        grantor: role,
+        inheritedBy: inheritedBy(ddl.authority),
+        budget: ddl.execution.environment.budget,
+      };
       const acl = sorted(changedAcl(before?.acl ?? base, privileges, request, context));
       const others = (entries ?? []).filter((entry) => entry !== before);
       return isSameAcl(acl, base) ? others : [...others, { role, kind, acl }];

@@ -44,6 +44,8 @@ const kinds: Readonly<Partial<Record<ObjectType, readonly [AclKind, string]>>> =
   OBJECT_DATABASE: ["database", "database"],
 };
 
+const OBJECT_WORK = 100_000;
+
 export interface Request extends AclChange {
   readonly kind: AclKind;
   /** Undefined: ALL. */
@@ -102,7 +104,13 @@ export async function grant(ddl: DdlContext, statement: GrantStmt): Promise<stri
     const objects = isAll ? allIn(ddl, statement.objtype, node) : changeable(ddl, statement, node);
     if (isAll) warnOfExtensions(ddl, statement, request, node);
     const grants = new Grants(ddl, ddl.authority, request);
-    if (objects.length > 0) ddl.change.put(...objects.map((object) => grants.applyTo(object)));
+    const changed: CatalogObject[] = [];
+    for (const object of objects) {
+      changed.push(grants.applyTo(object));
+      await ddl.pace(OBJECT_WORK);
+    }
+    if (changed.length > 0) ddl.change.put(...changed);
+    await ddl.pace(OBJECT_WORK);
   }
   return request.isGrant ? "GRANT" : "REVOKE";
 }
@@ -262,7 +270,12 @@ class Grants {
       const [sqlState, verb] = this.#request.isGrant ? ["01007", "were granted"] : ["01006", "could be revoked"];
       this.#ddl.warn(sqlState, `${options === "" ? "no" : "not all"} privileges ${verb} for ${where}`);
     }
-    const context = { owner: object.owner, grantor, inheritedBy: inheritedBy(authority) };
+    const context = {
+      owner: object.owner,
+      grantor,
+      inheritedBy: inheritedBy(authority),
+      budget: this.#ddl.execution.environment.budget,
+    };
     return changedAcl(before, options, this.#request, context);
   }
 }

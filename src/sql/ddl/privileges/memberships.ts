@@ -12,7 +12,10 @@ import { nodesOf } from "../../syntax/node-tag.ts";
 import { booleanOption } from "../../syntax/option-value.ts";
 import type { DdlContext } from "../ddl-context.ts";
 
-export function grantRole(ddl: DdlContext, statement: GrantRoleStmt): string {
+/** Checking one member may visit all memberships. */
+const MEMBER_WORK = 500_000;
+
+export async function grantRole(ddl: DdlContext, statement: GrantRoleStmt): Promise<string> {
   const { roles } = ddl;
   let hasAdminOption = false;
   for (const { defname = "", arg } of nodesOf(statement.opt, "DefElem")) {
@@ -24,8 +27,8 @@ export function grantRole(ddl: DdlContext, statement: GrantRoleStmt): string {
   for (const member of members) roles.role(member);
   for (const { priv_name: rolename = "", cols } of nodesOf(statement.granted_roles, "AccessPriv")) {
     if (cols !== undefined) throw new SqlError("0LP01", "column names cannot be included in GRANT/REVOKE ROLE");
-    if (statement.is_grant === true) addMembers(ddl, { rolename }, members, { hasAdminOption, grantor });
-    else removeMembers(ddl, { rolename }, members, hasAdminOption);
+    if (statement.is_grant === true) await addMembers(ddl, { rolename }, members, { hasAdminOption, grantor });
+    else await removeMembers(ddl, { rolename }, members, hasAdminOption);
   }
   return statement.is_grant === true ? "GRANT ROLE" : "REVOKE ROLE";
 }
@@ -40,12 +43,12 @@ function checkAdministers({ roles, authority }: DdlContext, role: SqlRole): void
   roles.checkEditable(role);
 }
 
-export function addMembers(
+export async function addMembers(
   ddl: DdlContext,
   group: RoleSpec,
   members: readonly RoleSpec[],
   { hasAdminOption = false, grantor = ddl.user }: { readonly hasAdminOption?: boolean; readonly grantor?: string },
-): void {
+): Promise<void> {
   const { roles, authority } = ddl;
   if (members.length === 0) return;
   checkAdministers(ddl, roles.role(group));
@@ -55,6 +58,7 @@ export function addMembers(
   if (role.name === DATABASE_OWNER) throw new SqlError("0LP01", `role "${role.name}" cannot have explicit members`);
   if (grantor !== ddl.user && !roles.isUnrestricted) throw new SqlError("42501", "must be superuser to set grantor");
   for (const spec of members) {
+    await ddl.pace(MEMBER_WORK);
     const member = roles.role(spec);
     if (member.name === DATABASE_OWNER)
       throw new SqlError("0LP01", `role "${member.name}" cannot be a member of any role`);
@@ -73,16 +77,17 @@ export function addMembers(
 }
 
 /** `isOnlyOption`: the members lose only the admin option. */
-export function removeMembers(
+export async function removeMembers(
   ddl: DdlContext,
   group: RoleSpec,
   members: readonly RoleSpec[],
   isOnlyOption = false,
-): void {
+): Promise<void> {
   const { roles } = ddl;
   const role = roles.role(group);
   checkAdministers(ddl, role);
   for (const spec of members) {
+    await ddl.pace(MEMBER_WORK);
     const member = roles.role(spec);
     const current = roles.catalog.membershipsOf(member);
     const known = current.find((one) => one.role === role.name);

@@ -102,7 +102,12 @@ async function checkNewName(ddl: DdlContext, name: string): Promise<void> {
       hint: "The OID of a role is a hash of its name. Choose another name.",
     });
   }
-  if (roles.isUnrestricted || (await usesOf(ddl, name)).length === 0) return;
+  if ((await usesOf(ddl, name)).length === 0) return;
+  if (roles.isUnrestricted)
+    return ddl.warn(
+      "01000",
+      `role "${name}" gets the objects and privileges of a guest or removed user with this name`,
+    );
   throw denied(`must be superuser to create role "${name}"`).with({
     detail: "A guest or a removed user with this name owns objects or has privileges.",
   });
@@ -122,9 +127,9 @@ export async function createRole(ddl: DdlContext, statement: CreateRoleStmt): Pr
   await checkNewName(ddl, name);
   roles.put(await withPassword(ddl, { ...role, ...roles.identityOfNew(name) }, options.get("password")));
   const self = { rolename: name };
-  for (const group of rolesIn(options, "addroleto")) addMembers(ddl, group, [self], {});
-  addMembers(ddl, self, rolesIn(options, "adminmembers"), { hasAdminOption: true });
-  addMembers(ddl, self, rolesIn(options, "rolemembers"), {});
+  for (const group of rolesIn(options, "addroleto")) await addMembers(ddl, group, [self], {});
+  await addMembers(ddl, self, rolesIn(options, "adminmembers"), { hasAdminOption: true });
+  await addMembers(ddl, self, rolesIn(options, "rolemembers"), {});
   return "CREATE ROLE";
 }
 
@@ -154,8 +159,8 @@ export async function alterRole(ddl: DdlContext, statement: AlterRoleStmt): Prom
   const before = roleToAlter(ddl, statement.role);
   if (options.has("rolemembers")) {
     const members = rolesIn(options, "rolemembers");
-    if (statement.action === -1) removeMembers(ddl, { rolename: before.name }, members);
-    else addMembers(ddl, { rolename: before.name }, members, {});
+    if (statement.action === -1) await removeMembers(ddl, { rolename: before.name }, members);
+    else await addMembers(ddl, { rolename: before.name }, members, {});
     return "ALTER ROLE";
   }
   checkMayAlter(ddl, before, options);

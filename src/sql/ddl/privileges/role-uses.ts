@@ -8,6 +8,7 @@ import { BOOTSTRAP_ROLE, isPredefinedRole } from "../../../access/role-oids.ts";
 import { type Acl, type DefaultAcl, ownedDatabase, withOwner } from "../../catalog/acl.ts";
 import { nounOf } from "../../catalog/authority.ts";
 import type { SqlDatabase } from "../../catalog/catalog-store.ts";
+import { rolesNamedBy } from "../../catalog/named-roles.ts";
 import type { CatalogObject } from "../../catalog/relation.ts";
 import { quotedName } from "../../functions/quote.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
@@ -51,7 +52,7 @@ function usesIn(holder: Holder, role: string, describe: () => string): readonly 
   return uses;
 }
 
-const isUsed = (holder: Holder, role: string): boolean => usesIn(holder, role, () => "").length > 0;
+const isUsed = (holder: Holder, role: string): boolean => rolesNamedBy(holder).includes(role);
 
 function describe(ddl: DdlContext, object: CatalogObject): string {
   for (const kind of objectKinds) {
@@ -165,14 +166,25 @@ export async function dropOwned(ddl: DdlContext, statement: DropOwnedStmt): Prom
   const rewrite: Rewrite = {
     role: (name) => (owners.includes(name) ? undefined : name),
     acl(before, owner) {
-      const context = { owner, grantor: owner, inheritedBy: inheritedBy(ddl.authority) };
+      const context = {
+        owner,
+        grantor: owner,
+        inheritedBy: inheritedBy(ddl.authority),
+        budget: ddl.execution.environment.budget,
+      };
       const removed = before.filter(({ grantee }) => owners.includes(grantee) && grantee !== owner);
       return removed.reduce((acl, item) => revoked(acl, item, true, context), before);
     },
   };
-  const isAffected = (holder: Holder): boolean => owners.some((role) => isUsed(holder, role));
+  const names = new Set(owners);
+  const isAffected = (holder: Holder): boolean => rolesNamedBy(holder).some((role) => names.has(role));
   const objects = [...ddl.change.catalog.objects()].filter(isAffected);
-  if (objects.length > 0) ddl.change.put(...objects.map((object) => rewritten(object, rewrite)));
+  const changed: CatalogObject[] = [];
+  for (const object of objects) {
+    changed.push(rewritten(object, rewrite));
+    await ddl.pace(0); // `revoked` has counted its work
+  }
+  if (changed.length > 0) ddl.change.put(...changed);
   for (const database of (await allDatabases(ddl)).filter(isAffected)) {
     const isCurrent = database.oid === ddl.change.database;
     await changeDatabase(ddl, database, (it) => ({

@@ -53,13 +53,7 @@ function checkPseudoTypes(ddl: DdlContext, { language, parameters, resultType }:
   }
 }
 
-async function pace({ execution }: DdlContext, length: number): Promise<void> {
-  const { budget } = execution.environment;
-  budget.spend(CHARACTER_WORK * (20 + length));
-  if (!budget.isDue) return;
-  execution.check?.();
-  await execution.pause?.();
-}
+const pace = (ddl: DdlContext, length: number): Promise<void> => ddl.pace(CHARACTER_WORK * (20 + length));
 
 async function validatePlpgsql(ddl: DdlContext, routine: Routine): Promise<void> {
   const { name, source, parameters } = routine;

@@ -132,6 +132,14 @@ function inlined(binding: Binding, resolved: ResolvedRoutine): Expression | unde
   return routine.isStrict ? strictly(binding, typed, args) : typed;
 }
 
+/** By the expression of a body, which one statement may call thousands of times. */
+const subqueries = new WeakMap<object, boolean>();
+
+function hasSubquery(node: object): boolean {
+  if (!subqueries.has(node)) subqueries.set(node, JSON.stringify(node).includes('"SubLink"'));
+  return subqueries.get(node) === true;
+}
+
 /** Errors are left to the call, which reports them with their context. */
 function boundBody(
   binding: Binding,
@@ -142,7 +150,7 @@ function boundBody(
   try {
     const [statement, other] = statementsOf(routine);
     const node = other === undefined ? onlyExpression(statement?.node) : undefined;
-    if (node === undefined || statement === undefined || /"SubLink"/.test(JSON.stringify(node))) return undefined;
+    if (node === undefined || statement === undefined || hasSubquery(node)) return undefined;
     binding.inlinedVariables = sqlVariables(routine, statement.text, (_, index) => argument(index));
     binding.inlining = [...inlining, routine.oid];
     const scope = new NameScope(undefined);

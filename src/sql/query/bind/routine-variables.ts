@@ -2,9 +2,11 @@
  * The parameters and variables of a routine, as the SQL in its body sees them.
  * Source  PostgreSQL 15, sections 38.5.1 and 43.11.1 of its documentation.
  */
+
 import { inputTypesOf, type Routine } from "../../catalog/routine.ts";
 import { hasState } from "../../sql-error.ts";
 import { type ParsedStatement, parseStatements } from "../../syntax/parse-statement.ts";
+import { checkBodyLength } from "../../syntax/plpgsql/parse-body.ts";
 import { collatedType } from "../../values/collation.ts";
 import type { CompositeField, CompositeType } from "../../values/record-type.ts";
 import { baseTypeOf, requireType, type SqlType, type SqlTypes } from "../../values/sql-type.ts";
@@ -91,6 +93,7 @@ export function statementsOf(routine: Pick<Routine, "source" | "standardBody">):
   let statements = bodies.get(routine);
   if (statements === undefined) {
     const { form, statements: texts = [routine.source] } = routine.standardBody ?? {};
+    checkBodyLength(texts.reduce((sum, { length }) => sum + length, 0));
     statements = texts.flatMap((text) => parseStatements(form === "return" ? `SELECT ${text}` : text));
     bodies.set(routine, statements);
   }

@@ -18,6 +18,9 @@ let end = Number.POSITIVE_INFINITY;
 /** The steps spent by all statements so far. */
 export const stepsSpent = (): number => steps;
 
+/** The planning since `since` steps in the work units of a `Budget`, for a statement that plans while it runs. */
+export const workSince = (since: number): number => (steps - since) * 200;
+
 /**
  * Whether a subtree whose planning began at `since` steps may be replanned to try an alternative. Nested replanning
  * multiplies the time, and a slower plan is better than 54001. So only a small subtree may be replanned, and only while

@@ -46,8 +46,7 @@ const stackedItems = [
 ];
 
 export function parseBody(source: string, header: BodyHeader): Body {
-  if (source.length > BODY_LENGTH_MAX)
-    throw new SqlError("54000", `the body of a routine can have at most ${BODY_LENGTH_MAX} characters`);
+  checkBodyLength(source.length);
   const parser = new Parser(source, header);
   try {
     return parser.body();
@@ -55,6 +54,12 @@ export function parseBody(source: string, header: BodyHeader): Body {
     if (!(error instanceof SqlError) || error.position !== undefined) throw error;
     throw error.with({ where: compilationContext(header.name, parser.last.line) });
   }
+}
+
+/** A body is parsed on the main thread. Fails with 54000. */
+export function checkBodyLength(length: number): void {
+  if (length > BODY_LENGTH_MAX)
+    throw new SqlError("54000", `the body of a routine can have at most ${BODY_LENGTH_MAX} characters`);
 }
 
 export const compilationContext = (name: string, line: number): string =>

@@ -1,0 +1,46 @@
+/**
+ * Statements whose work grows with the roles, routines and settings that a client has defined. Each ends with a result
+ * or a SQL error within twice its timeout, as in `every-function.test.ts`. Time is CPU time.
+ */
+import { expect, test } from "vitest";
+import { defaultTimings } from "../../config/limits.ts";
+import { BudgetServer } from "./testing/budget-server.ts";
+
+const TIMEOUT_MS = defaultTimings.electionMs / 2;
+
+const list = (count: number, item: (i: number) => string, separator = ","): string =>
+  Array.from({ length: count }, (_, i) => item(i)).join(separator);
+const roles = (first: number, count: number): string => list(count, (i) => `r${first + i}`);
+
+const server = new BudgetServer();
+const client = await server.connect();
+const created = await client.run(`
+  create extension citext;
+  create role r0; ${list(399, (i) => `create role r${i + 1} in role r${i}`, ";")};
+  ${list(30, (i) => `create table t${i} (x citext)`, ";")};
+  grant all on all tables in schema public to ${roles(0, 400)} with grant option;
+  create function long() returns bool language sql as 'select (select 1) in (${list(5_000, String)})';
+  create function nested() returns void begin atomic
+    delete from t0 where ${"(".repeat(6)}x${` in (${list(8, (i) => `'${i}'`)}))::text::citext`.repeat(6)} = 'a';
+  end;
+  set search_path = ''; set statement_timeout = ${TIMEOUT_MS}`);
+
+test.for<readonly [string, string, RegExp]>([
+  ["memberships", `grant ${roles(100, 150)} to ${roles(250, 150)}`, /ok|57014/],
+  ["grant options", `revoke all on all tables in schema public from ${roles(0, 400)}`, /ok|57014/],
+  ["DROP OWNED", `drop owned by ${roles(0, 400)}`, /ok|57014/],
+  ["calls of a long function", `select ${list(1_500, () => "public.long()")}`, /ok|57014/],
+  [
+    "a long body",
+    `create function public.f() returns int language sql as 'select ${"1,".repeat(1_100_000)}1'`,
+    /54000/,
+  ],
+  ["a printed body", "select pg_get_functiondef('public.nested'::regproc)", /54001/],
+  ["a long name", "select pg_get_serial_sequence(repeat('a.', 3000000), 'a')", /42622/],
+  ["a long search path", "select set_config('search_path', repeat('a,', 300000) || 'a', true)", /54000/],
+])("%s", async ([, sql, states]) => {
+  expect(created.at(-1)).toBe("SET");
+  const { state, cpuMs } = await server.measure(client, sql);
+  expect(state).toMatch(states);
+  expect(cpuMs).toBeLessThan(2 * TIMEOUT_MS);
+});
