@@ -190,4 +190,62 @@ export const sqlObjectMutants: readonly Mutant[] = [
     ],
     why: "a shared view reads a session's temporary table",
   },
+  {
+    name: "unread-plan-not-verified",
+    engine: "unit",
+    invariant: "sql-session/verified-plan",
+    test: "src/sql/session/stale-plans.test.ts",
+    edits: [
+      { file: "src/sql/session/statement-runner.ts", find: "plan.usesCatalog && !checked.mayWrite", replace: "false" },
+    ],
+    why: "a query misses a partition that another node has added",
+  },
+  {
+    name: "snapshot-before-table-lock",
+    engine: "unit",
+    invariant: "table-lock/before-snapshot",
+    test: "src/sql/session/table-locks.test.ts",
+    edits: [
+      { file: "src/sql/utility/lock-table.ts", find: "(block.isUsed || block.past !== undefined)", replace: "true" },
+    ],
+    why: "a query under LOCK TABLE misses the commit that the lock has waited for",
+  },
+  {
+    name: "replaced-view-stays-granted",
+    engine: "unit",
+    invariant: "past-catalog/replaced-code",
+    test: "src/sql/session/as-of.test.ts",
+    edits: [{ file: "src/sql/catalog/past-catalog.ts", find: "codeOf(current) === codeOf(object)", replace: "true" }],
+    why: "a grant on a view opens its earlier definitions",
+  },
+  {
+    name: "new-user-inherits-privileges",
+    engine: "unit",
+    invariant: "users/no-inherited-privileges",
+    test: "src/access/stored-users.test.ts",
+    edits: [{ file: "src/access/stored-users.ts", find: "wasRemoved && database !== undefined", replace: "false" }],
+    why: "a new user gets the SQL privileges of a deleted one",
+  },
+  {
+    name: "role-change-not-awaited",
+    engine: "unit",
+    invariant: "session-roles/applied-everywhere",
+    test: "src/server/sql-roles.test.ts",
+    edits: [
+      {
+        file: "src/sql/execution/session-roles.ts",
+        find: "await this.#session.services.askPeers",
+        replace: "void this.#session.services.askPeers",
+      },
+    ],
+    why: "another node uses a membership after its REVOKE",
+  },
+  {
+    name: "old-storage-without-policies",
+    engine: "unit",
+    invariant: "table-access/no-policies",
+    test: "src/server/job-saga-access.test.ts",
+    edits: [{ file: "src/sql/catalog/range-owners.ts", find: "!tables.has(storage)", replace: "false" }],
+    why: "a job scans the hidden rows that a rewrite has left behind",
+  },
 ];
