@@ -14,7 +14,7 @@ async function setUp(options = {}) {
   const [ddl, reader] = [await memory.connect(), await memory.connect(memory.newServer(2, options))];
   await ddl.run(SCHEMA);
   await reader.run("set role clerk");
-  return { ddl, reader };
+  return { memory, ddl, reader };
 }
 
 test.each([
@@ -43,4 +43,15 @@ test("the retry does not take an advisory lock twice", async () => {
   await ddl.run(NEW_PARTITION);
   await reader.run("select pg_advisory_lock(n) from v");
   expect(await reader.run("select pg_advisory_unlock(1); select pg_advisory_unlock(1)")).toEqual(["t", "f"]);
+});
+
+test("the fast path leaves a prepared query to the regular path if it reads nothing", async () => {
+  const { memory, reader } = await setUp();
+  const { session } = reader;
+  await memory.until(session.prepare("q", "select k from p1 where k = $1", []));
+  await session.bind("", "q", [1]);
+  await memory.until(session.execute("", 0, true));
+  await memory.until(session.sync());
+  expect(await memory.until(session.executeDirect("q", () => [1]))).toMatchObject({ rows: [] });
+  expect(await memory.until(session.executeDirect("q", () => [null]))).toBeUndefined();
 });
