@@ -212,6 +212,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/session": ["src/sql/session/concurrency.test.ts"],
   fs: ["src/fs/namespace/name-tree.test.ts"],
   "sql/catalog/table-lines.ts": ["src/jobs/cluster-jobs.test.ts"],
+  "sql/utility/lock-table.ts": ["src/sql/session/table-locks.test.ts"],
   "sql/values": ["src/sql/values/codecs.test.ts"],
   mapreduce: ["src/mapreduce/inline.test.ts"],
   "mapreduce/master": ["src/mapreduce/master/job-machine.test.ts"],

@@ -9,7 +9,7 @@ const namesIn = (acl: Acl = []): readonly string[] => acl.flatMap(({ grantee, gr
 
 export function rolesNamedBy(holder: CatalogObject | SqlDatabase): readonly string[] {
   const columns = "kind" in holder && (holder.kind === "table" || holder.kind === "view") ? holder.columns : [];
-  const policies = ("policies" in holder && holder.policies) || [];
+  const policies = ("policies" in holder ? holder.policies : undefined) ?? [];
   const defaults = ("defaultAcls" in holder && holder.defaultAcls) || [];
   return [
     holder.owner,

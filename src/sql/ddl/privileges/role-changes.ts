@@ -15,7 +15,7 @@ import { isUserName } from "../../../access/user-rows.ts";
 import { PUBLIC } from "../../catalog/acl.ts";
 import type { Authority } from "../../catalog/authority.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
-import { type RoleCatalog, type RoleDraft } from "../../catalog/roles.ts";
+import type { RoleCatalog, RoleDraft } from "../../catalog/roles.ts";
 import { SqlError } from "../../sql-error.ts";
 
 /** The client of a session, as far as it matters for changes of roles. `execution/session-roles.ts` implements it. */
