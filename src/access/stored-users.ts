@@ -249,7 +249,7 @@ export class StoredUsers implements Users {
         "REQUEST_INVALID",
         `Cannot ${operation}: a deleted user of this name still has objects or privileges in the database ${database}; ` +
           `nothing was changed; choose another name, or run there as a superuser: CREATE ROLE "${name}"; ` +
-          `REASSIGN OWNED BY "${name}" TO CURRENT_USER; DROP OWNED BY "${name}"; DROP ROLE "${name}"`,
+          `REASSIGN OWNED BY "${name}" TO new_owner; DROP OWNED BY "${name}"; DROP ROLE "${name}"`,
       );
     }
     const unneeded = others.flatMap(([one, deletion]) => (named?.has(one) === true ? [] : [deletion]));

@@ -175,7 +175,7 @@ describe("a user with permissions of the cluster", () => {
     );
     expect(message).toContain("a deleted user of this name");
     const warning = once(admin, "notice");
-    await admin.query(message.slice(message.indexOf("CREATE ROLE")));
+    await admin.query(message.slice(message.indexOf("CREATE ROLE")).replace("new_owner", "root"));
     expect(await warning).toMatchObject([{ severity: "WARNING" }]);
     await node.addUser("heir", "connect database:*");
     expect(await run(admin, "select has_column_privilege('heir', 't', 'id', 'select')")).toBe("false");
