@@ -3,13 +3,13 @@
  * Source  regclassin(), regclassout() and related functions in src/backend/utils/adt/regproc.c of PostgreSQL 15.
  */
 
+import { oidOfRole } from "../../access/role-oids.ts";
 import { type Builtin, type BuiltinKind, builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import { FIRST_OID } from "../catalog/catalog-store.ts";
 import { builtinOfMember, extensionOfMember, extensionViews, visibleExtensions } from "../catalog/extensions.ts";
 import { partitionTreeOf } from "../catalog/partitions.ts";
 import type { CatalogObject, SearchObject, Table } from "../catalog/relation.ts";
-import { oidOfRole } from "../catalog/roles.ts";
 import { inputTypesOf } from "../catalog/routine.ts";
 import { findSystemRelation, systemRelationOf, withSystemSchema } from "../catalog/system-relations.ts";
 import { findSearchObject, ownSearchObjects, searchObjectOf } from "../catalog/text-search.ts";
@@ -34,6 +34,9 @@ const listOf: Readonly<Record<Exclude<NamedKind, "regrole">, BuiltinKind>> = {
   regdictionary: "dictionaries",
   regcollation: "collations",
 };
+
+/** Enough for a signature with 100 qualified types. Names are parsed on the main thread. */
+const TEXT_LENGTH_MAX = 16 * 1024;
 
 export class SessionNames implements CatalogNames {
   readonly #catalog: Catalog | undefined;
@@ -124,6 +127,8 @@ export class SessionNames implements CatalogNames {
   }
 
   oidOf(kind: NamedKind, text: string): number | undefined {
+    if (text.length > TEXT_LENGTH_MAX)
+      throw new SqlError("42622", `the name of an object can have at most ${TEXT_LENGTH_MAX} characters`);
     if (kind === "regtype") return this.#typeOid(text);
     if (kind === "regprocedure" || kind === "regoperator") return this.#signatureOid(listOf[kind], text);
     const { name, schema } = qualified(text);

@@ -9,13 +9,16 @@
  *     function that grants SUPERUSER to its author would succeed when an administrator rebuilds the index.
  * session-roles/removal-last. A transaction removes roles only after it has committed, so a failed commit never costs a
  *     user its permissions, keys or tokens.
+ * session-roles/applied-everywhere. A commit that changes roles returns when every node that responds has applied them.
  */
 
+import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
 import { isSameRole, type RoleChange, type SqlRoleStore } from "../../access/sql-roles.ts";
 import { isCoreError } from "../../base/errors.ts";
 import { Authority } from "../catalog/authority.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
-import { BOOTSTRAP_ROLE, plainRole, RoleCatalog, type RoleDraft, reachesBeyondDatabase } from "../catalog/roles.ts";
+import { plainRole, RoleCatalog, type RoleDraft, reachesBeyondDatabase } from "../catalog/roles.ts";
+import type { AskPeers } from "../contract/activity.ts";
 import type { SqlAction, SqlPermissions } from "../contract/sql-session.ts";
 import type { RoleClient } from "../ddl/privileges/role-changes.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
@@ -24,7 +27,7 @@ import type { RoleRules, SessionSettings } from "../state/settings.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 
 interface RoleSession {
-  readonly services: Pick<RoleRules, "slowStatementMs">;
+  readonly services: Pick<RoleRules, "slowStatementMs"> & { readonly askPeers?: AskPeers | undefined };
   readonly database: SqlDatabase;
   settings: SessionSettings;
   readonly block: TransactionBlock | undefined;
@@ -232,6 +235,8 @@ export class SessionRoles implements RoleRules, RoleClient {
       throw error;
     }
     await this.#remove(all.filter(({ after }) => after === undefined));
+    // session-roles/applied-everywhere. The transaction has committed, so it cannot be cancelled.
+    await this.#session.services.askPeers?.({ type: "refresh-roles" }, new AbortController().signal);
   }
 
   /** session-roles/removal-last. The failure must not be one after which a client retries the transaction. */
