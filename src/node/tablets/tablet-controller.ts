@@ -8,6 +8,8 @@
  *     after the tablet's group has committed the change.
  * tablet-control/one-member. One member changes at a time. Before a member is removed, all that remain must be voters,
  *     have the state, and have responded since the removal was considered.
+ * tablet-control/silent-first. Of several members to remove, the one that has been silent for longest goes first.
+ *     Otherwise members 1, 2 and 3, on their way to 1 alone, would become 1 and 3 while node 3 is down.
  * tablet-control/quiescent. A quiescent tablet has no timer here. Only a request, a change of the directory or a change
  *     of the group wakes its controller.
  * tablet-control/split-complete. A split is complete in the directory only when the new tablet has a leader that has
@@ -232,14 +234,17 @@ export class TabletController {
     }
     const areVoters = replicas.every((id) => members.some((member) => member.id === id && member.role === "voter"));
     if (!areVoters) return true; // a learner is catching up
-    const extra = members.find(({ id }) => !replicas.includes(id));
-    if (extra === undefined) {
+    const extras = members.filter(({ id }) => !replicas.includes(id));
+    if (extras.length === 0) {
       this.#removingSinceMs = undefined;
       return false;
     }
     this.#removingSinceMs ??= ports.clock.monotonicMs();
     await confirmLeadership(group); // a quiescent group has no recent responses
     const upToDate = this.#upToDate(this.#removingSinceMs);
+    const contacts = new Map(group.status().peers.map(({ peer, lastContactMs }) => [peer, lastContactMs]));
+    const contactMs = ({ id }: Member): number => contacts.get(id) ?? Number.POSITIVE_INFINITY;
+    const extra = extras.reduce((a, b) => (contactMs(b) < contactMs(a) ? b : a)); // tablet-control/silent-first
     if (extra.id === group.nodeId) {
       const successor = replicas.find((id) => upToDate.has(id));
       if (successor === undefined) return true;
