@@ -42,7 +42,7 @@ export class FilesReporter {
     const owners = new Set(Array.from({ length: BLOB_SLOTS }, (_, slot) => placement.owners(slot)).flat());
     if (owners.has(leaving)) {
       throw rejection(
-        `it has parts of files; run \`althing member drain ${leaving}\` once, and try again until they have moved`,
+        `it has parts of files; run \`althing member drain ${leaving.toString(16)}\` once, and try again until they have moved`,
       );
     }
     for (const { node, state } of await this.#statesOf(placement.allNodes.filter((id) => owners.has(id)))) {

@@ -361,6 +361,12 @@ describe("AdminService.checkRemovable() rejects a member", () => {
     await expect(cluster.admin.checkRemovable(nodeId(3))).rejects.toThrow(`replicas of 1 tablet, for example ${LEFT}`);
   });
 
+  test("and names it in hexadecimal in the command, which would otherwise drain another node", async () => {
+    const cluster = await Cluster.found();
+    cluster.groups.set(LEFT, [1, 2, 16]);
+    await expect(cluster.admin.checkRemovable(nodeId(16))).rejects.toThrow("member drain 10`");
+  });
+
   test("only until its last replica is gone", async () => {
     const cluster = await Cluster.found();
     await leave(cluster, LEFT, RIGHT);

@@ -8,6 +8,8 @@
  *     unchanged (tablet-map/versioned-update).
  * tablet-admin/redundancy-kept. Unless it is forced, a drain is rejected if the remaining nodes cannot hold as many
  *     copies, in as many zones, as now. A dead node holds none now. A node is removed only when it has no replicas.
+ *     Even a dead or empty node is neither drained nor removed while an earlier drain relies on it: the planner would
+ *     then delete the copies on the drained node without a replacement.
  *
  * Example for tablet-admin/records-unchanged: nodes 1 and 2 are the last ones that may hold tablets. One operator
  * drains node 1 and another one node 2 at the same time. Each request relies on the other node, so each update expects
@@ -189,6 +191,8 @@ export class AdminService implements KeyspaceAdmin {
         const copies = `${after.length === 1 ? "one copy" : `${after.length} copies`}, and the replication factor is ${factor}`;
         throw conflict(`Cannot drain node ${node}: all data would have only ${copies}; ${next}, or use --force`);
       }
+      const reliance = this.#relianceOn(node);
+      if (reliance !== undefined) throw conflict(`Cannot drain node ${node}: ${reliance}`);
       if (zonesOf(after) < zonesOf(before)) {
         const zones = `the copies would be in ${zonesOf(after)} instead of ${zonesOf(before)} zones`;
         throw conflict(
@@ -214,13 +218,29 @@ export class AdminService implements KeyspaceAdmin {
       return replicas.includes(node) || leading === undefined || leading.members.some(({ id }) => id === node);
     });
     const [first] = held;
-    if (first === undefined) return;
+    if (first === undefined) {
+      const reliance = this.#relianceOn(node);
+      if (reliance === undefined) return;
+      throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${node}: ${reliance}`);
+    }
     const isLost = first.leading === undefined && !first.replicas.includes(node);
     const reason = isLost
       ? `tablet ${first.tablet} has no leader now, so it is unknown whether the node has a replica of it`
       : `it has replicas of ${held.length} tablet${held.length === 1 ? "" : "s"}, for example ${first.tablet}`;
-    const next = `\`althing member drain ${node}\` moves them, and \`althing tablet list\` shows when they have moved`;
+    const next = `\`althing member drain ${node.toString(16)}\` moves them, and \`althing tablet list\` shows when they have moved`;
     throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${node}: ${reason}; ${next}`);
+  }
+
+  /** tablet-admin/redundancy-kept. Undefined: no drained node needs this one as its successor. */
+  #relianceOn(node: NodeId): string | undefined {
+    const { directory, nodes, map } = this.#options;
+    const eligible = eligibleNodes(directory, nodes());
+    const isSpare = eligible.length > storedSetting(directory, "replication.factor");
+    if (isSpare || !map().isBootstrapped || !eligible.some(({ id }) => id === String(node))) return undefined;
+    const drained = nodes().find(({ id }) => nodeRecord(directory, id).drained && !isDead(directory, id))?.id;
+    if (drained === undefined) return undefined;
+    const next = `first add a node or run \`althing member drain ${drained.toString(16)} --undo\`, or use --force`;
+    return `no other node can take the copies of the drained node ${drained}; nothing was changed; ${next}`;
   }
 
   async place(node: NodeId, place: { readonly zone?: string; readonly weight?: number }): Promise<void> {
