@@ -56,7 +56,7 @@ const DISK_FACTOR = 2;
 const HOT_SHARE = 1 / 100;
 
 /** A tenth of the space that the node's data can use. Other files on the same disk do not count as capacity. */
-const lowBytes = ({ freeBytes, dataBytes, reserveBytes }: Disk): number =>
+export const lowBytes = ({ freeBytes, dataBytes, reserveBytes }: Disk): number =>
   Math.max(2 * reserveBytes, (freeBytes + dataBytes) / 10);
 
 export const isNearlyFull = (disk: Disk): boolean => disk.freeBytes < lowBytes(disk);
@@ -133,7 +133,8 @@ export class PlacementModel {
 
   /**
    * The nodes that can receive something now, by increasing `level`. Of each zone only the first few: one of them
-   * lacks any given tablet, so searching the list costs the same in a cluster of any size.
+   * lacks any given tablet, so searching the list costs the same in a cluster of any size. A repair gets all, because
+   * the first few may have too little room for its tablet.
    */
   receivers(level: (node: ModelNode) => number, isRepair: boolean): readonly ModelNode[] {
     const perZone = new Map<string, number>();
@@ -143,7 +144,7 @@ export class PlacementModel {
       .filter(({ zone }) => {
         const rank = perZone.get(zone) ?? 0;
         perZone.set(zone, rank + 1);
-        return rank <= 2 * this.#factor;
+        return isRepair || rank <= 2 * this.#factor;
       });
   }
 

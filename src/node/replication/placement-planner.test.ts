@@ -110,6 +110,17 @@ describe("planPlacement()", () => {
     expect(cluster.settle()).toEqual([]);
   });
 
+  test("a repair finds the only node with room behind many emptier ones", () => {
+    const small = times(8, () => ({ diskBytes: 300 * MIB }));
+    const tablets = [
+      { replicas: [1, 2, 3], bytes: 200 * MIB },
+      { replicas: [4], pinned: true },
+    ];
+    const cluster = new ModelCluster([{}, {}, { state: "dead" }, {}, ...small], tablets);
+    cluster.settle();
+    expect(cluster.tablets.map(sorted)).toEqual(["1,2,4", "4"]);
+  });
+
   test("bytes are balanced by weight, not by the number of tablets", () => {
     const large = times(40, () => ({ replicas: [1, 2, 3], bytes: 200 * MIB }));
     const small = times(40, () => ({ replicas: [4, 5, 6], bytes: MIB }));

@@ -9,6 +9,8 @@
  *
  * placement/never-fewer. A tablet loses a replica only together with gaining one, unless it has more than the
  *     replication factor, or than there are nodes that are not drained. A node's death alone never lowers the number.
+ * placement/no-stuck-copy. A replica that is no copy and whose disk is nearly full may never catch up, so it is
+ *     replaced like one on a dead node.
  * placement/zones-kept. Only a repair may put a replica into a zone that has more of the tablet's other replicas, and
  *     only if no better zone has a node with room.
  * placement/converges. Every change improves one goal and worsens no more important one. The measure of evenness is
@@ -20,7 +22,14 @@
 import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
-import { isUsable, type ModelNode, type ModelTablet, type PlacementLimits, PlacementModel } from "./placement-model.ts";
+import {
+  isNearlyFull,
+  isUsable,
+  type ModelNode,
+  type ModelTablet,
+  type PlacementLimits,
+  PlacementModel,
+} from "./placement-model.ts";
 import type { Survey, SurveyedTablet } from "./survey.ts";
 
 export type MoveReason = "repair" | "zone" | "disk" | "load" | "bytes" | "leaders";
@@ -115,16 +124,22 @@ class Planner {
   /** A tablet without a leader could not move, and its descriptor still tells which nodes must come back. */
   #needsRepair({ surveyed, replicas }: ModelTablet): boolean {
     if (surveyed.leader === undefined) return false;
-    if (replicas.some((id) => !isUsable(this.#model.nodes.get(id)))) return true;
+    if (replicas.some((id) => this.#isLost(surveyed, id))) return true;
     return replicas.length !== this.#count && !surveyed.descriptor.pinned;
+  }
+
+  #isLost({ copies, descriptor }: SurveyedTablet, id: NodeId): boolean {
+    const node = this.#model.nodes.get(id);
+    if (!isUsable(node)) return true;
+    // placement/no-stuck-copy
+    return node?.disk !== undefined && isNearlyFull(node.disk) && !copies.includes(id) && !descriptor.pinned;
   }
 
   /** placement/never-fewer */
   #repair(tablet: ModelTablet): void {
-    const { nodes } = this.#model;
     while (tablet.replicas.length > this.#count)
       this.#assign(tablet, without(tablet.replicas, this.#leastNeeded(tablet)), "repair");
-    for (const lost of tablet.replicas.filter((id) => !isUsable(nodes.get(id)))) {
+    for (const lost of tablet.replicas.filter((id) => this.#isLost(tablet.surveyed, id))) {
       const rest = without(tablet.replicas, lost);
       const to = this.#repairTarget(tablet, rest);
       if (to !== undefined) this.#assign(tablet, [...rest, to.id], "repair");
