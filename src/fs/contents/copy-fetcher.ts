@@ -2,19 +2,20 @@
  * Fetches from other nodes the replicas that are missing or damaged on this node.
  *
  * blob-fetch/verified-source. A damaged replica is replaced only by bytes whose checksums another node has verified.
- * blob-fetch/bounded-retry. A fetch is retried until the blob is here or no node has it. At most `CONCURRENCY` blobs
- *     are fetched at a time, and `QUEUE_MAX` wait. The next audit finds those that did not fit.
+ * blob-fetch/bounded-retry. A fetch is retried until the blob is here, no node has it, or this node no longer owns it.
+ *     At most `CONCURRENCY` blobs are fetched at a time, and `QUEUE_MAX` wait. The next audit finds the others.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { BackgroundTask, type TaskPorts } from "../../ports/background-task.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
-import { READ_BYTES_MAX, slotOfBlob } from "./blob-nodes.ts";
+import { type BlobPlacement, READ_BYTES_MAX, slotOfBlob } from "./blob-nodes.ts";
 import type { BlobPart } from "./content-blobs.ts";
 
 export interface CopyFetcherOptions extends TaskPorts {
   readonly self: NodeId;
+  readonly placement: Pick<BlobPlacement, "owners">;
   /** Reads from any node but `except`. */
   readonly readPart: (part: BlobPart, except: NodeId) => Promise<Uint8Array>;
   /** Puts a blob on this node's disk. */
@@ -41,11 +42,18 @@ export class CopyFetcher {
     this.#task = new BackgroundTask(options, {
       name: "blob-fetch-retry",
       step: () => {
-        this.add(this.#failed.splice(0));
+        this.add(
+          this.#failed.splice(0).filter((id) => options.placement.owners(slotOfBlob(id)).includes(options.self)),
+        );
         return "idle";
       },
       backlog: () => this.#waiting.size + this.#failed.length,
     });
+  }
+
+  /** This node has been told of replicas that it lacks, and does not have them yet. */
+  get hasBacklog(): boolean {
+    return this.#working + this.#failed.length > 0;
   }
 
   add(ids: readonly BlobId[]): void {

@@ -70,7 +70,7 @@ export class ReplicatedContents implements ContentStore {
     this.#reader = reader;
     this.releases = new Releases({ clock, observer, tasks, nodes, placement, blobBytes, holds: options.holds });
     const readPart: ContentReader["readPart"] = (part, except) => reader.readPart(part, except);
-    this.fetcher = new CopyFetcher({ clock, observer, tasks, self: nodes.self, readPart, put });
+    this.fetcher = new CopyFetcher({ clock, observer, tasks, self: nodes.self, placement, readPart, put });
   }
 
   write(options: { readonly inline?: boolean } = {}): ContentWriter {

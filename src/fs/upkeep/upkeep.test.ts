@@ -81,6 +81,7 @@ function start(self: NodeId, one: Site): void {
     clock,
     observer,
     self,
+    placement: { owners: () => owners.map(nodeId) },
     readPart: async ({ id, from, to }) => {
       const source = ids.find((node) => node !== self && !silent.has(node) && site(node).world.store.isIntact(id));
       if (source === undefined) throw new AlthingError("NOT_FOUND", "Cannot read: no node has it");
@@ -468,6 +469,25 @@ describe("Upkeep", () => {
     await untilAudited();
     await untilAudited();
     expect(placesOf(blob(1))).toEqual([2, 3, 4]);
+  });
+
+  it("blob-fetch/bounded-retry: a fetch is not retried once the node has lost the slot", async () => {
+    const readPart = () => Promise.reject(new AlthingError("UNREACHABLE", "Cannot read: no response"));
+    const placement = { owners: () => owners.map(nodeId) };
+    const fetcher = new CopyFetcher({
+      clock,
+      observer,
+      self: nodeId(3),
+      placement,
+      readPart,
+      put: async () => undefined,
+    });
+    fetcher.add([blob(1)]);
+    await clock.advance(6_000);
+    expect(fetcher.hasBacklog).toBe(true);
+    owners = [1, 2, 4];
+    await clock.advance(6_000);
+    expect(fetcher.hasBacklog).toBe(false);
   });
 
   it("a node that shuts down fetches nothing, although others still ask it to", async () => {

@@ -57,7 +57,7 @@ export interface UpkeepOptions {
   /** How often a connection with another node has broken. */
   readonly losses: () => number;
   readonly store: () => Promise<BlobStore | undefined>;
-  readonly fetcher: Pick<CopyFetcher, "fetch">;
+  readonly fetcher: Pick<CopyFetcher, "fetch" | "hasBacklog">;
   /** All blobs that metadata reference, at one snapshot. */
   readonly references: () => AsyncIterable<readonly Extent[]>;
   /** The sessions that can still commit, each with its node. */
@@ -199,7 +199,8 @@ export class Upkeep {
       count.missing++;
       slots.set(slot, count);
     }
-    return { slots, auditedVersion: this.#audited?.version ?? 0, damaged: store?.stats.damaged ?? 0, lost: this.#lost };
+    const auditedVersion = this.#options.fetcher.hasBacklog ? 0 : (this.#audited?.version ?? 0); // survey/known-gaps
+    return { slots, auditedVersion, damaged: store?.stats.damaged ?? 0, lost: this.#lost };
   }
 
   /** Updates the metrics. It needs no database, so they also follow the disk between audits and without a leader. */
