@@ -56,12 +56,17 @@ describe("judge()", () => {
 describe("judge() advises by what a member reports", () => {
   const reporting = (error: string, code: string) => [
     up(1n),
-    up(2n, { leader: 0n, errors: [error], errorCodes: code === "from etcd" ? [] : [code] }),
+    up(2n, {
+      leader: 0n,
+      errors: [error],
+      ...(code === "from etcd" ? { errorCodes: [], consensus: "" } : { errorCodes: [code], consensus: "raft" }),
+    }),
   ];
   test.each([
     ["from etcd", "etcdserver: no leader", "peer ports"],
     ["from etcd", "memberID:2 alarm:NOSPACE ", "delete keys and compact, or free disk space"],
     ["from etcd", "memberID:2 alarm:CORRUPT ", "member remove 2 --endpoints a:1,"],
+    ["corrupt", "memberID:2 alarm:CORRUPT ", "restart the corrupt node"],
     ["engine-mismatch", "node 3 runs raft, and node 2 runs paxos", "with the cluster's consensus engine"],
     [
       "foreign-cluster",

@@ -82,7 +82,7 @@ export function diagnoseCluster(
       if (code === "no-majority" && shortfall !== undefined) continue; // also reported once
       advice.push({
         problem: `${name} reports ${text}`,
-        next: remedyFor(code, command(`member remove ${formatId(member.id)}`)),
+        next: remedyFor(code, status?.consensus === "" ? command(`member remove ${formatId(member.id)}`) : undefined),
       });
     }
   }
@@ -147,7 +147,8 @@ function etcdErrorCode(text: string): MemberErrorCode {
   return text.endsWith("alarm:CORRUPT") ? "corrupt" : "other";
 }
 
-function remedyFor(code: string, remove: string): string {
+/** `remove`: the command that removes the member, if it is an etcd server, which does not repair itself. */
+function remedyFor(code: string, remove: string | undefined): string {
   switch (code) {
     case "no-leader":
       return "check that this node and the leader can reach each other's peer ports";
@@ -156,7 +157,8 @@ function remedyFor(code: string, remove: string): string {
     case "no-space":
       return "delete keys and compact, or free disk space on that node";
     case "corrupt":
-      return `${remove}, then add it again with an empty data directory`;
+      if (remove !== undefined) return `${remove}, then add it again with an empty data directory`;
+      return "restart the corrupt node, which then fetches the state from its peers; without peers, restore a backup";
     case "engine-mismatch":
       return "restart the mismatched node with the cluster's consensus engine and an empty data directory";
     case "foreign-cluster":
