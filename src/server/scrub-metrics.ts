@@ -1,6 +1,6 @@
 /** The metrics of the scrub. All data nodes report the same status of it, and each its own rebuilt replicas. */
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
-import type { ScrubStatus } from "../node/scrub/tablet-scrub.ts";
+import { inconsistentTablets, type ScrubStatus } from "../node/scrub/tablet-scrub.ts";
 
 export function scrubMetrics(
   { running, last }: ScrubStatus,
@@ -17,7 +17,7 @@ export function scrubMetrics(
       name: "althing_scrub_inconsistent_tablets",
       type: "gauge",
       help: "Tablets whose replicas differ or are corrupt, without a majority that agrees.",
-      samples: [{ value: new Set([...(running?.inconsistent ?? []), ...(last?.inconsistent ?? [])]).size }],
+      samples: [{ value: inconsistentTablets({ running, last }).length }],
     },
     {
       name: "althing_replicas_rebuilt_total",

@@ -8,6 +8,7 @@
  * scrub/resumes. The progress is an entry of the directory, so a pass continues after restarts and leader changes.
  * scrub/covers-all-keys. The cursor is a key, and advances to the end of the range that was hashed. So a split or a
  *     merge during a pass cannot make it skip keys.
+ * scrub/findings-stay. An inconsistent tablet stays in the list until a check has results from all of its voters.
  */
 import { fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -66,6 +67,10 @@ const ATTEMPTS_MAX = 3;
 /** A cluster that has never had a pass starts one when its leader has run this long, or for `scrub.interval`. */
 const FIRST_PASS_MS = 3_600_000;
 const INCONSISTENT_MAX = 100;
+
+export function inconsistentTablets({ running, last }: ScrubStatus): readonly GroupId[] {
+  return [...new Set([...(running?.inconsistent ?? []), ...(last?.inconsistent ?? [])])];
+}
 
 export class TabletScrub {
   readonly #options: TabletScrubOptions;
@@ -168,6 +173,7 @@ export class TabletScrub {
         await sleep(ports.clock, POLL_MS, signal);
         continue;
       }
+      const isUnresolved = !isComplete && this.known.last?.inconsistent.includes(tablet) === true; // scrub/findings-stay
       const isInconsistent = outcome?.isInconsistent === true;
       if (isInconsistent) ports.observer.observe({ type: "tablet-inconsistent", level: "error", tablet });
       return {
@@ -177,7 +183,10 @@ export class TabletScrub {
           tablets: pass.tablets + 1,
           incomplete: pass.incomplete + Number(!isComplete),
           rebuilt: pass.rebuilt + (outcome?.outvoted.length ?? 0),
-          inconsistent: [...pass.inconsistent, ...(isInconsistent ? [tablet] : [])].slice(0, INCONSISTENT_MAX),
+          inconsistent: [...pass.inconsistent, ...(isInconsistent || isUnresolved ? [tablet] : [])].slice(
+            0,
+            INCONSISTENT_MAX,
+          ),
         },
       };
     }
