@@ -28,7 +28,7 @@ class Rig {
   readonly requests: TimestampRequests;
   #listener: () => void = () => undefined;
 
-  constructor(options: Partial<TimestampRequestsOptions> = {}) {
+  constructor(options: Partial<TimestampRequestsOptions> = {}, nodes = 3) {
     // oxlint-disable-next-line typescript/no-this-alias -- getters of the handle read the rig
     const rig = this;
     this.requests = new TimestampRequests({
@@ -48,6 +48,7 @@ class Rig {
       },
       handle: {
         term: term(1),
+        members: Array.from({ length: nodes }),
         get leader() {
           return rig.leader;
         },
@@ -138,6 +139,20 @@ describe("TimestampRequests", () => {
     expect(rig.counts).toEqual([1, 1, 1, 1]);
     await rig.answer(2, 50);
     expect(rig.counts).toEqual([1, 1, 1, 1, 6]);
+  });
+
+  test.each([
+    [9, 4],
+    [18, 2],
+    [100, 1],
+  ])("each of %i nodes has at most %i requests in progress", async (nodes, limit) => {
+    const rig = new Rig({}, nodes);
+    for (let i = 0; i < 10; i++) {
+      watch(rig.requests.next());
+      await settle();
+    }
+    await rig.answer(0, 50);
+    expect(rig.counts.slice(limit)).toEqual([10 - limit]);
   });
 
   test("no request is larger than the limit", async () => {

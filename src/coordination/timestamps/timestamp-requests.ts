@@ -23,7 +23,10 @@ import { isCount, TIMESTAMPS_PER_REQUEST_MAX } from "./timestamp-window.ts";
 import type { Timestamps } from "./timestamps.ts";
 
 export interface TimestampRequestsOptions {
-  readonly handle: Pick<GroupHandle<never, never, unknown>, "callLeader" | "leader" | "term" | "onChange"> & {
+  readonly handle: Pick<
+    GroupHandle<never, never, unknown>,
+    "callLeader" | "leader" | "term" | "members" | "onChange"
+  > & {
     status(): Pick<GroupStatus, "missing">;
   };
   /** This node's own oracle, used while it leads. */
@@ -54,6 +57,8 @@ interface Attempt {
 
 /** Further callers wait and share the next request, because many small requests cost the leader more. */
 const IN_FLIGHT_MAX = 4;
+/** The nodes of a large cluster share this limit, down to one request each (`docs/internals/scale.md`). */
+const CLUSTER_IN_FLIGHT_MAX = 36;
 const RETRY_MS = 50;
 const WAITING_MAX = 100_000;
 
@@ -111,9 +116,15 @@ export class TimestampRequests implements Timestamps {
     return first === undefined ? undefined : timestamp(first);
   }
 
+  get #maySend(): boolean {
+    const { size } = this.#inFlight;
+    if (size === 0) return true;
+    return size < IN_FLIGHT_MAX && (size + 1) * this.#options.handle.members.length <= CLUSTER_IN_FLIGHT_MAX;
+  }
+
   /** Sends the next request at the end of this event-loop iteration (oracle/send-after-callers). */
   #schedule(): void {
-    if (this.#isScheduled || this.#waiting.length === 0 || this.#inFlight.size >= IN_FLIGHT_MAX) return;
+    if (this.#isScheduled || this.#waiting.length === 0 || !this.#maySend) return;
     this.#isScheduled = true;
     this.#options.clock.afterIteration(() => {
       this.#isScheduled = false;
@@ -122,7 +133,7 @@ export class TimestampRequests implements Timestamps {
   }
 
   #flush(): void {
-    while (!this.#isClosed && this.#waiting.length > 0 && this.#inFlight.size < IN_FLIGHT_MAX) {
+    while (!this.#isClosed && this.#waiting.length > 0 && this.#maySend) {
       const callers: Caller[] = [];
       let count = 0;
       let taken = 0;
