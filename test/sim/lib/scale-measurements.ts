@@ -113,8 +113,9 @@ export interface Traffic {
 
 const TRAFFIC_TABLETS = 10;
 const GATEWAYS = 5;
-const REPETITIONS = 20;
-const IDLE_MS = 5_000;
+const REPETITIONS_MIN = 20;
+/** One period of the replication survey. */
+const IDLE_MS = 10_000;
 
 /** The same ten tablets at every size. In a large cluster most gateways have no vote, and no replica of a row. */
 export function measureTraffic(options: LargeClusterOptions): Promise<Traffic> {
@@ -127,12 +128,14 @@ export function measureTraffic(options: LargeClusterOptions): Promise<Traffic> {
     const idle = { total: sum(rates), median: rates[rates.length >> 1] ?? 0, most: rates.at(-1) ?? 0 };
     const row = (): number => client.random.between(1, TRAFFIC_TABLETS * ROWS_PER_TABLET);
     const means = new Map<ScriptName, number>();
+    // A survey or an entry of the meta log costs frames for every node, and would dominate a short measurement.
+    const repetitions = Math.max(REPETITIONS_MIN, options.nodes);
     let unique = 0;
     for (let i = 1; i <= GATEWAYS; i++) {
       await at(client, Math.ceil((i * client.nodes) / GATEWAYS), async ({ sql }) => {
         const session = await openSession(sql);
         const repeat = async (name: ScriptName): Promise<void> => {
-          for (let n = 0; n < REPETITIONS; n++)
+          for (let n = 0; n < repetitions; n++)
             for (const text of scripts[name](row, ++unique)) await rowsOf(session, text);
         };
         for (const name of scriptNames) await repeat(name); // plans, the catalog lease, and the leaders of the tablets
@@ -141,7 +144,7 @@ export function measureTraffic(options: LargeClusterOptions): Promise<Traffic> {
           await repeat(name);
           const frames = sum(meters.map(({ sent }) => sent)) - sentBefore;
           const net = frames - (idle.total * (client.nowMs - beganMs)) / 1_000;
-          means.set(name, (means.get(name) ?? 0) + net / REPETITIONS / GATEWAYS);
+          means.set(name, (means.get(name) ?? 0) + net / repetitions / GATEWAYS);
         }
         await session.close();
       });
