@@ -43,6 +43,7 @@ class World {
       enrolment?: EnrolmentOptions;
       configuredAddress?: (id: number) => string | undefined;
       address?: string;
+      usesRelays?: boolean;
     } = {},
   ): Promise<Peers> {
     const { clock, network, observer } = this;
@@ -56,6 +57,7 @@ class World {
         nodeId: nodeId(node),
         incarnation: incarnation(options.data ?? node * 100),
         consensus,
+        usesRelays: options.usesRelays ?? false,
         enrolment: options.enrolment ?? enrolled,
         ...(options.bootstrap === undefined ? {} : { bootstrap: options.bootstrap }),
       },
@@ -600,6 +602,21 @@ describe("removed nodes", () => {
     expect([one.isConnected(nodeId(2)), two.isConnected(nodeId(1))]).toEqual([false, false]);
     expect(world.of(2)).toContain("removed as of 50");
     expect(world.clock.timerCount, "neither dials again").toBe(0);
+  });
+
+  test.each([
+    ["the other end", 3],
+    ["the relay", 2],
+  ])("peers/removed-stay-out: a tunnel closes for good when %s is removed", async (_, gone) => {
+    const world = new World();
+    const [one, two, three] = [await world.start(1), await world.start(2), await world.start(3, { usesRelays: true })];
+    two.setPeers([member(1), member(2), member(3)]); // so the relay still admits both
+    three.setPeers([{ ...member(1), address: "cut" }, member(2), member(3)]);
+    await world.clock.advance(2_000);
+    expect(one.relayed).toEqual([3]);
+    one.exclude(removed(gone));
+    await world.clock.advance(5_000);
+    expect(one.isConnected(nodeId(3))).toBe(false);
   });
 
   test("a removed node cannot make a member believe that it was removed itself", async () => {
