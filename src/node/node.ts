@@ -300,6 +300,7 @@ export class AlthingNode {
 
   /** Makes the node unready, and passes the leadership of the meta group on. The node continues to serve. */
   async beginShutdown(): Promise<void> {
+    this.replication?.beginShutdown();
     this.#isShuttingDown = true;
     await this.group.handOver?.();
   }

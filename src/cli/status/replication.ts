@@ -22,8 +22,10 @@ const schema: ResponseSchema<ReplicationReport> = v.object({
       ...{ state: v.picklist(["live", "down", "dead"]), downMs: v.number() },
       ...{ replicas: v.number(), leaders: v.number(), load: v.number() },
       ...{ dataBytes: v.nullable(v.number()), freeBytes: v.nullable(v.number()), isNearlyFull: v.boolean() },
+      isStalled: v.boolean(),
     }),
   ),
+  inconsistent: ids,
   problems: v.array(
     v.object({
       tablet: v.number(),

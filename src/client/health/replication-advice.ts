@@ -8,16 +8,26 @@ import type { Advice } from "./diagnose-cluster.ts";
 import { ADD, type Command, canRepair } from "./unreachable-remedy.ts";
 
 const LISTED_MAX = 5;
+const STALLED = "check the stalled disk; if it does not recover, stop its node";
 
 /** The problems, most severe first. */
 export function replicationAdvice(report: ReplicationReport, command: Command): readonly Advice[] {
-  const { tablets, blobs, problems, copiesWanted, nodes } = report;
+  const { tablets, blobs, problems, copiesWanted, nodes, inconsistent } = report;
   const advice: Advice[] = [];
   const named = (state: string, count: number): string => {
     const ids = problems.flatMap((one) => (one.state === state ? [one.tablet] : [])).slice(0, LISTED_MAX);
     if (count === 1) return `tablet ${ids.join()} is`;
     return `${count} of ${tablets.total} tablets (${ids.join(", ")}${count > ids.length ? ", …" : ""}) are`;
   };
+  if (inconsistent.length > 0) {
+    const ids = `${inconsistent.slice(0, LISTED_MAX).join(", ")}${inconsistent.length > LISTED_MAX ? ", …" : ""}`;
+    advice.push({
+      problem: `the replicas of tablet${inconsistent.length === 1 ? "" : "s"} ${ids} differ, and no majority agrees`,
+      next: `${command("scrub run --wait")} with all nodes running; if they still differ, restore from a backup`,
+    });
+  }
+  for (const { name } of nodes.filter(({ isStalled }) => isStalled))
+    advice.push({ problem: `the disk of ${name} has stalled`, next: STALLED });
   const isAnyDown = nodes.some(({ state }) => state !== "live");
   if (tablets.unavailable > 0) {
     const first = isAnyDown ? "start the unreachable nodes" : "check again in a few seconds";
@@ -65,6 +75,7 @@ export function replicationWarnings(
 
 function repairAdvice(report: ReplicationReport, command: Command): string {
   const { nodes, copiesWanted, deadNodeTimeoutMs } = report;
+  if (nodes.some(({ isStalled }) => isStalled)) return STALLED;
   const drained = nodes.find((node) => node.drained && node.state === "live");
   if (!canRepair(report)) {
     if (drained === undefined) return `start the unreachable nodes, or ${command(ADD)}`;

@@ -5,10 +5,14 @@ import type { SlotCopies } from "../../fs/upkeep/upkeep-nodes.ts";
 import type { TabletService } from "../tablets/tablet-service.ts";
 
 export interface NodeReport {
+  readonly condition: (typeof conditions)[number];
   /** Free disk space, including the free pages of the tablets' file. */
   readonly freeBytes: number;
   /** The size of this node's tablets and blobs. */
   readonly dataBytes: number;
+  /** The size of its blobs, and of deleted ones that compaction has not freed yet. */
+  readonly blobBytes: number;
+  readonly garbageBytes: number;
   /** The node's `diskReserveBytes`. */
   readonly reserveBytes: number;
   /** The tablets of which this node has an undamaged, voting replica. */
@@ -27,6 +31,8 @@ export interface LeaderReport {
   readonly members: readonly { readonly id: NodeId; readonly state: (typeof memberStates)[number] }[];
 }
 
+/** `stalled`: its disk completes no writes. `no-vote`: its replica of the meta group is being repaired. */
+const conditions = ["ok", "stalled", "stopping", "no-vote"] as const;
 /** `behind`: a voter that needs a snapshot or a long part of the log. `current`: any other voter. */
 const memberStates = ["learner", "behind", "current"] as const;
 /** A follower under load lags by far fewer log entries. */
@@ -63,7 +69,8 @@ export function reportReplicas(
 
 export function encodeNodeReport(report: NodeReport): Uint8Array {
   const { intact, led, blobs } = report;
-  const out = new ByteWriter(256).u8(VERSION);
+  const out = new ByteWriter(256).u8(VERSION).u8(conditions.indexOf(report.condition));
+  out.varint(report.blobBytes).varint(report.garbageBytes);
   out.varint(report.freeBytes).varint(report.dataBytes).varint(report.reserveBytes).varint(intact.length);
   for (const tablet of intact) out.varint(tablet);
   out.varint(led.length);
@@ -91,7 +98,12 @@ export function decodeNodeReport(bytes: Uint8Array): NodeReport {
     if (state === undefined) throw new BytesError("an unknown state of a member");
     return { id, state };
   };
+  const condition = conditions[input.u8()];
+  if (condition === undefined) throw new BytesError("an unknown condition of a node");
   return {
+    condition,
+    blobBytes: input.varint(),
+    garbageBytes: input.varint(),
     freeBytes: input.varint(),
     dataBytes: input.varint(),
     reserveBytes: input.varint(),

@@ -3,13 +3,14 @@
  * Source  `ceph osd ok-to-stop`, and MinIO's maintenance health check.
  *
  * ok-to-stop/quorums-remain. Nodes may be stopped only if the meta group, every tablet and every blob of which they
- *     have a copy retains a quorum of copies without them. A node that is down already takes nothing away.
+ *     have a copy retains a quorum of copies without them. A node that is down already takes nothing away. One that
+ *     is shutting down counts as stopped with them.
  */
 import type { NodeId } from "../../base/ids.ts";
 import type { Configuration } from "../../consensus/contract/configuration.ts";
 import { majority } from "../../consensus/quorum/quorum.ts";
 import { hasQuorum } from "../../group/members/majority.ts";
-import { copiesWanted, type Survey, type SurveyedTablet, votersOf } from "./survey.ts";
+import { copiesWanted, type Survey, type SurveyedNode, type SurveyedTablet, votersOf } from "./survey.ts";
 
 export interface MetaVoters {
   readonly configuration: Configuration;
@@ -17,11 +18,14 @@ export interface MetaVoters {
 }
 
 /** ok-to-stop/quorums-remain. Returns the reasons against stopping; none: the nodes may be stopped now. */
-export function reasonsNotToStop(survey: Survey, meta: MetaVoters, stopping: readonly NodeId[]): readonly string[] {
+export function reasonsNotToStop(survey: Survey, meta: MetaVoters, nodes: readonly NodeId[]): readonly string[] {
+  const inCondition = (wanted: SurveyedNode["condition"]): readonly NodeId[] =>
+    survey.nodes.flatMap(({ id, condition }) => (condition === wanted ? [id] : []));
+  const stopping = [...nodes, ...inCondition("stopping")];
   const stays = (node: NodeId): boolean => !stopping.includes(node);
   const reasons: string[] = [];
   const voters = meta.configuration.members.filter(({ role }) => role === "voter").map(({ id }) => id);
-  const reachable = voters.filter(meta.isReachable);
+  const reachable = voters.filter((id) => meta.isReachable(id) && !inCondition("no-vote").includes(id));
   const remaining = reachable.filter(stays);
   if (remaining.length < reachable.length && !hasQuorum(meta.configuration, (id) => remaining.includes(id), false))
     reasons.push(`the meta group would have no quorum, with ${remaining.length} of ${voters.length} voters`);

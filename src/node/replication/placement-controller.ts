@@ -15,9 +15,11 @@ import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import { placeTablet, type TabletMap } from "../../keyspace/tablet-map.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
+import type { NodeSpec } from "../../ring/ring-node.ts";
 import type { SlotTable } from "../../ring/slot-table.ts";
 import { eligibleNodes } from "../tablets/node-records.ts";
 import { nextSlotTable, slotHolders, slotTable, slotTableUpdate } from "../tablets/placement.ts";
+import { halvingsUpdate, nextHalvings, storedHalvings, withShares } from "./blob-shares.ts";
 import { isDead } from "./node-liveness.ts";
 import type { PlacementLimits } from "./placement-model.ts";
 import { type MoveReason, type PlannedMove, planPlacement } from "./placement-planner.ts";
@@ -97,16 +99,31 @@ export class PlacementController {
       planPlacement(survey, limits, ({ descriptor }) => work.get(descriptor.tablet) ?? 0),
       signal,
     );
+    await this.#updateShares(survey, signal);
     // The end of a move or of an election changes nothing in the directory, so nothing else would wake the task.
     return report.tablets.moving + report.tablets.unavailable > 0 ? "busy" : "idle";
   }
 
+  #holders(factor: number): readonly NodeSpec[] {
+    const { directory, members } = this.#options;
+    return slotHolders(eligibleNodes(directory, members()), factor, (node: NodeId) => isDead(directory, node));
+  }
+
+  /** The update wakes the task, whose next round changes the slot table. */
+  async #updateShares(survey: Survey, signal: AbortSignal): Promise<void> {
+    const { directory, ports } = this.#options;
+    const before = storedHalvings(directory);
+    const halvings = nextHalvings(survey, this.#holders(survey.factor), before);
+    if (halvings !== before && (await directory.update(halvingsUpdate(directory, halvings), { signal })))
+      ports.observer.observe({ type: "blob-shares-changed", level: "info", halvings });
+  }
+
   async #updateSlotTable(signal: AbortSignal): Promise<void> {
-    const { directory, members, settings } = this.#options;
+    const { directory, settings } = this.#options;
     const table = slotTable(directory);
     if (table === undefined) return;
     const factor = settings.get("replication.factor");
-    const holders = slotHolders(eligibleNodes(directory, members()), factor, (node: NodeId) => isDead(directory, node));
+    const holders = withShares(this.#holders(factor), storedHalvings(directory), factor);
     const inputJson = JSON.stringify([factor, holders]);
     if (this.#checked?.table === table && this.#checked.inputJson === inputJson) return;
     const next = nextSlotTable(table, holders, factor);

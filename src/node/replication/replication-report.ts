@@ -21,6 +21,8 @@ export interface NodeReplication extends Pick<SurveyedNode, "name" | "zone" | "d
   readonly dataBytes: number | null;
   readonly freeBytes: number | null;
   readonly isNearlyFull: boolean;
+  /** It responds, but counts as down because its disk completes no writes. */
+  readonly isStalled: boolean;
 }
 
 export interface TabletProblem {
@@ -44,6 +46,8 @@ export interface ReplicationReport {
   readonly nodes: readonly NodeReplication[];
   /** At most 100, those with the fewest copies first. */
   readonly problems: readonly TabletProblem[];
+  /** As in `Survey`. */
+  readonly inconsistent: readonly number[];
 }
 
 const PROBLEMS_MAX = 100;
@@ -71,6 +75,7 @@ export function replicationReport(survey: Survey, deadNodeTimeoutMs: number): Re
     blobs: blobCounts(survey),
     nodes: nodeRows(survey),
     problems: problems.sort((a, b) => rank(a) - rank(b)).slice(0, PROBLEMS_MAX),
+    inconsistent: survey.inconsistent,
   };
 }
 
@@ -109,11 +114,12 @@ function nodeRows({ nodes, tablets }: Survey): readonly NodeReplication[] {
     sumOf(leader.node).leaders++;
     sumOf(leader.node).load += leader.work;
   }
-  return nodes.map(({ id, name, zone, drained, state, downMs, disk }) => ({
+  return nodes.map(({ id, name, zone, drained, state, downMs, disk, condition }) => ({
     ...{ node: id, name, zone, drained, state, downMs },
     ...sumOf(id),
     dataBytes: disk?.dataBytes ?? null,
     freeBytes: disk?.freeBytes ?? null,
     isNearlyFull: disk !== undefined && isNearlyFull(disk),
+    isStalled: condition === "stalled",
   }));
 }

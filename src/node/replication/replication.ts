@@ -14,6 +14,7 @@ import type { GroupHandle } from "../../group/handle.ts";
 import { CallService } from "../../group/peers/node-calls.ts";
 import type { NodeFiles } from "../files/node-files.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
+import { inconsistentTablets } from "../scrub/tablet-scrub.ts";
 import type { Keyspace } from "../tablets/keyspace.ts";
 import { NodeLiveness } from "./node-liveness.ts";
 import { decodeNodeReport, encodeNodeReport, type NodeReport, reportReplicas } from "./node-report.ts";
@@ -42,6 +43,7 @@ export class Replication {
   readonly #options: ReplicationOptions;
   readonly #scope = new Scope();
   #probe: { readonly reasons: Promise<readonly string[]>; untilMs: number } | undefined;
+  #isStopping = false;
 
   constructor(options: ReplicationOptions) {
     this.#options = options;
@@ -109,6 +111,11 @@ export class Replication {
     return reasons;
   }
 
+  /** From now on other nodes do not rely on this one when they check whether they may stop. */
+  beginShutdown(): void {
+    this.#isStopping = true;
+  }
+
   async close(): Promise<void> {
     await this.#scope.close();
   }
@@ -132,12 +139,28 @@ export class Replication {
     // A tablet that was created or merged away meanwhile may be in no report.
     const descriptors = before.descriptors.filter(({ tablet }) => keyspace.map.descriptorOf(tablet) !== undefined);
     const factor = settings.get("replication.factor");
-    return combineReports({ factor, directory, members, descriptors, placement: files.placement, reports });
+    const inconsistent = inconsistentTablets(keyspace.scrub.known);
+    return combineReports({
+      factor,
+      directory,
+      members,
+      descriptors,
+      placement: files.placement,
+      reports,
+      inconsistent,
+    });
+  }
+
+  get #condition(): NodeReport["condition"] {
+    const { runtime, meta } = this.#options;
+    if (runtime.wal.oldestOpenMs() > Math.max(SURVEY_MS, runtime.config.timings.diskStallMs)) return "stalled";
+    if (this.#isStopping) return "stopping";
+    return meta.status().damaged ? "no-vote" : "ok";
   }
 
   async #ownReport(): Promise<NodeReport> {
     const { runtime, keyspace, files } = this.#options;
-    const [diskBytes, blobs, { bytes }] = await Promise.all([
+    const [diskBytes, blobs, { bytes, garbageBytes }] = await Promise.all([
       runtime.ports.disk.freeBytes(),
       files.slotCopies(),
       files.state(),
@@ -147,6 +170,7 @@ export class Replication {
       freeBytes: Math.min(Math.floor(diskBytes + keyspace.reusableBytes), Number.MAX_SAFE_INTEGER),
       dataBytes: dataBytes + bytes,
       reserveBytes: runtime.config.limits.diskReserveBytes,
+      ...{ condition: this.#condition, blobBytes: bytes, garbageBytes },
       ...{ intact, led, blobs },
     };
   }

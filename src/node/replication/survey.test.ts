@@ -30,6 +30,7 @@ function judge(changes: Readonly<Record<number, Partial<NodeReport> | null>>) {
     const empty = { freeBytes: 2 ** 40, dataBytes: 0, reserveBytes: 0, intact: [], led: [], ...blobs(0) };
     const usual = {
       ...empty,
+      ...{ condition: "ok" as const, blobBytes: 0, garbageBytes: 0 },
       ...(id <= 3 ? { intact: [TABLET], ...blobs(10) } : {}),
       ...(id === 1 ? leading("current") : {}),
     };
@@ -38,7 +39,7 @@ function judge(changes: Readonly<Record<number, Partial<NodeReport> | null>>) {
       : [[id, decodeNodeReport(encodeNodeReport({ ...usual, ...changes[id] }))] as const];
   });
   const placement = { version: TABLE_VERSION, owners: () => [1, 2, 3].map(nodeId) };
-  const input = { factor: 3, directory: new MapDirectory(), members, descriptors, placement };
+  const input = { factor: 3, directory: new MapDirectory(), members, descriptors, placement, inconsistent: [] };
   const survey = combineReports({ ...input, reports: new Map(reports) });
   const meta = { configuration: { members, outgoing: [] }, isReachable: (id: number) => changes[id] !== null };
   const stop = (...nodes: readonly number[]) => reasonsNotToStop(survey, meta, nodes.map(nodeId));
@@ -57,8 +58,13 @@ describe("tablets", () => {
     expect(stop(3, 4, 5)).toEqual(["the meta group would have no quorum, with 2 of 5 voters"]);
   });
 
+  test.each(["stopping", "no-vote"] as const)("ok-to-stop/quorums-remain: a voter in condition %s", (condition) => {
+    expect(judge({ 5: { condition } }).stop(3, 4)).toEqual(["the meta group would have no quorum, with 2 of 5 voters"]);
+  });
+
   test.each([
     ["is down", { 3: null }],
+    ["is on a stalled disk", { 3: { condition: "stalled" as const } }],
     ["was wiped, and the leader does not know", { 3: { intact: [] } }],
     ["is a learner", { 1: leading("learner") }],
     ["needs a snapshot", { 1: leading("behind") }],

@@ -4,7 +4,10 @@
  * Source  the replication reports of CockroachDB, and Ceph's placement group states; ADR 137.
  *
  * survey/real-copies. A replica counts as a copy only if its node has responded, holds it undamaged and votes in it,
- *     and the tablet's leader agrees that it is a voter and not far behind.
+ *     and the tablet's leader agrees that it is a voter and not far behind. A node whose disk has stalled counts as
+ *     down: it still responds, but acknowledges nothing.
+ * survey/known-gaps. An owner's audit says what it lacks only until it misses a write. While it has blobs to fetch, it
+ *     reports no audit, and is compared with the other owners.
  *
  * Example for survey/real-copies: node 3 restarts with an empty disk. The leader of an idle tablet still lists it as a
  * voter, but node 3 reports no such replica. Later node 3 has the replica as a learner. The tablet has two copies until
@@ -27,8 +30,10 @@ export interface SurveyedNode extends NodeRecord {
   readonly state: "live" | "down" | "dead";
   /** As in `DownRecord`; 0 if there is none. */
   readonly downMs: number;
-  /** Undefined unless it is live. */
-  readonly disk: Pick<NodeReport, "freeBytes" | "dataBytes" | "reserveBytes"> | undefined;
+  /** Undefined: it has not responded. */
+  readonly condition: NodeReport["condition"] | undefined;
+  /** Undefined unless it is live. Here `blobBytes` includes the garbage that compaction is about to free. */
+  readonly disk: Pick<NodeReport, "freeBytes" | "dataBytes" | "reserveBytes" | "blobBytes"> | undefined;
 }
 
 export interface SurveyedTablet {
@@ -52,15 +57,20 @@ export interface Survey {
   /** The members that store data and have been started at least once. */
   readonly nodes: readonly SurveyedNode[];
   readonly tablets: readonly SurveyedTablet[];
+  /** The tablets in which the scrub has found differences that it could not repair. */
+  readonly inconsistent: readonly GroupId[];
   /** The slots that have blobs. */
   readonly slots: readonly SurveyedSlot[];
+  /** The size of one copy of all blobs. */
+  readonly blobBytes: number;
+  /** Every live node has audited its disk under the current slot table. */
+  readonly areBlobsAudited: boolean;
   /** Replicas of blobs with wrong checksums, and referenced blobs that no node has. */
   readonly damagedBlobs: number;
   readonly lostBlobs: number;
 }
 
-export interface SurveyInput {
-  readonly factor: number;
+export interface SurveyInput extends Pick<Survey, "factor" | "inconsistent"> {
   readonly directory: Pick<Directory, "get">;
   readonly members: readonly Member[];
   readonly descriptors: readonly TabletDescriptor[];
@@ -80,21 +90,38 @@ export const votersOf = ({ descriptor, leader }: SurveyedTablet): readonly NodeI
 export const isAvailable = (tablet: SurveyedTablet): boolean =>
   tablet.leader !== undefined && tablet.copies.length >= majority(votersOf(tablet).length);
 
+/** The blob store compacts a segment immediately only if at most this share of it is live. */
+const LIVE_SHARE = 0.7;
+
+const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
+
 export function combineReports(input: SurveyInput): Survey {
-  const { factor, directory, members, reports } = input;
+  const { factor, directory, members, placement } = input;
+  const reports = new Map([...input.reports].filter(([, { condition }]) => condition !== "stalled")); // survey/real-copies
   const nodes = members.filter(holdsData).map(({ id, name }): SurveyedNode => {
-    const disk = reports.get(id);
+    const report = reports.get(id);
+    const disk = report && {
+      ...report,
+      blobBytes: Math.max(report.blobBytes, LIVE_SHARE * (report.blobBytes + report.garbageBytes)),
+    };
+    const condition = input.reports.get(id)?.condition;
     const down = disk === undefined ? downRecord(directory, id) : undefined;
     const state = disk !== undefined ? "live" : down?.isDead === true ? "dead" : "down";
-    return { ...nodeRecord(directory, id), id, name, state, downMs: down?.downMs ?? 0, disk };
+    return { ...nodeRecord(directory, id), id, name, state, downMs: down?.downMs ?? 0, condition, disk };
   });
   const blobs = [...reports.values()].map((report) => report.blobs);
+  const slots = surveySlots({ ...input, reports });
+  const held = sum(blobs.map((one) => sum([...one.slots.values()].map((count) => count.held))));
+  const meanBytes = sum([...reports.values()].map(({ blobBytes }) => blobBytes)) / Math.max(1, held);
   return {
     factor,
     nodes,
-    tablets: surveyTablets(input),
-    slots: surveySlots(input),
-    damagedBlobs: blobs.reduce((sum, { damaged }) => sum + damaged, 0),
+    tablets: surveyTablets({ ...input, reports }),
+    inconsistent: input.inconsistent,
+    slots,
+    blobBytes: meanBytes * sum(slots.map((slot) => slot.blobs)),
+    areBlobsAudited: blobs.every(({ auditedVersion }) => auditedVersion === placement.version),
+    damagedBlobs: sum(blobs.map(({ damaged }) => damaged)),
     lostBlobs: Math.max(0, ...blobs.map(({ lost }) => lost)), // every owner reports the same blob
   };
 }
@@ -136,7 +163,7 @@ function surveySlots({ placement, reports }: SurveyInput): readonly SurveyedSlot
     return { blobs, held, hasOwner: owners.length > 0 };
   });
   const visible = slots.filter(({ hasOwner }) => hasOwner);
-  const mean = visible.reduce((sum, { blobs }) => sum + blobs, 0) / Math.max(1, visible.length);
+  const mean = sum(visible.map(({ blobs }) => blobs)) / Math.max(1, visible.length);
   return slots
     .map(({ blobs, held, hasOwner }) => ({ blobs: hasOwner ? blobs : Math.max(blobs, mean), held }))
     .filter(({ blobs }) => blobs > 0);

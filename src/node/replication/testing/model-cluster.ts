@@ -45,9 +45,15 @@ export class ModelCluster {
     const used = this.sums(({ bytes = 0 }) => bytes);
     const nodes = this.nodes.map(({ diskBytes = 2 ** 50, state = "live", ...shape }, i): SurveyedNode => {
       const dataBytes = used[i] ?? 0;
-      const disk = { freeBytes: Math.max(0, diskBytes - dataBytes), dataBytes, reserveBytes: 64 * MIB };
+      const disk = { freeBytes: Math.max(0, diskBytes - dataBytes), dataBytes, reserveBytes: 64 * MIB, blobBytes: 0 };
       const defaults = { id: nodeId(i + 1), name: `node-${i + 1}`, zone: "", weight: 1_000, drained: false, downMs: 0 };
-      return { ...defaults, ...shape, state, disk: state === "live" ? disk : undefined };
+      return {
+        ...defaults,
+        ...shape,
+        state,
+        condition: state === "live" ? "ok" : undefined,
+        disk: state === "live" ? disk : undefined,
+      };
     });
     const isLive = (id: NodeId): boolean => nodes[id - 1]?.state === "live";
     const tablets = this.tablets.map(({ bytes = 0, work = 0, pinned = false, ...shape }, i): SurveyedTablet => {
@@ -59,7 +65,8 @@ export class ModelCluster {
       const leader = node === undefined ? undefined : { node, tablet, term: 1, bytes, work, members };
       return { descriptor: { tablet, replicas, pinned, ...rest }, leader, copies };
     });
-    return { factor: this.factor, nodes, tablets, slots: [], damagedBlobs: 0, lostBlobs: 0 };
+    const blobs = { slots: [], blobBytes: 0, areBlobsAudited: true, damagedBlobs: 0, lostBlobs: 0 };
+    return { factor: this.factor, nodes, tablets, inconsistent: [], ...blobs };
   }
 
   /** Plans once, and applies the plan. */

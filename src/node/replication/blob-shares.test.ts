@@ -1,0 +1,47 @@
+/** The shares of blobs on a model of a cluster. `test/sim/repair.test.ts` fills the disk of a whole node. */
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { type Halvings, nextHalvings, withShares } from "./blob-shares.ts";
+import { MIB, ModelCluster, type NodeShape } from "./testing/model-cluster.ts";
+
+/** A slot has 100 MiB, and a tenth of each disk must stay free. */
+const roomFor = (slots: number, zone = ""): NodeShape => ({ diskBytes: (slots * 100 * MIB) / 0.9, zone });
+
+function settle(shapes: readonly NodeShape[], from: Halvings = {}) {
+  const survey = { ...new ModelCluster(shapes, []).survey(), blobBytes: 1_024 * 100 * MIB };
+  const holders = survey.nodes.map(({ id, zone }) => ({ id: String(id), zone }));
+  for (let [halvings, rounds] = [from, 0]; rounds < 200; rounds++) {
+    const next = nextHalvings(survey, holders, halvings);
+    if (next === halvings) return { halvings, holders: withShares(holders, halvings, 3) };
+    halvings = next;
+  }
+  throw new Error("blob-shares/converges: the changes do not end");
+}
+
+test("a share is lowered until it fits, and raised only with a margin", () => {
+  expect(settle([{}, {}, {}, roomFor(500)]).halvings).toEqual({ 4: 1 });
+  expect(settle([{}, {}, {}, roomFor(780)], { 4: 3 }).halvings).toEqual({ 4: 1 });
+  expect(settle([{}, {}, {}, roomFor(900)], { 4: 3 }).halvings).toEqual({});
+  expect(settle([{}, {}, {}, roomFor(0)]).holders).toHaveLength(3);
+});
+
+test.each<[string, NodeShape[]]>([
+  ["there is no other node", [{}, {}, roomFor(0)]],
+  ["its zone has no other node", [{ zone: "a" }, { zone: "a" }, { zone: "b" }, roomFor(0, "c")]],
+  ["the others have no room", [roomFor(800), roomFor(800), roomFor(800), roomFor(100)]],
+  ["a receiver is down", [{}, {}, { state: "down" }, roomFor(100)]],
+])("blob-shares/receivers-have-room: a node retains its share if %s", (_, shapes) => {
+  expect(settle(shapes).halvings).toEqual({});
+});
+
+test("blob-shares/converges: the changes end, with as many copies and zones as before", () => {
+  const node = fc.tuple(fc.oneof(fc.constant(0), fc.nat(1_200)), fc.constantFrom("a", "b", "c", "d"), fc.nat(3));
+  const zones = (nodes: readonly { zone?: string }[]): number => Math.min(3, new Set(nodes.map((n) => n.zone)).size);
+  const property = fc.property(fc.array(node, { minLength: 3, maxLength: 9 }), (nodes) => {
+    const shapes = nodes.map(([slots, zone]) => roomFor(slots, zone));
+    const from = Object.fromEntries(nodes.flatMap(([, , count], i) => (count === 0 ? [] : [[i + 1, count]])));
+    const { holders } = settle(shapes, from);
+    expect([holders.length >= 3, zones(holders)]).toEqual([true, zones(shapes)]);
+  });
+  fc.assert(property, { numRuns: process.env["ALTHING_LONG"] === "1" ? 10_000 : 100, seed: 31 });
+});
