@@ -2,9 +2,10 @@
 import type { JSX } from "preact";
 import { replicationAdvice, replicationWarnings } from "../../src/client/health/replication-advice.ts";
 import type { NodeReplication, ReplicationReport } from "../../src/node/replication/replication-report.ts";
+import type { ScrubStatus } from "../../src/node/scrub/tablet-scrub.ts";
 import { Alert, State, Stats } from "../components/basics.tsx";
 import { cluster } from "../data/cluster.ts";
-import { formatBytes, formatCount } from "../data/format.ts";
+import { formatBytes, formatCount, formatTime } from "../data/format.ts";
 import { type Polled, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
 
@@ -99,12 +100,60 @@ export function Replication(): JSX.Element {
           </table>
         </div>
       )}
+      <Scrub run={command("scrub run")} />
     </section>
   );
 }
 
-function stateOf({ state, drained, replicas, isNearlyFull }: NodeReplication): JSX.Element {
-  if (state !== "live") return <State tone="bad">{state}</State>;
+function Scrub({ run }: { readonly run: string }): JSX.Element {
+  const { value, error } = usePolling<ScrubStatus>("scrub", { intervalMs: 5_000 });
+  const passes = [
+    ...(value?.running ? [{ ...value.running, name: "Running since", atMs: value.running.startedAtMs }] : []),
+    ...(value?.last ? [{ ...value.last, name: "Finished", atMs: value.last.finishedAtMs }] : []),
+  ];
+  return (
+    <>
+      <h2>Scrub</h2>
+      {error !== undefined && <Alert>{error}</Alert>}
+      {value !== undefined && passes.length === 0 && (
+        <p class="quiet">
+          No scrub has run yet. <code>{run}</code> starts one.
+        </p>
+      )}
+      {passes.length > 0 && (
+        <div class="scroll">
+          <table aria-label="Scrub passes">
+            <thead>
+              <tr>
+                <th>Pass</th>
+                <th class="number">Tablets checked</th>
+                <th class="number">Incomplete</th>
+                <th class="number">Replicas rebuilt</th>
+                <th>Inconsistent tablets</th>
+              </tr>
+            </thead>
+            <tbody>
+              {passes.map(({ name, atMs, tablets, incomplete, rebuilt, inconsistent }) => (
+                <tr key={name}>
+                  <th scope="row">
+                    {name} {formatTime(atMs)}
+                  </th>
+                  <td class="number">{formatCount(tablets)}</td>
+                  <td class="number">{formatCount(incomplete)}</td>
+                  <td class="number">{formatCount(rebuilt)}</td>
+                  <td>{inconsistent.length === 0 ? "none" : <State tone="bad">{inconsistent.join(", ")}</State>}</td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+    </>
+  );
+}
+
+function stateOf({ state, drained, replicas, isNearlyFull, isStalled }: NodeReplication): JSX.Element {
+  if (state !== "live") return <State tone="bad">{isStalled ? "disk stalled" : state}</State>;
   if (drained) return <State tone="warn">{replicas > 0 ? "draining" : "drained"}</State>;
   return isNearlyFull ? <State tone="warn">nearly full</State> : <State tone="good">live</State>;
 }

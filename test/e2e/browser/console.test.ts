@@ -187,6 +187,9 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("link", { name: "Replication" }).click();
       await page.getByRole("heading", { name: "Replication factor 3" }).waitFor();
       await page.getByRole("row", { name: /node-1 .* live/ }).waitFor();
+      await page.getByText("No scrub has run yet.").waitFor();
+      await api("/_althing/v1/scrub/run", {});
+      await page.getByRole("row", { name: /^(Running since|Finished) .* none$/ }).waitFor();
     });
 
     test("a blocked transaction is shown with the lock holder", async () => {
