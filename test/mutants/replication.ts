@@ -65,4 +65,78 @@ export const replicationMutants: readonly Mutant[] = [
     ],
     why: "rebalancing fills a disk, and the cluster rejects writes",
   },
+  {
+    name: "live-member-removed-first",
+    engine: "unit",
+    invariant: "tablet-control/silent-first",
+    test: "test/sim/repair.test.ts",
+    edits: [
+      {
+        file: "src/node/tablets/tablet-controller.ts",
+        find: "contactMs(b) < contactMs(a)",
+        replace: "contactMs(b) > contactMs(a)",
+      },
+    ],
+    why: "a tablet that shrinks while a node is down loses its quorum",
+  },
+  {
+    name: "copy-waits-for-full-disk",
+    engine: "unit",
+    invariant: "placement/no-stuck-copy",
+    test: "test/sim/repair.test.ts",
+    edits: [
+      {
+        file: "src/node/replication/placement-planner.ts",
+        find: "!copies.includes(id) && !descriptor.pinned",
+        replace: "!copies.includes(id) && descriptor.pinned",
+      },
+    ],
+    why: "a tablet stays under-replicated although other nodes have room",
+  },
+  {
+    name: "outdated-audit-trusted",
+    engine: "unit",
+    invariant: "survey/known-gaps",
+    test: "test/sim/repair.test.ts",
+    edits: [{ file: "src/fs/upkeep/upkeep.ts", find: "this.#options.fetcher.hasBacklog ? 0 : ", replace: "" }],
+    why: "blobs that a full disk has rejected count as copies",
+  },
+  {
+    name: "incomplete-scrub-clears-finding",
+    engine: "unit",
+    invariant: "scrub/findings-stay",
+    test: "test/sim/scrub.test.ts",
+    edits: [
+      {
+        file: "src/node/scrub/tablet-scrub.ts",
+        find: "isInconsistent || isUnresolved",
+        replace: "isInconsistent && !isUnresolved",
+      },
+    ],
+    why: "stopping a node makes an inconsistent tablet look healthy",
+  },
+  {
+    name: "blobs-move-to-unreachable-node",
+    engine: "unit",
+    invariant: "blob-shares/receivers-have-room",
+    test: "src/node/replication/blob-shares.test.ts",
+    edits: [
+      {
+        file: "src/node/replication/blob-shares.ts",
+        find: "[...tried.quotas].every(fits)",
+        replace: "[...tried.quotas].some(fits)",
+      },
+    ],
+    why: "blobs are assigned to nodes that cannot take them",
+  },
+  {
+    name: "blob-share-raised-without-room",
+    engine: "unit",
+    invariant: "blob-shares/converges",
+    test: "src/node/replication/blob-shares.test.ts",
+    edits: [
+      { file: "src/node/replication/blob-shares.ts", find: "excess(id, slots, 1.5)", replace: "excess(id, slots, 0)" },
+    ],
+    why: "blobs move to a disk and away from it forever",
+  },
 ];

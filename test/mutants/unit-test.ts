@@ -1,13 +1,13 @@
 /**
- * One test file of the `unit` project as an attempt against a mutant. It runs in this process, with threads, so that the CPU time
- * counts for the hunt.
+ * One test file of the `unit` or `sim` project as an attempt against a mutant. It runs in this process, with threads,
+ * so that the CPU time counts for the hunt.
  */
 import { startVitest } from "vitest/node";
 
 /** Rejects with the first test that fails. `file` starts at the root, which is the working directory. */
 export async function runUnitTest(file: string): Promise<void> {
   const vitest = await startVitest([file], {
-    project: "unit",
+    project: file.startsWith("test/sim/") ? "sim" : "unit",
     watch: false,
     reporters: [{}],
     pool: "threads",

@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { nodeId } from "../../src/base/ids.ts";
+import { replicationAdvice } from "../../src/client/health/replication-advice.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
 import type { Replication } from "../../src/node/replication/replication.ts";
 import type { ReplicationReport } from "../../src/node/replication/replication-report.ts";
@@ -9,7 +10,7 @@ import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { story } from "./lib/read-stories.ts";
-import { lead } from "./lib/tablet-stories.ts";
+import { lead, toFirst } from "./lib/tablet-stories.ts";
 
 type Client = SimClient<KeyspaceNode>;
 
@@ -53,18 +54,24 @@ async function reportWhen(
 }
 
 /** Creates a tablet for each key, and some files of one blob each. */
-async function fill(client: Client, starts: readonly string[]): Promise<void> {
+async function fill(client: Client, starts: readonly string[], files = FILES): Promise<void> {
   await at(client, 1, async ({ keyspace, node }) => {
     await keyspace.database.put("first", 1);
     for (const start of starts) {
       const key = encodeKey("split", start, 1_000);
       await keyspace.admin.split(keyspace.map.at(key).descriptor.tablet, key);
     }
+    await node.files?.objects.createBucket("bucket", { owner: "" });
+  });
+  await putFiles(client, keys(files), 6_000);
+}
+
+async function putFiles(client: Client, names: readonly string[], bytes: number): Promise<void> {
+  await at(client, 1, async ({ node }) => {
     const objects = node.files?.objects ?? expect.unreachable();
-    await objects.createBucket("bucket", { owner: "" });
-    for (const key of keys(FILES)) {
+    for (const key of names) {
       const writer = objects.contents.write();
-      await writer.write(new Uint8Array(6_000));
+      await writer.write(new Uint8Array(bytes));
       const content = await writer.finish();
       await objects.put({ bucket: "bucket", key, content, etag: key, headers: {}, metadata: {}, tags: {} });
     }
@@ -109,9 +116,12 @@ test.each(isLong ? (["raft", "paxos"] as const) : (["raft"] as const))(
       expect(await blobCopies(client, [1, 2, 3, 4])).toBe(3 * FILES);
       expect(await stop(client, 3)).toEqual([]);
 
-      await until(60_000);
+      await until(78_000);
+      expect(isWhole(await report(client))).toBe(true);
       // It shares eight tablets of unequal size with node 2, and a difference of two tablets may remain.
-      await reportWhen(client, 18_000, (now) => isWhole(now) && (now.nodes[4]?.replicas ?? 0) >= 3);
+      expect([3, 4]).toContain((await report(client)).nodes[4]?.replicas);
+      expect(await blobCopies(client, [5])).toBeGreaterThan(0);
+      expect(await blobCopies(client, [2, 5]), "zone b has one copy of each blob").toBe(FILES);
     });
   },
 );
@@ -196,6 +206,105 @@ test("leaders are spread by load, replicas by bytes, and a nearly full node shed
   });
 });
 
+test("tablet-control/silent-first: a tablet shrinks to one replica while another one is down", async () => {
+  const faults = [{ type: "crash", atMs: 3_000, node: 3, mode: "power", downMs: 15_000 }] as const;
+  await story({ durationMs: 19_000, tuning, network, faults }, async (client, until) => {
+    await fill(client, [], 0);
+    await until(6_000);
+    await toFirst(client, 1, (admin, tablet) => admin.move(tablet, [nodeId(1)]));
+    await until(15_000);
+    const { nodes, tablets } = await report(client);
+    expect([tablets.unavailable, nodes.map(({ replicas }) => replicas)]).toEqual([0, [1, 0, 0]]);
+  });
+});
+
+test("survey/real-copies: a node whose disk has stalled, or that shuts down, does not count for a quorum", async () => {
+  const faults = [{ type: "stalled-disk", atMs: 3_000, node: 3, forMs: 10_000 }] as const;
+  await story({ durationMs: 18_000, tuning, network, faults }, async (client, until) => {
+    await fill(client, [], 0);
+    await until(3_500);
+    await at(client, 1, ({ database }) => database.put("second", 2));
+    await until(9_000);
+    expect((await report(client)).tablets.underReplicated).toBe(1);
+    expect((await stop(client, 2)).join()).toMatch(/meta group.*tablets would be unavailable/);
+    expect(replicationAdvice(await report(client), String)[0]?.problem).toBe("the disk of node-3 has stalled");
+    await reportWhen(client, 8_000, isWhole);
+    await at(client, 3, ({ node }) => node.beginShutdown());
+    expect((await stop(client, 2)).join()).toContain("tablets would be unavailable");
+  });
+});
+
+test("tablet-admin/redundancy-kept: the successor of a drained node is not drained or removed when it dies", async () => {
+  const faults = [{ type: "crash", atMs: 4_000, node: 4, mode: "power", downMs: 20_000 }] as const;
+  await story({ nodes: 4, durationMs: 25_000, tuning, network, faults }, async (client, until) => {
+    const drain = (id: number, drained: boolean): Promise<void> =>
+      at(client, 1, ({ keyspace }) => keyspace.admin.drain(nodeId(id), drained));
+    const remove = (): Promise<void> => at(client, 1, ({ keyspace }) => keyspace.checkRemovable(nodeId(4)));
+    await set(client, "replication.dead_node_timeout", "10s");
+    await fill(client, [], 0);
+    await toFirst(client, 1, (admin, tablet) => admin.move(tablet, [1, 2, 3].map(nodeId)));
+    await until(6_000);
+    await drain(3, true);
+    await reportWhen(client, 15_000, ({ nodes }) => nodes[3]?.state === "dead");
+    await expect(remove()).rejects.toThrow("member drain 3 --undo");
+    await expect(drain(4, true)).rejects.toThrow("member drain 3 --undo");
+    await drain(3, false);
+    await remove();
+  });
+});
+
+test("survey/known-gaps: blobs that an owner had no space for are reported before its next audit", async () => {
+  const faults = [{ type: "full-disk", atMs: 9_000, node: 3, freeBytes: 900 * 1_024, forMs: 12_000 }] as const;
+  const larger = { ...tuning, files: { ...tuning.files, blobBytes: 2 ** 20 } };
+  await story({ durationMs: 30_000, tuning: larger, network, faults }, async (client, until) => {
+    await fill(client, [], 1);
+    await until(11_000);
+    await putFiles(client, ["large"], 2 ** 20);
+    await until(19_000);
+    expect(await blobCopies(client, [3])).toBe(1);
+    expect((await report(client)).blobs.underReplicated).toBe(1);
+    expect((await stop(client, 2)).join()).toContain("1 of the blobs");
+    await reportWhen(client, 10_000, isWhole);
+  });
+});
+
+test("blobs leave a full disk, so that writes resume, and return when it has space", async () => {
+  const faults = [{ type: "full-disk", atMs: 8_000, node: 4, freeBytes: 200 * 1_024, forMs: 27_000 }] as const;
+  const larger = {
+    ...tuning,
+    files: { ...tuning.files, blobBytes: 2 ** 16, store: { segmentBytes: 2 ** 17, copyBytes: 2 ** 15 } },
+  };
+  await story({ nodes: 4, durationMs: 60_000, tuning: larger, network, faults }, async (client, until) => {
+    await fill(client, [], 0);
+    await putFiles(client, keys(FILES), 20_000);
+    await until(7_900);
+    const before = await blobCopies(client, [4]);
+    await until(33_000);
+    const shed = await blobCopies(client, [4]);
+    expect(shed).toBeLessThan(before);
+    expect(await blobCopies(client, [1, 2, 3, 4])).toBe(3 * FILES);
+    await at(client, 1, ({ database }) => database.put("second", 2));
+    await until(59_000);
+    expect(await blobCopies(client, [4])).toBeGreaterThan(shed);
+    expect(await blobCopies(client, [1, 2, 3, 4])).toBe(3 * FILES);
+  });
+});
+
+test("placement/no-stuck-copy: a repair whose target runs out of space continues on another node", async () => {
+  const faults = [{ type: "full-disk", atMs: 5_000, node: 4, freeBytes: 200 * 1_024, forMs: 20_000 }] as const;
+  await story({ nodes: 5, durationMs: 26_000, tuning, network, faults }, async (client, until) => {
+    const move = (...to: number[]) => toFirst(client, 1, (admin, tablet) => admin.move(tablet, to.map(nodeId)));
+    await fill(client, [], 0);
+    await move(1, 2);
+    await client.sleep(1_000);
+    for (const key of keys(12)) await at(client, 1, ({ database }) => database.put(key, key.repeat(10_000)));
+    await until(6_000);
+    await move(1, 2, 4); // as planned from a survey before the disk filled
+    await move();
+    await reportWhen(client, 15_000, isWhole);
+  });
+});
+
 const seeds = Array.from({ length: isLong ? 60 : 2 }, (_, i) => i + 1);
 
 test.each(seeds)("seed %i: the factor and the zones change under load and faults", async (seed) => {
@@ -214,4 +323,29 @@ test.each(seeds)("seed %i: the factor and the zones change under load and faults
   const scenario = keyspaceScenario(seed, { ...shapeOf(seed), nodes: 5, clients: 1, commitsMin: 20, operations });
   await runSimulation(scenario);
   expect(scenario.tally.committed).toBeGreaterThanOrEqual(20);
+});
+
+test.each(seeds.slice(0, isLong ? 20 : 1))("seed %i: a node dies during splits and merges", async (seed) => {
+  const node = 2 + (seed % 4);
+  const faults = [{ type: "crash", atMs: 3_000 + 137 * seed, node, mode: "power", downMs: 36_000 }] as const;
+  const { consensus } = shapeOf(seed);
+  const options = { consensus, nodes: 5, durationMs: 42_000, loads: [], tuning, network, faults };
+  const operations = async (client: Client): Promise<void> => {
+    await set(client, "replication.dead_node_timeout", "10s");
+    await fill(client, keys(3), 0);
+    for (const key of keys(8)) await at(client, 1, ({ database }) => database.put(key, key));
+    for (; client.nowMs < 22_000; await client.sleep(client.random.below(400))) {
+      const [key, isSplit] = [encodeKey("split", client.random.pick(keys(8)), 1_000), client.random.below(3) > 0];
+      await client.call(1, async ({ keyspace: { admin, map } }) => {
+        const { tablet } = map.at(key).descriptor;
+        await (isSplit ? admin.split(tablet, key) : admin.merge(tablet));
+      });
+    }
+    const { nodes } = await reportWhen(client, 12_000, isWhole);
+    expect(nodes[node - 1]).toMatchObject({ state: "dead", replicas: 0 });
+    expect(await at(client, 1, ({ database }) => Promise.all(keys(8).map((key) => database.get(key))))).toEqual(
+      keys(8),
+    );
+  };
+  await runSimulation(keyspaceScenario(seed, { ...options, operations }));
 });

@@ -7,6 +7,7 @@ import { expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { hexOf } from "../../src/base/bytes.ts";
 import { AlthingError } from "../../src/base/errors.ts";
+import { replicationAdvice } from "../../src/client/health/replication-advice.ts";
 import type { ConsensusEngine } from "../../src/config/node-config.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
 import { EVERY_KEY } from "../../src/keyspace/key-range.ts";
@@ -14,7 +15,7 @@ import { storageIdOf } from "../../src/keyspace/stored-keys.ts";
 import type { ScrubStatus } from "../../src/node/scrub/tablet-scrub.ts";
 import type { Ports } from "../../src/ports/ports.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
+import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
 import type { Engine, EngineOpener, EngineReader } from "../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario } from "./lib/keyspace-scenario.ts";
@@ -59,6 +60,10 @@ class DamagedDisks {
     const row = rows.find(([key]) => key === picked);
     if (row !== undefined) this.#damaged.set(nameOf(node, ...row), how);
     return row !== undefined;
+  }
+
+  heal(): void {
+    this.#damaged.clear();
   }
 
   /** The damaged rows that are still stored. */
@@ -128,7 +133,11 @@ async function rebuilt(client: Client): Promise<readonly unknown[]> {
 }
 
 /** Three nodes with three tablets, which have the rows `x`, `y` and `z` on disk. */
-async function play(consensus: ConsensusEngine, story: (client: Client, disks: DamagedDisks) => Promise<void>) {
+async function play(
+  consensus: ConsensusEngine,
+  story: (client: Client, disks: DamagedDisks) => Promise<void>,
+  more: Partial<Scenario<KeyspaceNode>> = {},
+) {
   const disks = new DamagedDisks();
   let isTold = false;
   const operations = async (client: Client): Promise<void> => {
@@ -145,7 +154,7 @@ async function play(consensus: ConsensusEngine, story: (client: Client, disks: D
     isTold = true;
   };
   const options = { consensus, loads: [], durationMs: 40_000, engines: disks.engines, operations };
-  await runSimulation(keyspaceScenario(1, options));
+  await runSimulation({ ...keyspaceScenario(1, options), ...more });
   expect(isTold).toBe(true);
 }
 
@@ -176,13 +185,26 @@ test.for(["read", "write"])("a %s of a corrupt row succeeds, and costs only that
   }),
 );
 
-test("without a majority that agrees, a scrub reports the tablet and changes nothing", async () => {
-  const reported = play("raft", async (client, disks) => {
-    expect([disks.damage(1, "checksum", named("y")), disks.damage(2, "silent", named("y"))]).toEqual([true, true]);
+test("scrub/findings-stay: without a majority that agrees, a tablet is reported, and nothing is changed", () => {
+  const story = async (client: Client, disks: DamagedDisks): Promise<void> => {
+    const problems = async (): Promise<string> => {
+      const report = await call(client, 1, ({ node }) => node.replication?.report() ?? expect.unreachable());
+      return JSON.stringify(replicationAdvice(report, String));
+    };
+    expect([disks.damage(3, "checksum", named("y")), disks.damage(2, "silent", named("y"))]).toEqual([true, true]);
     const last = await scrub(client);
     expect([last?.inconsistent.length, await rebuilt(client), disks.remaining]).toEqual([1, ["", "", ""], 2]);
+    expect(await problems()).toContain("no majority agrees");
+    disks.heal();
+    await client.sleep(13_000 - client.nowMs);
+    expect(await scrub(client)).toMatchObject({ incomplete: 3, inconsistent: last?.inconsistent });
+    await client.sleep(28_000 - client.nowMs);
+    expect([await scrub(client), await problems()]).toMatchObject([clean, "[]"]);
+  };
+  return play("raft", story, {
+    faults: [{ type: "crash", atMs: 8_000, node: 3, mode: "power", downMs: 15_000 }],
+    tolerates: ({ type }) => type === "tablet-inconsistent",
   });
-  await expect(reported).rejects.toThrow("tablet-inconsistent"); // the simulator fails at an event of level error
 });
 
 test("a pass continues under the next leader, and covers a tablet that is split meanwhile", () =>
