@@ -188,7 +188,13 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("heading", { name: "Replication factor 3" }).waitFor();
       await page.getByRole("row", { name: /node-1 .* live/ }).waitFor();
       await page.getByText("No scrub has run yet.").waitFor();
-      await api("/_althing/v1/scrub/run", {});
+      const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
+      const started = await fetch(`http://${hosts()[0]}/_althing/v1/scrub/run`, {
+        method: "POST",
+        headers,
+        body: "{}",
+      });
+      expect(started.status).toBe(200);
       await page.getByRole("row", { name: /^(Running since|Finished) .* none$/ }).waitFor();
     });
 
