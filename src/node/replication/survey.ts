@@ -97,7 +97,8 @@ const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b
 
 export function combineReports(input: SurveyInput): Survey {
   const { factor, directory, members, placement } = input;
-  const reports = new Map([...input.reports].filter(([, { condition }]) => condition !== "stalled")); // survey/real-copies
+  // survey/real-copies
+  const reports = new Map([...input.reports].filter(([, { condition }]) => condition !== "stalled"));
   const nodes = members.filter(holdsData).map(({ id, name }): SurveyedNode => {
     const report = reports.get(id);
     const disk = report && {

@@ -173,7 +173,8 @@ export class TabletScrub {
         await sleep(ports.clock, POLL_MS, signal);
         continue;
       }
-      const isUnresolved = !isComplete && this.known.last?.inconsistent.includes(tablet) === true; // scrub/findings-stay
+      // scrub/findings-stay
+      const isUnresolved = !isComplete && this.known.last?.inconsistent.includes(tablet) === true;
       const isInconsistent = outcome?.isInconsistent === true;
       if (isInconsistent) ports.observer.observe({ type: "tablet-inconsistent", level: "error", tablet });
       return {
