@@ -69,6 +69,32 @@ const request = (code: number): Buffer => {
 };
 
 describe("Listener", () => {
+  it("listener/input-first: serves the connections that were established before the port closes", async () => {
+    await open({ detectionMs: 60_000 });
+    for (let i = 0; i < 20; i++) dial();
+    await new Promise((resolve) => process.nextTick(resolve)); // they connect, and the event loop has not polled
+    await listener.stopListening();
+    expect(listener.connections).toBe(20);
+    await listener.closeQuiet();
+    await listener.closeQuiet();
+    for (const client of clients) client.write("GET / HTTP/1.1\r\n");
+    await expect.poll(() => taken.length).toBe(20);
+  });
+
+  it("listener/input-first: a connection with unread data is not quiet", async () => {
+    let closed = 0;
+    await open({ detectionMs: 60_000, http1: (socket) => socket.resume(), closeIfIdle: () => ++closed > 0 });
+    const client = dial().setNoDelay();
+    client.write("GET / HTTP/1.1\r\n");
+    await expect.poll(() => listener.bytes.received).toBeGreaterThan(0);
+    await listener.closeQuiet();
+    client.write("host: a\r\n");
+    await listener.closeQuiet();
+    expect(closed).toBe(0);
+    await listener.closeQuiet();
+    expect(closed).toBe(1);
+  });
+
   it("listener/detection-timeout: handles every possible first byte in time", async () => {
     await open();
     const bytes = Array.from({ length: 256 }, (_, byte) => byte);

@@ -12,8 +12,11 @@
  *     CancelRequest, which libpq before version 17 never encrypts.
  * listener/nothing-before-tls. After PostgreSQL's SSLRequest only a TLS handshake may follow. So bytes that an attacker
  *     has appended to it are never taken for part of the encrypted session (CVE-2021-23214).
+ * listener/input-first. The kernel resets a connection that is closed with unread data, and those that still wait to
+ *     be accepted when the port closes. So a draining listener processes pending input immediately before either step.
  */
 import { createServer, type Server, type Socket } from "node:net";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { AlthingError } from "../base/errors.ts";
 import { formatAddress } from "../host/network/address.ts";
 import type { Observer } from "../ports/observer.ts";
@@ -58,6 +61,7 @@ type Stage =
   | { readonly type: "plaintext" | "gss-declined" | "ssl-requested" }
   | { readonly type: "encrypted"; readonly allowed: readonly ClientProtocol[] };
 
+const BACKLOG = 1024;
 /** A rejected client has this long to read the error. */
 const LINGER_MS = 1_000;
 /** A PostgreSQL client requests GSSAPI once and TLS once. */
@@ -66,6 +70,9 @@ const ENCRYPTION_REQUESTS_MAX = 2;
 const EVICTION_SHARE = 0.01;
 /** The delay after a search that found no idle connection. */
 const SEARCH_RETRY_MS = 100;
+/** listener/input-first: the duration of an event-loop iteration without work, and the longest wait for one. */
+const IDLE_ITERATION_MS = 0.1;
+const CATCH_UP_MS = 250;
 
 export class Listener {
   readonly #options: ListenerOptions;
@@ -122,26 +129,40 @@ export class Listener {
   }
 
   /** Accepts no more connections. The open ones continue. */
-  stopListening(): void {
+  async stopListening(): Promise<void> {
+    await this.#catchUp();
     if (this.#server.listening) this.#server.close();
   }
 
   /**
    * Closes the connections that are not in use and have transferred nothing since the previous call. Their clients are
-   * the least likely to be sending a request at this moment.
+   * the least likely to be sending a request at this moment. A new connection is about to send one, so it is left to
+   * listener/detection-timeout.
    */
-  closeQuiet(): void {
+  async closeQuiet(): Promise<void> {
+    await this.#catchUp();
     for (const socket of this.#sockets.keys()) {
       const bytes = socket.bytesRead + socket.bytesWritten;
       if (this.#transferred.get(socket) !== bytes) this.#transferred.set(socket, bytes);
-      else if (this.#unserved.has(socket)) socket.destroy();
-      else this.#options.closeIfIdle?.(this.#encrypted.get(socket) ?? socket);
+      else if (!this.#unserved.has(socket)) this.#options.closeIfIdle?.(this.#encrypted.get(socket) ?? socket);
+    }
+  }
+
+  /** listener/input-first. Node.js accepts one connection in each iteration, and more arrive during a long one. */
+  async #catchUp(): Promise<void> {
+    await nextIteration(); // the current one may have polled already
+    const endMs = performance.now() + CATCH_UP_MS;
+    for (let backlog = BACKLOG; backlog > 0; ) {
+      const [accepted, beganMs] = [this.#accepted, performance.now()];
+      await nextIteration();
+      if (this.#accepted !== accepted) backlog--;
+      else if (performance.now() - beganMs < IDLE_ITERATION_MS || beganMs > endMs) return;
     }
   }
 
   /** Accepts no more connections, and closes those without a server. The others are closed by their servers. */
   stopAccepting(): void {
-    this.stopListening();
+    if (this.#server.listening) this.#server.close();
     for (const socket of this.#unserved) socket.destroy();
   }
 
@@ -175,7 +196,7 @@ export class Listener {
         reject(new AlthingError(isInUse ? "ADDRESS_IN_USE" : "CONFIG_INVALID", message, { cause: error }));
       };
       this.#server.once("error", onError);
-      this.#server.listen({ host, port, backlog: 1024 }, () => {
+      this.#server.listen({ host, port, backlog: BACKLOG }, () => {
         this.#server.off("error", onError);
         this.#server.on("error", (error) => {
           // Usually there are no file descriptors left. Existing connections continue.

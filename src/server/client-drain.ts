@@ -39,12 +39,12 @@ export async function drainClients({ listener, grpc, router }: DrainedPort, grac
   const isWithin = (share: number): boolean => performance.now() - beganMs < share * graceMs;
   router()?.drain("draining");
   while ((router()?.openTransactions() ?? 0) > 0 && isWithin(ENDING_SHARE)) await sleep(POLL_MS);
-  listener.stopListening();
+  await listener.stopListening();
   router()?.drain("port-closed");
   const calls = grpc.close(Math.max(0, beganMs + graceMs - performance.now()));
   while (listener.connections > 0 && isWithin(1)) {
     if (!isWithin(ENDING_SHARE)) router()?.drain("ending");
-    listener.closeQuiet();
+    await listener.closeQuiet();
     await listener.drain(Math.min(QUIET_MS_MAX, graceMs / 10));
   }
   await calls;

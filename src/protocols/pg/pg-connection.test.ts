@@ -585,3 +585,13 @@ test("clients that never log in take no session from others, and only they give 
   expect(await silent.ready()).toEqual(["closed"]);
   expect(await member.run(table)).toEqual(["CREATE TABLE", "Z I"]);
 });
+
+test("drain/work-completes: a login in progress is not closed as idle", async () => {
+  await using port = new TestPort();
+  const taken = vi.spyOn(port.pg, "take");
+  const slow = await port.connect();
+  slow.send(encryptionRequest);
+  expect(await slow.byte()).toBe("N");
+  port.pg.drain();
+  expect(taken.mock.calls.map(([socket]) => port.pg.closeIfIdle(socket))).toEqual([false]);
+});

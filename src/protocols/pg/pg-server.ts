@@ -31,13 +31,13 @@ export class PgServer {
    */
   closeIfIdle(socket: Duplex): boolean {
     const connection = this.#connections.get(socket);
-    if (connection?.isAdmitted === false) socket.destroy();
+    if (!this.#isDraining && connection?.isAdmitted === false) socket.destroy();
     else if (this.#isDraining && connection?.isBetweenTransactions === true) void connection.shutDown();
     else return false;
     return true;
   }
 
-  /** From now on `closeIfIdle` also ends sessions that are between two transactions. */
+  /** From now on `closeIfIdle` ends sessions that are between two transactions, and lets logins complete. */
   drain(): void {
     this.#isDraining = true;
   }
