@@ -79,6 +79,52 @@ test("overwritten versions stay for `historyMs`, however fast the timestamps ris
   await collecting.close();
 });
 
+test("gc-progress/survives-leaders, gc-progress/clock-lags: each leader stays for less than a round", async () => {
+  const directory = new MapDirectory();
+  const descriptors = [{ tablet: groupId(1_000), replicas: [nodeId(1)] }];
+  /** Real time, and the oracle's. */
+  let nowMs = 10_000;
+  let horizon = 0;
+  const start = async (uptimeMs: number) => {
+    const clock = new ManualClock();
+    await clock.advance(uptimeMs);
+    const listeners: (() => void)[] = [];
+    const onChange = (listener: () => void) => {
+      listeners.push(listener);
+      return () => undefined;
+    };
+    const meta = { isReadyLeader: false, onChange };
+    const controller = new GcController({
+      ...{ directory, meta, historyMs: 1_000 },
+      ports: { clock, observer: new FakeObserver() },
+      map: () => ({ isBootstrapped: true, descriptors }) as unknown as TabletMap,
+      timestamps: { next: () => Promise.resolve(timestamp(nowMs)) } as never,
+      calls: {
+        call: async (_, call) => {
+          if (call.type === "propose" && call.command.type === "collect") horizon = call.command.horizon;
+          return undefined;
+        },
+      },
+    });
+    return { clock, meta, listeners, controller };
+  };
+  const nodes = [await start(0), await start(3_600_000), await start(60_000)];
+  for (let step = 0; step < 60; step++) {
+    nowMs += 100;
+    const leader = nodes[Math.floor(step / 2) % 3];
+    for (const node of nodes) {
+      node.meta.isReadyLeader = node === leader;
+      for (const listener of node.listeners) listener();
+      if (node !== leader) await node.clock.advance(100);
+    }
+    await leader?.clock.advance(100);
+    await settle();
+    expect(horizon).toBeLessThanOrEqual(nowMs - 1_000);
+    if (step > 20) expect(horizon).toBeGreaterThan(nowMs - 1_600);
+  }
+  for (const { controller } of nodes) await controller.close();
+});
+
 test("a committed transaction keeps its record while a tablet that the directory does not know yet has an intent of it", async () => {
   const tablet = (from: string, to?: string): Participant => {
     const range = { from: utf8(from), to: to === undefined ? undefined : utf8(to) };
