@@ -340,6 +340,13 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
     return this.#admin.transferLeader(to, options);
   }
 
+  /** Unlike `transferLeader`, it begins synchronously, is not retried, and never reaches another leader. */
+  async transferOwnLeadership(to: NodeId): Promise<void> {
+    const unavailable = this.#unavailable("move the leadership");
+    if (unavailable !== undefined) throw unavailable;
+    await this.#admin.transfer(to);
+  }
+
   callLeader(request: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     const unavailable = this.#unavailable("call the leader");
     if (unavailable !== undefined) return Promise.reject(unavailable);
@@ -367,10 +374,10 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
 
   // ---------------------------------------------------------------- closing
 
-  /** Transfers the leadership, if this node has it, to the most up-to-date voter. A failure is not reported. */
-  async handOver(): Promise<void> {
+  /** Transfers the leadership, if this node has it, to the most up-to-date voter. False: it was not attempted. */
+  async handOver(except?: readonly NodeId[]): Promise<boolean> {
     const isSkipped = this.#quiescence.isQuiescent && this.#quiescence.isSaturated; // as in `close`
-    if (this.isLeader && !this.#driver.closed && !isSkipped) await this.#admin.handOver();
+    return this.isLeader && !this.#driver.closed && !isSkipped && (await this.#admin.handOver(except));
   }
 
   /** `isNodeClosing`: closing the connections will notify the other replicas, so a saturated node wakes none. */

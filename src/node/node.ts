@@ -42,7 +42,7 @@ import { VoterController } from "./voters/voter-controller.ts";
 const META_DIRECTORY = "meta";
 const ENGINE_DIRECTORY = "meta/engine";
 
-type MetaGroup = GroupHandle<StoreResult, StoreQuery, StoreQueryResult> & { handOver?(): Promise<void> };
+type MetaGroup = GroupHandle<StoreResult, StoreQuery, StoreQueryResult> & { handOver?(): Promise<unknown> };
 
 export interface AlthingNodeStatus {
   readonly id: NodeId;
@@ -301,6 +301,7 @@ export class AlthingNode {
   /** Makes the node unready, and passes the leadership of the meta group on. The node continues to serve. */
   async beginShutdown(): Promise<void> {
     this.#isShuttingDown = true;
+    this.keyspace?.beginShutdown();
     await this.group.handOver?.();
   }
 

@@ -182,7 +182,7 @@ export class Server {
 
   /**
    * The second step, before `close`. Waits up to `graceMs` for this node's clients, and as long again for the row locks
-   * that the clients of other nodes hold here. Tablet leaders move last, because other nodes would soon move them back.
+   * that the clients of other nodes hold here.
    */
   async drain(graceMs: number): Promise<void> {
     await this.#server?.drain(graceMs);

@@ -114,7 +114,7 @@ export class GroupAdmin {
   /** Executes a request on the leader. Throws `BytesError` if it cannot be decoded. */
   handle(bytes: Uint8Array): Promise<Uint8Array> {
     const request = decodeAdminRequest(bytes);
-    if (request.type === "transfer") return this.#transfer(nodeId(request.to));
+    if (request.type === "transfer") return this.transfer(nodeId(request.to));
     if (request.base !== this.#checksum(this.#driver.core.status().configuration)) {
       throw new AlthingError("NOT_LEADER", "Cannot change the members: they have changed in the meantime; try again");
     }
@@ -155,7 +155,8 @@ export class GroupAdmin {
     }
   }
 
-  async #transfer(to: NodeId): Promise<Uint8Array> {
+  /** One attempt, if this node leads. */
+  async transfer(to: NodeId): Promise<Uint8Array> {
     if (to === this.#driver.nodeId && this.#driver.isLeader) return EMPTY_BYTES;
     const outcome = this.#driver.step({ type: "transfer", to });
     assert(outcome !== undefined, "a transfer has an outcome");
@@ -173,15 +174,16 @@ export class GroupAdmin {
   }
 
   /** A leader that shuts down transfers leadership first, so that the group need not wait for an election timeout. */
-  async handOver(): Promise<void> {
+  async handOver(except: readonly NodeId[] = []): Promise<boolean> {
     const { configuration, peers } = this.#driver.core.status();
     const successors = incomingVoters(configuration).filter(
       (id) => mayLead(configuration, id) && id !== this.#driver.nodeId && this.#driver.settings.peers.isConnected(id),
     );
     const matches = new Map(peers.map((p) => [p.peer, p.match]));
     successors.sort((a, b) => (matches.get(b) ?? 0) - (matches.get(a) ?? 0));
-    const [successor] = successors;
-    if (successor !== undefined) await this.#transfer(successor).catch(ignoreOperatingError);
+    const successor = successors.find((id) => !except.includes(id));
+    if (successor !== undefined) await this.transfer(successor).catch(ignoreOperatingError);
+    return successor !== undefined;
   }
 
   #checksum(configuration: Configuration): number {

@@ -133,6 +133,8 @@ export class Keyspace {
     exhausted: () => this.#alarmed(RowAlarm.exhausted, "isExhausted"),
   };
   readonly #scope: Scope;
+  readonly #tabletCalls: TabletCallClient;
+  #isShuttingDown = false;
   #map: TabletMap;
   #bootstrap: Promise<void> | undefined;
 
@@ -218,6 +220,7 @@ export class Keyspace {
     const limits = { ...defaultTxnLimits, keyBytesMax, valueBytesMax, transactionBytesMax };
     const controller = { ...defaultTabletControllerLimits, ...options.controller };
     this.controllerLimits = controller;
+    this.#tabletCalls = tabletCalls;
     const shared = {
       ports,
       directory,
@@ -230,6 +233,7 @@ export class Keyspace {
       readers: () => engine.readers,
       txn: limits,
       placement: new LeaderPlacement({ nodeId, clock, meta, workMax: controller.oracleWorkPerSecond }),
+      isShuttingDown: () => this.#isShuttingDown,
       followerSnapshots,
       limits: controller,
     };
@@ -436,9 +440,15 @@ export class Keyspace {
     return this.#bootstrap;
   }
 
-  /** Before a shutdown: moves the leaders to other nodes, and waits up to `graceMs` for their row locks. */
+  /** handover/no-return */
+  beginShutdown(): void {
+    this.#isShuttingDown = true;
+  }
+
+  /** After `beginShutdown`: moves the leaders to other nodes, and waits up to `graceMs` for their row locks. */
   async handOver(graceMs: number): Promise<void> {
-    await handOverTablets(this.#replicas.services, this.#options.runtime.ports.clock, graceMs);
+    const { clock } = this.#options.runtime.ports;
+    await handOverTablets({ tablets: () => this.#replicas.services, calls: this.#tabletCalls, clock }, graceMs);
   }
 
   async close(): Promise<void> {

@@ -47,20 +47,20 @@ export class TabletCallClient {
     return undefined;
   }
 
-  /** Asks the oracle's node whether it accepts the tablet's leadership. False if it does not respond. */
-  async admit(
+  /** Asks a node whether it accepts the tablet's leadership. Undefined: it does not respond, or has no replica. */
+  async accepts(
     node: NodeId,
-    call: Extract<TabletCall, { readonly type: "admit" }>,
+    call: Extract<TabletCall, { readonly type: "admit" | "may-lead" }>,
     timeoutMs: number,
-  ): Promise<boolean> {
+  ): Promise<boolean | undefined> {
     try {
       const response = await this.#options.calls.call(node, CallService.tabletCalls, encodeTabletCall(call), {
         timeoutMs,
       });
-      return response[0] === SERVED && response[1] === 1;
+      return response[0] === SERVED ? response[1] === 1 : undefined;
     } catch (error) {
       if (!(error instanceof AlthingError) || error.code === "CLOSED") throw error;
-      return false;
+      return undefined;
     }
   }
 

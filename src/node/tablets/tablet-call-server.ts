@@ -53,6 +53,7 @@ async function bodyOf(call: TabletCall, service: TabletService, self: NodeId): P
     return report.type === "content" ? report.bytes : undefined;
   }
   if (call.type === "admit") return Uint8Array.of(service.admitLeadership(call.work) ? 1 : 0);
+  if (call.type === "may-lead") return Uint8Array.of(service.mayLead ? 1 : 0);
   if (service.leader !== self) return undefined;
   switch (call.type) {
     case "propose": {

@@ -23,6 +23,8 @@ export type TabletCall =
   | (Extract<TabletQuery, { readonly type: "content" }> & { readonly tablet: GroupId })
   /** For the oracle's node. One byte, 1: it accepts the tablet's leadership (`LeaderPlacement.admit`). */
   | { readonly type: "admit"; readonly tablet: GroupId; readonly work: number }
+  /** For a replica. One byte, 1: it may be given the leadership; 0: its node is shutting down. */
+  | { readonly type: "may-lead"; readonly tablet: GroupId }
   // Only the leader serves the other calls.
   | { readonly type: "propose"; readonly tablet: GroupId; readonly command: FreeCommand }
   /** The progress of a merge. */
@@ -57,6 +59,7 @@ const callTags = [
   "propose",
   "close-locks",
   "admit",
+  "may-lead",
 ] as const;
 const states = ["waiting", "prepared", "staging", "committed", "aborted", "flushed", "sealed"] as const;
 const roles = ["voter", "learner"] as const;
@@ -82,6 +85,7 @@ export function encodeTabletCall(call: TabletCall): Uint8Array {
   switch (call.type) {
     case "info":
     case "close-locks":
+    case "may-lead":
     case "middle":
     case "merge":
       break;
@@ -115,6 +119,7 @@ export function decodeTabletCall(bytes: Uint8Array): TabletCall {
   switch (type) {
     case "info":
     case "close-locks":
+    case "may-lead":
     case "middle":
     case "merge":
       return { type, tablet };

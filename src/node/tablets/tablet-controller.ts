@@ -17,6 +17,8 @@
  *     transactions fail. So a leadership transfer, and a split or merge that the cluster has planned, waits until no
  *     such locks are held (`lock-drain.ts`). For a long transaction a move waits at most ten minutes, and a split until
  *     the tablet has 16 times its size (ADR 51).
+ * tablet-control/live-successor. A tablet accepts no write during a leadership transfer. So the leadership moves to its
+ *     preferred node only if that node has just agreed, and follows the log.
  *
  * Example for tablet-control/split-complete: tablet 1000 absorbs its neighbour, and is split again at "m". Node 3 has
  * the new tablet 1001, and nodes 1 and 2 have both changes only in their logs. All three restart. If the directory
@@ -245,6 +247,7 @@ export class TabletController {
       if (successor === undefined) return true;
       // tablet-control/drain-locks
       if (this.#beforeTransfer.step() !== "proceed" && this.#beforeTransfer.waitedMs < MOVE_WAITS_MS) return true;
+      this.#removingSinceMs = undefined; // another attempt needs new responses
       await this.#transferLeader(successor);
       return false;
     }
@@ -274,8 +277,9 @@ export class TabletController {
     if (!hasChanged || preferred === undefined || preferred === replica.group.nodeId) return false;
     const mustWait = !(this.#isFirstLeader && load.isUsedBySql && preferred === placement.oracleNode);
     if (mustWait && ports.clock.monotonicMs() - sinceMs < LEADER_STAYS_MS) return false;
+    if (!(await this.#mayLead(preferred))) return false;
     const admit = { type: "admit", tablet: replica.tablet, work: load.work.last } as const;
-    if (preferred !== descriptor.replicas[0] && !(await calls.admit(preferred, admit, CHECK_MS))) {
+    if (preferred !== descriptor.replicas[0] && (await calls.accepts(preferred, admit, CHECK_MS)) !== true) {
       this.#declinedMs = ports.clock.monotonicMs();
       return false;
     }
@@ -289,13 +293,16 @@ export class TabletController {
     return false;
   }
 
+  /** tablet-control/live-successor */
+  async #mayLead(node: NodeId): Promise<boolean> {
+    const { replica, calls } = this.#options;
+    if ((await calls.accepts(node, { type: "may-lead", tablet: replica.tablet }, CHECK_MS)) !== true) return false;
+    return this.#upToDate(Number.NEGATIVE_INFINITY).has(node);
+  }
+
   async #transferLeader(to: NodeId): Promise<void> {
     const { replica, server } = this.#options;
-    try {
-      await replica.group.transferLeader(to);
-    } finally {
-      server.lockGate.open();
-    }
+    await server.lockGate.closeDuring(() => replica.group.transferOwnLeadership(to));
   }
 
   // Splitting

@@ -50,6 +50,7 @@ export interface SharedTabletServices {
   readonly recoveries: RecoveryDriver;
   readonly calls: TabletCallClient;
   readonly placement: LeaderPlacement;
+  readonly isShuttingDown: () => boolean;
   readonly followerSnapshots: FollowerSnapshots;
   readonly readers: () => ReaderPool | undefined;
   readonly txn: TxnLimits;
@@ -168,6 +169,11 @@ export class TabletService {
   #sample(key: Uint8Array): void {
     this.load.sample(key);
     this.#shared.placement.work.closeWindow();
+  }
+
+  /** handover/no-return */
+  get mayLead(): boolean {
+    return !this.#shared.isShuttingDown();
   }
 
   /** As `LeaderPlacement.admit`. */

@@ -7,11 +7,14 @@
  *
  * The gate reopens automatically at its deadline. A rejected request has no effect, and its gateway retries it after a
  * delay.
+ *
+ * lock-gate/closed-during-transfer. No lock is granted while a planned leadership transfer runs, however long it takes.
  */
 import type { TransactionId } from "../tablet-protocol.ts";
 
 export class LockGate {
   #closed: { readonly except: ReadonlySet<TransactionId>; readonly untilMs: number } | undefined;
+  #transfers = 0;
 
   close(except: ReadonlySet<TransactionId>, untilMs: number): void {
     this.#closed = { except, untilMs };
@@ -21,7 +24,19 @@ export class LockGate {
     this.#closed = undefined;
   }
 
+  /** lock-gate/closed-during-transfer. Opens the gate afterwards. */
+  async closeDuring<T>(transfer: () => Promise<T>): Promise<T> {
+    this.#transfers++;
+    try {
+      return await transfer();
+    } finally {
+      this.#transfers--;
+      this.open();
+    }
+  }
+
   admits(transaction: TransactionId, nowMs: number): boolean {
+    if (this.#transfers > 0) return false;
     const closed = this.#closed;
     return closed === undefined || nowMs >= closed.untilMs || closed.except.has(transaction);
   }

@@ -1,0 +1,17 @@
+/** The gate around leadership transfers. With whole nodes: `test/sim/shutdown.test.ts`. */
+import { expect, test } from "vitest";
+import { timestamp } from "../../base/timestamp.ts";
+import { transactionId } from "../transaction-id.ts";
+import { LockGate } from "./lock-gate.ts";
+
+test("lock-gate/closed-during-transfer: neither a deadline nor the end of another transfer opens the gate", async () => {
+  const gate = new LockGate();
+  const transaction = transactionId({ start: timestamp(1), process: 1, counter: 1 });
+  gate.close(new Set(), 1_000);
+  await gate.closeDuring(async () => {
+    expect(gate.admits(transaction, 2_000)).toBe(false);
+    await expect(gate.closeDuring(() => Promise.reject(new Error("timeout")))).rejects.toThrow("timeout");
+    expect(gate.admits(transaction, 2_000)).toBe(false);
+  });
+  expect(gate.admits(transaction, 0)).toBe(true);
+});
