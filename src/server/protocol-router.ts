@@ -85,6 +85,8 @@ export function routeProtocols(port: Port, protocols: readonly Protocol[]): Prot
     headersMs: timings.headersMs,
   });
   const front = beforeHttp?.(http);
+  /** drain/http-is-told */
+  let keepsHttp = false;
   return {
     routes: [
       ...[...fixedPaths.keys()].map((path) => `GET ${path}`),
@@ -94,8 +96,10 @@ export function routeProtocols(port: Port, protocols: readonly Protocol[]): Prot
     http1: (socket) => (front ?? http).take(socket),
     api: (socket) => http.takeForApi(socket),
     postgresql: (socket) => postgresql?.take(socket),
-    closeIfIdle: (socket) => [front, http, postgresql].some((handler) => handler?.closeIfIdle(socket) === true),
+    closeIfIdle: (socket) =>
+      (keepsHttp ? [postgresql] : [front, http, postgresql]).some((handler) => handler?.closeIfIdle(socket) === true),
     drain: (stage) => {
+      keepsHttp = stage === "port-closed";
       front?.endKeepAlive();
       http.endKeepAlive();
       for (const protocol of protocols) protocol.drain?.(stage);

@@ -63,6 +63,7 @@ export async function openProtocolServer(
     ...timings,
   });
   let router: ProtocolRouter | undefined;
+  let announcedMs: number | undefined;
   let closing: Promise<void> | undefined;
   const load = async (): Promise<ProtocolRouter | undefined> => {
     const [{ routeProtocols }, protocolsOf] = await Promise.all([import("./protocol-router.ts"), loadProtocols()]);
@@ -127,8 +128,11 @@ export async function openProtocolServer(
       return listener.bytes;
     },
     serveApi: (socket) => dispatch("api", socket),
-    announceShutdown: () => router?.drain("announced"),
-    drain: (graceMs) => drainClients({ listener, grpc, router: () => router }, graceMs),
+    announceShutdown: () => {
+      announcedMs = performance.now();
+      router?.drain("announced");
+    },
+    drain: (graceMs) => drainClients({ listener, grpc, announcedMs, router: () => router }, graceMs),
     close: ({ graceMs = 1_000 } = {}) => (closing ??= close(graceMs)),
   };
 }

@@ -1,11 +1,14 @@
 /**
  * SIGTERM drains a node. Three real processes are restarted one after the other under load, and no request fails for
  * clients that know all hosts. They move to the next host only if a connection is refused, and retry nothing else
- * (drain/work-completes, drain/quiet-first).
+ * (drain/work-completes, drain/quiet-first, drain/http-is-told).
  */
 import { execFile } from "node:child_process";
+import { once } from "node:events";
 import { existsSync } from "node:fs";
+import { createConnection } from "node:net";
 import { join } from "node:path";
+import { text as readText } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { CreateBucketCommand, GetObjectCommand, PutObjectCommand, S3Client } from "@aws-sdk/client-s3";
 import pg from "pg";
@@ -35,7 +38,8 @@ const start = async (nodes: number, delayMs: number, graceMs = LIMIT_MS): Promis
 
 /** Undefined: the port is closed. */
 async function readiness({ endpoint }: ClusterNode, query = ""): Promise<string | undefined> {
-  const response = await fetch(`http://${endpoint}/readyz${query}`).catch(() => undefined);
+  const headers = { connection: "close" };
+  const response = await fetch(`http://${endpoint}/readyz${query}`, { headers }).catch(() => undefined);
   return response && `${response.status} ${await response.text()}`;
 }
 
@@ -69,9 +73,15 @@ test("an open transaction commits after SIGTERM, and an idle session is ended", 
   const [busy, idle] = [await connect(node), await connect(node)];
   await busy.query("create table seat (v int); insert into seat values (1)");
   await busy.query("begin; update seat set v = 3");
+  const probe = `GET /readyz HTTP/1.1\r\nhost: ${node.endpoint}\r\n\r\n`;
+  const keptAlive = createConnection(node.plan.clientPort, node.plan.host);
+  keptAlive.write(probe);
+  await once(keptAlive, "readable");
   const ended = new Promise((resolve) => idle.once("error", resolve));
   const stopped = node.process.stop(2 * LIMIT_MS);
   expect(await ended).toMatchObject({ code: "57P01" });
+  keptAlive.write(probe); // it was idle for as long as that session
+  expect(await readText(keptAlive)).toMatch(/ 200 OK.* 503 .*connection: close/is);
   expect(await readiness(node)).toBeUndefined();
   expect((await busy.query("commit")).command).toBe("COMMIT");
   await stopped;
