@@ -69,6 +69,7 @@ serviceMonitor:
 resources:
   requests: { cpu: "1", memory: 2Gi }
 
+# Must exceed config.shutdownDelayMs plus twice config.shutdownGraceMs.
 terminationGracePeriodSeconds: 60
 priorityClassName: ""
 podAnnotations: {}

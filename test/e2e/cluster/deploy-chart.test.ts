@@ -149,6 +149,7 @@ describeWithNeeds("deploy/helm/althing", [kubernetes, ...containers], () => {
       "replica=3": "'replica' not allowed",
       "replicas=1": "lower both",
       "nodeIds.2=1": "Cannot give node id 1 to both",
+      "config.shutdownGraceMs=60000": "raise terminationGracePeriodSeconds above 125",
       "config.id=7": "the chart sets it",
       "serviceMonitor.enabled=true": "set serviceMonitor.tokenSecret",
     })) {

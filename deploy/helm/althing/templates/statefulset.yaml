@@ -1,4 +1,8 @@
 {{- $name := include "althing.name" . -}}
+{{- $drainMs := add (dig "shutdownDelayMs" 5000 .Values.config) (mul 2 (dig "shutdownGraceMs" 15000 .Values.config)) -}}
+{{- if le (mul 1000 .Values.terminationGracePeriodSeconds) $drainMs -}}
+{{- fail (printf "Cannot drain a pod before it is killed: raise terminationGracePeriodSeconds above %d" (div $drainMs 1000)) -}}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
