@@ -62,7 +62,7 @@ function install(plan: NodePlan, { program, config }: Release): void {
 }
 
 function specOf(first: Release): ClusterSpec {
-  const spec = althingSpec();
+  const spec = althingSpec({ flags: ["--shutdown-grace-ms", "15000"] }); // the default outside tests
   const command: ClusterSpec["command"] = (self, ...rest) => {
     install(self, first);
     const plain = spec.command(self, ...rest);
