@@ -44,6 +44,7 @@ import { threadMutants } from "./threads.ts";
 import { tlsMutants } from "./tls.ts";
 import { txnMutants } from "./txn.ts";
 import { unitMutants } from "./unit.ts";
+import { upgradeMutants } from "./upgrades.ts";
 import { walMutants } from "./wal.ts";
 
 export const mutants: readonly Mutant[] = [
@@ -82,6 +83,7 @@ export const mutants: readonly Mutant[] = [
   ...mapreduceMutants,
   ...auditMutants,
   ...availabilityMutants,
+  ...upgradeMutants,
   ...monitoringMutants,
   ...confinementMutants,
   ...filesMutants,
