@@ -155,6 +155,14 @@ export const upgradeMutants: readonly Mutant[] = [
     why: "a slow leadership transfer aborts the transactions that began during it",
   },
   {
+    name: "lock-gate-blocks-lease-renewals",
+    engine: "unit",
+    invariant: "lock-gate/leases-pass",
+    test: "src/txn/tablet/lock-gate.test.ts",
+    edits: [{ file: "src/txn/tablet/lock-gate.ts", find: "closed.except.add(transaction);", replace: "return;" }],
+    why: "a drain waits for a commit that waits for the drain, and aborts it at the deadline",
+  },
+  {
     name: "port-closes-on-waiting-connections",
     engine: "unit",
     invariant: "listener/input-first",

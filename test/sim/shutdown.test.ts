@@ -11,7 +11,8 @@ import { lead, toFirst } from "./lib/tablet-stories.ts";
 
 type Client = SimClient<KeyspaceNode>;
 
-const SEEDS = process.env["ALTHING_LONG"] === "1" ? 20 : 1;
+/** lock-gate/leases-pass: in seed 20 a new oracle's clock is far ahead, so catalog leases lapse during the drain. */
+const SEEDS = process.env["ALTHING_LONG"] === "1" ? Array.from({ length: 20 }, (_, i) => i + 1) : [20];
 const GRACE_MS = 15_000;
 
 async function at<T>(client: Client, node: number, work: (node: KeyspaceNode) => Promise<T>): Promise<T> {
@@ -107,7 +108,7 @@ test("tablet-control/live-successor: no write waits for a preferred leader that 
 });
 
 test.each(["raft", "paxos"] as const)("a rolling restart on %s fails no SQL transaction", async (consensus) => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of SEEDS) {
     await MixedCluster.run({ seed, consensus, builds: ["new", "new", "new"] }, async (cluster) => {
       const run = (node: number, ...statements: readonly string[]): Promise<void> =>
         cluster.at(node, async ({ sql }) => {

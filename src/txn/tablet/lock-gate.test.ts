@@ -15,3 +15,15 @@ test("lock-gate/closed-during-transfer: neither a deadline nor the end of anothe
   });
   expect(gate.admits(transaction, 0)).toBe(true);
 });
+
+test.each([
+  ["passes a gate that waits for a holder", 1, 0, true],
+  ["does not pass directly before the change", 0, 0, false],
+  ["differs from the table lock of a new writer", 1, 500, false],
+])("lock-gate/leases-pass: a renewal %s", (_, holders, waitMs, passes) => {
+  const gate = new LockGate();
+  const idOf = (counter: number) => transactionId({ start: timestamp(1), process: 1, counter });
+  gate.close(new Set([idOf(1)].slice(0, holders)), 1_000);
+  gate.exemptIfLease({ type: "lock", transaction: idOf(2), key: Uint8Array.of(1), strength: "key-share", waitMs }, 0);
+  expect(gate.admits(idOf(2), 0)).toBe(passes);
+});

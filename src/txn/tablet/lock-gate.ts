@@ -9,14 +9,17 @@
  * delay.
  *
  * lock-gate/closed-during-transfer. No lock is granted while a planned leadership transfer runs, however long it takes.
+ * lock-gate/leases-pass. A holder's commit may wait for the renewal of its catalog lease, which is a new transaction
+ *     (ADR 94). That begins with a `key-share` lock without a wait. So while the gate waits for holders, such a request
+ *     makes its transaction one of them.
  */
-import type { TransactionId } from "../tablet-protocol.ts";
+import type { RowLockRequest, TransactionId } from "../tablet-protocol.ts";
 
 export class LockGate {
-  #closed: { readonly except: ReadonlySet<TransactionId>; readonly untilMs: number } | undefined;
+  #closed: { readonly except: Set<TransactionId>; readonly untilMs: number } | undefined;
   #transfers = 0;
 
-  close(except: ReadonlySet<TransactionId>, untilMs: number): void {
+  close(except: Set<TransactionId>, untilMs: number): void {
     this.#closed = { except, untilMs };
   }
 
@@ -33,6 +36,13 @@ export class LockGate {
       this.#transfers--;
       this.open();
     }
+  }
+
+  /** lock-gate/leases-pass. Call before `admits`. */
+  exemptIfLease({ transaction, strength, waitMs }: RowLockRequest, nowMs: number): void {
+    const closed = this.#closed;
+    if (closed === undefined || nowMs >= closed.untilMs || closed.except.size === 0) return;
+    if (strength === "key-share" && waitMs === 0) closed.except.add(transaction);
   }
 
   admits(transaction: TransactionId, nowMs: number): boolean {

@@ -361,6 +361,7 @@ export class TabletServer {
     const { id, request } = call;
     const { type } = request;
     const isLocking = type === "lock" || type === "locked-read" || type === "try-locks";
+    if (type === "lock") this.lockGate.exemptIfLease(request, nowMs);
     if (isLocking && !this.lockGate.admits(request.transaction, nowMs)) return this.#calls.respond(call, GATE_CLOSED);
     if (isLocking || type === "watch" || type === "flush") this.#tickWithin(LOCK_TICK_MS, nowMs);
     if (type === "watch") this.#calls.wait(call); // so that the leader is notified when the caller times out
