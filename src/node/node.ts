@@ -42,7 +42,7 @@ import { VoterController } from "./voters/voter-controller.ts";
 const META_DIRECTORY = "meta";
 const ENGINE_DIRECTORY = "meta/engine";
 
-type MetaGroup = GroupHandle<StoreResult, StoreQuery, StoreQueryResult> & { handOver?(): Promise<void> };
+type MetaGroup = GroupHandle<StoreResult, StoreQuery, StoreQueryResult> & { handOver?(): Promise<unknown> };
 
 export interface AlthingNodeStatus {
   readonly id: NodeId;
@@ -302,6 +302,7 @@ export class AlthingNode {
   async beginShutdown(): Promise<void> {
     this.replication?.beginShutdown();
     this.#isShuttingDown = true;
+    this.keyspace?.beginShutdown();
     await this.group.handOver?.();
   }
 
