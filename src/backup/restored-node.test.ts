@@ -130,10 +130,10 @@ test("restore/revision-bump: history has moved back, so the revisions of the old
     await save(store, file);
     const { digest, revision } = await describeBackup(file);
     expect(revision).toBe(5);
-    for (const keepHistory of [false, true]) {
-      const restored = path.join(root, String(keepHistory));
+    for (const keepRevisions of [false, true]) {
+      const restored = path.join(root, String(keepRevisions));
       const member = { id: 1, name: "node-1", address: "127.0.0.1:7401", clientUrls: [], directory: restored };
-      await restoreNodes({ file, digest, cluster: "restored", members: [member], keepHistory });
+      await restoreNodes({ file, digest, cluster: "restored", members: [member], keepRevisions });
       const engine = await lmdbOpener(restored).open("meta/engine");
       try {
         const now = new Store({ engine, kernels: nodeKernels, clock: new ManualClock() });
@@ -142,11 +142,11 @@ test("restore/revision-bump: history has moved back, so the revisions of the old
         const found = (value: string, modRevision: number): unknown =>
           expect.objectContaining({ kvs: [expect.objectContaining({ value: utf8(value), modRevision })] });
         expect(read(0)).toEqual(found("new", 3)); // as it was written
-        expect(now.revision).toBe(keepHistory ? 5 : 5 + REVISIONS_SKIPPED);
-        expect(now.compactRevision).toBe(keepHistory ? -1 : now.revision); // what a watch from 6 on is told
-        if (keepHistory) expect(read(2)).toEqual(found("old", 2));
+        expect(now.revision).toBe(keepRevisions ? 5 : 5 + REVISIONS_SKIPPED);
+        expect(now.compactRevision).toBe(keepRevisions ? -1 : now.revision); // what a watch from 6 on is told
+        if (keepRevisions) expect(read(2)).toEqual(found("old", 2));
         else expect(read(2)).toEqual(expect.objectContaining({ type: "error", error: "COMPACTED" }));
-        expect(now.mvcc.recordCount).toBe(keepHistory ? 4 : 1);
+        expect(now.mvcc.recordCount).toBe(keepRevisions ? 4 : 1);
         expect(now.hashAll()).toBeGreaterThan(0); // every record that must be there is there
       } finally {
         await engine.close();

@@ -103,7 +103,7 @@ export interface NewClusterPlan {
   /** The secret of the old cluster. Without it the access keys of S3 clients do not work in the new one. */
   readonly oldSecret?: Uint8Array | undefined;
   /** Disables restore/revision-bump: old revisions stay readable, but watches may miss changes. Default false. */
-  readonly keepHistory?: boolean;
+  readonly keepRevisions?: boolean;
   /** Ids up to this one were used in the old cluster. New members get higher ones. */
   readonly usedIds?: number;
   /** The nodes that the new cluster rejects (peers/removed-stay-out). Their ids must not exceed `usedIds`. */
@@ -258,7 +258,7 @@ async function restoreState(
       });
     }
   }
-  if (plan.keepHistory !== true) store.endHistory(store.revision + REVISIONS_SKIPPED); // restore/revision-bump
+  if (plan.keepRevisions !== true) store.endHistory(store.revision + REVISIONS_SKIPPED); // restore/revision-bump
   store.apply(command(CommandTag.timestampsRestored, TimestampsRestored, { wallUs }), point);
   await store.durable.checkpoint(firstCheckpointMeta(store, metaStart(start)));
   await disk.syncDirectory(META_DIRECTORY);

@@ -128,7 +128,7 @@ afterAll(async () => {
 
 test("chain-rows/newest-version: a table at each time equals its state then, as does AS OF SYSTEM TIME", async () => {
   for (const [time, state] of states) {
-    await succeed("restore", "table", at("backups"), "t", "--at", time, "--as", "früher");
+    await succeed("restore", "table", at("backups"), "t", "--at", time, "--new-name", "früher");
     expect(await stateOf(sql, "früher"), time).toEqual(state);
     expect(await stateOf(sql, `t as of system time '${time}'`), time).toEqual(state);
     await sql.query("drop table früher");
@@ -136,7 +136,7 @@ test("chain-rows/newest-version: a table at each time equals its state then, as 
 });
 
 test("a database under a new name", async () => {
-  await succeed("restore", "database", at("backups"), "althing", "--at", timeWithFiles, "--as", "copy");
+  await succeed("restore", "database", at("backups"), "althing", "--at", timeWithFiles, "--new-name", "copy");
   const copy = await connect(node, "copy");
   expect(await stateOf(copy, "t")).toEqual(states.get(timeWithFiles));
   await copy.end();
@@ -145,7 +145,7 @@ test("a database under a new name", async () => {
 test("bucket-restore/atomic: a bucket with files that existed only between two backups", async () => {
   const args = ["restore", "bucket", at("backups"), "photos", "--at", timeWithFiles];
   expect((await run(...args)).stderr).toContain("the name is in use");
-  expect(await succeed(...args, "--as", "old-photos")).toMatch(/^restored bucket old-photos .* 3 objects/);
+  expect(await succeed(...args, "--new-name", "old-photos")).toMatch(/^restored bucket old-photos .* 3 objects/);
   await expectFiles(node, "old-photos");
 });
 
@@ -169,7 +169,7 @@ test("a whole cluster at a point in time", async () => {
 
 test("bad input fails with its cause, and leaves nothing", async () => {
   const failure = async (...args: readonly string[]): Promise<string> => {
-    const { code, stderr } = await run("restore", ...args, "--as", "never");
+    const { code, stderr } = await run("restore", ...args, "--new-name", "never");
     expect(code).not.toBe(0);
     return stderr;
   };

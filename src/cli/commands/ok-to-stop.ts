@@ -10,7 +10,7 @@ import type { ExitName } from "../exit-codes.ts";
 
 interface OkToStopOptions extends ClientOptions {
   /** Milliseconds. */
-  readonly wait?: number;
+  readonly retryFor?: number;
 }
 
 const verdictResponse = v.object({ reasons: v.array(v.string()) });
@@ -25,7 +25,7 @@ export async function okToStop(
 ): Promise<ExitName> {
   const { output, signal } = context;
   const client = await apiClient(context, options);
-  const untilMs = performance.now() + (options.wait ?? 0);
+  const untilMs = performance.now() + (options.retryFor ?? 0);
   const check = async (): Promise<readonly string[]> => {
     try {
       return (await client.get(`ok-to-stop?nodes=${ids.join()}`, verdictResponse)).reasons;

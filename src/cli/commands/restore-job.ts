@@ -12,7 +12,7 @@ import { printable } from "../text-width.ts";
 interface RestoreOptions extends ClientOptions, TargetOptions {
   readonly at?: number;
   readonly backup?: string;
-  readonly as?: string;
+  readonly newName?: string;
   readonly detach?: boolean;
   readonly database?: string;
   readonly intoDatabase?: string;
@@ -46,7 +46,7 @@ async function run(
   const { output } = context;
   const target = await targetFrom(context, location, options);
   const api = await apiClient(context, options, TIMEOUT_MS);
-  const request = { target, atMs: options.at, backup: options.backup, newName: options.as, ...object };
+  const request = { target, atMs: options.at, backup: options.backup, newName: options.newName, ...object };
   const started = await api.post("backups/restores", request, jobViewSchema);
   const job = options.detach === true ? started : await followJob(context, api, started);
   output.record({ ...job });

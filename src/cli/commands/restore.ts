@@ -36,7 +36,7 @@ interface RestoreOptions extends GlobalOptions, TargetOptions {
   readonly port?: number;
   readonly consensus?: ConsensusEngine;
   readonly oldSecretFile?: string;
-  readonly keepHistory?: boolean;
+  readonly keepRevisions?: boolean;
   readonly check?: boolean;
 }
 
@@ -175,7 +175,7 @@ interface Restore extends CheckedContent {
 
 async function writeDataDirectories(
   { output, signal }: CommandContext,
-  { dir, keepHistory = false }: RestoreOptions,
+  { dir, keepRevisions = false }: RestoreOptions,
   { content, summary, directory, target, oldSecret }: Restore,
 ): Promise<void> {
   await makeDirectory(path.dirname(directory), { mode: 0o777 });
@@ -190,7 +190,7 @@ async function writeDataDirectories(
       cluster: target.cluster,
       consensus: target.consensus,
       oldSecret,
-      keepHistory,
+      keepRevisions,
       members: target.members.map((member) => ({ ...member, directory: path.join(staging.path, member.dir) })),
       onProgress: (member, keys, bytes) => output.progress(progressText(member, { keys, bytes }, summary)),
       signal,

@@ -82,7 +82,7 @@ export function defineRestore(program: Command): void {
       .description(`restore one ${kind} into the running cluster, as a job`)
       .argument("<target>", TARGET)
       .argument("<name>", name)
-      .option("--as <name>", `the name of the new ${kind} (default: the old one, which must not be in use)`)
+      .option("--new-name <name>", `the name of the new ${kind} (default: the old one, which must not be in use)`)
       .option("--detach", "print the id of the job, and do not wait")
       .action(oneShot(async () => (await import("../commands/restore-job.ts"))[kind]));
   online("table", "the table in the backup, as TABLE or SCHEMA.TABLE")
@@ -108,7 +108,7 @@ export function defineRestore(program: Command): void {
       "the old cluster's secret, or the `identity` file of one of its nodes; needed to restore access keys",
     )
     .option(
-      "--keep-history",
+      "--keep-revisions",
       "keep old revisions readable and continue with the next one; watchers then do not notice the restore",
     )
     .option("--check", "only verify the backup and describe its contents")

@@ -77,6 +77,6 @@ export function defineMember(program: Command): void {
   clientCommand(member.command("ok-to-stop"))
     .description("check that all data stays available if these members stop; otherwise exit with 3")
     .argument("<id...>", "the members' ids, as `member list` prints them", hexIds)
-    .option("--wait <duration>", "repeat the check until it passes, for at most this long", duration)
+    .option("--retry-for <duration>", "repeat the check until it passes, for at most this long", duration)
     .action(oneShot(async () => (await import("../commands/ok-to-stop.ts")).okToStop));
 }

@@ -71,7 +71,7 @@ export async function bucketIn(reader: RowReader | TransactionRows, name: string
 export async function isRestored(rows: TransactionRows, staging: string, name: string): Promise<boolean> {
   const row = await rows.get(bucketKey(name));
   if (row === undefined || decodeBucket(row).restoredAs === staging) return row !== undefined;
-  const next = "restore it under another name with --as, or delete the existing one";
+  const next = "restore it under another name with --new-name, or delete the existing one";
   throw new ObjectStoreError(
     "bucket-exists",
     `Cannot restore bucket "${name}": the name is in use; nothing was changed`,

@@ -141,7 +141,7 @@ function newNames(
 
 export const nameTaken = (name: string): AlthingError =>
   new AlthingError("ALREADY_EXISTS", `Cannot restore ${name}: the name is in use; nothing was changed`, {
-    details: { next: "restore it under another name with --as, or rename or drop the existing one" },
+    details: { next: "restore it under another name with --new-name, or rename or drop the existing one" },
   });
 
 /** Finds the objects of the backup in the current catalog. Methods fail with REQUEST_INVALID. */

@@ -120,7 +120,7 @@ describe("a snapshot taken under load", () => {
       const ports = await freePorts(6);
       const target = file(`from-${name}`);
       const place = ["--dir", target, "--initial-cluster", initialCluster(ports)];
-      const made = json(await althing("restore", name, ...place, "--keep-history"));
+      const made = json(await althing("restore", name, ...place, "--keep-revisions"));
       const revision = Number(made["revision"]);
       await using cluster = await Cluster.start(restoredSpec(target, String(made["cluster"])), { ports });
       for (const at of [revision, revision - 50, 15]) {

@@ -60,5 +60,5 @@ test("a dead node's tablet is re-replicated, and the node is removed without --f
   expect(await run("member", "drain", String(other))).toMatchObject({ code: 5 });
   expect(await run("member", "drain", String(lost))).toMatchObject({ code: 0 });
   expect(await run("member", "remove", String(lost))).toMatchObject({ code: 0 });
-  expect(await run("member", "ok-to-stop", String(other), "--wait", "1m")).toMatchObject({ code: 0 });
+  expect(await run("member", "ok-to-stop", String(other), "--retry-for", "1m")).toMatchObject({ code: 0 });
 }, 240_000);
