@@ -99,7 +99,7 @@ async function recovered(disk: FakeDisk, cluster = "althing") {
       cluster,
       ports: to,
       open: async () => ({ ports: to, engines: memoryEngineOpener(to) }),
-      keepHistory: true, // to compare it
+      keepRevisions: true, // to compare it
     });
     const { groups, lostKeys, keyspace, members } = survivor;
     return { disk: target, made, groups, lostKeys, unfinished: keyspace.unfinished, members };

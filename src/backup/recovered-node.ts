@@ -22,7 +22,7 @@ const PAGES_PER_YIELD = 8;
 /** Used if the old cluster did not list the node yet. `althing member update` changes it. */
 const UNKNOWN_ADDRESS = "127.0.0.1:7401";
 
-export interface RecoveryPlan extends Pick<NewClusterPlan, "open" | "signal" | "keepHistory"> {
+export interface RecoveryPlan extends Pick<NewClusterPlan, "open" | "signal" | "keepRevisions"> {
   /** The data directory to create. It must be missing or empty. */
   readonly directory: string;
   readonly cluster: string;
