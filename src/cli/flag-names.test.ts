@@ -11,7 +11,7 @@ function inconsistencies(program: Command): readonly string[] {
   for (const { long = "", flags } of walk(program).flatMap(({ options }) => options)) {
     values.set(long, (values.get(long) ?? new Set<string>()).add(/<.+>/.exec(flags)?.[0] ?? "no value"));
   }
-  const counts = new Set(["--seeds", "--files"]); // each is a number of things, and not a list of them
+  const counts = new Set(["--seeds", "--zones", "--files"]); // each is a number of things, and not a list of them
   return [...values].flatMap(([flag, kinds]) => [
     ...Object.entries(synonyms).flatMap(([name, others]) => (others.includes(flag) ? [`${flag} means ${name}`] : [])),
     ...(values.has(`${flag}s`) && !counts.has(`${flag}s`) ? [`${flag} and ${flag}s both exist`] : []),

@@ -17,7 +17,7 @@ export const synonyms: Readonly<Record<string, readonly string[]>> = {
 const renamed: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   demo: { "--seconds": "--timeout" },
   "kv elect": { "--listen": "--observe" },
-  "ring plan": { "--nodes": "--current", "--weight": "--reweight", "--zones": "--min-zones" },
+  "ring plan": { "--nodes": "--current", "--weight": "--reweight" },
   "fs snapshot": { "--remove": "--delete" },
 };
 

@@ -28,7 +28,7 @@ interface InitOptions extends GlobalOptions {
   readonly cluster?: string;
   readonly user: string;
   readonly passwordFile?: string;
-  readonly zones?: readonly string[];
+  readonly nodeZones?: readonly string[];
   readonly altNames?: readonly string[];
   readonly days?: number;
 }
@@ -44,7 +44,7 @@ export async function init(context: CommandContext, hosts: readonly string[], op
   }
   const { cluster = nodeDefaults.cluster, user } = options;
   const addresses = hosts.map(addressOf);
-  const configs = configsOf(cluster, addresses, options.zones);
+  const configs = configsOf(cluster, addresses, options.nodeZones);
   const administrator = await administratorOf(context, options);
   await makeDirectory(directory.path, { mode: 0o700 });
   try {
@@ -77,11 +77,13 @@ function addressOf(text: string): Address {
 function configsOf(
   cluster: string,
   addresses: readonly Address[],
-  zones?: readonly string[],
+  nodeZones?: readonly string[],
 ): readonly NodeConfigFile[] {
-  if (zones !== undefined && zones.length !== addresses.length) {
-    const counts = `${zones.length} zones for ${addresses.length} nodes`;
-    throw new CliFailure("usage", `Cannot use --zones: it has ${counts}`, { next: "name one zone for each address" });
+  if (nodeZones !== undefined && nodeZones.length !== addresses.length) {
+    const counts = `${nodeZones.length} nodeZones for ${addresses.length} nodes`;
+    throw new CliFailure("usage", `Cannot use --node-zones: it has ${counts}`, {
+      next: "name one zone for each address",
+    });
   }
   const initialCluster = addresses.map(({ host, port }, i) => ({
     id: i + 1,
@@ -93,7 +95,7 @@ function configsOf(
       const next = "leave a gap: each node also uses the port after its own";
       throw new CliFailure("usage", `Cannot use ${listen}: it is the peer port of another node`, { next });
     }
-    const zone = zones?.[i];
+    const zone = nodeZones?.[i];
     const config = {
       cluster,
       id: i + 1,

@@ -15,7 +15,7 @@ export interface RingPlanOptions extends GlobalOptions, ChangeFlags {
   readonly algorithm: PlanAlgorithm;
   readonly slots?: number;
   readonly replicas?: number;
-  readonly minZones?: number;
+  readonly zones?: number;
   readonly seed?: number;
   readonly moves?: boolean;
 }
@@ -30,7 +30,7 @@ export function ringPlan(context: CommandContext, options: RingPlanOptions): Pro
     changes: parseChanges(options),
     ...(options.slots === undefined ? {} : { slots: options.slots }),
     ...(options.replicas === undefined ? {} : { replicas: options.replicas }),
-    ...(options.minZones === undefined ? {} : { minZones: options.minZones }),
+    ...(options.zones === undefined ? {} : { minZones: options.zones }),
     ...(options.seed === undefined ? {} : { seed: options.seed }),
   });
   const isTable = options.algorithm === "slot-table";

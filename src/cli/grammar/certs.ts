@@ -15,7 +15,7 @@ export function defineInit(program: Command): void {
     .option("--cluster <name>", "the cluster's name (default: althing)")
     .option("--user <name>", "the name of the first administrator", "admin")
     .option("--password-file <file>", "a file with that user's password (default: prompt on a terminal, else none)")
-    .option("--zones <list>", "the zone of each node, in the order of the addresses", commaList)
+    .option("--node-zones <list>", "the zone of each node, in the order of the addresses", commaList)
     .option("--alt-names <list>", "further host names or addresses of all nodes, such as a load balancer's", commaList)
     .action(oneShot(async () => (await import("../commands/init.ts")).init));
 }

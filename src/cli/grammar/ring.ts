@@ -33,7 +33,7 @@ export function defineRing(program: Command): void {
       integerIn(1, 16),
     )
     .option(
-      "--min-zones <count>",
+      "--zones <count>",
       "minimum number of zones for the replicas of a slot (default: as many as possible)",
       integerIn(1, 16),
     )

@@ -104,7 +104,7 @@ describe("ringPlan()", () => {
     [{ remove: "nobody" }, "Cannot change the node nobody"],
     [{ add: "a" }, "Cannot add the node a"],
     [{ reweight: "a=0" }, "Cannot give the node a the weight 0"],
-    [{ minZones: 4, replicas: 4 }, "Cannot spread every slot over 4 zones"],
+    [{ zones: 4, replicas: 4 }, "Cannot spread every slot over 4 zones"],
     [{ replicas: 7 }, "Cannot hold 7 copies"],
     [{ slots: 100 }, "Cannot create 100 slots"],
   ])("rejects %j as wrong usage", async (options, message) => {
