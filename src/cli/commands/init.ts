@@ -80,7 +80,7 @@ function configsOf(
   nodeZones?: readonly string[],
 ): readonly NodeConfigFile[] {
   if (nodeZones !== undefined && nodeZones.length !== addresses.length) {
-    const counts = `${nodeZones.length} nodeZones for ${addresses.length} nodes`;
+    const counts = `${nodeZones.length} zones for ${addresses.length} nodes`;
     throw new CliFailure("usage", `Cannot use --node-zones: it has ${counts}`, {
       next: "name one zone for each address",
     });
