@@ -26,7 +26,9 @@ import { Fixture } from "../coordination/testing/fixture.ts";
 import { MapEngine } from "../coordination/testing/map-engine.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
-import { describeBackup, openBackup } from "./backup-file.ts";
+import { snapshotFileContent } from "./restore/snapshot-content.ts";
+
+const summaryOf = async (file: string) => (await snapshotFileContent(file)).summary;
 
 /** A store with a history, deletions, a lease, large values and a compaction. */
 async function sample(): Promise<Fixture> {
@@ -55,7 +57,9 @@ async function save(store: Store, file: string): Promise<void> {
 
 async function restored(file: string): Promise<Store> {
   const store = new Store({ engine: new MapEngine(nodeKernels), kernels: nodeKernels, clock: new ManualClock() });
-  await readSnapshotFile((await openBackup(file)).snapshot(), nodeKernels, (content) => store.restore(content));
+  await readSnapshotFile((await snapshotFileContent(file)).content.snapshot(), nodeKernels, (content) =>
+    store.restore(content),
+  );
   return store;
 }
 
@@ -77,14 +81,14 @@ test("a snapshot in etcd's format has all keys, revisions and leases; a damaged 
     expect([back.revision, back.compactRevision]).toEqual([store.revision, 400]);
     expect(back.hash(0)).toEqual(store.hash(0));
     expect(back.leases.get(77n)?.keys.size).toBe(store.leases.get(77n)?.keys.size);
-    expect(await describeBackup(file)).toMatchObject({ revision: store.revision, leases: 1, hadEtcdUsers: false });
+    expect(await summaryOf(file)).toMatchObject({ revision: store.revision, leases: 1, hadEtcdUsers: false });
 
     const bytes = await readFile(file);
     bytes[20_000] = (bytes[20_000] ?? 0) ^ 1;
     await writeFile(file, bytes);
-    await expect(describeBackup(file)).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+    await expect(summaryOf(file)).rejects.toMatchObject({ code: "DATA_CORRUPT" });
     await writeFile(file, bytes.subarray(0, -32)); // a database without its checksum
-    await expect(describeBackup(file)).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+    await expect(summaryOf(file)).rejects.toMatchObject({ code: "DATA_CORRUPT" });
   });
 });
 
@@ -128,7 +132,7 @@ test("what etcd has done to our file since counts: a compaction, and revisions t
     ];
     const { store } = await sample();
     await save(store, ours);
-    const { keys } = await describeBackup(ours);
+    const { keys } = await summaryOf(ours);
 
     const compacted = await restored(ours);
     compacted.mvcc.compact(600);
@@ -143,7 +147,7 @@ test("what etcd has done to our file since counts: a compaction, and revisions t
     const revision = store.revision + 1_000_000_000;
     const records = [...(await databaseOf(ours)).entries("key"), [revisionKey(revision), new Uint8Array(0)]] as const;
     await change(ours, theirs, { key: records, meta: [[utf8("scheduledCompactRev"), revisionKey(revision)]] });
-    expect(await describeBackup(theirs)).toMatchObject({ revision, compactRevision: revision, keys });
+    expect(await summaryOf(theirs)).toMatchObject({ revision, compactRevision: revision, keys });
     expect((await restored(theirs)).hash(0)).toMatchObject({ revision });
   });
 });
@@ -170,7 +174,7 @@ test("a database with impossible numbers is rejected as damaged, whatever its ch
     ];
     for (const [i, buckets] of cases.entries()) {
       await change(ours, odd, buckets);
-      await expect(describeBackup(odd), `case ${i}`).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+      await expect(summaryOf(odd), `case ${i}`).rejects.toMatchObject({ code: "DATA_CORRUPT" });
     }
     // Leases that make no sense are harmless.
     const Lease = message({ id: field(1, "int64"), ttl: field(2, "int53"), remainingTtl: field(3, "int53") });

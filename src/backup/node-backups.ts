@@ -20,7 +20,7 @@ import { JobRunner } from "./jobs/job-runner.ts";
 export interface NodeBackupsOptions {
   readonly node: AlthingNode;
   readonly keyspace: Keyspace;
-  readonly files: Pick<BlobExport, "readBlob">;
+  readonly files: BlobExport;
   readonly ports: Ports;
   readonly destinations?: BackupEnvironment["destinations"];
   /** For simulations. Default: directories, S3 and native compression. */

@@ -1,11 +1,10 @@
 /** Lists the blobs that the files in a saved keyspace reference. */
 
 import { blobCount } from "../fs/contents/content-blobs.ts";
-import { BlobFinder } from "../fs/objects/blob-finder.ts";
-import { FILES, REFERENCING } from "../fs/objects/object-keys.ts";
+import { REFERENCING } from "../fs/objects/object-keys.ts";
 import { RowReferences } from "../fs/objects/row-references.ts";
 import { containsKey, type KeyRange } from "../keyspace/key-range.ts";
-import { decodeTuple, encodeTuple, type Tuple, tupleRange } from "../keyspace/tuple.ts";
+import { decodeTuple, encodeTuple, type Tuple } from "../keyspace/tuple.ts";
 import { BLOB_BYTES_MAX } from "../storage/blobs/blob-format.ts";
 import type { BlobId } from "../storage/blobs/blob-id.ts";
 import type { KeyspaceRows } from "./keyspace-rows.ts";
@@ -14,8 +13,6 @@ export interface ReferencedBlob {
   readonly id: BlobId;
   /** The length that this file requires. The blob may be longer if other files use the rest. */
   readonly bytesMin: number;
-  /** True if other files may reference the same blob. */
-  readonly isShared: boolean;
 }
 
 const naming: KeyRange = { from: encodeTuple(REFERENCING.from), to: encodeTuple(REFERENCING.to) };
@@ -27,22 +24,15 @@ export async function eachReferencedBlob(
 ): Promise<void> {
   const references = new RowReferences();
   await eachRow(rows, naming, async (key, value) => {
-    const { extents, isShared } = references.of(key, value);
+    const { extents } = references.of(key, value);
     for (const extent of extents) {
       const { session, first, skip = 0, byteCount } = extent;
       for (let i = 0; i < blobCount(extent); i++) {
         const bytesMin = Math.min(BLOB_BYTES_MAX, skip + byteCount - i * BLOB_BYTES_MAX);
-        await visit({ id: { session, counter: first + i }, bytesMin, isShared });
+        await visit({ id: { session, counter: first + i }, bytesMin });
       }
     }
   });
-}
-
-/** Returns the path of a file that references the blob, for error messages. */
-export async function fileWith(rows: KeyspaceRows, id: BlobId): Promise<string | undefined> {
-  const finder = new BlobFinder(id);
-  await eachRow(rows, tupleRange(FILES), (key, value) => finder.visit(key, value));
-  return finder.path;
 }
 
 async function eachRow(

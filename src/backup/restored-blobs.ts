@@ -2,9 +2,14 @@
 import { slotOfBlob } from "../fs/contents/blob-nodes.ts";
 import { BLOBS_DIRECTORY } from "../node/files/local-blobs.ts";
 import type { Ports } from "../ports/ports.ts";
+import type { BlobId } from "../storage/blobs/blob-id.ts";
 import { BlobStore } from "../storage/blobs/blob-store.ts";
 import { OrderedWork } from "./ordered-work.ts";
-import type { SavedBlob } from "./saved-blobs.ts";
+
+export interface SavedBlob {
+  readonly id: BlobId;
+  readonly body: Uint8Array;
+}
 
 /** Passes all blobs to `visit`. It can be called any number of times. */
 export type SavedBlobs = (visit: (blob: SavedBlob) => Promise<void> | void) => Promise<unknown>;
@@ -24,7 +29,6 @@ export async function fillBlobs(ports: Ports, { blobs, isOwner, onProgress }: Bl
   const puts = new OrderedWork<void>(() => undefined);
   try {
     await blobs(async ({ id, body }) => {
-      if (body === undefined) return;
       bytes += body.length;
       onProgress(bytes);
       const slot = slotOfBlob(id);

@@ -2,12 +2,11 @@
  * Backs up a keyspace with `althing backup` and restores it into new directories, with real nodes in this process.
  * Backups under load and with separate processes: `test/e2e/cli/cli-backup.test.ts`.
  */
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { freePorts } from "../cli/dev/port-check.ts";
-import { jsonLines } from "../cli/testing/run-cli.ts";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { type ConsensusEngine, type InitialMember, nodeDefaults } from "../config/node-config.ts";
 import { Store } from "../coordination/store/store.ts";
@@ -22,9 +21,11 @@ import { noopObserver } from "../ports/observer.ts";
 import { openServer, type Server } from "../server/server.ts";
 import { upperLayerEngines } from "../sim/testing/engines.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
-import { describeBackup, openBackup } from "./backup-file.ts";
-import { describeKeyspace } from "./keyspace-rows.ts";
-import { restoreNodes } from "./restored-node.ts";
+import { BackupCollection } from "./format/backup-collection.ts";
+import { nodeCodec, openTarget } from "./format/node-backends.ts";
+import { measureKeyspace } from "./keyspace-rows.ts";
+import { type CheckedContent, chainContent } from "./restore/chain-content.ts";
+import { createCluster } from "./restored-node.ts";
 
 const LIMIT_MS = 60_000;
 const ROWS = 300;
@@ -87,8 +88,7 @@ async function declaredIn(directory: string): Promise<readonly TabletDescriptor[
 describe("the keyspace of a backup", () => {
   let directory = "";
   let rows: readonly (readonly [Key, unknown])[] = [];
-  let saved: unknown;
-  const file = (): string => path.join(directory, "backup");
+  const target = (): string => path.join(directory, "backup");
 
   beforeAll(async () => {
     directory = await mkdtemp(path.join(tmpdir(), "althing-round-trip-"));
@@ -104,34 +104,34 @@ describe("the keyspace of a backup", () => {
       });
       await database.delete("gone");
       rows = await rowsOf(database);
-      const { code, stdout, stderr } = await runInProcess(["backup", file(), "--json", "--endpoints", old.address]);
+      const { code, stderr } = await runInProcess(["backup", "create", target(), "--endpoints", old.address]);
       expect([code, stderr]).toEqual([0, expect.any(String)]);
-      [saved] = jsonLines(stdout);
     } finally {
       await old.close();
     }
   }, LIMIT_MS);
   afterAll(() => rm(directory, { recursive: true, force: true }));
 
+  async function checked(): Promise<CheckedContent> {
+    const collection = await BackupCollection.open({ target: openTarget({ url: target() }), codec: nodeCodec });
+    return await chainContent(await collection.chainFor({}), () => undefined);
+  }
+
   test("is counted and checked; a file that is cut or damaged anywhere is rejected", async () => {
     expect(rows).toHaveLength(ROWS + 2);
-    expect(saved).toMatchObject({ keyspace: { keys: ROWS + 2 } });
-    const whole = await readFile(file());
-    expect(saved).toMatchObject({ bytes: whole.length });
-    const wrong = path.join(directory, "wrong");
-    const step = Math.floor(whole.length / 40);
-    const places = [1, 8, 15, 16, 17, whole.length - 33, whole.length - 1];
-    for (let at = step; at < whole.length; at += step) places.push(at);
-    for (const at of places) {
-      await writeFile(wrong, whole.subarray(0, at));
-      await expect(describeBackup(wrong), `cut at ${at}`).rejects.toMatchObject({ code: "DATA_CORRUPT" });
-      const flipped = Buffer.from(whole);
-      flipped[at] = (flipped[at] ?? 0) ^ 4;
-      await writeFile(wrong, flipped);
-      await expect(describeBackup(wrong), `flipped at ${at}`).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+    expect((await checked()).summary.keyspace?.keys).toBe(ROWS + 2);
+    const names = (await readdir(target(), { recursive: true })).filter((name) => /^(backups|data\/.+)\//.test(name));
+    expect(names.length).toBeGreaterThanOrEqual(4);
+    for (const name of names) {
+      const whole = await readFile(path.join(target(), name));
+      for (let at = whole.length - 1; at >= 0; at -= Math.ceil(whole.length / 10)) {
+        for (const wrong of [whole.subarray(0, at), whole.map((byte, i) => (i === at ? byte ^ 4 : byte))]) {
+          await writeFile(path.join(target(), name), wrong);
+          await expect(checked(), `${name} at ${at}`).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+        }
+      }
+      await writeFile(path.join(target(), name), whole);
     }
-    await writeFile(wrong, Buffer.concat([whole, Buffer.from("x")]));
-    await expect(describeBackup(wrong)).rejects.toMatchObject({ code: "DATA_CORRUPT" });
   });
 
   /** Makes three directories of a new cluster; returns each directory's place and the members. */
@@ -144,16 +144,14 @@ describe("the keyspace of a backup", () => {
     readonly members: readonly InitialMember[];
     readonly cuts: number;
   }> {
-    const { digest } = await describeBackup(file());
-    const copy = (await openBackup(file())).keyspace;
-    if (copy === undefined) throw new Error("no keyspace in the backup");
-    const keyspace = await describeKeyspace(copy(), { tabletBytes: 20_000 });
+    const { content, summary } = await checked();
+    const keyspace = await measureKeyspace(content.rows ?? expect.unreachable(), { tabletBytes: 20_000 });
     const members = [1, 2, 3].map((id) => {
       return { id, name: `node-${id}`, address: `127.0.0.1:${port + 2 * id - 1}`, clientUrls: [] };
     });
     const placeOf = (id: number): string => path.join(directory, `${name}-${id}`);
     const placed = members.map((member) => ({ ...member, directory: placeOf(member.id) }));
-    await restoreNodes({ file: file(), digest, keyspace, cluster: "new", consensus, members: placed });
+    await createCluster({ content, digest: summary.digest, keyspace, cluster: "new", consensus, members: placed });
     return { placeOf, members, cuts: keyspace.cuts.length };
   }
 

@@ -21,8 +21,8 @@ import { bootstrapUpdate } from "../keyspace/tablet-map.ts";
 import { readClusterSecret } from "../server/config/cluster-secret.ts";
 import { fakeRandom } from "../sim/testing/fake-ports.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
-import { describeBackup } from "./backup-file.ts";
-import { REVISIONS_SKIPPED, restoreNodes } from "./restored-node.ts";
+import { snapshotFileContent } from "./restore/snapshot-content.ts";
+import { createCluster, REVISIONS_SKIPPED } from "./restored-node.ts";
 
 const KEY = { id: "of-anna", user: "anna" };
 const POINT = { index: logIndex(1), term: term(1), session: sessionId(1), sequence: 1 };
@@ -69,7 +69,7 @@ test("restore/kept-state: all restored directories begin at one timestamp, above
     const nowUs = Date.now() * 1_000;
     for (const bound of [0, nowUs - 86_400_000_000, nowUs + 86_400_000_000]) {
       await backUp(file, bound);
-      const { digest } = await describeBackup(file);
+      const { content, summary } = await snapshotFileContent(file);
       const members = [1, 2].map((id) => ({
         id,
         name: `node-${id}`,
@@ -77,7 +77,7 @@ test("restore/kept-state: all restored directories begin at one timestamp, above
         clientUrls: [],
         directory: path.join(root, `${bound}-${id}`),
       }));
-      await restoreNodes({ file, digest, cluster: "restored", members });
+      await createCluster({ content, digest: summary.digest, cluster: "restored", members });
       const bounds = await Promise.all(members.map(async (member) => (await storeOf(member.directory)).timestampBound));
       expect(bounds[0]).toBe(bounds[1]);
       expect(bounds[0]).toBeGreaterThanOrEqual(Math.max(bound, nowUs) + RESTORE_GAP_US);
@@ -105,10 +105,10 @@ test("restore/no-stale-tablets: a backup without the keyspace's data leaves no t
     store.apply(encodeDirectoryUpdate({ expect: [], changes }), POINT);
     expect(store.directory.list("").map(({ name }) => name)).toContain("tablet/00000000000003e8");
     await save(store, file);
-    const { digest } = await describeBackup(file);
+    const { content, summary } = await snapshotFileContent(file);
     const restored = path.join(root, "restored");
     const member = { id: 1, name: "node-1", address: "127.0.0.1:7401", clientUrls: [], directory: restored };
-    const made = await restoreNodes({ file, digest, cluster: "restored", members: [member] });
+    const made = await createCluster({ content, digest: summary.digest, cluster: "restored", members: [member] });
     expect(made.lacksKeyspace).toBe(true);
     const { directory } = await storeOf(restored);
     expect(directory.map(({ name }) => name)).toEqual([]);
@@ -128,12 +128,13 @@ test("restore/revision-bump: history has moved back, so the revisions of the old
     put("gone", "soon");
     store.apply(command(CommandTag.deleteRange, DeleteRangeRequest, { key: utf8("gone") }), POINT);
     await save(store, file);
-    const { digest, revision } = await describeBackup(file);
+    const { content, summary } = await snapshotFileContent(file);
+    const { revision } = summary;
     expect(revision).toBe(5);
     for (const keepRevisions of [false, true]) {
       const restored = path.join(root, String(keepRevisions));
       const member = { id: 1, name: "node-1", address: "127.0.0.1:7401", clientUrls: [], directory: restored };
-      await restoreNodes({ file, digest, cluster: "restored", members: [member], keepRevisions });
+      await createCluster({ content, digest: summary.digest, cluster: "restored", members: [member], keepRevisions });
       const engine = await lmdbOpener(restored).open("meta/engine");
       try {
         const now = new Store({ engine, kernels: nodeKernels, clock: new ManualClock() });
@@ -182,7 +183,7 @@ test("restore/same-state: users come along; their keys work if the old secret is
     ];
     store.apply(encodeDirectoryUpdate({ expect: [], changes }), POINT);
     await save(store, file);
-    const { digest } = await describeBackup(file);
+    const { content, summary } = await snapshotFileContent(file);
     const restore = async (
       name: string,
       more: object,
@@ -194,7 +195,13 @@ test("restore/same-state: users come along; their keys work if the old secret is
         clientUrls: [],
         directory: path.join(root, `${name}-${id}`),
       }));
-      const { lostKeys } = await restoreNodes({ file, digest, cluster: "restored", members, ...more });
+      const { lostKeys } = await createCluster({
+        content,
+        digest: summary.digest,
+        cluster: "restored",
+        members,
+        ...more,
+      });
       const [first = [], second = []] = await Promise.all(
         members.map(async (member) => (await storeOf(member.directory)).directory),
       );

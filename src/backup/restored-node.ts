@@ -53,12 +53,10 @@ import { noopObserver } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { EngineOpener } from "../storage/engine/engine.ts";
 import { Wal } from "../storage/wal/wal.ts";
-import { openBackup, rowsIn } from "./backup-file.ts";
 import { firstCheckpointMeta } from "./first-checkpoint-meta.ts";
 import type { KeyspaceRows, KeyspaceSize } from "./keyspace-rows.ts";
 import { fillBlobs, type SavedBlobs } from "./restored-blobs.ts";
 import { changeAll, clearDirectory, declareTablets, fillTablets } from "./restored-keyspace.ts";
-import { readBlobs } from "./saved-blobs.ts";
 
 /** The subdirectories in which `node/` stores the log and the meta group's engine. */
 const WAL_DIRECTORY = "wal";
@@ -115,31 +113,11 @@ export interface NewClusterPlan {
   readonly signal?: AbortSignal;
 }
 
-export interface RestorePlan extends Omit<NewClusterPlan, "content"> {
-  /** The backup file. The caller must have verified it. */
-  readonly file: string;
-}
-
 export interface Restored {
   /** True if the old cluster had a keyspace that the backup does not contain. */
   readonly lacksKeyspace: boolean;
   /** The number of access keys that do not work in the new cluster. */
   readonly lostKeys: number;
-}
-
-/** Fails with errors of `openBackup`, `readSnapshotFile`, the engine and the disk. Partial results are not removed. */
-export async function restoreNodes({ file, ...plan }: RestorePlan): Promise<Restored> {
-  return await createCluster({ ...plan, content: await fileContent(file) });
-}
-
-/** Fails as `openBackup` does. */
-export async function fileContent(file: string): Promise<ClusterContent> {
-  const { snapshot, keyspace, blobs } = await openBackup(file);
-  return {
-    snapshot,
-    rows: keyspace && rowsIn(keyspace),
-    blobs: blobs && ((visit) => readBlobs(blobs(), visit)),
-  };
 }
 
 /** Fails with errors of the content, the engine and the disk. Partial results are not removed. */

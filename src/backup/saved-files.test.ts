@@ -1,5 +1,5 @@
 /** Saves files with `althing backup` and restores them, with real nodes in this process. */
-import { mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -10,10 +10,7 @@ import { digestOf } from "../fs/files/upload.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { noopObserver } from "../ports/observer.ts";
 import { openServer, type Server } from "../server/server.ts";
-import { describeBackup, rowsIn } from "./backup-file.ts";
-import { BlobDownload } from "./blob-download.ts";
-import { openKeyspaceCopy } from "./keyspace-download.ts";
-import { restoreNodes } from "./restored-node.ts";
+import { BACKUP_FORMAT, MARKER_FILE } from "./format/manifest.ts";
 
 const LIMIT_MS = 60_000;
 const member = { id: 1, name: "node-1", address: "127.0.0.1:0", clientUrls: [] };
@@ -23,7 +20,6 @@ const contents: Readonly<Record<string, Uint8Array>> = {
   "photos/small": bytesOf(10, 3),
   "photos/2026/cat.jpg": bytesOf(70_000, 5),
   "photos/2026/film.mp4": bytesOf(9_000_000, 7),
-  "photos/leaving": bytesOf(300_000, 13),
 };
 
 /** More than are under way at the same time. */
@@ -61,34 +57,9 @@ async function textOf(server: Server, name: string): Promise<Uint8Array> {
   return Buffer.concat(pieces);
 }
 
-/**
- * Takes the copy of the keyspace, deletes a file, and saves the contents only then. Returns those of the deleted file.
- */
-async function savedAfterDeletion(server: Server): Promise<Uint8Array | undefined> {
-  const url = `http://${server.address}`;
-  const { signal } = new AbortController();
-  const blobs = await BlobDownload.open(url, { signal });
-  try {
-    const pieces: Uint8Array[] = [];
-    const copy = await openKeyspaceCopy(url, { signal, timeoutMs: LIMIT_MS });
-    for await (const piece of copy?.chunks ?? []) pieces.push(piece);
-    await filesOf(server).call("remove", { paths: ["photos/leaving"] });
-    await new Promise((resolve) => setTimeout(resolve, 3_000)); // without the hold the blobs would be gone
-    const saved: Uint8Array[] = [];
-    const rows = rowsIn(async function* () {
-      yield* pieces;
-    });
-    await blobs.save(rows, { write: async (bytes) => void saved.push(bytes), onProgress: () => undefined });
-    return saved.find(({ length }) => length === 300_000);
-  } finally {
-    blobs.close();
-  }
-}
-
 describe("the files of a backup", () => {
   let directory = "";
   let saved: unknown;
-  let left: Uint8Array | undefined;
   let lost: Awaited<ReturnType<typeof runInProcess>>;
   const file = (name = "backup"): string => path.join(directory, name);
 
@@ -107,45 +78,32 @@ describe("the files of a backup", () => {
         names.map((name) => files.write({ type: "file", path: name }, tiny, digestOf(nodeKernels, tiny))),
       );
       await files.call("copy", { from: "photos/2026/film.mp4", to: "photos/copy.mp4" });
-      const backup = await runInProcess(["backup", file(), "--json", "--endpoints", old.address]);
+      const backup = await runInProcess(["backup", "create", file(), "--json", "--endpoints", old.address]);
       expect([backup.code, backup.stderr]).toEqual([0, expect.any(String)]);
       [saved] = jsonLines(backup.stdout);
-      left = await savedAfterDeletion(old);
 
       const store = await old.node.files?.local.store();
       const [blob] = [...Array(256).keys()]
         .flatMap((part) => store?.blobsOf(part) ?? [])
         .filter((one) => one.bodyBytes === 70_000);
       await store?.delete(blob === undefined ? [] : [blob.id]);
-      lost = await runInProcess(["backup", file("lost"), "--endpoints", old.address]);
+      lost = await runInProcess(["backup", "create", file("lost"), "--endpoints", old.address]);
     } finally {
       await old.close();
     }
   }, LIMIT_MS);
   afterAll(() => rm(directory, { recursive: true, force: true }));
 
-  test("backup/all-referenced-blobs: every blob is saved once, and damage is found", async () => {
-    expect(saved).toMatchObject({ files: { blobs: 4 + MANY, bytes: 9_370_000 + MANY * 5_000 } });
-    const whole = await readFile(file());
-    expect(saved).toMatchObject({ bytes: whole.length });
-    for (const at of [whole.length - 1, whole.length - 60, whole.length - 5_000_000]) {
-      await writeFile(file("wrong"), whole.subarray(0, at));
-      await expect(describeBackup(file("wrong")), `cut at ${at}`).rejects.toMatchObject({ code: "DATA_CORRUPT" });
-      const flipped = Buffer.from(whole);
-      flipped[at] = (flipped[at] ?? 0) ^ 4;
-      await writeFile(file("wrong"), flipped);
-      await expect(describeBackup(file("wrong")), `flipped at ${at}`).rejects.toMatchObject({ code: "DATA_CORRUPT" });
-    }
-  });
-
-  test("blob-hold/retains-blobs, backup/hold-covers-copy: what is deleted during a backup is in it", () => {
-    expect(left).toEqual(Uint8Array.from(contents["photos/leaving"] ?? []));
+  test("backup-job/all-referenced-blobs: every blob is saved once", async () => {
+    expect(saved).toMatchObject({ result: { blobs: 3 + MANY } });
+    const { stdout } = await runInProcess(["restore", "cluster", file(), "--check", "--json"]);
+    expect(jsonLines(stdout)).toMatchObject([{ files: { blobs: 3 + MANY, bytes: 9_070_000 + MANY * 5_000 } }]);
   });
 
   test("a blob that is lost ends the backup, with the name of its file", () => {
     expect([lost.code, lost.stderr]).toEqual([
       expect.any(Number),
-      expect.stringContaining("Cannot save photos/2026/cat.jpg: "),
+      expect.stringContaining("Cannot back up photos/2026/cat.jpg: "),
     ]);
     expect(lost.code).not.toBe(0);
   });
@@ -153,10 +111,9 @@ describe("the files of a backup", () => {
   test(
     "a restored cluster has them, and can be written to",
     async () => {
-      const { digest, keyspace } = await describeBackup(file());
-      const place = { ...member, directory: file("new") };
-      await restoreNodes({ file: file(), digest, keyspace, cluster: "new", members: [place] });
-      const node = await openNode(file("new"), "new");
+      const flags = ["--dir", file("new"), "--cluster", "new", "--nodes", "1"];
+      expect(await runInProcess(["restore", "cluster", file(), ...flags])).toMatchObject({ code: 0 });
+      const node = await openNode(file("new/node-1"), "new");
       try {
         for (const [name, bytes] of Object.entries(contents)) {
           expect(Buffer.compare(await textOf(node, name), bytes), name).toBe(0);
@@ -172,20 +129,11 @@ describe("the files of a backup", () => {
     LIMIT_MS,
   );
 
-  test.each([
-    ["01", "DATA_OLDER", "format version 1, and this build reads only version 5"],
-    ["04", "DATA_OLDER", "format version 4, and this build reads only version 5"],
-    ["06", "DATA_NEWER", "format version 6"],
-    ["\0x", "DATA_CORRUPT", "its header is damaged"],
-  ])("a backup with the version %j is rejected, and no directory is created", async (version, code, text) => {
-    const other = await readFile(file());
-    other.write(version, 6);
-    await writeFile(file("other"), other);
-    const failure = { code, message: expect.stringContaining(text) };
-    await expect(describeBackup(file("other"))).rejects.toMatchObject(failure);
-    const members = [{ ...member, directory: file("rejected") }];
-    const plan = { file: file("other"), digest: new Uint8Array(32), cluster: "new", members };
-    await expect(restoreNodes(plan)).rejects.toMatchObject(failure);
+  test.each([-1, 1])("a backup whose format differs by %i is rejected, and no directory is created", async (by) => {
+    await mkdir(file("other"), { recursive: true });
+    await writeFile(file(`other/${MARKER_FILE}`), JSON.stringify({ format: BACKUP_FORMAT + by }));
+    const { stderr } = await runInProcess(["restore", "cluster", file("other"), "--dir", file("rejected")]);
+    expect(stderr).toContain(`it has backup format ${BACKUP_FORMAT + by}, and this build supports only`);
     await expect(stat(file("rejected"))).rejects.toMatchObject({ code: "ENOENT" });
   });
 });

@@ -1,7 +1,6 @@
 /** The rows of files, tables and sagas on a real node, and all the ways in which programs reach its database. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type EmbeddedNode, start } from "../althing.ts";
-import { openKeyspaceCopy } from "../backup/keyspace-download.ts";
 import { fromUtf8 } from "../base/bytes.ts";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { type Client, connect } from "../client.ts";
@@ -87,22 +86,12 @@ test("own-rows/node-rejects: the access of sagas and jobs does not include files
   }
 });
 
-test("keyspace-copy/backup-only: a user without permissions neither reads tables without SQL nor copies the keyspace", async () => {
+test("a user without permissions cannot read tables without SQL", async () => {
   const keyOf = async (name: string, admin: boolean): Promise<AccessKey> => {
     await post("users", { name, admin });
     return (await post(`users/${name}/access-keys`, {})) as AccessKey;
   };
-  const copy = async (accessKey: AccessKey): Promise<string> => {
-    const opened = await openKeyspaceCopy(url, {
-      signal: new AbortController().signal,
-      timeoutMs: 60_000,
-      credentials: { accessKey },
-    });
-    return opened === undefined ? "" : Buffer.concat(await collected(opened.chunks)).toString("latin1");
-  };
   const [anna, ben] = [await keyOf("anna", true), await keyOf("ben", false)];
   expect(await linesOf("table:prices", anna)).toBe('{"cents":7}\n');
-  expect(await copy(anna)).toContain("secret");
   await expect(linesOf("table:prices", ben)).rejects.toMatchObject({ code: "ACCESS_DENIED" });
-  await expect(copy(ben)).rejects.toThrow("ben lacks the permission backup");
 });

@@ -45,6 +45,7 @@ export interface HeldSnapshot {
 
 /** Longer than most outages of a cluster. */
 export const HOLD_TTL_MS: number = 4 * 60_000;
+export const SNAPSHOT_HOLDS = ["althing history"] as const;
 const HEARTBEAT_MS = 30_000;
 const PAGE_ROWS_MAX = 1_000;
 
@@ -57,7 +58,7 @@ export interface HoldStore extends SessionStore {
 }
 
 export const holdRows = (db: Pick<Database, "withValues">): HoldRows =>
-  new SessionRows(db, ["althing history"], ({ at, user, scope }) => {
+  new SessionRows(db, SNAPSHOT_HOLDS, ({ at, user, scope }) => {
     const owner = { ...(typeof user === "string" ? { user } : {}), ...(typeof scope === "string" ? { scope } : {}) };
     return isCount(at) ? { at: timestamp(at), ...owner } : undefined;
   });

@@ -316,19 +316,16 @@ describe("files and backups", () => {
     await node.fetch(node.root, "files/big/small", { method: "PUT", body: "small" });
   });
 
-  test("a download of the file API, one of S3, and a hold end when their permission is revoked", async () => {
-    const anna = await addUser("read bucket:big", "backup cluster");
+  test("a download of the file API and one of S3 end when their permission is revoked", async () => {
+    const anna = await addUser("read bucket:big");
     const { id, secret } = await node.users.createKey(anna.name);
     const credentials = { accessKeyId: id, secretAccessKey: secret };
     const s3 = new S3Client({ endpoint: node.endpoint, region: "us-east-1", credentials, maxAttempts: 1 });
     const object = await s3.send(new GetObjectCommand({ Bucket: "big", Key: "file" }));
-    const responses = [await node.fetch(anna, "files/big/file"), await node.fetch(anna, "blobs/hold")];
-    await node.revoke(anna, "read bucket:big", "backup cluster");
-    const ends = await Promise.allSettled([
-      object.Body?.transformToByteArray(),
-      ...responses.map((one) => one.bytes()),
-    ]);
-    expect(ends.map(({ status }) => status)).toEqual(["rejected", "rejected", "rejected"]);
+    const response = await node.fetch(anna, "files/big/file");
+    await node.revoke(anna, "read bucket:big");
+    const ends = await Promise.allSettled([object.Body?.transformToByteArray(), response.bytes()]);
+    expect(ends.map(({ status }) => status)).toEqual(["rejected", "rejected"]);
     s3.destroy();
   });
 

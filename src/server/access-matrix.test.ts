@@ -10,14 +10,15 @@ import { readFile } from "node:fs/promises";
 import { connect } from "node:http2";
 import type pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { readKeyspaceCopy } from "../backup/keyspace-rows.ts";
 import { fromUtf8, hexOf, utf8 } from "../base/bytes.ts";
 import { defaultLimits, defaultTimings } from "../config/limits.ts";
 import * as auth from "../coordination/auth-messages.ts";
 import * as m from "../coordination/messages.ts";
 import { encodeKey } from "../database/database-key.ts";
+import { newSnapshot, rowsAt } from "../database/held-snapshot.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import { encodeCall } from "../database/remote/call-wire.ts";
+import { EVERY_KEY } from "../keyspace/key-range.ts";
 import { frameMessage } from "../protocols/grpc/message.ts";
 import { tagOf } from "../sql/syntax/node-tag.ts";
 import { loadParser, parseStatements } from "../sql/syntax/parse-statement.ts";
@@ -127,8 +128,6 @@ const rows: Readonly<Record<string, Row>> = {
     "node/instance": "anonymous",
     calls: ["reader", encodeCall({ ...call, action: read })],
     "files/": ["reader", undefined, "files/aaa/file"],
-    "keyspace/copy": "administrator",
-    "blobs/": ["administrator", undefined, "blobs/hold"],
     "runs/": ["writer", undefined, "runs/1/job?ranges=a/b/0/1"],
   }),
   ...under(`GET ${API_PREFIX}`, {
@@ -329,8 +328,7 @@ async function callRoute(who: Name, route: string, row: Row): Promise<Outcome> {
     ...init,
     headers: { accept: "text/html", ...headersOf(who) },
   });
-  const isEndless = response.ok && path === "blobs/hold";
-  const text = isEndless ? String(await response.body?.cancel()) : await response.text();
+  const text = await response.text();
   expect(text).not.toContain('"INTERNAL"');
   return { isAllowed: response.status !== 401 && response.status !== 403 && !ETCD_DENIAL.test(text), text };
 }
@@ -360,11 +358,10 @@ async function stateOf(): Promise<readonly string[]> {
   for (const { name: entry, version } of directory.list("")) state.push(`${entry} ${version}`);
   for (const path of ["lease/leases", "cluster/member/list", "maintenance/alarm"])
     state.push(JSON.stringify(await node.administer(`/v3/${path}`, {}))); // the header has the revision
-  const copy = (await node.fetch(node.root, "keyspace/copy")).body ?? expect.unreachable();
-  await readKeyspaceCopy(copy, (page) => {
-    for (const row of page)
-      if (!hexOf(row.key).startsWith(CATALOG_LEASES)) state.push(`${fromUtf8(row.key)} ${hexOf(row.value)}`);
-  });
+  const { service } = node.server.node.keyspace ?? expect.unreachable();
+  for await (const page of rowsAt(service, EVERY_KEY, await newSnapshot(service)))
+    for (const [key, value] of page)
+      if (!hexOf(key).startsWith(CATALOG_LEASES)) state.push(`${fromUtf8(key)} ${hexOf(value)}`);
   return state;
 }
 

@@ -10,7 +10,6 @@ import { API_PREFIX, CALLS_PATH, RUNS_PATH } from "../database/remote/api-path.t
 import { OpenTransactions } from "../database/remote/open-transactions.ts";
 import { StoredFiles } from "../fs/files/stored-files.ts";
 import type { ObjectStore } from "../fs/objects/object-store.ts";
-import type { BlobExport } from "../fs/upkeep/holds.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
@@ -23,14 +22,12 @@ import type { ClusterVersion } from "../node/version/cluster-version.ts";
 import { BackgroundLane } from "../ports/background-lane.ts";
 import { JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
 import { auditRoutes } from "../protocols/api/audit-routes.ts";
-import { BLOBS_PATH, serveBlobCopy } from "../protocols/api/blob-copy.ts";
 import { ClientCalls } from "../protocols/api/client-calls.ts";
 import { ClusterSessions } from "../protocols/api/cluster-sessions.ts";
 import { FILES_PATH, FileContents } from "../protocols/api/file-contents.ts";
 import { FileGuard } from "../protocols/api/file-guard.ts";
 import { JobAccess } from "../protocols/api/job-access.ts";
 import { jobRoutes } from "../protocols/api/job-routes.ts";
-import { COPY_PATH, serveKeyspaceCopy } from "../protocols/api/keyspace-copy.ts";
 import { replicationRoutes, STOP_PROBE_PATH, serveStopProbe } from "../protocols/api/replication-routes.ts";
 import { serveRunCopy } from "../protocols/api/run-copy.ts";
 import { SagaAccess } from "../protocols/api/saga-access.ts";
@@ -72,10 +69,8 @@ export interface DataServices {
   readonly clusterVersion: ClusterVersion;
   readonly scrub: TabletScrub;
   readonly objects: ObjectStore;
-  /** The contents of all files, for backups. */
-  readonly blobs: BlobExport;
   /** The intermediate output of jobs, for the tasks that run on this node. */
-  readonly runs: JobRuns;
+  readonly runs: Pick<JobRuns, "read">;
   /** etcd's keys, for the console. */
   readonly store: Store;
   readonly sql: SqlServer;
@@ -94,7 +89,6 @@ export function dataNodeProtocols(port: Port, services: DataServices): readonly 
     keyspaceApi(port, services),
     fileContents(port, services),
     stopProbe(services),
-    blobCopy(port, services),
     runCopy(port, services),
     s3(port, services),
     postgresql(port, services),
@@ -190,9 +184,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
   });
   return {
     routes: api.routes,
-    nonBrowserPaths: [COPY_PATH],
     mounts: {
-      [COPY_PATH]: (_, request, response) => serveKeyspaceCopy({ keyspace, http, observer }, request, response),
       [CALLS_PATH]: (_, request, response) => calls.serve(request, response),
       [API_PREFIX]: (path, request, response) => api.serve(path, request, response),
     },
@@ -217,16 +209,6 @@ export function fileContents(port: Port, { objects }: Pick<DataServices, "object
   return { uploads: FILES_PATH, mounts: { [FILES_PATH]: (_, request, response) => contents.serve(request, response) } };
 }
 
-export function blobCopy(port: Port, { blobs }: Pick<DataServices, "blobs">): Protocol {
-  const source = { blobs, http: httpAccessOf(port), observer: port.observer };
-  return {
-    nonBrowserPaths: [BLOBS_PATH],
-    mounts: {
-      [BLOBS_PATH]: (path, request, response) => serveBlobCopy(source, path, request, response),
-    },
-  };
-}
-
 function stopProbe({ replication }: DataServices): Protocol {
   return {
     mounts: {
@@ -236,7 +218,7 @@ function stopProbe({ replication }: DataServices): Protocol {
   };
 }
 
-function runCopy(port: Port, { runs, keyspace }: DataServices): Protocol {
+export function runCopy(port: Port, { runs, keyspace }: Pick<DataServices, "runs" | "keyspace">): Protocol {
   const jobs = jobAccess(port, openDatabase(keyspace.service, { clock: new NodeClock(), random: new NodeRandom() }));
   const source = { runs, jobs, http: httpAccessOf(port), observer: port.observer };
   return {

@@ -394,7 +394,6 @@ function dataServices(
     replication,
     scrub: keyspace.scrub,
     objects: files.objects,
-    blobs: files,
     backups: scope.own(
       new NodeBackups({
         node,

@@ -15,7 +15,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/upkeep/holds.ts",
-        find: 'new SessionRows(db, ["fs", "h"],',
+        find: "new SessionRows(db, BLOB_HOLDS,",
         replace: 'new SessionRows(db, ["fs", "h", Math.random()],',
       },
     ],
@@ -46,7 +46,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
   {
     name: "lost-hold-unnoticed",
     engine: "unit",
-    invariant: "blob-hold/notifies-holder",
+    invariant: "liveness/loss-signal",
     test: holds,
     edits: [
       {
@@ -55,7 +55,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
         replace: 'if (hasCode(error, "SESSION_EXPIRED")) this.#stop();',
       },
     ],
-    why: "a backup continues although its files may be deleted",
+    why: "a holder continues although its resources may be taken",
   },
   {
     name: "later-files-in-a-snapshot",

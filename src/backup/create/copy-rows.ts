@@ -8,8 +8,11 @@ import { assert } from "../../base/assert.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
 import { compareBytes, EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
+import { SNAPSHOT_HOLDS } from "../../database/held-snapshot.ts";
+import { BLOB_HOLDS } from "../../fs/upkeep/holds.ts";
 import type { History } from "../../keyspace/exported-range.ts";
 import { compareEnds, containsKey, intersectRanges, type KeyRange } from "../../keyspace/key-range.ts";
+import { tupleRange } from "../../keyspace/tuple.ts";
 import { startOfKey, type VersionPosition } from "../../keyspace/version-export.ts";
 import type { BackupEnvironment } from "../backup-environment.ts";
 import { spanOf } from "../format/backup-chain.ts";
@@ -18,6 +21,11 @@ import { positionJson, positionOf, type RowsFile } from "../format/manifest.ts";
 import { BACKUP_ROWS } from "../jobs/job-rows.ts";
 import type { RunningJob } from "../jobs/job-run.ts";
 import { WorkerPool } from "./worker-pool.ts";
+
+/** backup-rows/sealed-secrets. Holds would only delay the garbage collection of a restored cluster. */
+const OMITTED = [BACKUP_ROWS, tupleRange(SNAPSHOT_HOLDS), tupleRange(BLOB_HOLDS)].map(
+  ({ from, to }): VersionSpan => ({ from: startOfKey(from), to: to && startOfKey(to) }),
+);
 
 const comparePositions = (a: VersionPosition, b: VersionPosition): number =>
   equalBytes(a.key, b.key) ? b.upTo - a.upTo : compareBytes(a.key, b.key);
@@ -45,8 +53,7 @@ export async function copyRows(
   saved: readonly RowsFile[],
 ): Promise<readonly RowsFile[]> {
   const files = [...saved];
-  const own = { from: startOfKey(BACKUP_ROWS.from), to: BACKUP_ROWS.to && startOfKey(BACKUP_ROWS.to) };
-  const gaps = gapsBetween([own, ...saved.map(spanOf)]); // backup-rows/sealed-secrets
+  const gaps = gapsBetween([...OMITTED, ...saved.map(spanOf)]);
   const tablets = await env.keyspace.admin.tablets();
   const pieces = tablets.flatMap(({ range, leading }) => {
     const parts = gaps.flatMap((gap) => {

@@ -60,7 +60,7 @@ export async function chainContent(chain: BackupChain, onProgress: (bytes: numbe
   const files = { blobs: 0, bytes: 0 };
   await blobs(({ body }) => {
     files.blobs++;
-    files.bytes += body?.length ?? 0;
+    files.bytes += body.length;
     onProgress(readBytes + files.bytes);
   });
   const digest = createHash("sha256").update(snapshot.digest).update(`${chain.last.id} ${chain.at}`).digest();

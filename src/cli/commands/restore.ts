@@ -5,9 +5,9 @@
 import { randomBytes } from "node:crypto";
 import { readdir, stat } from "node:fs/promises";
 import path from "node:path";
-import { describeBackup } from "../../backup/backup-file.ts";
 import { type CheckedContent, type ContentSummary, chainContent } from "../../backup/restore/chain-content.ts";
-import { createCluster, fileContent, type RestoredMember } from "../../backup/restored-node.ts";
+import { snapshotFileContent } from "../../backup/restore/snapshot-content.ts";
+import { createCluster, type RestoredMember } from "../../backup/restored-node.ts";
 import { hasCode } from "../../base/errors.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import { type ConsensusEngine, nodeDefaults } from "../../config/node-config.ts";
@@ -60,8 +60,7 @@ export async function restore(context: CommandContext, name: string, options: Re
   if (!name.includes("://") && (await stat(file).catch(() => undefined))?.isDirectory() !== true) {
     if ((options.at ?? options.backup ?? options.encryptionKeyFile) !== undefined)
       throw new CliFailure("usage", `Cannot use --at, --backup or --encryption-key-file: ${name} is not a directory`);
-    const summary = await verifyBackup(file, name);
-    return await restoreChecked(context, name, options, { ...plan, summary, content: await fileContent(file) });
+    return await restoreChecked(context, name, options, { ...plan, ...(await readSnapshot(file, name)) });
   }
   await withCollection(context, name, options, async (collection) => {
     const at = options.at === undefined ? undefined : timestamp(options.at * 1_000);
@@ -131,12 +130,12 @@ function targetOf(directory: string, options: RestoreOptions): Target {
   return { cluster, consensus, members: placed, local: undefined };
 }
 
-async function verifyBackup(file: string, name: string): Promise<ContentSummary> {
+async function readSnapshot(file: string, name: string): Promise<CheckedContent> {
   try {
-    return await describeBackup(file);
+    return await snapshotFileContent(file);
   } catch (error) {
     if (hasErrno(error) && error.code === "ENOENT") {
-      throw new CliFailure("notFound", `Cannot read ${name}: the file does not exist`, { cause: error });
+      throw new CliFailure("notFound", `Cannot read ${name}: it does not exist`, { cause: error });
     }
     if (hasCode(error, "DATA_CORRUPT")) {
       throw new CliFailure("failure", `Cannot restore ${name}: ${error.message.replace(/^Cannot [^:]*: /, "")}`, {
@@ -198,7 +197,7 @@ async function writeDataDirectories(
     output.progress("");
     if (lacksKeyspace) {
       output.note(
-        "This file does not contain the transactional keyspace, so it is empty in the new cluster. `althing backup` includes it",
+        "This file does not contain the transactional keyspace, so it is empty in the new cluster. `althing backup create` includes it",
       );
     }
     if (summary.hadEtcdUsers === true) {

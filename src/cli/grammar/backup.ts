@@ -64,11 +64,6 @@ export function defineBackup(program: Command): void {
     .description("delete a schedule; its backups remain")
     .argument("<name>", "the name of the schedule")
     .action(oneShot(async () => (await load()).deleteSchedule));
-  clientCommand(backup.command("save", { isDefault: true }))
-    .description("save all data of a small cluster to one file on this machine")
-    .argument("<file>", "the backup file to write")
-    .option("--force", "replace the file if it exists")
-    .action(oneShot(async () => (await import("../commands/backup.ts")).backup));
 }
 
 export function defineRestore(program: Command): void {
@@ -90,7 +85,7 @@ export function defineRestore(program: Command): void {
     .option("--into-database <name>", "the database that receives it (default: the same)");
   online("database", "the database in the backup");
   online("bucket", "the bucket in the backup");
-  pointFlags(common(restore.command("cluster", { isDefault: true })))
+  pointFlags(common(restore.command("cluster")))
     .description("create the data directories of a new cluster from a backup")
     .argument("<source>", "a directory or s3://BUCKET/PREFIX with backups, or a file from `etcdctl snapshot save`")
     .option("--dir <directory>", "the directory for node-1, node-2 …; it must be missing or empty", ".althing")

@@ -3,7 +3,6 @@
  * Owns    wiring the components. `fs/README.md` describes each.
  */
 
-import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
@@ -19,7 +18,7 @@ import { type ObjectStoreTuning, openObjectStore } from "../../fs/objects/databa
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { references } from "../../fs/objects/references.ts";
 import { FilesReporter } from "../../fs/upkeep/files-report.ts";
-import { type BlobExport, type Hold, Holds } from "../../fs/upkeep/holds.ts";
+import { type BlobExport, Holds } from "../../fs/upkeep/holds.ts";
 import { scrubBlobs } from "../../fs/upkeep/scrubber.ts";
 import { Upkeep, type UpkeepTuning } from "../../fs/upkeep/upkeep.ts";
 import type { SlotCopies, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
@@ -54,7 +53,7 @@ export interface NodeFilesOptions {
 }
 
 export class NodeFiles implements BlobExport {
-  readonly contents: ContentStore & Pick<BlobExport, "readBlob">;
+  readonly contents: ContentStore & BlobExport;
   /** Buckets and objects. */
   readonly objects: ObjectStore & RestoredBuckets;
   /** The replicas on this node's disk. */
@@ -62,8 +61,6 @@ export class NodeFiles implements BlobExport {
   readonly placement: SlotPlacement;
   readonly #upkeep: Upkeep;
   readonly #reporter: FilesReporter;
-  readonly #holds: Holds;
-  readonly #mayHaveBlobs: () => Promise<boolean>;
   readonly #scope: Scope;
 
   /** Fails with DISK_FAILED, DATA_NEWER. */
@@ -108,8 +105,7 @@ export class NodeFiles implements BlobExport {
     const reporter = new FilesReporter({ nodes, placement, sessionCount: countSessions });
     this.#reporter = reporter;
     const blobIds = new BlobIds({ db: database, clock: ports.clock, random: ports.random, node: self });
-    const holds = scope.own(new Holds(database, ports));
-    this.#holds = holds;
+    const holds = new Holds(database, ports);
     const holdIds = (): Promise<readonly string[]> => holds.ids();
     const contents = new ReplicatedContents({
       ports,
@@ -125,7 +121,6 @@ export class NodeFiles implements BlobExport {
     });
     scope.own(contents);
     this.contents = contents;
-    this.#mayHaveBlobs = async () => placement.version > 0 && (await countSessions()) > 0;
     const objects = openObjectStore({
       ...ports,
       database,
@@ -172,12 +167,6 @@ export class NodeFiles implements BlobExport {
 
   slotCopies(): Promise<SlotCopies> {
     return this.#upkeep.slotCopies();
-  }
-
-  async hold(): Promise<Hold> {
-    if (await this.#mayHaveBlobs()) return await this.#holds.begin();
-    // No write, which would create the keyspace
-    throw new AlthingError("NOT_FOUND", "Cannot keep the contents of files: there were none when this began");
   }
 
   readBlob(id: BlobId): AsyncIterable<Uint8Array> {

@@ -21,6 +21,7 @@ let fresh: S3Rig;
 const send = (rig: S3Rig, call: RawCall): Promise<RawResponse> => rawCall(rig.endpoint, call);
 const signed = (rig: S3Rig, call: RawCall): Promise<RawResponse> => send(rig, { ...call, key: rig.admin });
 const FILE = "/_althing/v1/files/photos/a";
+const RUN = "/_althing/v1/runs/1/job?ranges=a/b/0/1";
 
 async function allowWhen(rig: S3Rig, Condition?: object): Promise<void> {
   const Statement = { Effect: "Allow", Principal: "*", Action: "s3:*", Resource: "arn:aws:s3:::photos/*", Condition };
@@ -31,7 +32,7 @@ async function allowWhen(rig: S3Rig, Condition?: object): Promise<void> {
 beforeAll(async () => {
   keyspace = memoryKeyspace();
   const domains = ["example.test", "S3.example.test"];
-  plain = await S3Rig.open({ keyspace });
+  plain = await S3Rig.open({ keyspace, runs: { read: () => expect.unreachable() } });
   named = await S3Rig.open({ keyspace, domains, trustedProxies: ["127.0.0.1", "10.9.0.0/16"] });
   fresh = await S3Rig.open({ keyspace, domains, hasUsers: false });
   for (const rig of [plain, named, fresh]) {
@@ -201,17 +202,14 @@ describe("a foreign page", () => {
     expect(link).toMatchObject({ text: "precious", headers: { "cross-origin-resource-policy": "same-origin" } });
   });
 
-  test.each([FILE, "/_althing/v1/keyspace/copy", "/_althing/v1/blobs/hold", "/_althing/v1/tablets"])(
-    "cannot request %s",
-    async (path) => {
-      for (const site of ["cross-site", "same-site"]) {
-        for (const dest of ["script", "image", "empty", "document"]) {
-          const answer = await send(plain, { path, headers: from(site, dest) });
-          expect(answer).toMatchObject({ status: 403, headers: { "cross-origin-resource-policy": "same-origin" } });
-        }
+  test.each([FILE, RUN, "/_althing/v1/tablets"])("cannot request %s", async (path) => {
+    for (const site of ["cross-site", "same-site"]) {
+      for (const dest of ["script", "image", "empty", "document"]) {
+        const answer = await send(plain, { path, headers: from(site, dest) });
+        expect(answer).toMatchObject({ status: 403, headers: { "cross-origin-resource-policy": "same-origin" } });
       }
-    },
-  );
+    }
+  });
 
   test("cannot use the CORS rule of one bucket to copy from another", async () => {
     const allow = (bucket: string, method: string): Promise<RawResponse> => {
@@ -240,8 +238,8 @@ describe("a foreign page", () => {
   });
 
   test("cannot start a copy where its browser sends no Fetch Metadata", async () => {
-    const answer = await send(plain, { path: "/_althing/v1/keyspace/copy", headers: { "user-agent": "Mozilla/5.0" } });
-    expect(answer.status).toBe(403);
+    const answer = await send(plain, { path: RUN, headers: { "user-agent": "Mozilla/5.0" } });
+    expect([answer.status, answer.text]).toEqual([403, expect.stringContaining("not served to browsers")]);
   });
 
   test("can embed what is public or signed", async () => {

@@ -6,20 +6,20 @@ import { noopObserver } from "../../ports/observer.ts";
 import type { Port, Protocol } from "../protocol-router.ts";
 import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
 import type { ProtocolServerOptions } from "../protocol-server-options.ts";
-import { acceptorProtocols, blobCopy, type DataServices, fileContents, keyspaceApi, s3 } from "../protocols.ts";
+import { acceptorProtocols, type DataServices, fileContents, keyspaceApi, runCopy, s3 } from "../protocols.ts";
 
-export type TestServerOptions = Partial<ProtocolServerOptions & Pick<DataServices, "keyspace" | "objects" | "blobs">>;
+export type TestServerOptions = Partial<ProtocolServerOptions & Pick<DataServices, "keyspace" | "objects" | "runs">>;
 
 export function openTestServer(
   options: TestServerOptions & Pick<ProtocolServerOptions, "coordination">,
 ): Promise<ProtocolServer> {
-  const { keyspace, objects, blobs } = options;
+  const { keyspace, objects, runs } = options;
   const protocolsOf = (port: Port): readonly Protocol[] => {
     return [
       ...acceptorProtocols(port),
       keyspace && keyspaceApi(port, { ...options, keyspace }),
       objects && fileContents(port, { objects }),
-      blobs && blobCopy(port, { blobs }),
+      keyspace && runs && runCopy(port, { runs, keyspace }),
       objects && s3(port, { objects }),
     ].filter((protocol) => protocol !== undefined);
   };

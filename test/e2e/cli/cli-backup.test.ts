@@ -94,7 +94,8 @@ describe("a snapshot taken under load", () => {
     const load = Load.start({ endpoints: original.endpoints, clients: 6, registers: 5, seed: 11 });
     await until("some writes", 20_000, () => (load.epoch.acknowledged.length > 100 ? true : undefined));
     acknowledged = [...load.epoch.acknowledged];
-    saved = json(await althing("backup", "ours.db", "--endpoints", original.endpoints.join(",")));
+    const job = json(await althing("backup", "create", "ours", "--endpoints", original.endpoints.join(",")));
+    saved = job["result"] as Json; // the manifest
     const theirs = await new Etcdctl(original.node(2).endpoint).run(["snapshot", "save", file("theirs.db")]);
     expect(theirs.code).toBe(0);
     await load.stop();
@@ -105,59 +106,58 @@ describe("a snapshot taken under load", () => {
   });
 
   test("contains every acknowledged write, and --check describes it", async () => {
-    expect(json(await althing("restore", "ours.db", "--check"))).toEqual({ ...saved, endpoint: undefined });
-    expect(saved["leases"]).toBe(1);
+    expect(json(await althing("restore", "cluster", "ours", "--check"))).toMatchObject({
+      revision: saved["revision"],
+      leases: 1,
+    });
     expect(Number(saved["revision"])).toBeGreaterThan(acknowledged.length);
-    expect(json(await althing("restore", "theirs.db", "--check"))["revision"]).toBeGreaterThanOrEqual(
+    expect(json(await althing("restore", "cluster", "theirs.db", "--check"))["revision"]).toBeGreaterThanOrEqual(
       Number(saved["revision"]),
     );
-    expect(await readdir(folder)).toEqual(["ours.db", "theirs.db"]);
+    expect(await readdir(folder)).toEqual(["ours", "theirs.db"]);
   });
 
-  test.each(["ours.db", "theirs.db"])(
-    "%s becomes a cluster with the same keys, revisions and history",
-    async (name) => {
-      const ports = await freePorts(6);
-      const target = file(`from-${name}`);
-      const place = ["--dir", target, "--initial-cluster", initialCluster(ports)];
-      const made = json(await althing("restore", name, ...place, "--keep-revisions"));
-      const revision = Number(made["revision"]);
-      await using cluster = await Cluster.start(restoredSpec(target, String(made["cluster"])), { ports });
-      for (const at of [revision, revision - 50, 15]) {
-        const expected = await state(original.node(1).endpoint, at);
-        expect(expected.length).toBeGreaterThan(0);
-        for (const { endpoint } of cluster.nodes) expect(await state(endpoint, at)).toEqual(expected);
-      }
-      const restored = new Map(
-        (await state(cluster.node(1).endpoint, revision)).map((pair) => {
-          const { key, value } = pair as Acknowledged; // as `state` makes them
-          return [key, value];
-        }),
-      );
-      expect(acknowledged.filter(({ key, value }) => restored.get(key) !== value)).toEqual([]);
+  test.each(["ours", "theirs.db"])("%s becomes a cluster with the same keys, revisions and history", async (name) => {
+    const ports = await freePorts(6);
+    const target = file(`from-${name}`);
+    const place = ["--dir", target, "--initial-cluster", initialCluster(ports)];
+    const made = json(await althing("restore", "cluster", name, ...place, "--keep-revisions"));
+    const revision = Number(made["revision"]);
+    await using cluster = await Cluster.start(restoredSpec(target, String(made["cluster"])), { ports });
+    for (const at of [revision, revision - 50, 15]) {
+      const expected = await state(original.node(1).endpoint, at);
+      expect(expected.length).toBeGreaterThan(0);
+      for (const { endpoint } of cluster.nodes) expect(await state(endpoint, at)).toEqual(expected);
+    }
+    const restored = new Map(
+      (await state(cluster.node(1).endpoint, revision)).map((pair) => {
+        const { key, value } = pair as Acknowledged; // as `state` makes them
+        return [key, value];
+      }),
+    );
+    expect(acknowledged.filter(({ key, value }) => restored.get(key) !== value)).toEqual([]);
 
-      // The cluster works: it gives the next revision, keeps the lease with its key, and survives the loss of a node.
-      expect(await put(cluster.node(2).endpoint, "after", "restore")).toBe(revision + 1);
-      const client = new GrpcClient([`http://${cluster.node(3).endpoint}`], { timeoutMs: 5_000 });
-      try {
-        await cluster.node(1).process.kill();
-        await client.unary(lease.revoke, { id: LEASE }, { timeoutMs: 10_000 });
-        expect((await client.unary(kv.range, { key: bytes("leased") })).kvs).toEqual([]);
-        expect((await client.unary(kv.range, { key: bytes("after") })).kvs).toHaveLength(1);
-      } finally {
-        client.close();
-      }
-      cluster.node(1).process.start();
-      await cluster.ready();
-      await expect.poll(() => state(cluster.node(1).endpoint, 0)).toEqual(await state(cluster.node(3).endpoint, 0));
-    },
-  );
+    // The cluster works: it gives the next revision, keeps the lease with its key, and survives the loss of a node.
+    expect(await put(cluster.node(2).endpoint, "after", "restore")).toBe(revision + 1);
+    const client = new GrpcClient([`http://${cluster.node(3).endpoint}`], { timeoutMs: 5_000 });
+    try {
+      await cluster.node(1).process.kill();
+      await client.unary(lease.revoke, { id: LEASE }, { timeoutMs: 10_000 });
+      expect((await client.unary(kv.range, { key: bytes("leased") })).kvs).toEqual([]);
+      expect((await client.unary(kv.range, { key: bytes("after") })).kvs).toHaveLength(1);
+    } finally {
+      client.close();
+    }
+    cluster.node(1).process.start();
+    await cluster.ready();
+    await expect.poll(() => state(cluster.node(1).endpoint, 0)).toEqual(await state(cluster.node(3).endpoint, 0));
+  });
 
   test("nodes that have all moved while their cluster was stopped find each other at their new addresses", async () => {
     const ports = await freePorts(12);
     // The restored directories say that the members are at the first six ports.
     const flags = ["--cluster", "moved", "--initial-cluster", initialCluster(ports.slice(0, 6))];
-    json(await althing("restore", "ours.db", "--dir", "moved", ...flags));
+    json(await althing("restore", "cluster", "ours", "--dir", "moved", ...flags));
     const spec = restoredSpec(file("moved"), "moved");
     const moving: ClusterSpec = {
       ...spec,
@@ -179,8 +179,8 @@ describe("a snapshot taken under load", () => {
   test("a directory of a second restore belongs to another cluster: it cannot vote, and is rejected", async () => {
     const ports = await freePorts(6);
     const flags = ["--cluster", "twice", "--initial-cluster", initialCluster(ports)];
-    json(await althing("restore", "ours.db", "--dir", "first", ...flags));
-    json(await althing("restore", "ours.db", "--dir", "second", ...flags));
+    json(await althing("restore", "cluster", "ours", "--dir", "first", ...flags));
+    json(await althing("restore", "cluster", "ours", "--dir", "second", ...flags));
     const spec = restoredSpec(file("first"), "twice");
     // The third node never runs together with these.
     await using pair = await Cluster.start(spec, { ports: ports.slice(0, 4) });
@@ -224,7 +224,7 @@ describe("a snapshot taken under load", () => {
   });
 
   test("without --initial-cluster the result is a cluster for dev, which finds the cluster's name in the directory", async () => {
-    const made = json(await althing("restore", "ours.db", "--dir", "local", "--nodes", "1", "--port", "29400"));
+    const made = json(await althing("restore", "cluster", "ours", "--dir", "local", "--nodes", "1", "--port", "29400"));
     expect(made["nodes"]).toMatchObject([{ id: 1, peer: "127.0.0.1:29401", dir: file("local/node-1") }]);
     // Our own file.
     const profile = JSON.parse(await readFile(file("local/cluster.json"), "utf8")) as Record<string, unknown>;
@@ -235,7 +235,7 @@ describe("a snapshot taken under load", () => {
   });
 
   test("a killed restore leaves nothing that can start; the next one reports this and starts again", async () => {
-    const args = ["restore", "ours.db", "--dir", "again", "--nodes", "3", "--port", "29500"];
+    const args = ["restore", "cluster", "ours", "--dir", "again", "--nodes", "3", "--port", "29500"];
     const killed = startCli(args, { cwd: folder });
     await until("the first folder", 30_000, () => (existsSync(file("again.restoring/node-1")) ? true : undefined), 1);
     killed.child.kill("SIGSTOP"); // it is certainly still working
@@ -260,36 +260,40 @@ describe("a snapshot taken under load", () => {
   });
 
   test("damaged, incomplete and foreign files are rejected, and no directory is created", async () => {
-    const whole = await readFile(file("ours.db"));
+    const whole = await readFile(file("theirs.db"));
     const flipped = Buffer.from(whole);
     flipped[whole.length >> 1] = (flipped[whole.length >> 1] ?? 0) ^ 1;
     await writeFile(file("flipped.db"), flipped);
     await writeFile(file("cut.db"), whole.subarray(0, whole.length - 700));
     await writeFile(file("text.db"), "hello, I am no snapshot at all");
     for (const name of ["flipped.db", "cut.db", "text.db"]) {
-      const { code, stdout, stderr } = await runCli(["restore", name, "--dir", "nothing"], { cwd: folder });
+      const { code, stdout, stderr } = await runCli(["restore", "cluster", name, "--dir", "nothing"], { cwd: folder });
       expect([code, stdout], name).toEqual([1, ""]);
       expect(stderr).toMatch(new RegExp(`^error: Cannot restore ${name}: .*\\. Next: use another backup\n$`));
       await rm(file(name));
     }
-    const missing = await runCli(["restore", "nowhere.db", "--dir", "nothing"], { cwd: folder });
-    expect([missing.code, missing.stderr]).toEqual([4, "error: Cannot read nowhere.db: the file does not exist\n"]);
+    const missing = await runCli(["restore", "cluster", "nowhere.db", "--dir", "nothing"], { cwd: folder });
+    expect([missing.code, missing.stderr]).toEqual([4, "error: Cannot read nowhere.db: it does not exist\n"]);
     expect((await readdir(folder)).filter((name) => name.startsWith("nothing"))).toEqual([]);
   });
 
-  test("a directory with something in it, an existing backup and contradicting flags are rejected", async () => {
+  test("a directory with something in it, unknown subcommands and contradicting flags are rejected", async () => {
     await mkdir(file("held"), { recursive: true });
     await writeFile(file("held/mine"), "");
-    const held = await runCli(["restore", "ours.db", "--dir", "held"], { cwd: folder });
+    const held = await runCli(["restore", "cluster", "ours", "--dir", "held"], { cwd: folder });
     expect([held.code, held.stderr]).toEqual([5, expect.stringContaining("the directory is not empty")]);
     expect(await readdir(file("held"))).toEqual(["mine"]);
 
-    const before = await readFile(file("ours.db"));
-    const again = await runCli(["backup", "ours.db", "--endpoints", original.node(1).endpoint], { cwd: folder });
-    expect([again.code, again.stderr]).toEqual([5, expect.stringContaining("--force")]);
-    expect(Buffer.compare(await readFile(file("ours.db")), before)).toBe(0);
+    for (const args of [
+      ["backup", "lst"],
+      ["restore", "ours"],
+    ])
+      expect(await runCli(args, { cwd: folder })).toMatchObject({
+        code: 2,
+        stderr: expect.stringContaining("unknown command"),
+      });
 
-    const list = ["restore", "ours.db", "--dir", "x", "--initial-cluster"];
+    const list = ["restore", "cluster", "ours", "--dir", "x", "--initial-cluster"];
     for (const [args, why] of [
       [[...list, "1=a:1", "--nodes", "3"], /--nodes and --port cannot be used with --initial-cluster/],
       [[...list, "1=a:1,1=b:1"], /names an id twice/],
@@ -304,9 +308,9 @@ describe("a snapshot taken under load", () => {
 
   test("a backup of a missing cluster leaves no file", async () => {
     const [port = 0] = await freePorts(1);
-    const { code } = await runCli(["backup", "no.db", "--endpoints", `127.0.0.1:${port}`], { cwd: folder });
+    const { code } = await runCli(["backup", "create", "absent", "--endpoints", `127.0.0.1:${port}`], { cwd: folder });
     expect(code).toBe(7);
-    expect((await readdir(folder)).filter((name) => name.startsWith("no.db"))).toEqual([]);
+    expect((await readdir(folder)).filter((name) => name.startsWith("absent"))).toEqual([]);
   });
 
   // The last test of this cluster, because it ends it.
@@ -365,8 +369,6 @@ describe("a snapshot taken under load", () => {
       expect((await ctl.run(["compact", "150"])).code).toBe(0);
       expect((await ctl.run(["snapshot", "save", file("etcd.db")])).code).toBe(0);
       const expected = await state(endpoint, 0);
-      const backup = await runCli(["backup", "no.db", "--endpoints", endpoint], { cwd: folder });
-      expect([backup.code, backup.stderr]).toEqual([5, expect.stringContaining("althing restore reads that file")]);
 
       const flags = [
         "--cluster",
@@ -374,7 +376,9 @@ describe("a snapshot taken under load", () => {
         "--initial-cluster",
         initialCluster(await freePorts(6)).split(",")[0] ?? "",
       ];
-      const made = json(await runCli(["restore", "etcd.db", "--dir", "was-etcd", ...flags, "--json"], { cwd: folder }));
+      const made = json(
+        await runCli(["restore", "cluster", "etcd.db", "--dir", "was-etcd", ...flags, "--json"], { cwd: folder }),
+      );
       expect(made).toMatchObject({ revision: 302, compactRevision: 150, leases: 1 });
       await using cluster = await Cluster.start(restoredSpec(file("was-etcd"), "was-etcd"), {
         ports: await freePorts(2),
@@ -494,7 +498,7 @@ describe("a backup of a cluster with a keyspace, taken while transactions run ov
     try {
       await until("some transactions", 20_000, () => (written > 20 ? true : undefined));
       acknowledged = written;
-      saved = json(await althing("backup", "whole.db", "--endpoints", original.endpoints.join(",")));
+      saved = json(await althing("backup", "create", "whole", "--endpoints", original.endpoints.join(",")));
     } finally {
       isOver = true;
       await writing;
@@ -508,8 +512,10 @@ describe("a backup of a cluster with a keyspace, taken while transactions run ov
   });
 
   test("describes the keyspace, and so does --check", async () => {
-    expect(saved["keyspace"]).toMatchObject({ keys: ROWS + 4 });
-    expect(json(await althing("restore", "whole.db", "--check"))).toEqual({ ...saved, endpoint: undefined });
+    expect(saved["result"]).toMatchObject({ rows: ROWS + 4 });
+    expect(json(await althing("restore", "cluster", "whole", "--check"))).toMatchObject({
+      keyspace: { keys: ROWS + 4 },
+    });
   });
 
   test.each([1, 3])(
@@ -521,7 +527,7 @@ describe("a backup of a cluster with a keyspace, taken while transactions run ov
         .slice(0, nodes)
         .join(",");
       const target = file(`on-${nodes}`);
-      const made = json(await althing("restore", "whole.db", "--dir", target, "--initial-cluster", members));
+      const made = json(await althing("restore", "cluster", "whole", "--dir", target, "--initial-cluster", members));
       await using cluster = await Cluster.start(restoredSpec(target, String(made["cluster"])), { ports });
       const { endpoint } = cluster.node(nodes);
       const rows = await keyspaceOf(endpoint);
@@ -542,20 +548,10 @@ describe("a backup of a cluster with a keyspace, taken while transactions run ov
       ]);
       expect(after).toHaveLength(ROWS + 4);
       // The restored cluster can be backed up again.
-      const again = json(await althing("backup", `again-${nodes}.db`, "--endpoints", endpoint));
-      expect(again["keyspace"]).toMatchObject({ keys: ROWS + 4 });
+      const again = json(await althing("backup", "create", `again-${nodes}`, "--endpoints", endpoint));
+      expect(again["result"]).toMatchObject({ rows: ROWS + 4 });
     },
   );
-
-  test("a file that is cut anywhere in the keyspace's part is rejected", async () => {
-    const whole = await readFile(file("whole.db"));
-    for (const cut of [1, 40, 500_000]) {
-      await writeFile(file("short.db"), whole.subarray(0, whole.length - cut));
-      const { code, stderr } = await runCli(["restore", "short.db", "--dir", "nothing"], { cwd: folder });
-      expect([code, stderr]).toEqual([1, expect.stringContaining("Cannot restore short.db: it ends early")]);
-    }
-    expect((await readdir(folder)).filter((name) => name.startsWith("nothing"))).toEqual([]);
-  });
 
   // Files add rows to the keyspace, so the tests that count rows come first.
   test("files come along, and every restored node serves them", async () => {
@@ -569,13 +565,14 @@ describe("a backup of a cluster with a keyspace, taken while transactions run ov
       const { code, stderr } = await runCli(["fs", ...args, ...at], { cwd: folder });
       expect([code, stderr], args.join(" ")).toEqual([0, expect.any(String)]);
     }
-    const made = json(await althing("backup", "files.db", ...at));
-    expect(made["files"]).toMatchObject({ bytes: film.length });
-    expect(json(await althing("restore", "files.db", "--check"))).toEqual({ ...made, endpoint: undefined });
+    json(await althing("backup", "create", "files", ...at));
+    expect(json(await althing("restore", "cluster", "files", "--check"))).toMatchObject({
+      files: { bytes: film.length },
+    });
 
     const ports = await freePorts(6);
     const restored = json(
-      await althing("restore", "files.db", "--dir", "filled", "--initial-cluster", initialCluster(ports)),
+      await althing("restore", "cluster", "files", "--dir", "filled", "--initial-cluster", initialCluster(ports)),
     );
     await using cluster = await Cluster.start(restoredSpec(file("filled"), String(restored["cluster"])), { ports });
     await cluster.node(1).process.kill();
@@ -594,7 +591,17 @@ describe("a backup of a cluster with a keyspace, taken while transactions run ov
       .split(",")
       .slice(0, 1)
       .join(",");
-    const args = ["restore", "etcdctl.db", "--dir", "without", "--cluster", "without", "--initial-cluster", members];
+    const args = [
+      "restore",
+      "cluster",
+      "etcdctl.db",
+      "--dir",
+      "without",
+      "--cluster",
+      "without",
+      "--initial-cluster",
+      members,
+    ];
     const { code, stderr } = await runCli(args, { cwd: folder });
     expect([code, stderr]).toEqual([0, expect.stringContaining("does not contain the transactional keyspace")]);
     await using cluster = await Cluster.start(restoredSpec(file("without"), "without"), { ports });

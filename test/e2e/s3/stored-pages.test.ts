@@ -14,6 +14,7 @@ import { S3Rig } from "../../../src/protocols/testing/s3-rig.ts";
 import { chromiumPath, openBrowser } from "../lib/browser.ts";
 
 const FILES = "/_althing/v1/files";
+const RUN = "/_althing/v1/runs/1/job?ranges=a/b/0/1";
 const ATTACK = `const request = new XMLHttpRequest(); request.open("POST", "/_althing/v1/users", false);
   request.send('{"name":"intruder","admin":true}');`;
 const HTML = `<html xmlns="http://www.w3.org/1999/xhtml"><script>${ATTACK}</script></html>`;
@@ -26,7 +27,7 @@ whenInstalled(chromiumPath !== undefined, "stored pages need chromium", () =>
     let browser: Browser;
     let page: Page;
     let foreign: Server;
-    let holds = 0;
+    let reads = 0;
 
     const store = async (key: string, type: string, body: string): Promise<void> => {
       const answer = await fetch(`${rig.endpoint}${FILES}/web/${key}`, {
@@ -48,11 +49,14 @@ whenInstalled(chromiumPath !== undefined, "stored pages need chromium", () =>
 
     beforeAll(async () => {
       keyspace = memoryKeyspace();
-      const blobs = {
-        hold: () => Promise.reject(new Error(`hold ${++holds}`)),
-        readBlob: () => expect.unreachable(),
+      const runs = {
+        async *read() {
+          yield Uint8Array.of(++reads);
+        },
       };
-      rig = await S3Rig.open({ keyspace, hasUsers, blobs });
+      rig = await S3Rig.open({ keyspace, hasUsers, runs });
+      await (await fetch(`${rig.endpoint}${RUN}`)).bytes();
+      expect(reads, "a client that is no browser starts the work").toBe(1);
       await rig.store.createBucket("web", { owner: "" });
       await store("config.js", "text/javascript", "var token = 'abc'");
       await store("image.svg", "image/svg+xml", SVG);
@@ -109,11 +113,11 @@ whenInstalled(chromiumPath !== undefined, "stored pages need chromium", () =>
           await loads("img", `${prefix}/web/image.svg`),
         ]).toEqual([false, false]);
       }
-      const hold = `${node}/_althing/v1/blobs/hold`;
-      await loads("img", hold);
-      await loads("iframe", hold);
-      await page.evaluate(`fetch("${hold}", { mode: "no-cors" }).catch(() => undefined).then(() => undefined)`);
-      expect([holds, await page.evaluate("typeof token")]).toEqual([0, "undefined"]);
+      const run = `${node}${RUN}`;
+      await loads("img", run);
+      await loads("iframe", run);
+      await page.evaluate(`fetch("${run}", { mode: "no-cors" }).catch(() => undefined).then(() => undefined)`);
+      expect([reads, await page.evaluate("typeof token")]).toEqual([1, "undefined"]);
       // Without users a signature proves nothing.
       expect(await loads("img", await presigned("image.svg"))).toBe(hasUsers);
     });
