@@ -1,24 +1,59 @@
-/** A directory as a backup target. In a cluster, every node must mount the same file system at this path. */
+/**
+ * A directory as a backup target. In a cluster, every node must mount the same file system at this path.
+ *
+ * directory-target/bounded-threads. All directory targets together use at most `OPERATIONS_MAX` of libuv's threads. A
+ *     call to an NFS server that is gone blocks its thread and cannot be canceled, and the WAL needs the same threads.
+ */
 import { randomBytes } from "node:crypto";
 import { mkdir, open, readdir, rename, rm, rmdir, stat } from "node:fs/promises";
 import path from "node:path";
+import { Semaphore } from "../../base/semaphore.ts";
 import { tryMakeDirectory } from "../../host/make-directory.ts";
+import { NodeClock } from "../../host/node-clock.ts";
 import { syncDirectory } from "../../host/sync-directory.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
+import { type WaitOptions, withDeadline } from "../../ports/deadline.ts";
 import { type BackupTarget, backupError, type TargetFile } from "./target.ts";
 
 const FULL = new Set(["ENOSPC", "EDQUOT", "EFBIG"]);
 const REJECTED = new Set(["EACCES", "EPERM", "EROFS", "ENOTDIR", "EISDIR", "ENAMETOOLONG", "ELOOP"]);
+const OPERATIONS_MAX = 2;
+/** Enough for a data file over a link of 2 Mbit/s. */
+const OPERATION_MS = 150_000;
+const operations = new Semaphore(OPERATIONS_MAX);
+const clock = new NodeClock();
 
 export class DirectoryTarget implements BackupTarget {
   readonly url: string;
+  readonly #wait: WaitOptions;
 
-  constructor(directory: string) {
+  constructor(directory: string, signal?: AbortSignal, timeoutMs: number = OPERATION_MS) {
     this.url = directory;
+    this.#wait = { timeoutMs, signal };
+  }
+
+  put(name: string, bytes: Uint8Array): Promise<void> {
+    return this.#limited("write to", () => this.#put(name, bytes));
+  }
+
+  get(name: string, part?: { offset: number; length: number }): Promise<Uint8Array | undefined> {
+    return this.#limited("read", () => this.#get(name, part));
+  }
+
+  delete(name: string): Promise<void> {
+    return this.#limited("delete from", () => this.#delete(name));
+  }
+
+  /** directory-target/bounded-threads. Work that times out in the queue is dropped, with the bytes that it holds. */
+  #limited<T>(verb: string, work: () => Promise<T>): Promise<T> {
+    const queued = [work];
+    return withDeadline(clock, `${verb} the backup target ${this.url}`, this.#wait, () =>
+      operations.run(() => queued.pop()?.() ?? Promise.reject(new Error("the caller has stopped waiting"))),
+    ).finally(() => void queued.pop());
   }
 
   /** Only a file at the top level creates the directory itself, so no data is written below a lost mount point. */
-  async put(name: string, bytes: Uint8Array): Promise<void> {
+  async #put(name: string, bytes: Uint8Array): Promise<void> {
     const file = path.join(this.url, name);
     const partial = `${file}.${randomBytes(4).toString("hex")}.part`;
     try {
@@ -36,7 +71,7 @@ export class DirectoryTarget implements BackupTarget {
     }
   }
 
-  async get(name: string, part?: { offset: number; length: number }): Promise<Uint8Array | undefined> {
+  async #get(name: string, part?: { offset: number; length: number }): Promise<Uint8Array | undefined> {
     try {
       await using handle = await open(path.join(this.url, name), "r");
       const { offset, length } = part ?? { offset: 0, length: (await handle.stat()).size };
@@ -57,19 +92,21 @@ export class DirectoryTarget implements BackupTarget {
     const unlessMissing = (error: unknown): undefined => {
       if (!isMissing(error)) throw this.#failure("list", error);
     };
-    const entries = await readdir(path.join(this.url, folder), { withFileTypes: true }).catch(unlessMissing);
+    const entries = await this.#limited("list", () =>
+      readdir(path.join(this.url, folder), { withFileTypes: true }).catch(unlessMissing),
+    );
     for (const entry of entries ?? []) {
       const name = `${folder}${entry.name}`;
       if (name === "lost+found") continue; // the target is the root of a volume
       if (entry.isDirectory()) yield* this.list(`${name}/`);
       else {
-        const found = await stat(path.join(this.url, name)).catch(unlessMissing);
+        const found = await this.#limited("list", () => stat(path.join(this.url, name)).catch(unlessMissing));
         if (found !== undefined) yield { name, bytes: found.size };
       }
     }
   }
 
-  async delete(name: string): Promise<void> {
+  async #delete(name: string): Promise<void> {
     const file = path.join(this.url, name);
     try {
       await rm(file, { force: true });

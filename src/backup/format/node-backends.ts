@@ -39,5 +39,5 @@ export function canonicalUrl(url: string): string {
 /** Sends no request. Fails with REQUEST_INVALID. */
 export const openTarget: OpenTarget = (spec, signal) => {
   const url = canonicalUrl(spec.url);
-  return url.startsWith("s3://") ? new S3Target({ ...spec, url }, signal) : new DirectoryTarget(url);
+  return url.startsWith("s3://") ? new S3Target({ ...spec, url }, signal) : new DirectoryTarget(url, signal);
 };
