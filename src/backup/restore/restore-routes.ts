@@ -41,7 +41,7 @@ function objectIn(input: v.InferOutput<typeof restoreFields>): RestoredObject {
 
 export function restoreRoute({ jobs, env }: NodeBackups, access: Authorizer): ApiRoute {
   return {
-    ...{ method: "POST", path: "backups/restores", rule: BACKUP },
+    ...{ method: "POST", path: "backups/restores", rule: BACKUP, carriesData: true },
     handle: async (call) => {
       access.require(call.principal, "users", CLUSTER, "restore a backup"); // restore-routes/needs-users
       const input = parseRequest(restoreFields, call.input, "restore the backup");
