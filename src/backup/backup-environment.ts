@@ -8,6 +8,7 @@ import type { SqlRestorer } from "../sql/contract/sql-restore.ts";
 import type { BlobId } from "../storage/blobs/blob-id.ts";
 import type { BackupCodec } from "./format/frames.ts";
 import type { OpenTarget } from "./format/target.ts";
+import type { ClusterTime } from "./jobs/cluster-time.ts";
 import type { HistoryHolds } from "./jobs/history-holds.ts";
 import type { BackupRows } from "./jobs/job-rows.ts";
 
@@ -28,6 +29,7 @@ export interface RestoreDestinations {
 
 export interface BackupEnvironment {
   readonly ports: Pick<Ports, "clock" | "observer">;
+  readonly time: ClusterTime;
   readonly cluster: string;
   readonly clusterVersion: () => number;
   readonly keyspace: Keyspace;

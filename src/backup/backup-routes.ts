@@ -88,7 +88,7 @@ export function backupRoutes(backups: NodeBackups, access: Authorizer): readonly
       const request: BackupRequest = { mode: incremental ? "incremental" : "full", keepHistoryMs };
       return await audited(call, "create", target, async () => {
         await backups.prepareTarget(target, secrets);
-        return await jobs.submit("backup", target, request, secrets);
+        return await jobs.submitBackup(target, request, secrets);
       });
     }),
     post("jobs/{}/cancel", (call) => {

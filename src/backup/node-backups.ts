@@ -2,6 +2,7 @@
 import { AssertionError } from "../base/assert.ts";
 import { EMPTY_BYTES, fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
+import { timeBounds } from "../coordination/timestamps/clock-quorum.ts";
 import type { BlobExport } from "../fs/upkeep/holds.ts";
 import { CallService } from "../group/peers/node-calls.ts";
 import type { AlthingNode } from "../node/node.ts";
@@ -12,6 +13,7 @@ import type { BackupEnvironment, BackupLimits } from "./backup-environment.ts";
 import type { WorkRequest } from "./create/backup-worker.ts";
 import type { JobCode } from "./job-code.ts";
 import { BackupJobs } from "./jobs/backup-jobs.ts";
+import { ClusterTime } from "./jobs/cluster-time.ts";
 import { HistoryHolds } from "./jobs/history-holds.ts";
 import { BackupRows, type JobSecrets } from "./jobs/job-rows.ts";
 import { type JobKind, jobErrorOf } from "./jobs/job-run.ts";
@@ -57,9 +59,10 @@ export class NodeBackups {
     const { group: meta, coordination } = node;
     const { calls } = keyspace;
     const rows = new BackupRows(keyspace.database, ports, () => node.clusterSecret);
-    const holds = new HistoryHolds(rows, keyspace.service, ports.clock);
+    const time = new ClusterTime(ports.clock, () => timeBounds(meta, ports.clock));
+    const holds = new HistoryHolds(rows, keyspace.service, ports.clock, time);
     const env: BackupEnvironment = {
-      ...{ ports, keyspace, rows, holds, destinations, backends: load },
+      ...{ ports, time, keyspace, rows, holds, destinations, backends: load },
       cluster: node.config.cluster,
       clusterVersion: () => node.version.active,
       nodes: () => meta.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id])),
@@ -73,7 +76,7 @@ export class NodeBackups {
     this.#load = load;
     const hasKeyspace = (): boolean => keyspace.tabletCount > 0;
     this.jobs = new BackupJobs({
-      ...{ ports, rows, hasKeyspace },
+      ...{ ports, time, rows, hasKeyspace },
       calendar: async () => (await load()).calendar,
       wakeRunner: () => {
         if (meta.leader !== undefined) calls.notify(meta.leader, CallService.backups, EMPTY_BYTES);
@@ -84,7 +87,7 @@ export class NodeBackups {
       return Object.hasOwn(kinds, name) ? kinds[name]?.(env) : undefined;
     };
     const { retryMs } = env.limits;
-    this.runner = new JobRunner({ ports, meta, rows, jobs: this.jobs, holds, hasKeyspace, kindOf, retryMs });
+    this.runner = new JobRunner({ ports, time, meta, rows, jobs: this.jobs, holds, hasKeyspace, kindOf, retryMs });
     calls.handle(CallService.backups, (request) => this.#serve(request));
   }
 

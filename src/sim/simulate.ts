@@ -24,6 +24,7 @@ import { type NetworkOptions, SimNetwork } from "./network/sim-network.ts";
 import { type FailedRun, type ReplayKey, SimulationFailure, Trace } from "./report/trace.ts";
 import { hashText } from "./rolling-hash.ts";
 import { type ClientOptions, SimClient } from "./sim-client.ts";
+import type { ClockSettings } from "./sim-clock.ts";
 import { type NodeFactory, SimCluster, type SimNode, startMayFail } from "./sim-cluster.ts";
 import { simKernels } from "./sim-kernels.ts";
 import { SimProcess } from "./sim-process.ts";
@@ -83,6 +84,8 @@ export interface SimulationPlan<TNode extends SimNode> {
 
 /** A plan with its seed and the real host. */
 export interface Scenario<TNode extends SimNode> extends SimulationPlan<TNode> {
+  /** Values given here replace those drawn from the seed, on every node. */
+  readonly clock?: Partial<ClockSettings>;
   readonly seed: number;
   readonly host: SimHost;
 }
@@ -169,7 +172,7 @@ class Simulation<TNode extends SimNode> {
         world,
         network: this.#network,
         disk: new SimDisk(world, prng.fork(), { ...drawDisk(swarm), ...scenario.disk }),
-        clock: drawClock(swarm),
+        clock: { ...drawClock(swarm), ...scenario.clock },
         kernels: scenario.kernels ?? simKernels,
         prng,
         observe: (from, event) => this.#observe(from, event),

@@ -15,9 +15,25 @@ export const backupMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "retention/whole-chains",
     test: "src/backup/create/retention.test.ts",
-    edits: [
-      { file: "src/backup/create/retention.ts", find: "Math.max(0, full)", replace: "Math.max(0, firstRetained)" },
-    ],
+    edits: [{ file: "src/backup/create/retention.ts", find: " || needed.has(id)", replace: "" }],
     why: "retention deletes the full backup that retained increments need",
+  },
+  {
+    name: "retention-by-the-leaders-clock",
+    engine: "unit",
+    invariant: "cluster-time/majority",
+    test: "src/backup/create/retention.test.ts",
+    edits: [{ file: "src/backup/create/retention.ts", find: "Math.min(nowMs, ", replace: "Math.min(" }],
+    why: "a leader whose clock is ahead deletes backups that must be retained",
+  },
+  {
+    name: "hung-target-takes-all-threads",
+    engine: "unit",
+    invariant: "directory-target/bounded-threads",
+    test: "src/backup/format/directory-target.test.ts",
+    edits: [
+      { file: "src/backup/format/directory-target.ts", find: "OPERATIONS_MAX = 2", replace: "OPERATIONS_MAX = 200" },
+    ],
+    why: "a backup directory that hangs stops the node's own disk I/O",
   },
 ];

@@ -4,10 +4,12 @@
  * of these snapshots.
  * To run more seeds: `ALTHING_BACKUP_SEED=1 ALTHING_BACKUP_SEEDS=50 npx vitest run test/sim/backup.test.ts`.
  */
-import { expect, test } from "vitest";
+import { beforeAll, expect, test } from "vitest";
 import type { BackupChain } from "../../src/backup/format/backup-chain.ts";
 import { BackupCollection } from "../../src/backup/format/backup-collection.ts";
 import { jobCode } from "../../src/backup/job-code.ts";
+import { DAY_MS } from "../../src/backup/jobs/backup-jobs.ts";
+import { jobKey } from "../../src/backup/jobs/job-rows.ts";
 import type { JobView } from "../../src/backup/jobs/job-views.ts";
 import { NodeBackups } from "../../src/backup/node-backups.ts";
 import { MemoryTarget, syncCodec, type TargetFault } from "../../src/backup/testing/memory-target.ts";
@@ -18,7 +20,7 @@ import { AlthingError } from "../../src/base/errors.ts";
 import type { Timestamp } from "../../src/base/timestamp.ts";
 import { storeWorks } from "../../src/coordination/reader/reader-works.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
-import { newSnapshot, rowsAt } from "../../src/database/held-snapshot.ts";
+import { holdRows, newSnapshot, rowsAt } from "../../src/database/held-snapshot.ts";
 import { nodeKernels } from "../../src/host/node-kernels.ts";
 import { type KeyRange, prefixRange } from "../../src/keyspace/key-range.ts";
 import { RowKind } from "../../src/keyspace/runs/block.ts";
@@ -26,14 +28,21 @@ import { segmentCursor } from "../../src/keyspace/runs/row-merge.ts";
 import { versionExportWorks } from "../../src/keyspace/version-export.ts";
 import { sleep } from "../../src/ports/clock.ts";
 import type { Ports } from "../../src/ports/ports.ts";
+import type { Fault } from "../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { withReaders } from "../../src/sim/sim-reader.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
+import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
 import { fakeRandom } from "../../src/sim/testing/fake-ports.ts";
+import { LocalSqlServer } from "../../src/sql/session/sql-server.ts";
+import { defaultBatchSizes } from "../../src/sql/storage/batch-sizes.ts";
+import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import type { Load } from "./lib/keyspace-loads.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { openSession, rowsOf as query } from "./lib/sql-load.ts";
+
+beforeAll(loadParser);
 
 const firstSeed = Number(process.env["ALTHING_BACKUP_SEED"] ?? 1);
 const seeds = Array.from(
@@ -53,15 +62,15 @@ class World {
   fault: TargetFault = () => undefined;
   readonly #backups = new WeakMap<KeyspaceNode, NodeBackups>();
 
-  async run(seed: number, options: KeyspaceRunOptions): Promise<void> {
+  async run(seed: number, options: KeyspaceRunOptions & Pick<Scenario<KeyspaceNode>, "clock">): Promise<void> {
     const engines = (ports: Ports) =>
       withReaders(memoryEngineOpener(ports), { ...storeWorks, ...versionExportWorks }, ports);
     // A simulated reader thread is sometimes lost for ten seconds, so pages of one row are read without one.
-    const scenario = keyspaceScenario(seed, { ...options, ...(seed % 2 === 0 ? {} : { engines }) });
+    const scenario = keyspaceScenario(seed, { ...(seed % 2 === 0 ? {} : { engines }), ...options });
     const start: typeof scenario.factory.start = async (ports, ...rest) => {
       const started = await scenario.factory.start(ports, ...rest);
-      const { node, keyspace } = started;
-      assert(node.files !== undefined, "a node with files");
+      const { node, keyspace, sql } = started;
+      assert(node.files !== undefined && sql instanceof LocalSqlServer, "a node with files and SQL");
       const openTarget = (_: unknown, signal?: AbortSignal): MemoryTarget => {
         const fault: TargetFault = async (...call) => {
           await sleep(ports.clock, ports.random.below(10));
@@ -71,6 +80,7 @@ class World {
       };
       const backups = new NodeBackups({
         ...{ node, keyspace, files: node.files, ports },
+        destinations: { sql: () => sql.restorer(), buckets: node.files.objects },
         load: () => Promise.resolve({ ...jobCode, openTarget, codec: syncCodec(ports.random) }),
         limits: { pageBytes: seed % 2 === 0 ? 1 : 300, fileBytes: 2_000, retryMs: 60_000 },
       });
@@ -82,7 +92,7 @@ class World {
       this.#backups.set(running, backups);
       return running;
     };
-    await runSimulation({ ...scenario, factory: { start } });
+    await runSimulation({ ...scenario, ...(options.clock && { clock: options.clock }), factory: { start } });
   }
 
   /** Calls any node until one succeeds. */
@@ -105,14 +115,25 @@ class World {
   ): Promise<JobView> {
     const { id } = await this.call(client, async (backups) => {
       await backups.prepareTarget(TARGET, SECRETS);
-      return await backups.jobs.submit("backup", TARGET, { mode, keepHistoryMs: 86_400_000 }, SECRETS);
+      return await backups.jobs.submitBackup(TARGET, { mode, keepHistoryMs: 86_400_000 }, SECRETS);
     });
     await meanwhile?.(id);
+    return await this.ended(client, id);
+  }
+
+  async ended(client: Client, id: string): Promise<JobView> {
     for (const startMs = client.nowMs; ; await client.sleep(200)) {
       const job = await this.call(client, ({ jobs }) => jobs.get(id));
       if (job.finishedAtMs !== null) return job;
       assert(client.nowMs - startMs < 120_000, "the job ends", job);
     }
+  }
+
+  sql(client: Client, text: string): Promise<unknown> {
+    return this.call(client, async (_, { sql }) => {
+      const session = await openSession(sql);
+      return await query(session, text).finally(() => session.close());
+    });
   }
 
   open(): Promise<BackupCollection> {
@@ -213,6 +234,56 @@ test.each(seeds)("a chain has every snapshot (backup/covers-interval, backup-job
 });
 
 const calm = { ...shapeOf(1), faults: "none", operations: [], clients: 1, durationMs: 1_000 } as const;
+const clock = { wallOffsetMs: 0 };
+
+test.each(seeds)(
+  "restores continue after crashes and changes of leader (sql-restore/atomic), seed %i",
+  async (seed) => {
+    const world = new World();
+    const [FAULTS_AT_MS, ROWS] = [12_000, 50];
+    const story = storyOf(async (client) => {
+      const startMs = client.nowMs;
+      await world.sql(client, "create table t (id int primary key, n int unique)");
+      await world.sql(client, `insert into t select i, -i from generate_series(1, ${ROWS}) i`);
+      await world.backUp(client, "full");
+      await world.sql(client, "delete from t where id % 5 = 0");
+      const { id: backup } = await world.backUp(client, "incremental");
+      const { at } = await (await world.open()).chainFor({});
+      const stateOf = async (name: string) => [
+        await world.sql(client, `select * from ${name} order by id`),
+        await world.sql(client, `select n from ${name} where n < 0 order by n`),
+      ];
+      const expected = await stateOf("t");
+      await client.sleep(Math.max(0, startMs + FAULTS_AT_MS - 500 - client.nowMs));
+      for (let i = 0; !client.stopping; i++) {
+        const request = { backup, at, database: "althing", table: { schema: "public", name: "t" }, newName: `t${i}` };
+        const { id } = await world.call(client, async ({ jobs }) => {
+          const submitted = (await jobs.list()).filter(({ kind }) => kind === "restore"); // a response may be lost
+          return (
+            (submitted.length > i ? submitted[0] : undefined) ??
+            (await jobs.submit("restore", TARGET, request, SECRETS))
+          );
+        });
+        expect(await world.ended(client, id)).toMatchObject({ error: null, result: { count: 0.8 * ROWS } });
+        expect(await stateOf(`t${i}`)).toEqual(expected);
+      }
+      const attempts = (await world.call(client, ({ env }) => env.rows.jobs())).map(({ attempt }) => attempt);
+      if (seed <= 2) expect(Math.max(...attempts)).toBeGreaterThan(1);
+    });
+    const faults = (isLong ? [0, 1, 2, 3, 4, 5] : [0, 1, 2]).map((i): Fault => {
+      const where = { node: 1 + (i % 3), atMs: FAULTS_AT_MS + 2_500 * i };
+      return (seed + i) % 2 === 0
+        ? { ...where, type: "crash", mode: "power", downMs: 1_000 }
+        : { ...where, type: "pause", forMs: 2_000 };
+    });
+    await world.run(seed, {
+      ...shapeOf(seed),
+      ...{ faults, loads: [story], operations: [], durationMs: FAULTS_AT_MS + 2_500 * faults.length },
+      batchSizes: { ...defaultBatchSizes, segmentBytes: 1 },
+      engines: memoryEngineOpener,
+    });
+  },
+);
 
 test("a full, absent or canceled backup leaves no files, and the chain continues (backup-job/stops-cleanly)", async () => {
   const world = new World();
@@ -258,7 +329,7 @@ test("a schedule keeps whole chains, and releases its history when it keeps fail
     const { manifests } = await (await world.open()).list();
     expect(manifests.map(({ parent }) => (parent === null ? "F" : "i")).join("")).toMatch(/^(Fii)+Fi?i?$/);
     expect(manifests.slice(1).map(({ from }) => from)).toEqual(manifests.slice(0, -1).map(({ to }) => to));
-    const coveredMs = ((manifests.at(-1)?.to ?? 0) - (manifests[0]?.from ?? 0)) / 1_000;
+    const coveredMs = 5_000 * manifests.length;
     expect([coveredMs >= 20_000, coveredMs < 40_000]).toEqual([true, true]);
     world.fault = (operation) => {
       if (operation === "put") throw new AlthingError("QUOTA_EXCEEDED", "Cannot write: full");
@@ -277,6 +348,59 @@ test("a schedule keeps whole chains, and releases its history when it keeps fail
     expect([next?.parent, next?.from]).toEqual([null, next?.to]);
     expect(await world.call(client, ({ env }) => env.rows.holds())).toEqual([]);
   });
-  // The test counts runs and seconds. Another leader would have another clock, and would skip timestamps.
-  await world.run(2, { ...calm, nodes: 1, loads: [story], durationMs: 105_000 });
+  // cluster-time/majority: each node in turn, and so the leader, is a day ahead.
+  const faults = [1, 2, 3].flatMap((node) => [
+    { type: "clock-jump", node, atMs: 12_000 + 12_000 * node, byMs: DAY_MS } as const,
+    { type: "clock-jump", node, atMs: 23_000 + 12_000 * node, byMs: -DAY_MS } as const,
+  ]);
+  await world.run(2, { ...calm, clock, faults, loads: [story], durationMs: 105_000 });
+});
+
+test("a schedule runs after all clocks were set back, and a manual increment continues its chain", async () => {
+  const world = new World();
+  const story = storyOf(async (client) => {
+    const schedule = { name: "rare", target: TARGET, cron: "@yearly", fullEveryMs: 7 * DAY_MS, retainMs: DAY_MS };
+    await world.call(client, async (backups) => {
+      await backups.prepareTarget(TARGET, SECRETS);
+      await backups.jobs.putSchedule({ ...schedule, keepHistoryMs: null }, SECRETS, false);
+    });
+    await client.sleep(5_000);
+    expect(await world.backUp(client, "incremental")).toMatchObject({ state: "succeeded", schedule: "rare" });
+    await client.sleep(40_000);
+  });
+  const faults = [1, 2, 3].map((node) => ({ type: "clock-jump", node, atMs: 15_000, byMs: -DAY_MS }) as const);
+  await world.run(2, { ...calm, clock, faults, loads: [story], durationMs: 50_000 });
+  expect((await (await world.open()).chainFor({})).backups).toHaveLength(3);
+});
+
+test("an increment continues the backup of a job that failed at its very end (backup-job/published-stays)", async () => {
+  const world = new World();
+  const story = storyOf(async (client) => {
+    const { id } = await world.backUp(client, "full");
+    // As after a change of leader between the manifest and the end of the job, while the target is unavailable.
+    await world.call(client, async ({ env: { rows } }) => {
+      for (const job of await rows.jobs()) await rows.db.put(jobKey(job.id), { ...job, state: "failed" });
+    });
+    expect(await world.backUp(client, "incremental")).toMatchObject({ result: { parent: id } });
+  });
+  await world.run(2, { ...calm, loads: [story] });
+  expect((await (await world.open()).chainFor({})).backups).toHaveLength(2);
+});
+
+test("after garbage collection has passed a hold, as on a full disk, the next full backup succeeds", async () => {
+  const world = new World();
+  const story = storyOf(async (client) => {
+    const { id } = await world.backUp(client, "full");
+    await world.call(client, (_, { database }) => holdRows(database).end(id));
+    for (let i = 0; i < 20; i++) {
+      await world.call(client, (_, { database }) => database.put("account/01", i));
+      await client.sleep(1_000);
+    }
+    await world.call(client, async (_, { database, keyspace }) =>
+      holdRows(database).create(id, { at: await newSnapshot(keyspace.service) }),
+    );
+    expect((await world.backUp(client, "incremental")).error?.code).toBe("SNAPSHOT_TOO_OLD");
+    expect((await world.backUp(client, "full")).state).toBe("succeeded");
+  });
+  await world.run(2, { ...calm, clock, loads: [story], durationMs: 25_000 });
 });

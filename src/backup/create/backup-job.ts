@@ -5,6 +5,8 @@
  * backup-job/all-referenced-blobs. A chain has every blob that any of its versions references.
  * backup-job/same-files. An attempt publishes only files that are checkpoints. So a deposed leader that still writes
  *     the manifest names the same files as its successor, and neither deletes a file that the other one needs.
+ * backup-job/published-stays. A job that fails after it has written its manifest keeps its backup, which only retention
+ *     removes. Older chains may have expired because of it, and the next increment may continue it.
  * backup-job/meta-after-rows. The meta group is copied after the timestamp was taken. A transaction in the backup may
  *     depend on an etcd key, such as the revision of a lock, and that key is then in the backup too.
  */
@@ -31,7 +33,7 @@ import { WorkerPool } from "./worker-pool.ts";
 /** The result of a backup job. `warning`: the backup is complete, but expired ones could not be removed. */
 export type BackupResult = Manifest & { readonly warning: string | null };
 
-type Plan = Pick<Manifest, "parent" | "from" | "to">;
+type Plan = Pick<Manifest, "parent" | "from" | "to" | "takenAtMs">;
 
 interface SavedMeta {
   readonly files: readonly DataFile[];
@@ -50,7 +52,7 @@ export function backupKind(env: BackupEnvironment): JobKind {
     },
     cleanUp: async (job) => {
       using access = await accessOf(env, job, job.signal);
-      await (await BackupCollection.open(access)).remove(job.id);
+      await removeUnpublished(await BackupCollection.open(access), job.id);
     },
   };
 }
@@ -109,7 +111,12 @@ class BackupRun {
     const [env, job, collection] = [this.#env, this.#job, this.#collection];
     const plan = (this.#saved.get("plan") as Plan | undefined) ?? (await this.#plan());
     const history = { after: plan.from, withBase: plan.parent === null };
-    const rows = await copyRows(env, job, { at: plan.to, history }, this.#savedFiles<RowsFile>("rows-"));
+    const rows = await copyRows(env, job, { at: plan.to, history }, this.#savedFiles<RowsFile>("rows-")).catch(
+      async (error: unknown) => {
+        if (hasCode(error, "SNAPSHOT_TOO_OLD")) await this.#endChain();
+        throw error;
+      },
+    );
     const data = new BackupData(collection.access, job.id, {
       ...{ rows, meta: [], dropped: [] },
       blobs: this.#savedFiles<DataFile>("blobs-"),
@@ -122,7 +129,7 @@ class BackupRun {
     const all = [...rows, ...blobs, ...meta];
     const manifest: Manifest = {
       ...{ id: job.id, ...plan, cluster: env.cluster, clusterVersion: env.clusterVersion(), dataFormat: DATA_FORMAT },
-      ...{ schedule: job.schedule, finishedAtMs: Math.round(env.ports.clock.wallMs()), revision },
+      ...{ schedule: job.schedule, revision },
       ...{ bytes: sum(all, "bytes"), rawBytes: sum(all, "rawBytes") },
       ...{ rows: sum(rows, "count"), blobs: sum(blobs, "count") },
     };
@@ -131,12 +138,18 @@ class BackupRun {
     return manifest;
   }
 
+  /** Part of the history is lost. Every later backup that began where the previous one ended would fail too. */
+  async #endChain(): Promise<void> {
+    await this.#job.commit(); // backup-job/fenced
+    await this.#env.holds.release(this.#job);
+  }
+
   #savedFiles<File>(prefix: string): File[] {
     return [...this.#saved].flatMap(([name, file]) => (name.startsWith(prefix) ? [file as File] : []));
   }
 
   async #plan(): Promise<Plan> {
-    const [{ holds }, job, { mode, fullEveryMs = 0 }] = [this.#env, this.#job, this.#request];
+    const [{ holds, time }, job, { mode, fullEveryMs = 0 }] = [this.#env, this.#job, this.#request];
     const held = await holds.previous(job);
     const previous = held === undefined ? undefined : await this.#collection.manifest(held).catch(unlessDamaged);
     if (previous === undefined && mode === "incremental") {
@@ -145,14 +158,16 @@ class BackupRun {
       throw backupError("REQUEST_INVALID", message, "create a full backup with --keep-history");
     }
     const to = await holds.begin(job);
+    const takenAtMs = time.nowMs();
     let parent: Manifest | undefined;
     if (previous !== undefined && mode !== "full") {
       const chain = this.#chainOf(previous.id);
       const [full] = (await (mode === "auto" ? chain.catch(unlessDamaged) : chain)) ?? [];
-      const isDue = mode === "auto" && (to - (full?.manifest.to ?? 0)) / 1_000 >= fullEveryMs * EARLY_SHARE;
+      const isDue =
+        mode === "auto" && Math.abs(takenAtMs - (full?.manifest.takenAtMs ?? 0)) >= fullEveryMs * EARLY_SHARE;
       if (full !== undefined && !isDue) parent = previous;
     }
-    const plan = { parent: parent?.id ?? null, from: previous?.to ?? to, to };
+    const plan = { parent: parent?.id ?? null, from: previous?.to ?? to, to, takenAtMs };
     await job.checkpoint("plan", plan);
     return plan;
   }
@@ -190,7 +205,8 @@ class BackupRun {
       if (file === null) {
         const path = lost && (await fileWithBlob(backups, lost, this.#pause));
         const message = `Cannot back up ${path ?? "a file"}: no node has an intact copy of blob ${lost && blobIdText(lost)}`;
-        throw backupError("DATA_CORRUPT", message, "remove the file or upload it again, then start a new chain");
+        await this.#endChain();
+        throw backupError("DATA_CORRUPT", message, "remove the file or upload it again, then create a full backup");
       }
       await job.checkpoint(file.name, file);
       files.push(file);
@@ -231,17 +247,23 @@ class BackupRun {
     const [job, collection, { retainMs }] = [this.#job, this.#collection, this.#request];
     const earlier = (await this.#env.rows.jobs()).filter((one) => one.target === job.target && one.kind === "backup");
     const failed = earlier.slice(earlier.findLastIndex(({ state }) => state === "succeeded") + 1);
-    for (const { id, state } of failed) if (state === "failed" || state === "canceled") await collection.remove(id);
+    for (const { id, state } of failed)
+      if (state === "failed" || state === "canceled") await removeUnpublished(collection, id);
     if (retainMs === undefined) return;
     let expired = this.#saved.get("expired") as readonly string[] | undefined;
     if (expired === undefined) {
       const own = (await collection.list()).manifests.filter(({ schedule }) => schedule === job.schedule);
-      expired = expiredBackups(own, retainMs);
+      expired = expiredBackups(own, { retainMs, nowMs: this.#env.time.earliestMs() });
       // A backup whose manifest is gone would not be found again.
       if (expired.length > 0) await job.checkpoint("expired", expired);
     }
     for (const id of expired) await collection.remove(id);
   }
+}
+
+/** backup-job/published-stays */
+async function removeUnpublished(collection: BackupCollection, id: string): Promise<void> {
+  if ((await collection.manifest(id)) === undefined) await collection.remove(id);
 }
 
 /** A schedule starts a new chain if the old one is damaged or incomplete. */

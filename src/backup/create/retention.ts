@@ -3,20 +3,21 @@
  *
  * retention/whole-chains. A full backup and its increments expire together, once the last of them is older than the
  *     retention time. They are removed newest first, so every backup that remains can be restored at every moment.
- * retention/keeps-newest. Age counts from the newest backup, not from the clock, so the newest chain never expires.
+ * retention/keeps-newest. Age counts at most up to the newest backup, so the newest chain never expires.
  */
 import type { Manifest } from "../format/manifest.ts";
 
 /** `manifests` are ordered by `to`. Returns ids, in the order in which they must be removed. */
 export function expiredBackups(
-  manifests: readonly Pick<Manifest, "id" | "parent" | "to">[],
-  retainMs: number,
+  manifests: readonly Pick<Manifest, "id" | "parent" | "takenAtMs">[],
+  { retainMs, nowMs }: { readonly retainMs: number; readonly nowMs: number },
 ): readonly string[] {
-  const cutoff = (manifests.at(-1)?.to ?? 0) - retainMs * 1_000;
-  const firstRetained = manifests.findIndex(({ to }) => to >= cutoff);
-  const full = manifests.findLastIndex(({ parent }, i) => parent === null && i <= firstRetained);
-  return manifests
-    .slice(0, Math.max(0, full))
-    .map(({ id }) => id)
-    .reverse();
+  const cutoffMs = Math.min(nowMs, manifests.at(-1)?.takenAtMs ?? 0) - retainMs;
+  const needed = new Set<string | null>();
+  const expired: string[] = [];
+  for (const { id, parent, takenAtMs } of manifests.toReversed()) {
+    if (takenAtMs >= cutoffMs || needed.has(id)) needed.add(parent);
+    else expired.push(id);
+  }
+  return expired;
 }

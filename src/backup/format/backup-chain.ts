@@ -19,6 +19,8 @@ import { blobIn, DataFileReader, type FrameEntry, spanIn, type TargetAccess, typ
 import { damaged } from "./frames.ts";
 import { type Contents, type DataFile, type Manifest, positionOf, type RowsFile } from "./manifest.ts";
 
+const SKEW_MAX_MS = 10_000;
+
 export interface BackupSegment {
   /** Rows of the segment outside this range must be ignored. */
   readonly range: KeyRange;
@@ -136,6 +138,17 @@ export class BackupChain {
     this.at = at;
     this.backups = [...ancestors, last];
     this.last = last;
+  }
+
+  /** A time of day is used as a timestamp (ADR 144), so it selects other rows than intended if the two differed. */
+  warnings(): readonly string[] {
+    const { to, takenAtMs } = this.last.manifest;
+    const aheadMs = to / 1_000 - takenAtMs;
+    if (this.at === to || Math.abs(aheadMs) <= SKEW_MAX_MS) return [];
+    const skew = `${Math.round(Math.abs(aheadMs) / 1_000)} s ${aheadMs > 0 ? "ahead of" : "behind"} its clocks`;
+    return [
+      `At backup ${this.last.id} the cluster's timestamps were ${skew}, so the point in time may be off by as much`,
+    ];
   }
 
   /** The ranges that are empty at `at`, although the backups have rows in them: the storages of dropped tables. */

@@ -45,7 +45,7 @@ async function add(collection: BackupCollection, number: number, rows: readonly 
     for (const part of [blob.subarray(0, 100), blob.subarray(100)]) await blobs.add(blobLabel(BLOB), part);
   const meta = new DataFileWriter(collection.access, id, "meta");
   await meta.add(utf8(""), utf8(`meta ${number}`));
-  const counts = { clusterVersion: 1, finishedAtMs: 0, bytes: 0, rawBytes: 0, rows: 0, blobs: 0, revision: 0 };
+  const counts = { clusterVersion: 1, takenAtMs: 0, bytes: 0, rawBytes: 0, rows: 0, blobs: 0, revision: 0 };
   const interval = { parent: null, from: timestamp(0), to: timestamp(0) };
   await collection.publish(
     { id, cluster: "orders", dataFormat: DATA_FORMAT, schedule: null, ...interval, ...counts, ...more },
@@ -206,4 +206,11 @@ test("no manifest is written while a data file is missing (backup/manifest-last)
   const collection = await BackupCollection.create({ target, codec: nodeCodec }, OWNER);
   await expect(add(collection, 1, [["a", 1, ""]], {})).rejects.toThrow("was written, but is missing");
   expect((await collection.list()).manifests).toEqual([]);
+});
+
+test("a point in time has a warning if the timestamps did not follow the clocks", async () => {
+  const { collection } = await threeBackups();
+  await add(collection, 4, [["a", 1, ""]], { from: timestamp(50), to: timestamp(60), takenAtMs: 90_000 });
+  const warningsAt = async (at: number) => (await collection.chainFor({ at: timestamp(at) })).warnings();
+  expect(await Promise.all([35, 55, 60].map(warningsAt))).toEqual([[], [expect.stringContaining("90 s behind")], []]);
 });

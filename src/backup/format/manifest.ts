@@ -51,7 +51,8 @@ export interface Manifest {
   readonly dataFormat: number;
   /** The schedule that created the backup, and whose retention applies to it. */
   readonly schedule: string | null;
-  readonly finishedAtMs: number;
+  /** The time of day at `to` (cluster-time/majority). */
+  readonly takenAtMs: number;
   /** The size of the data files, and of their content before compression. */
   readonly bytes: number;
   readonly rawBytes: number;
@@ -130,7 +131,7 @@ export const manifestSchema: Schema<Manifest> = v.object({
   to: stamp,
   cluster: v.string(),
   schedule: v.nullable(v.string()),
-  ...{ clusterVersion: count, dataFormat: count, finishedAtMs: count },
+  ...{ clusterVersion: count, dataFormat: count, takenAtMs: count },
   ...{ bytes: count, rawBytes: count, rows: count, blobs: count, revision: count },
 });
 

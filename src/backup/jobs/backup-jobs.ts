@@ -13,6 +13,7 @@ import type { JsonCompatible } from "../../database/value-codec.ts";
 import type { Calendar } from "../../ports/calendar.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { backupError } from "../format/target.ts";
+import type { ClusterTime } from "./cluster-time.ts";
 import {
   type BackupRows,
   dueAtMs,
@@ -44,7 +45,8 @@ export type ScheduleRequest = Pick<
 >;
 
 export interface BackupJobsOptions {
-  readonly ports: Pick<Ports, "clock" | "random">;
+  readonly ports: Pick<Ports, "random">;
+  readonly time: ClusterTime;
   readonly rows: BackupRows;
   readonly calendar: () => Promise<Calendar>;
   /** False: there are no rows, and reading them would create the keyspace. */
@@ -71,9 +73,27 @@ export class BackupJobs {
     this.#rows = options.rows;
   }
 
+  /** As `submit`. An increment continues the target's newest chain, even if that belongs to a schedule. */
+  async submitBackup(target: string, request: BackupRequest, secrets: JobSecrets): Promise<JobView> {
+    const holds = request.mode === "incremental" ? await this.#rows.holds() : [];
+    const [newest] = holds
+      .filter((one) => one.target === target && one.untilMs > 0)
+      .sort((a, b) => b.sinceMs - a.sinceMs);
+    if (newest === undefined || newest.schedule === null) return await this.submit("backup", target, request, secrets);
+    // The schedule's next backup needs the history for as long as it would have been held.
+    const keepHistoryMs = Math.max(request.keepHistoryMs, newest.untilMs - newest.sinceMs);
+    return await this.submit("backup", target, { ...request, keepHistoryMs }, secrets, newest.schedule);
+  }
+
   /** `target` is from `canonicalUrl`. Fails with CONFLICT (backup-jobs/one-per-target). */
-  async submit(kind: string, target: string, request: object, secrets: JobSecrets): Promise<JobView> {
-    const row = this.#newJob({ kind, target, request, schedule: null, sealed: this.#rows.seal(secrets, target) });
+  async submit(
+    kind: string,
+    target: string,
+    request: object,
+    secrets: JobSecrets,
+    schedule: string | null = null,
+  ): Promise<JobView> {
+    const row = this.#newJob({ kind, target, request, schedule, sealed: this.#rows.seal(secrets, target) });
     const other = await retryIdempotent(() => this.#rows.db.transaction((tx) => this.#insert(tx, row)));
     if (other !== undefined) {
       const message = `Cannot start the ${kind}: job ${other.id} is using ${target}; nothing was changed`;
@@ -120,7 +140,7 @@ export class BackupJobs {
 
   /** Fails with REQUEST_INVALID. */
   async checkCron(cron: string): Promise<void> {
-    if ((await this.#options.calendar()).next(cron, "UTC", this.#options.ports.clock.wallMs()) === undefined)
+    if ((await this.#options.calendar()).next(cron, "UTC", this.#options.time.nowMs()) === undefined)
       throw new AlthingError("REQUEST_INVALID", `Cannot use the cron pattern ${cron}: it matches no future time`);
   }
 
@@ -131,7 +151,7 @@ export class BackupJobs {
   async putSchedule(request: ScheduleRequest, secrets: JobSecrets, replace: boolean): Promise<ScheduleView> {
     const { name, target } = request;
     await this.checkCron(request.cron);
-    const nowMs = this.#options.ports.clock.wallMs();
+    const nowMs = this.#options.time.nowMs();
     const settings = { ...request, isEncrypted: secrets.key !== undefined, sealed: this.#rows.seal(secrets, target) };
     const row = await this.#rows.db.transaction(async (tx) => {
       const all = await this.#rows.schedules(tx);
@@ -143,7 +163,7 @@ export class BackupJobs {
       if (old === undefined && all.length >= SCHEDULES_MAX)
         throw new AlthingError("REQUEST_INVALID", `Cannot create the schedule ${name}: the limit is ${SCHEDULES_MAX}`);
       const first = { createdAtMs: nowMs, lastSuccessAtMs: null, failures: 0, error: null };
-      const created: ScheduleRow = { ...first, ...old, ...settings, nextAtMs: nowMs, isNew: true };
+      const created: ScheduleRow = { ...first, ...old, ...settings, nextAtMs: nowMs, startedAtMs: null };
       tx.put(scheduleKey(name), created);
       return created;
     });
@@ -165,9 +185,9 @@ export class BackupJobs {
   async startScheduled(name: string): Promise<boolean> {
     const calendar = await this.#options.calendar();
     return await this.#rows.db.transaction(async (tx) => {
-      const nowMs = this.#options.ports.clock.wallMs();
+      const nowMs = this.#options.time.nowMs();
       const schedule = rowOf(scheduleSchema, await tx.get(scheduleKey(name)));
-      if (schedule === undefined || dueAtMs(schedule) > nowMs) return false;
+      if (schedule === undefined || dueAtMs(schedule, nowMs) > nowMs) return false;
       const { cron, target, sealed, fullEveryMs, retainMs } = schedule;
       const nextAtMs = calendar.next(cron, "UTC", nowMs) ?? NEVER_MS;
       const afterNextMs = calendar.next(cron, "UTC", nextAtMs) ?? nowMs;
@@ -175,7 +195,7 @@ export class BackupJobs {
       const request: BackupRequest = { mode: "auto", fullEveryMs, retainMs, keepHistoryMs };
       const job = this.#newJob({ kind: "backup", target, request, schedule: name, sealed });
       if ((await this.#insert(tx, job)) !== undefined) return false;
-      tx.put(scheduleKey(name), { ...schedule, nextAtMs, isNew: false });
+      tx.put(scheduleKey(name), { ...schedule, nextAtMs, startedAtMs: nowMs });
       return true;
     });
   }
@@ -190,8 +210,8 @@ export class BackupJobs {
   }
 
   #newJob(fields: Pick<JobRow, "kind" | "target" | "request" | "schedule" | "sealed">): JobRow {
-    const { clock, random } = this.#options.ports;
-    const createdAtMs = clock.wallMs();
+    const { random } = this.#options.ports;
+    const createdAtMs = this.#options.time.nowMs();
     const id = `${new Date(createdAtMs).toISOString().replaceAll(/[-:]|\.\d+/g, "")}-${hexOf(random.bytes(3))}`;
     const pending = { finishedAtMs: null, progress: null, error: null, result: null };
     return { id, state: "running", createdAtMs, attempt: 0, isCancellable: true, ...pending, ...fields };

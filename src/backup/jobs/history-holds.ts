@@ -14,6 +14,7 @@ import { holdRows, newSnapshot } from "../../database/held-snapshot.ts";
 import { blobHoldRows } from "../../fs/upkeep/holds.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
+import type { ClusterTime } from "./cluster-time.ts";
 import { type BackupRows, type HoldRow, holdKey, isActive, type JobRow, type ScheduleRow } from "./job-rows.ts";
 
 type Chain = Pick<HoldRow, "target" | "schedule">;
@@ -27,21 +28,23 @@ export class HistoryHolds {
   readonly #rows: BackupRows;
   readonly #service: TransactionService;
   readonly #clock: Clock;
+  readonly #time: ClusterTime;
   readonly #versions: ReturnType<typeof holdRows>;
   readonly #blobs: ReturnType<typeof blobHoldRows>;
   #renewedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(rows: BackupRows, service: TransactionService, clock: Clock) {
+  constructor(rows: BackupRows, service: TransactionService, clock: Clock, time: ClusterTime) {
     this.#rows = rows;
     this.#service = service;
     this.#clock = clock;
+    this.#time = time;
     this.#versions = holdRows(rows.db);
     this.#blobs = blobHoldRows(rows.db);
   }
 
   /** history-hold/overlapping. Begins the hold of a backup, and returns a timestamp that it covers. */
   async begin({ id, target, schedule }: Chain & { readonly id: string }): Promise<Timestamp> {
-    const row: HoldRow = { id, target, schedule, sinceMs: this.#clock.wallMs(), untilMs: 0 };
+    const row: HoldRow = { id, target, schedule, sinceMs: this.#time.nowMs(), untilMs: 0 };
     await this.#rows.db.put(holdKey(id), row);
     await this.#blobs.create(id, {});
     await this.#versions.create(id, { at: await newSnapshot(this.#service) });
@@ -61,8 +64,13 @@ export class HistoryHolds {
     for (const hold of await this.#rows.holds()) {
       if (!isOfChain(hold, job)) continue;
       if (hold.id !== job.id || keepMs === 0) await this.#end(hold.id);
-      else await this.#rows.db.put(holdKey(hold.id), { ...hold, untilMs: this.#clock.wallMs() + keepMs });
+      else await this.#rows.db.put(holdKey(hold.id), { ...hold, untilMs: this.#time.nowMs() + keepMs });
     }
+  }
+
+  /** Ends all holds of a chain whose history has a gap, so that its next backup is a full one. */
+  release(job: Chain & { readonly id: string }): Promise<void> {
+    return this.advance(job, 0);
   }
 
   /** history-hold/bounded. Ends the holds that are not needed, renews the others, and returns those. */
@@ -71,7 +79,7 @@ export class HistoryHolds {
     jobs: readonly JobRow[],
     schedules: readonly ScheduleRow[],
   ): Promise<readonly HoldRow[]> {
-    const [nowMs, monotonicMs] = [this.#clock.wallMs(), this.#clock.monotonicMs()];
+    const [nowMs, monotonicMs] = [this.#time.nowMs(), this.#clock.monotonicMs()];
     const active = jobs.filter(isActive);
     const isDue = monotonicMs - this.#renewedAtMs >= HEARTBEAT_MS;
     const kept: HoldRow[] = [];

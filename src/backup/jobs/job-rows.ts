@@ -40,8 +40,8 @@ export interface JobRow extends JobView {
 }
 
 export interface ScheduleRow extends ScheduleView {
-  /** It was created or changed, and no backup has started since. */
-  readonly isNew: boolean;
+  /** When its last backup started. Null: none has since it was created or changed. */
+  readonly startedAtMs: number | null;
   readonly sealed: string;
 }
 
@@ -67,7 +67,7 @@ export const jobSchema: Schema<JobRow> = v.intersect([
 ]);
 export const scheduleSchema: Schema<ScheduleRow> = v.intersect([
   scheduleViewSchema,
-  v.object({ isNew: v.boolean(), sealed: v.string() }),
+  v.object({ startedAtMs: v.nullable(v.number()), sealed: v.string() }),
 ]);
 const holdSchema: Schema<HoldRow> = v.object({
   id: v.string(),
@@ -83,7 +83,11 @@ export function rowOf<T>(schema: Schema<T>, value: unknown): T | undefined {
   return parsed.success ? parsed.output : undefined;
 }
 
-export const dueAtMs = ({ isNew, nextAtMs }: ScheduleRow): number => (isNew ? 0 : nextAtMs);
+const SET_BACK_MS = 60_000;
+
+/** After the clocks were set back, `nextAtMs` may be years away, so the schedule is due at once. */
+export const dueAtMs = ({ startedAtMs, nextAtMs }: ScheduleRow, nowMs: number): number =>
+  startedAtMs === null || startedAtMs > nowMs + SET_BACK_MS ? 0 : nextAtMs;
 
 export const isActive = ({ state }: JobView): boolean => state === "running" || state === "stopping";
 

@@ -13,6 +13,7 @@ import { retryIdempotent } from "../../database/retry-idempotent.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { Retries } from "../../ports/retry.ts";
+import type { ClusterTime } from "./cluster-time.ts";
 import {
   type BackupRows,
   isActive,
@@ -48,6 +49,7 @@ export interface JobKind {
 
 export interface JobRunOptions {
   readonly ports: Pick<Ports, "clock" | "observer">;
+  readonly time: ClusterTime;
   readonly rows: BackupRows;
   readonly kind: () => Promise<JobKind>;
   /** A job fails after this long with errors and without a checkpoint. */
@@ -159,8 +161,8 @@ export class JobRun {
   }
 
   async #finish(end: Pick<JobView, "state" | "result" | "error">): Promise<void> {
-    const { ports, rows } = this.#options;
-    const finishedAtMs = ports.clock.wallMs();
+    const { ports, time, rows } = this.#options;
+    const finishedAtMs = time.nowMs();
     const { id, kind, schedule: name, createdAtMs } = this.#row;
     await this.#update(async (row, tx) => {
       const schedule = name === null ? undefined : rowOf(scheduleSchema, await tx.get(scheduleKey(name)));

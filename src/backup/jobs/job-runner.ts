@@ -7,6 +7,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { BackupJobs } from "./backup-jobs.ts";
+import type { ClusterTime } from "./cluster-time.ts";
 import { HEARTBEAT_MS, type HistoryHolds } from "./history-holds.ts";
 import {
   type BackupRows,
@@ -24,6 +25,7 @@ import { deleteCheckpoints, type JobKind, JobRun } from "./job-run.ts";
 export interface JobRunnerOptions {
   readonly ports: Pick<Ports, "clock" | "observer" | "tasks">;
   readonly meta: { readonly isReadyLeader: boolean; onChange(listener: () => void): () => void };
+  readonly time: ClusterTime;
   readonly rows: BackupRows;
   readonly jobs: BackupJobs;
   readonly holds: HistoryHolds;
@@ -95,16 +97,16 @@ export class JobRunner {
   }
 
   #intervalMs(): number | undefined {
-    const { meta, ports } = this.#options;
+    const { meta, time } = this.#options;
     if (!meta.isReadyLeader) return undefined;
     const { jobs = [], schedules = [], holds = [] } = this.state ?? {};
     if (jobs.some(isActive)) return ACTIVE_MS;
-    const dueMs = schedules.map((schedule) => Math.max(ACTIVE_MS, dueAtMs(schedule) - ports.clock.wallMs()));
+    const dueMs = schedules.map((schedule) => Math.max(ACTIVE_MS, dueAtMs(schedule, time.nowMs()) - time.nowMs()));
     return Math.min(holds.length > 0 ? HEARTBEAT_MS : IDLE_MS, ...dueMs);
   }
 
   async #step(): Promise<StepResult> {
-    const { rows, jobs: store, holds, hasKeyspace, ports } = this.#options;
+    const { rows, jobs: store, holds, hasKeyspace, time } = this.#options;
     if (!this.#isLeader || !hasKeyspace()) return "idle";
     const running = [...this.#runs];
     // One snapshot: a hold from before its deadline was set, with its job already ended, would count as abandoned.
@@ -113,6 +115,7 @@ export class JobRunner {
     );
     // The metrics must show a failing schedule even if the writes below fail.
     if (this.#isLeader) this.state = { jobs, schedules, holds: held };
+    if (held.length + schedules.length > 0 || jobs.some(isActive)) await time.sync();
     const kept = await holds.maintain(held, jobs, schedules);
     if (this.#isLeader) this.state = { jobs, schedules, holds: kept };
     for (const [id, run] of running) await run.sync(jobs.find((job) => job.id === id));
@@ -124,25 +127,26 @@ export class JobRunner {
     }
     let hasStarted = false;
     for (const schedule of schedules)
-      if (dueAtMs(schedule) <= ports.clock.wallMs() && (await store.startScheduled(schedule.name))) hasStarted = true;
+      if (dueAtMs(schedule, time.nowMs()) <= time.nowMs() && (await store.startScheduled(schedule.name)))
+        hasStarted = true;
     return hasStarted ? "busy" : "idle";
   }
 
   /** backup-job/fenced */
   async #takeOver(id: string): Promise<void> {
-    const { ports, rows, kindOf, retryMs } = this.#options;
+    const { ports, time, rows, kindOf, retryMs } = this.#options;
     const row = await rows.db.transaction(async (tx) => {
       const found = rowOf(jobSchema, await tx.get(jobKey(id)));
       if (found === undefined || !isActive(found) || !this.#isLeader) return undefined;
-      // Deadlines are on the leader's clock, which may differ from that of the node that created the job.
-      const createdAtMs = found.attempt === 0 ? ports.clock.wallMs() : found.createdAtMs;
+      // Deadlines are in the cluster's time, which may differ from the clock of the node that created the job.
+      const createdAtMs = found.attempt === 0 ? time.nowMs() : found.createdAtMs;
       const taken = { ...found, createdAtMs, attempt: found.attempt + 1 };
       tx.put(jobKey(id), taken);
       return taken;
     });
     if (row === undefined || !this.#isLeader) return;
     const kind = async (): Promise<JobKind> => (await kindOf(row.kind)) ?? unknownKind;
-    const run = new JobRun({ ports, rows, retryMs, kind }, row);
+    const run = new JobRun({ ports, time, rows, retryMs, kind }, row);
     this.#runs.set(id, run);
     void this.#follow(row, run);
   }

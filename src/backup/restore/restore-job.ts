@@ -62,10 +62,10 @@ export function restoreKind(env: BackupEnvironment): JobKind {
       try {
         if (!("bucket" in request)) {
           const { name, rows, warnings } = await (await sql()).restore(request, source, control);
-          return { backup, at, name, count: rows, warnings: [...warnings] };
+          return { backup, at, name, count: rows, warnings: [...chain.warnings(), ...warnings] };
         }
         const { name, objects, warnings } = await restoreBucket(buckets, request, source, control);
-        return { backup, at, name, count: objects, warnings: [...warnings] };
+        return { backup, at, name, count: objects, warnings: [...chain.warnings(), ...warnings] };
       } catch (error) {
         // An attempt that came further than all earlier ones restarts the time limit for retries.
         const before = job.signal.aborted ? done : Number((await job.checkpoints()).get("furthest") ?? 0);

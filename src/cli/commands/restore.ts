@@ -66,6 +66,7 @@ export async function restore(context: CommandContext, name: string, options: Re
     const at = options.at === undefined ? undefined : timestamp(options.at * 1_000);
     const chain = await collection.chainFor({ at, id: options.backup });
     output.note(`Reading backup ${chain.last.id} as of ${showTime(chain.at / 1_000)} UTC`);
+    for (const warning of chain.warnings()) output.note(warning);
     const checked = await chainContent(chain, (bytes) => {
       context.signal.throwIfAborted();
       output.progress(`Checking the backup, ${showBytes(bytes)}`);

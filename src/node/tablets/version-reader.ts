@@ -36,7 +36,7 @@ export interface VersionRequest {
 export interface VersionSource {
   /** The part of the requested range that one tablet holds. It begins at the same key. */
   readonly range: KeyRange;
-  /** Fails with CONFLICT if the tablet has changed, NOT_FOUND if the history is gone, or DATA_CORRUPT. */
+  /** Fails with CONFLICT if the tablet has changed, SNAPSHOT_TOO_OLD if the history is gone, or DATA_CORRUPT. */
   page(from: VersionPosition): Promise<VersionPage>;
 }
 
@@ -56,9 +56,13 @@ const unavailable = (reason: string): AlthingError =>
   new AlthingError("CONFLICT", `Cannot read a tablet for the backup: ${reason}`);
 
 const historyGone = (): AlthingError =>
-  new AlthingError("NOT_FOUND", "Cannot read a tablet for the backup: garbage collection has removed its history", {
-    details: { next: "create a full backup" },
-  });
+  new AlthingError(
+    "SNAPSHOT_TOO_OLD",
+    "Cannot read a tablet for the backup: garbage collection has removed its history",
+    {
+      details: { next: "create a full backup" },
+    },
+  );
 
 /** Fails as `VersionSource.page` does, and as a linearizable read does. */
 export async function openVersions(options: VersionReaderOptions, request: VersionRequest): Promise<VersionSource> {
