@@ -1,12 +1,13 @@
 /** The rows of a new cluster, and the keys at which a restore or a recovery splits them into tablets. */
+import type { RowVisitor } from "../database/restore-source.ts";
 
 export interface KeyspaceRow {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }
 
-/** Passes all rows to `visit`, page by page, in key order. Every call passes the same rows. */
-export type KeyspaceRows = (visit: (rows: readonly KeyspaceRow[]) => Promise<void> | void) => Promise<unknown>;
+/** Passes all rows to `visitor` in key order, and yields after each page. Every call passes the same rows. */
+export type KeyspaceRows = (visitor: RowVisitor) => AsyncIterable<unknown>;
 
 /** The statistics that a restore needs before it starts. */
 export interface KeyspaceSize {
@@ -20,24 +21,28 @@ export interface KeyspaceSize {
 /** Half the size at which a tablet's leader splits the tablet. */
 const TABLET_BYTES = 128 * 1024 * 1024;
 
+interface MeasureOptions {
+  readonly tabletBytes?: number;
+  readonly onProgress?: (read: Pick<KeyspaceSize, "keys" | "bytes">) => void;
+}
+
 /** Counts the rows and chooses the tablet boundaries. Fails as `rows` does. */
 export async function measureKeyspace(
   readRows: KeyspaceRows,
-  { tabletBytes = TABLET_BYTES }: { readonly tabletBytes?: number } = {},
+  { tabletBytes = TABLET_BYTES, onProgress }: MeasureOptions = {},
 ): Promise<KeyspaceSize> {
   const cuts: Uint8Array[] = [];
   let keys = 0;
   let bytes = 0;
   let cutAt = tabletBytes;
-  await readRows((rows) => {
-    for (const { key, value } of rows) {
-      if (bytes >= cutAt) {
-        cuts.push(key.slice());
-        cutAt = bytes + tabletBytes;
-      }
-      keys++;
-      bytes += key.length + value.length;
+  const count: RowVisitor = (key, keyLength, _, start, end) => {
+    if (bytes >= cutAt) {
+      cuts.push(new Uint8Array(key.subarray(0, keyLength)));
+      cutAt = bytes + tabletBytes;
     }
-  });
+    keys++;
+    bytes += keyLength + end - start;
+  };
+  for await (const _ of readRows(count)) onProgress?.({ keys, bytes });
   return { keys, bytes, cuts };
 }

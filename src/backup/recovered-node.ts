@@ -50,14 +50,7 @@ export async function recoverNode(survivor: SurvivingNode, plan: RecoveryPlan): 
   };
   const removed = new Map([...(identity.removed ?? [])].filter(([one]) => one !== id)); // recover/keeps-removed
   const rows = rowsOf(survivor, signal);
-  const keyspace = await measureKeyspace(async (visit) => {
-    let keys = 0;
-    await rows((page) => {
-      keys += page.length;
-      onProgress?.("counting", keys);
-      return visit(page);
-    });
-  });
+  const keyspace = await measureKeyspace(rows, { onProgress: ({ keys }) => onProgress?.("counting", keys) });
   while (store.compactStep()); // otherwise the snapshot would do it
   await createCluster({
     ...rest,
@@ -87,10 +80,11 @@ export async function recoverNode(survivor: SurvivingNode, plan: RecoveryPlan): 
 }
 
 function rowsOf({ keyspace }: SurvivingNode, signal: AbortSignal | undefined): KeyspaceRows {
-  return async (visit) => {
+  return async function* (visitor) {
     let pages = 0;
     for (const page of keyspace.pages()) {
-      await visit(page);
+      for (const { key, value } of page) visitor(key, key.length, value, 0, value.length);
+      yield;
       if (++pages % PAGES_PER_YIELD !== 0) continue;
       await new Promise((resolve) => setImmediate(resolve));
       signal?.throwIfAborted();

@@ -1,13 +1,12 @@
 /** Lists the blobs that the files in a saved keyspace reference. */
-
+import type { RestoreSource } from "../database/restore-source.ts";
 import { blobCount } from "../fs/contents/content-blobs.ts";
 import { REFERENCING } from "../fs/objects/object-keys.ts";
 import { RowReferences } from "../fs/objects/row-references.ts";
-import { containsKey, type KeyRange } from "../keyspace/key-range.ts";
-import { decodeTuple, encodeTuple, type Tuple } from "../keyspace/tuple.ts";
+import type { KeyRange } from "../keyspace/key-range.ts";
+import { decodeTuple, encodeTuple } from "../keyspace/tuple.ts";
 import { BLOB_BYTES_MAX } from "../storage/blobs/blob-format.ts";
 import type { BlobId } from "../storage/blobs/blob-id.ts";
-import type { KeyspaceRows } from "./keyspace-rows.ts";
 
 export interface ReferencedBlob {
   readonly id: BlobId;
@@ -19,12 +18,12 @@ const naming: KeyRange = { from: encodeTuple(REFERENCING.from), to: encodeTuple(
 
 /** Passes the blobs to `visit`, in the order of the rows. */
 export async function eachReferencedBlob(
-  rows: KeyspaceRows,
+  source: RestoreSource,
   visit: (blob: ReferencedBlob) => Promise<void> | void,
 ): Promise<void> {
   const references = new RowReferences();
-  await eachRow(rows, naming, async (key, value) => {
-    const { extents } = references.of(key, value);
+  for await (const page of source.pages(naming)) {
+    const extents = page.flatMap(([key, value]) => references.of(decodeTuple(key), value).extents);
     for (const extent of extents) {
       const { session, first, skip = 0, byteCount } = extent;
       for (let i = 0; i < blobCount(extent); i++) {
@@ -32,15 +31,5 @@ export async function eachReferencedBlob(
         await visit({ id: { session, counter: first + i }, bytesMin });
       }
     }
-  });
-}
-
-async function eachRow(
-  rows: KeyspaceRows,
-  range: KeyRange,
-  visit: (key: Tuple, value: Uint8Array) => Promise<void> | void,
-): Promise<void> {
-  await rows(async (page) => {
-    for (const { key, value } of page) if (containsKey(range, key)) await visit(decodeTuple(key), value);
-  });
+  }
 }

@@ -24,8 +24,10 @@ import { SETTING_PREFIX } from "../coordination/replicated-settings.ts";
 import { encodeDirectoryUpdate } from "../coordination/store/command.ts";
 import { DIRECTORY_CHANGES_MAX } from "../coordination/store/directory-state.ts";
 import type { Store } from "../coordination/store/store.ts";
+import type { RowVisitor } from "../database/restore-source.ts";
 import type { ApplyPoint } from "../group/state-machine.ts";
-import { containsKey, type KeyRange } from "../keyspace/key-range.ts";
+import type { KeyRange } from "../keyspace/key-range.ts";
+import { compareKeys } from "../keyspace/runs/layer-cursor.ts";
 import { SharedEngine } from "../keyspace/shared-engine.ts";
 import { encodeDescriptor, type TabletDescriptor } from "../keyspace/tablet-descriptor.ts";
 import {
@@ -139,18 +141,20 @@ export async function fillTablets(ports: Ports, filling: TabletFilling): Promise
     const next = tablets.values();
     let tablet = openTablet(ports, share, next.next().value, filling);
     let keys = 0;
-    await readRows(async (rows) => {
-      for (const { key, value } of rows) {
-        while (!containsKey(tablet.range, key)) {
-          await tablet.save();
-          tablet = openTablet(ports, share, next.next().value, filling);
-        }
-        tablet.put(key, value);
+    const filled: OpenTablet[] = [];
+    const put: RowVisitor = (key, keyLength, bytes, start, end) => {
+      while (tablet.range.to && compareKeys(key, keyLength, tablet.range.to, tablet.range.to.length) >= 0) {
+        filled.push(tablet);
+        tablet = openTablet(ports, share, next.next().value, filling);
       }
+      tablet.put(key, keyLength, bytes, start, end);
+      keys++;
+    };
+    for await (const _ of readRows(put)) {
+      for (const one of filled.splice(0)) await one.save();
       if (tablet.unsavedBytes > BATCH_BYTES) await tablet.save();
-      keys += rows.length;
       onProgress(keys);
-    });
+    }
     await tablet.save();
     assert(next.next().done === true, "restore/replica-has-tablet: every tablet that is declared was filled");
   } finally {
@@ -162,7 +166,7 @@ export async function fillTablets(ports: Ports, filling: TabletFilling): Promise
 interface OpenTablet {
   readonly range: KeyRange;
   readonly unsavedBytes: number;
-  put(key: Uint8Array, value: Uint8Array): void;
+  readonly put: RowVisitor;
   save(): Promise<void>;
 }
 
@@ -196,8 +200,8 @@ function openTablet(
     get unsavedBytes() {
       return store.durable.dirtyBytes();
     },
-    put: (key, value) => {
-      writer.put(key, 0, key.length, value, 0, value.length, PUT);
+    put: (key, keyLength, bytes, from, to) => {
+      writer.put(key, 0, keyLength, bytes, from, to, PUT);
       if (writer.bytes >= SEGMENT_BYTES) flush();
     },
     save: () => {

@@ -13,6 +13,7 @@ export const MMAP_THRESHOLD_BYTES: number = 33 * 1024 * 1024;
 
 /** Smaller chunks are cheaper to leave to the garbage collector. */
 const CHUNK_BYTES_MIN: number = 16 * 1024;
+const POOL_BYTES_MAX: number = 64 * 1024;
 
 const exclusive = new WeakSet<object>();
 
@@ -32,6 +33,11 @@ export function isExclusive({ buffer }: Uint8Array): boolean {
  */
 export function freeChunk(chunk: Uint8Array): void {
   if (chunk.length >= CHUNK_BYTES_MIN && chunk.length === chunk.buffer.byteLength) freeMemory(chunk);
+}
+
+/** As `freeMemory`, but leaves a small buffer to the garbage collector, because it may be Node.js's pool. */
+export function freeIfLarge(bytes: Uint8Array): void {
+  if (bytes.buffer.byteLength > POOL_BYTES_MAX) freeMemory(bytes);
 }
 
 /** Frees the buffer behind `bytes`, emptying all its views. Nothing may still use it, not even a pending write. */

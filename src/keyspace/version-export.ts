@@ -10,6 +10,7 @@
  *     after `after`.
  */
 import { ByteReader, ByteWriter, EMPTY_BYTES, equalBytes } from "../base/bytes.ts";
+import { markExclusive } from "../base/exclusive-memory.ts";
 import { INSPECT_UNITS, ROW_UNITS, type SliceMeter } from "../base/slices.ts";
 import { TIMESTAMP_MAX, type Timestamp, timestamp } from "../base/timestamp.ts";
 import type { Kernels } from "../ports/kernels.ts";
@@ -40,7 +41,7 @@ export interface PageLimits {
 }
 
 export interface VersionPage {
-  /** Empty if there are no rows. */
+  /** Empty if there are no rows. Nothing else uses its buffer. */
   readonly segment: Uint8Array;
   readonly rows: number;
   /** Where the next page begins. Undefined: the range is complete. */
@@ -70,6 +71,7 @@ export const exportVersions: ReaderWork = function* ([head = EMPTY_BYTES, export
   const { segment, rows, more } = yield* new PageWriter(opened, limits, kernels).write(meter);
   const out = new ByteWriter().varint(rows);
   yield (more === undefined ? out.u8(0) : out.u8(1).bytes(more.key).u53(more.upTo)).finish();
+  if (rows > 0) markExclusive(segment);
   yield segment;
 };
 

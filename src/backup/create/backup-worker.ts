@@ -4,6 +4,7 @@
  */
 import { fromBase64 } from "../../base/base64.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { History } from "../../keyspace/exported-range.ts";
 import { startOfKey, type VersionPosition } from "../../keyspace/version-export.ts";
@@ -87,6 +88,7 @@ async function addRows(env: BackupEnvironment, work: RowsWork, file: DataFileWri
     const { segment, rows, more } = await source.page(from);
     const to: VersionPosition | undefined = more ?? (source.range.to && startOfKey(source.range.to));
     if (rows > 0) await file.add(spanLabel({ from, to }), segment);
+    freeIfLarge(segment);
     count += rows;
     if (more === undefined || file.rawBytes >= fileBytes || clock.monotonicMs() >= deadlineMs)
       return { count, end: to === undefined ? null : positionJson(to) };

@@ -10,6 +10,7 @@
  */
 import { fromBase64 } from "../../base/base64.ts";
 import { concatBytes } from "../../base/bytes.ts";
+import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { intersectRanges, type KeyRange, rangesOverlap, successor } from "../../keyspace/key-range.ts";
 import { openSegment, type Segment } from "../../keyspace/runs/segment.ts";
@@ -63,7 +64,8 @@ export class BackupData {
 
   /**
    * The segments that have this backup's newest version at or below `at` of each key in `range`. Their ranges are
-   * disjoint, ascending and within `range`. They also contain versions after `at`.
+   * disjoint, ascending and within `range`. They also contain versions after `at`. A segment is valid until the next
+   * one is requested.
    */
   async *segments(range: KeyRange, at: Timestamp): AsyncGenerator<BackupSegment, void, undefined> {
     for (const file of this.filesIn(range, at)) {
@@ -74,8 +76,10 @@ export class BackupData {
       }));
       const first = entries.findIndex((entry) => entry.range !== undefined);
       const last = entries.findLastIndex((entry) => entry.range !== undefined);
-      for await (const [entry, bytes] of reader.contents(entries.slice(Math.max(first, 0), last + 1)))
+      for await (const [entry, bytes] of reader.contents(entries.slice(Math.max(first, 0), last + 1))) {
         if (entry.range !== undefined) yield { range: entry.range, segment: this.segment(bytes) };
+        freeIfLarge(bytes);
+      }
     }
   }
 

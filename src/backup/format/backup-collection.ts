@@ -9,7 +9,7 @@
  * backup-collection/unbroken-chain. A chain begins with a full backup, and each increment begins where its parent ends.
  */
 import * as v from "valibot";
-import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type AlthingError, hasCode } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { checkReadableVersion } from "../../config/cluster-version.ts";
@@ -226,7 +226,7 @@ export class BackupCollection {
   async #write(name: string, document: Manifest | Contents): Promise<void> {
     const { target, codec, key } = this.access;
     const frame = await new FileFrames(codec, name, key).encode(utf8(JSON.stringify(document)), 0);
-    await target.put(name, concatBytes(frame));
+    await target.put(name, ...frame);
   }
 }
 

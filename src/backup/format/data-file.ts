@@ -9,8 +9,12 @@
  * | rows  | a segment (`keyspace/runs/segment-writer.ts`)  | the positions that it covers   |
  * | blobs | a part of a blob; the parts are consecutive    | the id of the blob             |
  * | meta  | a part of the snapshot of the meta group       | empty                          |
+ *
+ * Buffers are freed right after their use. V8 would run a full garbage collection for every 64 MiB of them, which costs
+ * more than the compression.
  */
-import { ByteReader, ByteWriter, concatBytes, hexOf } from "../../base/bytes.ts";
+import { ByteReader, ByteWriter, hexOf } from "../../base/bytes.ts";
+import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import type { VersionPosition } from "../../keyspace/version-export.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
@@ -67,7 +71,8 @@ export class DataFileWriter {
   /** Writes the file, which has `count` rows or blobs. Fails as the target does. */
   async finish(count: number): Promise<DataFile> {
     const indexBytes = await this.#append(this.#index.finish());
-    await this.#target.put(this.#path, concatBytes(this.#parts));
+    await this.#target.put(this.#path, ...this.#parts);
+    for (const part of this.#parts) freeIfLarge(part);
     return { name: this.#name, bytes: this.#bytes, indexBytes, rawBytes: this.rawBytes, count };
   }
 
@@ -117,11 +122,14 @@ export class DataFileReader {
     let fetched: { readonly offset: number; readonly bytes: Uint8Array } = { offset: 0, bytes: new Uint8Array(0) };
     for (const entry of entries) {
       const { offset, length } = entry;
-      if (offset + length > fetched.offset + fetched.bytes.length)
+      if (offset + length > fetched.offset + fetched.bytes.length) {
+        freeIfLarge(fetched.bytes);
         fetched = { offset, bytes: await this.#read(offset, Math.max(length, Math.min(READ_BYTES, end - offset))) };
+      }
       const start = offset - fetched.offset;
       yield [entry, await this.#frames.decode(fetched.bytes.subarray(start, start + length), offset)];
     }
+    freeIfLarge(fetched.bytes);
   }
 
   async #read(offset: number, length: number): Promise<Uint8Array> {

@@ -5,7 +5,7 @@
  *     call to an NFS server that is gone blocks its thread and cannot be canceled, and the WAL needs the same threads.
  */
 import { randomBytes } from "node:crypto";
-import { mkdir, open, readdir, rename, rm, rmdir, stat } from "node:fs/promises";
+import { mkdir, open, readdir, rename, rm, rmdir, stat, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { Semaphore } from "../../base/semaphore.ts";
 import { tryMakeDirectory } from "../../host/make-directory.ts";
@@ -32,8 +32,8 @@ export class DirectoryTarget implements BackupTarget {
     this.#wait = { timeoutMs, signal };
   }
 
-  put(name: string, bytes: Uint8Array): Promise<void> {
-    return this.#limited("write to", () => this.#put(name, bytes));
+  put(name: string, ...parts: readonly Uint8Array[]): Promise<void> {
+    return this.#limited("write to", () => this.#put(name, parts));
   }
 
   get(name: string, part?: { offset: number; length: number }): Promise<Uint8Array | undefined> {
@@ -53,14 +53,14 @@ export class DirectoryTarget implements BackupTarget {
   }
 
   /** Only a file at the top level creates the directory itself, so no data is written below a lost mount point. */
-  async #put(name: string, bytes: Uint8Array): Promise<void> {
+  async #put(name: string, parts: readonly Uint8Array[]): Promise<void> {
     const file = path.join(this.url, name);
     const partial = `${file}.${randomBytes(4).toString("hex")}.part`;
     try {
       await this.#makeParents(name.split("/").slice(0, -1));
       {
         await using handle = await open(partial, "wx", 0o600); // a backup holds every value
-        await handle.writeFile(bytes);
+        await writeFile(handle, parts);
         await handle.sync();
       }
       await rename(partial, file); // backup-target/atomic-put

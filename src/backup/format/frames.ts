@@ -14,6 +14,7 @@
  */
 import { ByteReader, ByteWriter, concatBytes, hexOf, utf8 } from "../../base/bytes.ts";
 import type { AlthingError } from "../../base/errors.ts";
+import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import type { Cipher, Kernels } from "../../ports/kernels.ts";
 import { backupError } from "./target.ts";
 
@@ -61,17 +62,19 @@ export class FileFrames {
     const length = new ByteWriter(LENGTH_BYTES).u32(content.length).finish();
     // A copy, because the compressor's buffer is as large as the content.
     const plain = concatBytes([length, compressed.length < content.length ? compressed : content]);
+    freeIfLarge(compressed);
     const context = this.#contextAt(offset);
     let parts = [plain];
     if (this.#key !== undefined) {
       const nonce = this.#codec.randomBytes(NONCE_BYTES);
       parts = [nonce, kernels.encrypt({ key: this.#key, nonce, context }, plain)];
+      freeIfLarge(plain);
     }
     const crc = parts.reduce((seed, part) => kernels.crc32(part, seed), kernels.crc32(context));
     return [...parts, new ByteWriter(CRC_BYTES).u32(crc).finish()];
   }
 
-  /** Fails with DATA_CORRUPT. */
+  /** The content never shares the buffer of `frame`. Fails with DATA_CORRUPT. */
   async decode(frame: Uint8Array, offset: number): Promise<Uint8Array> {
     const { kernels } = this.#codec;
     const fail = (reason: string, cause?: unknown): AlthingError =>
@@ -85,10 +88,11 @@ export class FileFrames {
     if (plain === undefined) throw fail("was modified, or was not encrypted with this key");
     const length = new ByteReader(plain).u32();
     const stored = plain.subarray(LENGTH_BYTES);
-    if (stored.length === length) return stored;
+    if (stored.length === length) return plain === body ? new Uint8Array(stored) : stored;
     const content = await this.#codec.decompress(stored, length).catch((cause: unknown) => {
       throw fail("cannot be decompressed", cause);
     });
+    if (plain !== body) freeIfLarge(plain);
     if (content.length !== length) throw fail("has the wrong length");
     return content;
   }

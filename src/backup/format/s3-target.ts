@@ -1,5 +1,6 @@
 /** A prefix in a bucket of any S3 server as a backup target. It needs only PUT, GET, DELETE and ListObjectsV2. */
 import { toBase64 } from "../../base/base64.ts";
+import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { HttpResponse } from "../../client/http/transport.ts";
 import { objectTarget, type S3Call, S3Client, type S3Request } from "../../client/s3-client.ts";
@@ -25,7 +26,8 @@ export class S3Target implements BackupTarget {
   }
 
   /** The server verifies the checksum, which buckets with Object Lock require. WebCrypto computes it in a thread. */
-  async put(name: string, bytes: Uint8Array): Promise<void> {
+  async put(name: string, ...parts: readonly Uint8Array[]): Promise<void> {
+    const bytes = concatBytes(parts);
     const digest = toBase64(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)));
     const headers = { "x-amz-checksum-sha256": digest };
     (await this.#send("write to", name, { method: "PUT", body: bytes, headers })).close();

@@ -25,9 +25,12 @@ export interface TargetFile {
 export interface BackupTarget {
   /** Contains no credentials. */
   readonly url: string;
-  /** backup-target/atomic-put */
-  put(name: string, bytes: Uint8Array): Promise<void>;
-  /** The file, or a part of it, which is shorter if the file ends earlier. Undefined: there is no such file. */
+  /** backup-target/atomic-put. The parts are no longer in use when it resolves. */
+  put(name: string, ...parts: readonly Uint8Array[]): Promise<void>;
+  /**
+   * The file, or a part of it, which is shorter if the file ends earlier. The caller owns the bytes. Undefined: there is
+   * no such file.
+   */
   get(name: string, part?: { readonly offset: number; readonly length: number }): Promise<Uint8Array | undefined>;
   /** The files below `folder`, which is empty or ends with `/`, in any order. */
   list(folder: string): AsyncIterable<TargetFile>;

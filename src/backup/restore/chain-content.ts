@@ -1,10 +1,8 @@
 /** The initial state of a new cluster, from a chain of backups. */
 import { createHash } from "node:crypto";
 import { describeSnapshotFile, type SnapshotSummary } from "../../coordination/snapshot-file.ts";
-import { REFERENCING } from "../../fs/objects/object-keys.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
-import { EVERY_KEY, type KeyRange } from "../../keyspace/key-range.ts";
-import { encodeTuple } from "../../keyspace/tuple.ts";
+import { EVERY_KEY } from "../../keyspace/key-range.ts";
 import { blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { BackupChain } from "../format/backup-chain.ts";
 import { damaged } from "../format/frames.ts";
@@ -31,15 +29,9 @@ export interface CheckedContent {
 /** Reads everything once, so that damage is found before a directory is written. Fails as the chain does. */
 export async function chainContent(chain: BackupChain, onProgress: (bytes: number) => void): Promise<CheckedContent> {
   const source = new ChainRows(chain);
-  const rowsIn =
-    (range: KeyRange): KeyspaceRows =>
-    async (visit) => {
-      for await (const page of source.pages(range)) await visit(page.map(([key, value]) => ({ key, value })));
-    };
-  const referencing = rowsIn({ from: encodeTuple(REFERENCING.from), to: encodeTuple(REFERENCING.to) });
   const blobs: SavedBlobs = async (visit) => {
     const seen = new Set<string>();
-    await eachReferencedBlob(referencing, async ({ id, bytesMin }) => {
+    await eachReferencedBlob(source, async ({ id, bytesMin }) => {
       if (seen.has(blobIdText(id))) return;
       seen.add(blobIdText(id));
       const body = await chain.readBlob(id);
@@ -47,21 +39,14 @@ export async function chainContent(chain: BackupChain, onProgress: (bytes: numbe
       await visit({ id, body });
     });
   };
-  const rows = rowsIn(EVERY_KEY);
+  const rows: KeyspaceRows = (visitor) => source.visit(EVERY_KEY, visitor);
   const snapshot = await describeSnapshotFile(chain.metaSnapshot(), nodeKernels);
-  let readBytes = 0;
-  const keyspace = await measureKeyspace((visit) =>
-    rows((page) => {
-      for (const { key, value } of page) readBytes += key.length + value.length;
-      onProgress(readBytes);
-      return visit(page);
-    }),
-  );
+  const keyspace = await measureKeyspace(rows, { onProgress: ({ bytes }) => onProgress(bytes) });
   const files = { blobs: 0, bytes: 0 };
   await blobs(({ body }) => {
     files.blobs++;
     files.bytes += body.length;
-    onProgress(readBytes + files.bytes);
+    onProgress(keyspace.bytes + files.bytes);
   });
   const digest = createHash("sha256").update(snapshot.digest).update(`${chain.last.id} ${chain.at}`).digest();
   return {

@@ -96,7 +96,7 @@ export class ChainRows implements RestoreSource {
   async *pages(range: KeyRange): AsyncGenerator<readonly Row[], void, undefined> {
     let page: Row[] = [];
     const add: RowVisitor = (key, keyLength, bytes, start, end) =>
-      void page.push([key.slice(0, keyLength), bytes.subarray(start, end)]);
+      void page.push([key.slice(0, keyLength), new Uint8Array(bytes.subarray(start, end))]);
     for await (const _ of this.visit(range, add)) {
       if (page.length > 0) yield page;
       page = [];

@@ -1,5 +1,6 @@
 /** A backup target in memory, and a codec without threads, for tests and simulations. */
 import { zstdCompressSync, zstdDecompressSync } from "node:zlib";
+import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Random } from "../../ports/random.ts";
@@ -36,9 +37,9 @@ export class MemoryTarget implements BackupTarget {
     this.#signal = options.signal;
   }
 
-  async put(name: string, bytes: Uint8Array): Promise<void> {
+  async put(name: string, ...parts: readonly Uint8Array[]): Promise<void> {
     await this.#before("put", name);
-    this.files.set(name, bytes.slice());
+    this.files.set(name, concatBytes(parts));
   }
 
   async get(name: string, part?: { offset: number; length: number }): Promise<Uint8Array | undefined> {

@@ -5,6 +5,7 @@
 import { assert } from "../../base/assert.ts";
 import { concatBytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { isCoreError } from "../../base/errors.ts";
+import { freeMemory, isExclusive } from "../../base/exclusive-memory.ts";
 import { SliceMeter } from "../../base/slices.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { EngineReader, EngineSnapshot } from "./engine.ts";
@@ -80,7 +81,9 @@ export class ReaderService {
     const output: Uint8Array[] = [];
     const respond = (isDone: boolean): ReaderResponse => {
       const { parts } = run;
-      return { type: "slice", output: parts === undefined ? concatBytes(output) : parts.add(output, isDone), isDone };
+      const joined = parts === undefined ? concatBytes(output) : parts.add(output, isDone);
+      for (const chunk of output) if (isExclusive(chunk)) freeMemory(chunk);
+      return { type: "slice", output: joined, isDone };
     };
     this.#meter.refill();
     try {

@@ -16,6 +16,7 @@ export interface ReaderContext {
 
 /**
  * Yields the response in chunks, or undefined at points where it may be interrupted. It records its work in the meter.
+ * A chunk that is marked as exclusive memory is freed once it is copied.
  * Throws `AlthingError`; any other error is a bug and terminates the thread.
  */
 export type ReaderWork = (

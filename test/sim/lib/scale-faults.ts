@@ -210,7 +210,12 @@ async function restore(options: FaultRunOptions, sites: ReadonlyMap<string, Port
     members: initialMembers.map((member) => ({ ...member, directory: String(member.id) })),
     content: {
       snapshot: () => snapshotFile(store.snapshot().chunks(), kernels),
-      rows: async (visit) => await visit(rows),
+      rows: async function* (visitor) {
+        for (const { key, value } of rows) {
+          visitor(key, key.length, value, 0, value.length);
+          yield;
+        }
+      },
     },
   });
   await engine.close();
