@@ -1,13 +1,17 @@
-/** `althing backup create`, `verify` and `schedule` with real processes, and a second Althing as the S3 server. */
+/** Backup and restore jobs on three processes, with a second Althing as the S3 server and signed requests. */
 import { randomBytes } from "node:crypto";
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
+import pg from "pg";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type CliResult, jsonLines, runCli } from "../../../src/cli/testing/run-cli.ts";
+import type { AccessKey } from "../../../src/client/request-signer.ts";
+import { callApi } from "../../../src/protocols/testing/json-client.ts";
 import { althingSpec } from "../lib/althing-spec.ts";
 import { Cluster } from "../lib/cluster.ts";
 import { freePorts } from "../lib/free-ports.ts";
+import { sleep } from "../lib/until.ts";
 
 let folder = "";
 let source: Cluster;
@@ -39,14 +43,22 @@ async function s3(cluster: Cluster, method: string, name: string, body?: Uint8Ar
 
 beforeAll(async () => {
   folder = await mkdtemp(path.join(os.tmpdir(), "althing-backup-jobs-"));
-  const ports = await freePorts(4);
+  const ports = await freePorts(8);
   [source, store] = await Promise.all([
-    Cluster.start(althingSpec(), { ports: ports.slice(0, 2) }),
-    Cluster.start(althingSpec(), { ports: ports.slice(2) }),
+    Cluster.start(althingSpec(), { ports: ports.slice(0, 6) }),
+    Cluster.start(althingSpec(), { ports: ports.slice(6) }),
   ]);
-  env = { AWS_ENDPOINT_URL: `http://${store.node(1).endpoint}`, AWS_ACCESS_KEY_ID: "", AWS_SESSION_TOKEN: "" };
   await writeFile(path.join(folder, "key"), `${key.toString("hex")}\n`);
   await s3(store, "PUT", "backups");
+  const { endpoint } = store.node(1);
+  await callApi(endpoint, "POST", "users", JSON.stringify({ name: "keeper", admin: true }));
+  const { id, secret } = (await callApi(endpoint, "POST", "users/keeper/access-keys", "{}")).json as AccessKey;
+  env = {
+    AWS_ENDPOINT_URL: `http://${endpoint}`,
+    AWS_ACCESS_KEY_ID: id,
+    AWS_SECRET_ACCESS_KEY: secret,
+    AWS_SESSION_TOKEN: "",
+  };
   await s3(source, "PUT", "films");
   await s3(source, "PUT", "films/kept", randomBytes(1_500_000));
 });
@@ -65,7 +77,7 @@ test("an increment in S3 has only new blobs, also of deleted files (backup-job/a
   expect(increment).toMatchObject({ result: { parent: full["id"], blobs: 1 } });
   expect(await json("backup", "verify", target, ...KEY)).toMatchObject({ backups: [full["id"], increment["id"]] });
   expect(await failure("backup", "create", target)).toContain("and no key was given");
-  await s3(store, "DELETE", `backups/für alle/backups/${String(full["id"])}`);
+  await json("fs", "rm", `backups/für alle/backups/${String(full["id"])}`, "--endpoints", store.node(1).endpoint);
   expect(await failure("backup", "verify", target, ...KEY)).toContain(`depends on backup ${String(full["id"])}`);
 });
 
@@ -92,4 +104,50 @@ test("no response has the key (backup-routes/no-secrets)", async () => {
     expect(text).not.toContain(key.toString("base64"));
     expect(text).not.toContain("sealed");
   }
+});
+
+test("a restore accepts a large CA bundle, and names a rejected signature", async () => {
+  await writeFile(path.join(folder, "bundle"), "\n".repeat(300_000));
+  const wrong = { ...env, AWS_SECRET_ACCESS_KEY: "wrong", AWS_CA_BUNDLE: "bundle" };
+  const args = ["restore", "table", "s3://backups/x", "t", "--endpoints", source.endpoints.join()];
+  expect((await runCli(args, { cwd: folder, env: wrong })).stderr).toContain("SignatureDoesNotMatch");
+});
+
+test("a table is restored from increments of entries and segments, also without the first node", async () => {
+  const target = "s3://backups/tables";
+  const sql = new pg.Client(`postgres://althing@${source.node(3).endpoint}/althing`);
+  await sql.connect();
+  try {
+    const stateOf = async (table: string) => (await sql.query<object>(`select * from ${table} order by id`)).rows;
+    await sql.query("create table t (id int primary key, note text)");
+    await sql.query("insert into t select i, repeat(md5(i::text), 8) from generate_series(1, 10000) i");
+    await json("backup", "create", target, ...KEY, "--keep-history", "1h");
+    await sql.query("update t set note = 'many' where id % 3 = 0");
+    await sql.query("update t set note = 'few' where id < 10");
+    const before = await stateOf("t");
+    const at = new Date().toISOString();
+    await sleep(5);
+    await sql.query("delete from t where id > 5");
+    await json("backup", "create", target, ...KEY, "--incremental");
+    const metrics = source.nodes.map(async ({ endpoint }) => await (await fetch(`http://${endpoint}/metrics`)).text());
+    expect((await Promise.all(metrics)).join()).toContain('althing_thread_reads_total{work="version-export"}');
+    const { id } = await json("restore", "table", target, "t", ...KEY, "--at", at, "--new-name", "old", "--detach");
+    await source.node(1).process.kill();
+    await json("backup", "show", String(id), "--wait");
+    expect(await stateOf("old")).toEqual(before);
+  } finally {
+    await sql.end();
+  }
+});
+
+test("no log and no data directory has a secret (backup-rows/sealed-secrets)", async () => {
+  for (const node of source.nodes.slice(1)) await node.process.kill();
+  const entries = await readdir(path.dirname(source.node(1).plan.folder), { recursive: true, withFileTypes: true });
+  const texts = ["s3://backups/tables", env["AWS_SECRET_ACCESS_KEY"] ?? "", key.toString("base64"), key];
+  const found = new Set<unknown>();
+  for (const { parentPath, name } of entries.filter((entry) => entry.isFile())) {
+    const bytes = await readFile(path.join(parentPath, name));
+    for (const text of texts) if (bytes.includes(text)) found.add(text);
+  }
+  expect([...found]).toEqual(texts.slice(0, 1));
 });
