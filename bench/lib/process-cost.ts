@@ -59,6 +59,9 @@ export function treeCpuMs(pid: number): number {
   return childrenOf(pid).reduce((sum, child) => sum + treeCpuMs(child), cpuMs(pid));
 }
 
+/** CPU time of the programs that this process has run to their end. */
+export const endedChildrenCpuMs = (): number => cpuMs() - cpuMsOf(process.pid);
+
 /** Of a process, and of all that have ended below it. */
 function cpuMs(pid = process.pid): number {
   const times = fieldsOf(pid).slice(11, 15); // user and system time, and the same of children

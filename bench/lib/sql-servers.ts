@@ -19,21 +19,31 @@ const START_ATTEMPTS = 5;
 const SPLIT_MS = 30_000;
 const SETTLE_MS = 14_000;
 
+export const PROGRAM: string = join(root, "dist/bundle/main.js");
+
 export const althingName = (nodes: number): string => `Althing, ${nodes === 1 ? "one node" : `${nodes} nodes`}`;
 
 /** Starts the built program with new data directories below `parent`. */
 export async function startAlthing(nodes: number, parent: string, attemptsLeft = START_ATTEMPTS): Promise<System> {
   const [port = 0] = await freePorts(1);
-  const program = join(root, "dist/bundle/main.js");
-  if (!existsSync(program)) throw new Error("Run `npm run build` first: the benchmark measures the published program");
-  const directory = mkdtempSync(join(parent, "nodes-"));
+  if (!existsSync(PROGRAM)) throw new Error("Run `npm run build` first: the benchmark measures the published program");
+  try {
+    return await startAlthingIn({ nodes, port, directory: mkdtempSync(join(parent, "nodes-")) });
+  } catch (error) {
+    if (attemptsLeft <= 1) throw error;
+    return await startAlthing(nodes, parent, attemptsLeft - 1);
+  }
+}
+
+/** Starts the built program on the data directories in `directory`, which `close` removes. */
+export async function startAlthingIn(place: { nodes: number; port: number; directory: string }): Promise<System> {
+  const { nodes, port, directory } = place;
   const args = ["dev", "--nodes", String(nodes), "--port", String(port), "--dir", directory, "--json"];
   const env = { ...process.env, ALTHING_GUEST_ACCESS: "all" }; // the benchmarks split tablets
-  const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "ignore"], env });
+  const child = spawn(process.execPath, [PROGRAM, ...args], { stdio: ["ignore", "pipe", "ignore"], env });
   const exited = once(child, "exit");
   if (!(await isReady(child.stdout))) {
-    if (attemptsLeft > 1) return await startAlthing(nodes, parent, attemptsLeft - 1);
-    throw new Error(`Cannot start the nodes. To see why, run: node ${program} ${args.join(" ")}`);
+    throw new Error(`Cannot start the nodes. To see why, run: node ${PROGRAM} ${args.join(" ")}`);
   }
   child.stdout.resume();
   const stop = async (): Promise<void> => {
@@ -93,7 +103,7 @@ export async function startPostgres(nodes: number): Promise<System> {
   return system;
 }
 
-const apiOf = ({ port }: System): ApiClient =>
+export const apiOf = ({ port }: System): ApiClient =>
   new ApiClient([`http://127.0.0.1:${port}`], { timeoutMs: SPLIT_MS, signal: new AbortController().signal });
 
 /** The node that leads each tablet. Tablets without a reachable leader are missing. */
