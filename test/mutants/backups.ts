@@ -36,4 +36,18 @@ export const backupMutants: readonly Mutant[] = [
     ],
     why: "a backup directory that hangs stops the node's own disk I/O",
   },
+  {
+    name: "failed-job-loses-its-backup",
+    engine: "unit",
+    invariant: "backup-job/published-stays",
+    test: "src/backup/format/backup-collection.test.ts",
+    edits: [
+      {
+        file: "src/backup/format/backup-collection.ts",
+        find: "if ((await this.access.target.get(manifestName(id))) === undefined) await",
+        replace: "await",
+      },
+    ],
+    why: "an increment deletes the backup that it continues",
+  },
 ];

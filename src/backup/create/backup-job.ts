@@ -52,7 +52,7 @@ export function backupKind(env: BackupEnvironment): JobKind {
     },
     cleanUp: async (job) => {
       using access = await accessOf(env, job, job.signal);
-      await removeUnpublished(await BackupCollection.open(access), job.id);
+      await (await BackupCollection.open(access)).removeIncomplete(job.id);
     },
   };
 }
@@ -248,7 +248,7 @@ class BackupRun {
     const earlier = (await this.#env.rows.jobs()).filter((one) => one.target === job.target && one.kind === "backup");
     const failed = earlier.slice(earlier.findLastIndex(({ state }) => state === "succeeded") + 1);
     for (const { id, state } of failed)
-      if (state === "failed" || state === "canceled") await removeUnpublished(collection, id);
+      if (state === "failed" || state === "canceled") await collection.removeIncomplete(id);
     if (retainMs === undefined) return;
     let expired = this.#saved.get("expired") as readonly string[] | undefined;
     if (expired === undefined) {
@@ -259,11 +259,6 @@ class BackupRun {
     }
     for (const id of expired) await collection.remove(id);
   }
-}
-
-/** backup-job/published-stays */
-async function removeUnpublished(collection: BackupCollection, id: string): Promise<void> {
-  if ((await collection.manifest(id)) === undefined) await collection.remove(id);
 }
 
 /** A schedule starts a new chain if the old one is damaged or incomplete. */

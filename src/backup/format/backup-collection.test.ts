@@ -214,3 +214,9 @@ test("a point in time has a warning if the timestamps did not follow the clocks"
   const warningsAt = async (at: number) => (await collection.chainFor({ at: timestamp(at) })).warnings();
   expect(await Promise.all([35, 55, 60].map(warningsAt))).toEqual([[], [expect.stringContaining("90 s behind")], []]);
 });
+
+test("removeIncomplete() keeps a backup that has a manifest (backup-job/published-stays)", async () => {
+  const { collection } = await threeBackups();
+  await collection.removeIncomplete(idOf(2));
+  expect((await collection.chainFor({})).backups).toHaveLength(3);
+});

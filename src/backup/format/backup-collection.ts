@@ -217,6 +217,11 @@ export class BackupCollection {
     for (const name of names) await target.delete(name);
   }
 
+  /** backup-job/published-stays. Removes the files of a failed job, unless it has written its manifest. */
+  async removeIncomplete(id: string): Promise<void> {
+    if ((await this.access.target.get(manifestName(id))) === undefined) await this.remove(id);
+  }
+
   async #read<T>(schema: v.GenericSchema<unknown, T>, name: string): Promise<T | undefined> {
     const { target, codec, key } = this.access;
     const frame = await target.get(name);
