@@ -63,9 +63,9 @@ export async function benchBackup(args: readonly string[]): Promise<void> {
     directory: mkdtempSync(join(tmpdir(), "althing-bench-backup-")),
     key: values.encrypt ? randomBytes(32) : undefined,
     dumpFlags: values["dump-level"] === undefined ? ["-Fc"] : ["-Fc", `-Z${values["dump-level"]}`],
-    report: (work, { ms, cpuMs }, { bytes, rawBytes }) => {
-      const numbers = [ms, cpuMs, bytes && bytes / 1e6, rawBytes && rawBytes / 1e6, rawBytes && rawBytes / 1e3 / cpuMs];
-      const cells = [work, ...numbers.map((one) => (one === undefined ? "" : figure(one)))];
+    report: (work, { ms, cpuMs }, { bytes = 0, rawBytes = 0 }) => {
+      const numbers = [ms, cpuMs, bytes / 1e6, rawBytes / 1e6, rawBytes / 1e3 / cpuMs];
+      const cells = [work, ...numbers.map((one) => (one === 0 ? "" : figure(one)))];
       lines.push(cells);
       process.stderr.write(`${cells.join(" | ")}\n`);
     },

@@ -132,7 +132,11 @@ class World {
   sql(client: Client, text: string): Promise<unknown> {
     return this.call(client, async (_, { sql }) => {
       const session = await openSession(sql);
-      return await query(session, text).finally(() => session.close());
+      try {
+        return await query(session, text);
+      } finally {
+        await session.close();
+      }
     });
   }
 

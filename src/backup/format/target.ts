@@ -28,8 +28,8 @@ export interface BackupTarget {
   /** backup-target/atomic-put. The parts are no longer in use when it resolves. */
   put(name: string, ...parts: readonly Uint8Array[]): Promise<void>;
   /**
-   * The file, or a part of it, which is shorter if the file ends earlier. The caller owns the bytes. Undefined: there is
-   * no such file.
+   * The file, or a part of it, which is shorter if the file ends earlier. The caller owns the bytes. Undefined: there
+   * is no such file.
    */
   get(name: string, part?: { readonly offset: number; readonly length: number }): Promise<Uint8Array | undefined>;
   /** The files below `folder`, which is empty or ends with `/`, in any order. */
