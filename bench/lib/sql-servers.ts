@@ -19,6 +19,8 @@ const START_ATTEMPTS = 5;
 const SPLIT_MS = 30_000;
 const SETTLE_MS = 14_000;
 
+export const PROGRAM: string = join(root, "dist/bundle/main.js");
+
 export const althingName = (nodes: number): string => `Althing, ${nodes === 1 ? "one node" : `${nodes} nodes`}`;
 
 /** Starts the built program with new data directories below `parent`. `profiles`: where CPU profiles go. */
@@ -29,17 +31,30 @@ export async function startAlthing(
   attemptsLeft = START_ATTEMPTS,
 ): Promise<System> {
   const [port = 0] = await freePorts(1);
-  const program = join(root, "dist/bundle/main.js");
-  if (!existsSync(program)) throw new Error("Run `npm run build` first: the benchmark measures the published program");
-  const directory = mkdtempSync(join(parent, "nodes-"));
+  if (!existsSync(PROGRAM)) throw new Error("Run `npm run build` first: the benchmark measures the published program");
+  try {
+    return await startAlthingIn({ nodes, port, profiles, directory: mkdtempSync(join(parent, "nodes-")) });
+  } catch (error) {
+    if (attemptsLeft <= 1) throw error;
+    return await startAlthing(nodes, parent, profiles, attemptsLeft - 1);
+  }
+}
+
+/** Starts the built program on the data directories in `directory`, which `close` removes. */
+export async function startAlthingIn(place: {
+  nodes: number;
+  port: number;
+  directory: string;
+  profiles?: string | undefined;
+}): Promise<System> {
+  const { nodes, port, directory, profiles } = place;
   const args = ["dev", "--nodes", String(nodes), "--port", String(port), "--dir", directory, "--json"];
   const flags = profiles === undefined ? {} : { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir="${profiles}"` };
   const env = { ...process.env, ...flags, ALTHING_GUEST_ACCESS: "all" }; // the benchmarks split tablets
-  const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "ignore"], env });
+  const child = spawn(process.execPath, [PROGRAM, ...args], { stdio: ["ignore", "pipe", "ignore"], env });
   const exited = once(child, "exit");
   if (!(await isReady(child.stdout))) {
-    if (attemptsLeft > 1) return await startAlthing(nodes, parent, profiles, attemptsLeft - 1);
-    throw new Error(`Cannot start the nodes. To see why, run: node ${program} ${args.join(" ")}`);
+    throw new Error(`Cannot start the nodes. To see why, run: node ${PROGRAM} ${args.join(" ")}`);
   }
   child.stdout.resume();
   const stop = async (): Promise<void> => {
@@ -99,7 +114,7 @@ export async function startPostgres(nodes: number): Promise<System> {
   return system;
 }
 
-const apiOf = ({ port }: System): ApiClient =>
+export const apiOf = ({ port }: System): ApiClient =>
   new ApiClient([`http://127.0.0.1:${port}`], { timeoutMs: SPLIT_MS, signal: new AbortController().signal });
 
 /** The node that leads each tablet. Tablets without a reachable leader are missing. */

@@ -10,6 +10,7 @@
  */
 import { fromBase64 } from "../../base/base64.ts";
 import { concatBytes } from "../../base/bytes.ts";
+import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { intersectRanges, type KeyRange, rangesOverlap, successor } from "../../keyspace/key-range.ts";
 import { openSegment, type Segment } from "../../keyspace/runs/segment.ts";
@@ -18,6 +19,8 @@ import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import { blobIn, DataFileReader, type FrameEntry, spanIn, type TargetAccess, type VersionSpan } from "./data-file.ts";
 import { damaged } from "./frames.ts";
 import { type Contents, type DataFile, type Manifest, positionOf, type RowsFile } from "./manifest.ts";
+
+const SKEW_MAX_MS = 10_000;
 
 export interface BackupSegment {
   /** Rows of the segment outside this range must be ignored. */
@@ -61,7 +64,8 @@ export class BackupData {
 
   /**
    * The segments that have this backup's newest version at or below `at` of each key in `range`. Their ranges are
-   * disjoint, ascending and within `range`. They also contain versions after `at`.
+   * disjoint, ascending and within `range`. They also contain versions after `at`. A segment is valid until the next
+   * one is requested.
    */
   async *segments(range: KeyRange, at: Timestamp): AsyncGenerator<BackupSegment, void, undefined> {
     for (const file of this.filesIn(range, at)) {
@@ -72,8 +76,10 @@ export class BackupData {
       }));
       const first = entries.findIndex((entry) => entry.range !== undefined);
       const last = entries.findLastIndex((entry) => entry.range !== undefined);
-      for await (const [entry, bytes] of reader.contents(entries.slice(Math.max(first, 0), last + 1)))
+      for await (const [entry, bytes] of reader.contents(entries.slice(Math.max(first, 0), last + 1))) {
         if (entry.range !== undefined) yield { range: entry.range, segment: this.segment(bytes) };
+        freeIfLarge(bytes);
+      }
     }
   }
 
@@ -136,6 +142,17 @@ export class BackupChain {
     this.at = at;
     this.backups = [...ancestors, last];
     this.last = last;
+  }
+
+  /** A time of day is used as a timestamp (ADR 144), so it selects other rows than intended if the two differed. */
+  warnings(): readonly string[] {
+    const { to, takenAtMs } = this.last.manifest;
+    const aheadMs = to / 1_000 - takenAtMs;
+    if (this.at === to || Math.abs(aheadMs) <= SKEW_MAX_MS) return [];
+    const skew = `${Math.round(Math.abs(aheadMs) / 1_000)} s ${aheadMs > 0 ? "ahead of" : "behind"} its clocks`;
+    return [
+      `At backup ${this.last.id} the cluster's timestamps were ${skew}, so the point in time may be off by as much`,
+    ];
   }
 
   /** The ranges that are empty at `at`, although the backups have rows in them: the storages of dropped tables. */

@@ -9,7 +9,7 @@
  * backup-collection/unbroken-chain. A chain begins with a full backup, and each increment begins where its parent ends.
  */
 import * as v from "valibot";
-import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type AlthingError, hasCode } from "../../base/errors.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { checkReadableVersion } from "../../config/cluster-version.ts";
@@ -221,6 +221,11 @@ export class BackupCollection {
     for (const name of names) await target.delete(name);
   }
 
+  /** backup-job/published-stays. Removes the files of a failed job, unless it has written its manifest. */
+  async removeIncomplete(id: string): Promise<void> {
+    if ((await this.access.target.get(manifestName(id))) === undefined) await this.remove(id);
+  }
+
   async #read<T>(schema: v.GenericSchema<unknown, T>, name: string): Promise<T | undefined> {
     const { target, codec, key } = this.access;
     const frame = await target.get(name);
@@ -230,7 +235,7 @@ export class BackupCollection {
   async #write(name: string, document: Manifest | Contents): Promise<void> {
     const { target, codec, key } = this.access;
     const frame = await new FileFrames(codec, name, key).encode(utf8(JSON.stringify(document)), 0);
-    await target.put(name, concatBytes(frame));
+    await target.put(name, ...frame);
   }
 }
 
