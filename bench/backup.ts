@@ -33,12 +33,15 @@ const SETTLE_SECONDS_MAX = 30;
 const CALM_MS = 5_000;
 /** Longer than the window of either compressor, so that neither finds a whole row again. */
 const TEXT_BYTES = 64 * 1024 * 1024;
-const CHECKSUM = "SELECT count(*), sum(kind), sum(amount), sum(id::int8 * ascii(md5(note))) FROM events";
+/** Only a sample of the notes is hashed, because hashing all takes longer than restoring them. */
+const CHECKSUM = `SELECT count(*), sum(kind), sum(amount), sum(octet_length(note)),
+  sum(CASE WHEN id % 31 = 0 THEN id::int8 * ascii(md5(note)) END) FROM events`;
 
 interface Setup {
   readonly rows: number;
   readonly padding: number;
   readonly nodes: number;
+  readonly isShort: boolean;
   readonly directory: string;
   readonly key: Buffer | undefined;
   /** The flags of `pg_dump`. */
@@ -54,6 +57,7 @@ export async function benchBackup(args: readonly string[]): Promise<void> {
       padding: { type: "string", default: "0" },
       nodes: { type: "string", default: "1" },
       encrypt: { type: "boolean", default: false },
+      short: { type: "boolean", default: false },
       "dump-level": { type: "string" },
     },
   });
@@ -61,6 +65,7 @@ export async function benchBackup(args: readonly string[]): Promise<void> {
   const setup: Setup = {
     ...{ rows: Number(values.rows), padding: Number(values.padding), nodes: Number(values.nodes) },
     directory: mkdtempSync(join(tmpdir(), "althing-bench-backup-")),
+    isShort: values.short,
     key: values.encrypt ? randomBytes(32) : undefined,
     dumpFlags: values["dump-level"] === undefined ? ["-Fc"] : ["-Fc", `-Z${values["dump-level"]}`],
     report: (work, { ms, cpuMs }, { bytes = 0, rawBytes = 0 }) => {
@@ -127,13 +132,12 @@ async function measureAlthing(setup: Setup, checksum: string): Promise<string> {
     await timedBackup("Increment without changes", true);
     await execute(own, `UPDATE events SET kind = kind + 1 WHERE id < ${Math.ceil(rows / 100)}`);
     await timedBackup("Increment after an update of 1 % of the rows", true);
-    await latencies(own, rows, sleep(CALM_MS)); // a warm-up
-    const calm = await latencies(own, rows, sleep(CALM_MS));
-    const busy = await latencies(own, rows, backUp("second", false));
-    rmSync(join(directory, "second"), { recursive: true });
+    const latency = setup.isShort ? "" : await compareLatencies(own, rows, () => backUp("second", false));
+    rmSync(join(directory, "second"), { recursive: true, force: true });
     const request = { target: targetOf("chain"), backup: id, database: own.database, newName: "restored" };
     report("`restore database`", await timed(own, () => runJob(own, "restores", request)), { rawBytes });
     await verify("restored");
+    if (setup.isShort) return latency;
     await own.close();
     const place = { nodes, port: own.port, directory: join(directory, "restored") };
     const args = [PROGRAM, "restore", "cluster", join(directory, "chain"), "--backup", id, "--dir", place.directory];
@@ -145,9 +149,7 @@ async function measureAlthing(setup: Setup, checksum: string): Promise<string> {
     report("`restore cluster`", await timedProgram({ ...own, pids: [] }, process.execPath, args), { rawBytes });
     own = await startAlthingIn(place);
     await verify(own.database);
-    const at = (share: number): string =>
-      `${figure(percentile(calm, share))} ms, and ${figure(percentile(busy, share))} ms`;
-    return `Updates by key, without and during a full backup: p50 ${at(0.5)}; p99 ${at(0.99)}`;
+    return latency;
   } finally {
     await own.close();
   }
@@ -196,6 +198,15 @@ async function runJob(system: System, path: "jobs" | "restores", request: object
   for (; job.finishedAtMs === null; job = await api.get(`backups/jobs/${job.id}`, jobViewSchema)) await sleep(POLL_MS);
   if (job.state !== "succeeded") throw new Error(job.error?.message ?? job.state);
   return job.result;
+}
+
+async function compareLatencies(own: System, rows: number, backUp: () => Promise<unknown>): Promise<string> {
+  await latencies(own, rows, sleep(CALM_MS)); // a warm-up
+  const calm = await latencies(own, rows, sleep(CALM_MS));
+  const busy = await latencies(own, rows, backUp());
+  const at = (share: number): string =>
+    `${figure(percentile(calm, share))} ms, and ${figure(percentile(busy, share))} ms`;
+  return `Updates by key, without and during a full backup: p50 ${at(0.5)}; p99 ${at(0.99)}`;
 }
 
 /** The latencies of one client's updates, until `meanwhile` ends. */
