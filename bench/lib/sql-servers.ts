@@ -23,23 +23,34 @@ export const PROGRAM: string = join(root, "dist/bundle/main.js");
 
 export const althingName = (nodes: number): string => `Althing, ${nodes === 1 ? "one node" : `${nodes} nodes`}`;
 
-/** Starts the built program with new data directories below `parent`. */
-export async function startAlthing(nodes: number, parent: string, attemptsLeft = START_ATTEMPTS): Promise<System> {
+/** Starts the built program with new data directories below `parent`. `profiles`: where CPU profiles go. */
+export async function startAlthing(
+  nodes: number,
+  parent: string,
+  profiles?: string,
+  attemptsLeft = START_ATTEMPTS,
+): Promise<System> {
   const [port = 0] = await freePorts(1);
   if (!existsSync(PROGRAM)) throw new Error("Run `npm run build` first: the benchmark measures the published program");
   try {
-    return await startAlthingIn({ nodes, port, directory: mkdtempSync(join(parent, "nodes-")) });
+    return await startAlthingIn({ nodes, port, profiles, directory: mkdtempSync(join(parent, "nodes-")) });
   } catch (error) {
     if (attemptsLeft <= 1) throw error;
-    return await startAlthing(nodes, parent, attemptsLeft - 1);
+    return await startAlthing(nodes, parent, profiles, attemptsLeft - 1);
   }
 }
 
 /** Starts the built program on the data directories in `directory`, which `close` removes. */
-export async function startAlthingIn(place: { nodes: number; port: number; directory: string }): Promise<System> {
-  const { nodes, port, directory } = place;
+export async function startAlthingIn(place: {
+  nodes: number;
+  port: number;
+  directory: string;
+  profiles?: string | undefined;
+}): Promise<System> {
+  const { nodes, port, directory, profiles } = place;
   const args = ["dev", "--nodes", String(nodes), "--port", String(port), "--dir", directory, "--json"];
-  const env = { ...process.env, ALTHING_GUEST_ACCESS: "all" }; // the benchmarks split tablets
+  const flags = profiles === undefined ? {} : { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir="${profiles}"` };
+  const env = { ...process.env, ...flags, ALTHING_GUEST_ACCESS: "all" }; // the benchmarks split tablets
   const child = spawn(process.execPath, [PROGRAM, ...args], { stdio: ["ignore", "pipe", "ignore"], env });
   const exited = once(child, "exit");
   if (!(await isReady(child.stdout))) {

@@ -182,7 +182,7 @@ export class Server {
 
   /**
    * The second step, before `close`. Waits up to `graceMs` for this node's clients, and as long again for the row locks
-   * that the clients of other nodes hold here. Tablet leaders move last, because other nodes would soon move them back.
+   * that the clients of other nodes hold here.
    */
   async drain(graceMs: number): Promise<void> {
     await this.#server?.drain(graceMs);
@@ -381,6 +381,7 @@ function dataServices(
       pause: () => node.store.lane.pause("a query of SQL"),
     }),
   );
+  users.sqlNames = async () => await (await import("../sql/catalog/named-roles.ts")).namedRoles(keyspace.service);
   const cancels = new SessionCancels({
     self: node.group.nodeId,
     calls: keyspace.calls,

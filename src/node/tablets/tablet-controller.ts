@@ -8,6 +8,8 @@
  *     after the tablet's group has committed the change.
  * tablet-control/one-member. One member changes at a time. Before a member is removed, all that remain must be voters,
  *     have the state, and have responded since the removal was considered.
+ * tablet-control/silent-first. Of several members to remove, the one that has been silent for longest goes first.
+ *     Otherwise members 1, 2 and 3, on their way to 1 alone, would become 1 and 3 while node 3 is down.
  * tablet-control/quiescent. A quiescent tablet has no timer here. Only a request, a change of the directory or a change
  *     of the group wakes its controller.
  * tablet-control/split-complete. A split is complete in the directory only when the new tablet has a leader that has
@@ -17,6 +19,8 @@
  *     transactions fail. So a leadership transfer, and a split or merge that the cluster has planned, waits until no
  *     such locks are held (`lock-drain.ts`). For a long transaction a move waits at most ten minutes, and a split until
  *     the tablet has 16 times its size (ADR 51).
+ * tablet-control/live-successor. A tablet accepts no write during a leadership transfer. So the leadership moves to its
+ *     preferred node only if that node has just agreed, and follows the log.
  *
  * Example for tablet-control/split-complete: tablet 1000 absorbs its neighbour, and is split again at "m". Node 3 has
  * the new tablet 1001, and nodes 1 and 2 have both changes only in their logs. All three restart. If the directory
@@ -232,19 +236,23 @@ export class TabletController {
     }
     const areVoters = replicas.every((id) => members.some((member) => member.id === id && member.role === "voter"));
     if (!areVoters) return true; // a learner is catching up
-    const extra = members.find(({ id }) => !replicas.includes(id));
-    if (extra === undefined) {
+    const extras = members.filter(({ id }) => !replicas.includes(id));
+    if (extras.length === 0) {
       this.#removingSinceMs = undefined;
       return false;
     }
     this.#removingSinceMs ??= ports.clock.monotonicMs();
     await confirmLeadership(group); // a quiescent group has no recent responses
     const upToDate = this.#upToDate(this.#removingSinceMs);
+    const contacts = new Map(group.status().peers.map(({ peer, lastContactMs }) => [peer, lastContactMs]));
+    const contactMs = ({ id }: Member): number => contacts.get(id) ?? Number.POSITIVE_INFINITY;
+    const extra = extras.reduce((a, b) => (contactMs(b) < contactMs(a) ? b : a)); // tablet-control/silent-first
     if (extra.id === group.nodeId) {
       const successor = replicas.find((id) => upToDate.has(id));
       if (successor === undefined) return true;
       // tablet-control/drain-locks
       if (this.#beforeTransfer.step() !== "proceed" && this.#beforeTransfer.waitedMs < MOVE_WAITS_MS) return true;
+      this.#removingSinceMs = undefined; // another attempt needs new responses
       await this.#transferLeader(successor);
       return false;
     }
@@ -274,8 +282,9 @@ export class TabletController {
     if (!hasChanged || preferred === undefined || preferred === replica.group.nodeId) return false;
     const mustWait = !(this.#isFirstLeader && load.isUsedBySql && preferred === placement.oracleNode);
     if (mustWait && ports.clock.monotonicMs() - sinceMs < LEADER_STAYS_MS) return false;
+    if (!(await this.#mayLead(preferred))) return false;
     const admit = { type: "admit", tablet: replica.tablet, work: load.work.last } as const;
-    if (preferred !== descriptor.replicas[0] && !(await calls.admit(preferred, admit, CHECK_MS))) {
+    if (preferred !== descriptor.replicas[0] && (await calls.accepts(preferred, admit, CHECK_MS)) !== true) {
       this.#declinedMs = ports.clock.monotonicMs();
       return false;
     }
@@ -289,13 +298,16 @@ export class TabletController {
     return false;
   }
 
+  /** tablet-control/live-successor */
+  async #mayLead(node: NodeId): Promise<boolean> {
+    const { replica, calls } = this.#options;
+    if ((await calls.accepts(node, { type: "may-lead", tablet: replica.tablet }, CHECK_MS)) !== true) return false;
+    return this.#upToDate(Number.NEGATIVE_INFINITY).has(node);
+  }
+
   async #transferLeader(to: NodeId): Promise<void> {
     const { replica, server } = this.#options;
-    try {
-      await replica.group.transferLeader(to);
-    } finally {
-      server.lockGate.open();
-    }
+    await server.lockGate.closeDuring(() => replica.group.transferOwnLeadership(to));
   }
 
   // Splitting

@@ -187,6 +187,15 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("link", { name: "Replication" }).click();
       await page.getByRole("heading", { name: "Replication factor 3" }).waitFor();
       await page.getByRole("row", { name: /node-1 .* live/ }).waitFor();
+      await page.getByText("No scrub has run yet.").waitFor();
+      const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
+      const started = await fetch(`http://${hosts()[0]}/_althing/v1/scrub/run`, {
+        method: "POST",
+        headers,
+        body: "{}",
+      });
+      expect(started.status).toBe(200);
+      await page.getByRole("row", { name: /^(Running since|Finished) .* none$/ }).waitFor();
     });
 
     test("a blocked transaction is shown with the lock holder", async () => {
@@ -212,7 +221,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
         readonly transactions: { readonly waitsFor: { readonly transaction: string }[] }[];
       };
       expect(shown).toContain(
-        `${transactions.flatMap(({ waitsFor }) => waitsFor)[0]?.transaction.slice(0, 12)} on till`,
+        `${transactions.flatMap(({ waitsFor }) => waitsFor)[0]?.transaction.slice(-12)} on till`,
       );
       await api(`${holder}/rollback`, {});
       await waiting;

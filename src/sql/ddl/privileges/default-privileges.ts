@@ -3,8 +3,8 @@
  * database, which are in the database's row and replace the built-in defaults.
  */
 import type { AlterDefaultPrivilegesStmt } from "@pgsql/types";
+import { oidOfRole } from "../../../access/role-oids.ts";
 import { type Acl, type AclKind, type DefaultAcl, defaultAcl, PUBLIC, privilegesOf } from "../../catalog/acl.ts";
-import { oidOfRole } from "../../catalog/roles.ts";
 import { SqlError } from "../../sql-error.ts";
 import { as, namesOf, nodesOf, optionNamed } from "../../syntax/node-tag.ts";
 import type { DdlContext } from "../ddl-context.ts";
@@ -34,7 +34,12 @@ export async function alterDefaultPrivileges(ddl: DdlContext, statement: AlterDe
     if (!ddl.authority.ownsAll) ddl.authority.requireMember(role);
     const change = (entries: Entries, base: Acl): Entries => {
       const before = entryOf(entries, role, kind);
-      const context = { owner: role, grantor: role, inheritedBy: inheritedBy(ddl.authority) };
+      const context = {
+        owner: role,
+        grantor: role,
+        inheritedBy: inheritedBy(ddl.authority),
+        budget: ddl.execution.environment.budget,
+      };
       const acl = sorted(changedAcl(before?.acl ?? base, privileges, request, context));
       const others = (entries ?? []).filter((entry) => entry !== before);
       return isSameAcl(acl, base) ? others : [...others, { role, kind, acl }];
