@@ -30,8 +30,8 @@ import type { Disk, DiskLock } from "../ports/disk.ts";
 import type { Random } from "../ports/random.ts";
 import { readSmallFile, replaceFile } from "./small-files.ts";
 
-/** The format of everything in the directory, including keyspace rows. Formats 1 to 3 were never released. */
-export const DATA_FORMAT = 7;
+/** The format of everything in the directory, including keyspace rows. Earlier formats were never released. */
+export const DATA_FORMAT = 8;
 const FILE = "identity";
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 
