@@ -220,9 +220,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       const { transactions } = (await api("/_althing/v1/transactions")) as {
         readonly transactions: { readonly waitsFor: { readonly transaction: string }[] }[];
       };
-      expect(shown).toContain(
-        `${transactions.flatMap(({ waitsFor }) => waitsFor)[0]?.transaction.slice(-12)} on till`,
-      );
+      expect(shown).toContain(`${transactions.flatMap(({ waitsFor }) => waitsFor)[0]?.transaction.slice(-12)} on till`);
       await api(`${holder}/rollback`, {});
       await waiting;
       await api(`${waiter}/rollback`, {});
