@@ -37,6 +37,7 @@ const quick: readonly string[] = [
 const slow: readonly string[] = [
   "lab/lab.test.ts",
   "src/althing.test.ts",
+  "src/backup/format/directory-target.test.ts",
   "src/backup/restore/restore.test.ts",
   "src/sql/restore/sql-restore.test.ts",
   "src/backup/{etcd-file,recovered-node,restored-keyspace,restored-node,saved-files}.test.ts",
