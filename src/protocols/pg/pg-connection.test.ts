@@ -112,10 +112,12 @@ describe("a prepared query whose messages are all here", () => {
       await both([Buffer.from([0, 0, 0, 3])], { statement: "row", formats: [1], results: [0, 1, 0] }),
     ).toHaveLength(5);
     expect(await both(["4"], { statement: "row" })).toEqual(["2", "T", "SELECT 0", "Z I"]);
-    expect(await both([null], { statement: "row" })).toEqual(["2", "T", "SELECT 0", "Z I"]);
+    expect(await both(["5"], { statement: "row" })).toEqual(["2", "T", "SELECT 0", "Z I"]);
     expect(await both(["1", "2"], { statement: "some" })).toHaveLength(6);
     expect(answers()).toBeGreaterThan(8);
     const before = answers();
+    // sql-session/verified-plan: a null key reads nothing, so it takes the regular path.
+    expect(await both([null], { statement: "row" })).toEqual(["2", "T", "SELECT 0", "Z I"]);
     expect(await both(["2"], { statement: "fails" })).toContain("ERROR 22012 division by zero");
     expect(await both(["x"], { statement: "row" })).toContain(badNumber);
     expect(await both([], { statement: "row" })).toHaveLength(2);
