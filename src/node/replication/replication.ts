@@ -12,6 +12,7 @@ import type { ClusterSettings } from "../../config/cluster-settings.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { GroupHandle } from "../../group/handle.ts";
 import { CallService } from "../../group/peers/node-calls.ts";
+import { sleep } from "../../ports/clock.ts";
 import type { NodeFiles } from "../files/node-files.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { inconsistentTablets } from "../scrub/tablet-scrub.ts";
@@ -34,7 +35,7 @@ export interface ReplicationOptions {
 
 /** A node that has not responded by then counts as down in this survey. */
 const SURVEY_MS = 2_000;
-/** Callers without credentials share one verdict for this long, so that they cannot load the cluster. */
+/** Callers without credentials start at most one survey in this time, so that they cannot load the cluster. */
 const PROBE_MS = 1_000;
 
 export class Replication {
@@ -42,7 +43,8 @@ export class Replication {
   readonly controller: Pick<PlacementController, "report" | "moves">;
   readonly #options: ReplicationOptions;
   readonly #scope = new Scope();
-  #probe: { readonly reasons: Promise<readonly string[]>; untilMs: number } | undefined;
+  #nextProbe: Promise<readonly string[]> | undefined;
+  #probeDueMs = Number.NEGATIVE_INFINITY;
   #isStopping = false;
 
   constructor(options: ReplicationOptions) {
@@ -94,21 +96,23 @@ export class Replication {
     return reasonsNotToStop(survey, { configuration: meta.status().configuration, isReachable }, nodes);
   }
 
-  /** As `reasonsNotToStop` for this node, for callers without credentials. An operating error is a reason too. */
+  /**
+   * As `reasonsNotToStop` for this node, for callers without credentials. An operating error is a reason too. Callers
+   * share the next survey and never get an earlier verdict, because they may just have stopped another node.
+   */
   probe(): Promise<readonly string[]> {
     const { ports, nodeId } = this.#options.runtime;
-    if (this.#probe !== undefined && ports.clock.monotonicMs() < this.#probe.untilMs) return this.#probe.reasons;
-    const reasons = this.reasonsNotToStop([nodeId])
+    this.#nextProbe ??= sleep(ports.clock, Math.max(0, this.#probeDueMs - ports.clock.monotonicMs()))
+      .then(() => {
+        this.#nextProbe = undefined;
+        this.#probeDueMs = ports.clock.monotonicMs() + PROBE_MS;
+        return this.reasonsNotToStop([nodeId]);
+      })
       .catch((error: unknown) => {
         if (!(error instanceof AlthingError)) throw error;
         return [error.message];
-      })
-      .finally(() => {
-        probe.untilMs = ports.clock.monotonicMs() + PROBE_MS;
       });
-    const probe = { reasons, untilMs: Number.POSITIVE_INFINITY };
-    this.#probe = probe;
-    return reasons;
+    return this.#nextProbe;
   }
 
   /** From now on other nodes do not rely on this one when they check whether they may stop. */
