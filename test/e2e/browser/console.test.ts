@@ -86,8 +86,11 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await putJob(client);
     }, 300_000);
 
+    /** Without a quorum a node responds to some polls with 503, which the browser logs. */
+    let mayLackQuorum = false;
+
     afterEach(async () => {
-      const complaints = open?.complaints ?? [];
+      const complaints = (open?.complaints ?? []).filter((text) => !mayLackQuorum || !text.includes("status of 503"));
       await open?.close();
       open = undefined;
       expect(complaints).toEqual([]);
@@ -540,6 +543,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     });
 
     test("after the leader is killed the page shows the new one, and fails over if its own node is down", async () => {
+      mayLackQuorum = true;
       const page = await at("overview");
       await page.getByText("All 3 nodes are healthy").waitFor();
       const [, before = ""] = /Leader: (node-\d)/.exec(await page.locator(".health").innerText()) ?? [];
@@ -600,6 +604,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     });
 
     test("the page reports the loss of quorum", async () => {
+      mayLackQuorum = true;
       const states = ports.map((_, i) => `Kill node-${i + 1}`);
       open = await openPage(browser, hosts());
       const { page } = open;
