@@ -29,10 +29,10 @@ test("a node that has served SQL and files lists every documented task", async (
   expect(await run("fs", "put", file, "files/large")).toMatchObject({ code: 0 });
 
   const page = section(readFileSync(join(root, "docs/guide/monitoring.md"), "utf8"), "Background tasks");
-  const documented = [...page.matchAll(/^\| `([a-z-]+)` \|/gm)].map(([, name]) => name);
+  const documented = [...page.matchAll(/^\| `([a-z-]+)` \|(?![^|]*if configured)/gm)].map(([, name]) => name);
   const { code, stdout } = await run("status", "--tasks", "--json");
   const [member] = (JSON.parse(stdout) as { members: { tasks: TaskStatus[] }[] }).members;
-  expect(member?.tasks.map(({ name }) => name)).toEqual(documented.filter((name) => name !== "auto-compaction"));
+  expect(member?.tasks.map(({ name }) => name)).toEqual(documented);
   expect([code, member?.tasks.filter(({ errors }) => errors > 0)]).toEqual([0, []]);
 }, 120_000);
 
