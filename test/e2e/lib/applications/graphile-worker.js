@@ -1,5 +1,6 @@
 /** graphile-worker: jobs that a trigger adds in the transaction of its row, job keys, and LISTEN. */
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Logger, makeWorkerUtils, run } from "graphile-worker";
 import { killNode, url } from "./failover.js";
 
@@ -32,6 +33,8 @@ const runner = await run({ ...options, concurrency: 3, pollInterval: 3_600_000, 
 await backlog.promise;
 await sql("insert into signups values (10)");
 await notified.promise;
+// A worker deletes a completed job in the background, and `stop` does not wait for that.
+for (let i = 0; i < 300 && (await sql("select from graphile_worker.jobs")).rowCount > 0; i++) await sleep(100);
 await runner.stop();
 assert.deepEqual(
   greeted.toSorted((a, b) => a - b),
