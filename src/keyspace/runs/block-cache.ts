@@ -44,6 +44,14 @@ class ClockBlocks {
     }
     entries.set(name, { block, isUsed: false });
   }
+
+  evict(segments: ReadonlySet<number>): void {
+    for (const [name, { block }] of this.#entries) {
+      if (!segments.has(Math.floor(name / BLOCKS_MAX))) continue;
+      this.#entries.delete(name);
+      this.bytes -= sizeOf(block);
+    }
+  }
 }
 
 const sizeOf = ({ bytes }: Block): number => bytes.length + BLOCK_OVERHEAD_BYTES;
@@ -72,6 +80,12 @@ export class BlockCache {
     if (block === undefined) this.misses++;
     else this.hits++;
     return block;
+  }
+
+  /** Called for deleted segments. Their blocks would otherwise fill the cache, however little data the node has. */
+  evict(segments: ReadonlySet<number>): void {
+    this.#blocks.evict(segments);
+    this.#recent.evict(segments);
   }
 
   /** Called after a miss. */

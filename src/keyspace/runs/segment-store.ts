@@ -150,6 +150,7 @@ export class SegmentStore implements SegmentSource {
       this.#unused.delete(id);
       this.#stored.delete(id);
     }
+    this.blockCache.evict(new Set(ids));
     return true;
   }
 

@@ -10,6 +10,7 @@ import { affects, includes, NO_DISCARDS, withDiscard } from "./discards.ts";
 import { KeyRows, RowMerge, segmentCursor } from "./row-merge.ts";
 import { isIntactSegment, openSegment } from "./segment.ts";
 import { partsOf } from "./segment-list.ts";
+import { SegmentStore } from "./segment-store.ts";
 import { SegmentWriter } from "./segment-writer.ts";
 
 const key = fc
@@ -138,4 +139,27 @@ test("the block cache stays within its size, and admits a block that is read oft
   }
   expect(cache.bytes).toBeLessThanOrEqual(100_000 + 256 * 1024);
   expect(hits).toBeGreaterThan(50);
+});
+
+test("the blocks of a deleted segment leave the cache, and those of others stay", async () => {
+  const bytes = segmentOf(["a", "b"], 1);
+  const store = new SegmentStore(
+    {
+      range: () => [],
+      readPart: (_, offset, length) => bytes.slice(offset, offset + length),
+      write: () => Promise.resolve(),
+      corrupted: (error) => error,
+    },
+    [],
+  );
+  const [deleted, kept] = [store.create(bytes.slice(), kernels), store.create(bytes.slice(), kernels)];
+  for (const segment of [deleted, kept]) await store.savePinned(segment);
+  const block = kept.block(1);
+  const keptBytes = store.blockCache.bytes;
+  for (const number of [0, 1]) deleted.block(number);
+  expect(store.blockCache.bytes).toBeGreaterThan(keptBytes);
+  store.unpin([deleted]);
+  await store.sweep();
+  expect(store.blockCache.bytes).toBe(keptBytes);
+  expect(kept.block(1)).toBe(block);
 });
