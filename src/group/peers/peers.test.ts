@@ -607,7 +607,7 @@ describe("removed nodes", () => {
   test.each([
     ["the other end", 3],
     ["the relay", 2],
-  ])("peers/removed-stay-out: a tunnel closes for good when %s is removed", async (_, gone) => {
+  ])("peers/removed-stay-out: a tunnel closes permanently when %s is removed", async (_, gone) => {
     const world = new World();
     const [one, two, three] = [await world.start(1), await world.start(2), await world.start(3, { usesRelays: true })];
     two.setPeers([member(1), member(2), member(3)]); // so the relay still admits both

@@ -1,5 +1,5 @@
 /**
- * AS OF SYSTEM TIME, which PostgreSQL's grammar lacks. When the parser rejects a text at such a clause, the clause is
+ * AS OF SYSTEM TIME, which PostgreSQL's grammar lacks. When the parser rejects SQL at such a clause, the clause is
  * replaced by text of the same length and the statement is parsed again. So all locations stay valid, the words mean
  * nothing inside a string or a comment, and other statements pay nothing.
  *

@@ -1,4 +1,4 @@
-/** An operator loses one of four real nodes for good, and follows the advice of `althing status`. */
+/** An operator loses one of four real nodes permanently, and follows the advice of `althing status`. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type CliResult, runCli } from "../../../src/cli/testing/run-cli.ts";
 import type { ReplicationReport } from "../../../src/node/replication/replication-report.ts";
