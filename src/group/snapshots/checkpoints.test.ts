@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { Deferred } from "../../base/deferred.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
 import { command, Rig } from "../testing/group-rig.ts";
+import { RETAINED_ENTRIES_MAX } from "./checkpoints.ts";
 
 test("checkpoint/only-applied: the log is trimmed only after the checkpoint is durable", async () => {
   const rig = await new Rig().open({ limits: { logBytesKept: 0 } });
@@ -20,5 +21,13 @@ test("checkpoint/only-applied: the log is trimmed only after the checkpoint is d
   durable.resolve();
   await written;
   expect(rig.wal.trims.at(-1)).toBe(2);
+  await rig.group.close();
+});
+
+test("a log of small entries is trimmed long before it reaches logBytesKept", async () => {
+  const rig = await new Rig().open();
+  await rig.commit(...Array.from({ length: RETAINED_ENTRIES_MAX + 100 }, (_, i) => command(i + 1, 1)));
+  await rig.group.checkpoint();
+  expect(rig.wal.trims.at(-1)).toBe(99);
   await rig.group.close();
 });

@@ -32,6 +32,8 @@ import { StoreSpace } from "./store-space.ts";
 const CHECKPOINT_IDLE_MS = 30_000;
 /** The interval while space is short: only a checkpoint reclaims deleted data in the store's file. */
 const CHECKPOINT_FULL_MS = 1_000;
+/** Retained entries stay in memory, where a small one takes many times its size. So their number is limited too. */
+export const RETAINED_ENTRIES_MAX = 8_192;
 
 export interface CheckpointsPort {
   readonly state: Pick<Applier, "applied" | "isComplete" | "isMidEntry" | "entryEnded">;
@@ -227,11 +229,11 @@ export class Checkpoints {
     let keepFrom = this.#recent.length;
     while (keepFrom > 0) {
       const entry = this.#recent[keepFrom - 1];
-      if (
-        entry === undefined ||
-        (retainedBytes + entry.bytes > settings.limits.logBytesKept && entry.index <= checkpoint)
-      )
-        break;
+      if (entry === undefined) break;
+      const isOverLimit =
+        retainedBytes + entry.bytes > settings.limits.logBytesKept ||
+        this.#recent.length - keepFrom >= RETAINED_ENTRIES_MAX;
+      if (isOverLimit && entry.index <= checkpoint) break;
       retainedBytes += entry.bytes;
       keepFrom--;
     }
