@@ -6,6 +6,7 @@ import type { Keyspace } from "../node/tablets/keyspace.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { SqlRestorer } from "../sql/contract/sql-restore.ts";
 import type { BlobId } from "../storage/blobs/blob-id.ts";
+import type { Pacer } from "./create/pacer.ts";
 import type { BackupCodec } from "./format/frames.ts";
 import type { OpenTarget } from "./format/target.ts";
 import type { ClusterTime } from "./jobs/cluster-time.ts";
@@ -41,6 +42,7 @@ export interface BackupEnvironment {
   readonly holds: HistoryHolds;
   readonly backends: () => Promise<{ readonly openTarget: OpenTarget; readonly codec: BackupCodec }>;
   readonly limits: BackupLimits;
+  readonly pacer: Pacer;
   /** Undefined: the node runs no restores. */
   readonly destinations: RestoreDestinations | undefined;
   readonly counts: { writtenBytes: number };

@@ -11,6 +11,7 @@ import type { Ports } from "../ports/ports.ts";
 import { BLOB_BYTES_MAX } from "../storage/blobs/blob-format.ts";
 import type { BackupEnvironment, BackupLimits } from "./backup-environment.ts";
 import type { WorkRequest } from "./create/backup-worker.ts";
+import { Pacer } from "./create/pacer.ts";
 import type { JobCode } from "./job-code.ts";
 import { BackupJobs } from "./jobs/backup-jobs.ts";
 import { ClusterTime } from "./jobs/cluster-time.ts";
@@ -69,6 +70,17 @@ export class NodeBackups {
       readBlob: (id) => files.readBlob(id),
       metaSnapshot: (signal) => coordination.maintenance.snapshot({ signal }),
       limits: { ...LIMITS, ...limits },
+      pacer: new Pacer({
+        clock: ports.clock,
+        // A follower gets no requests, but commits wait for it.
+        activity: () =>
+          keyspace.services.reduce<number>(
+            (sum, { load, replica }) => sum + load.requestCount + replica.group.applied,
+            meta.applied,
+          ),
+        busyPercent: () => coordination.settings.get("backup.busy_percent"),
+        signal: this.#closing.signal,
+      }),
       counts: { writtenBytes: 0 },
       closing: this.#closing.signal,
     };

@@ -9,6 +9,7 @@ import { choiceSetting, durationSetting, optionalDurationSetting, type Setting }
 
 /** The value of each setting. Durations are in milliseconds. */
 export interface SettingValues {
+  readonly "backup.busy_percent": number;
   readonly "gc.history": number;
   readonly "replication.dead_node_timeout": number;
   readonly "replication.factor": 1 | 3 | 5;
@@ -22,6 +23,11 @@ export interface SettingValues {
 export type SettingName = keyof SettingValues;
 
 export const clusterSettings: { readonly [Name in SettingName]: Setting<SettingValues[Name]> } = {
+  "backup.busy_percent": choiceSetting({
+    default: 25,
+    values: [10, 25, 50, 100],
+    description: "the share of time in which a node that serves clients works on a backup",
+  }),
   "gc.history": durationSetting({
     default: "10m",
     min: "10m",

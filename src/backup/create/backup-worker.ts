@@ -85,6 +85,7 @@ async function addRows(env: BackupEnvironment, work: RowsWork, file: DataFileWri
   const range = { from: from.key, to: work.to === null ? undefined : fromBase64(work.to) };
   const source = await env.keyspace.openVersions({ range, at, history, pageBytes });
   for (let count = 0; ; ) {
+    await env.pacer.pace();
     const { segment, rows, more } = await source.page(from);
     const to: VersionPosition | undefined = more ?? (source.range.to && startOfKey(source.range.to));
     if (rows > 0) await file.add(spanLabel({ from, to }), segment);
@@ -98,6 +99,7 @@ async function addRows(env: BackupEnvironment, work: RowsWork, file: DataFileWri
 
 async function addBlobs(env: BackupEnvironment, { blobs }: BlobsWork, file: DataFileWriter): Promise<Added> {
   for (const { bytesMin, ...id } of blobs) {
+    await env.pacer.pace();
     const before = file.rawBytes;
     try {
       for await (const part of env.readBlob(id)) await file.add(blobLabel(id), part);

@@ -18,6 +18,8 @@ const SQL_USE_MS = 600_000;
 export class TabletLoad {
   /** In the units of `workOf` (`leader-placement.ts`). */
   readonly work: RateMeter;
+  /** All requests since this replica was opened. */
+  requestCount = 0;
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #keys: Uint8Array[] = [];
   readonly #requests: RateMeter;
@@ -33,6 +35,7 @@ export class TabletLoad {
 
   /** Counts a request. Returns true if `sample` should get its key: a few keys are enough. */
   count(): boolean {
+    this.requestCount++;
     this.#requests.add(1);
     if (--this.#untilSample > 0) return false;
     this.#untilSample = STRIDE;
