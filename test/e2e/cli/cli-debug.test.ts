@@ -41,6 +41,7 @@ test("has the state of all nodes that respond (bundle/best-effort), and no secre
   await holder.query(`create extension pg_stat_statements; create table vault (id text primary key, v text)`);
   await holder.query(`create role bob password '${SECRET}' /* ${SECRET} */`);
   await api("tablets/1000/split", { at: { text: SECRET } });
+  await third.process.kill(); // before the lock is taken, which would be lost if this node led the tablet
   await holder.query(`begin; insert into vault values ('${SECRET}', '${SECRET}')`);
   waiter.query("insert into vault values ($1, $1)", [SECRET]).catch(() => undefined);
   const locked = await until("the wait", 60_000, async () => {
@@ -48,7 +49,6 @@ test("has the state of all nodes that respond (bundle/best-effort), and no secre
     return text.includes(`"waitsFor":{`) && text.includes(SECRET) ? /"stored":"(.*?)"/.exec(text)?.[1] : undefined;
   });
 
-  await third.process.kill();
   const first = await run("debug", "bundle", "a.tar.gz", "--timeout", "30s");
   expect([first.code, JSON.parse(first.stdout)]).toMatchObject([3, { missing: [{ part: `node-${third.plan.id}` }] }]);
   for (const { plan } of [leader, second])
