@@ -234,6 +234,19 @@ test("survey/real-copies: a node whose disk has stalled, or that shuts down, doe
   });
 });
 
+test("liveness/contact-revives: the tablets of a node that responds, but whose disk has stalled, are repaired", async () => {
+  const faults = [{ type: "stalled-disk", atMs: 6_000, node: 3, forMs: 40_000 }] as const;
+  await story({ nodes: 4, durationMs: 55_000, tuning, network, faults }, async (client, until) => {
+    await set(client, "replication.dead_node_timeout", "10s");
+    await fill(client, [], 0);
+    await toFirst(client, 1, (admin, tablet) => admin.move(tablet, [1, 2, 3].map(nodeId)));
+    await until(6_500);
+    await at(client, 1, ({ database }) => database.put("second", 2));
+    await reportWhen(client, 38_000, (now) => now.nodes[2]?.state === "dead" && isWhole(now));
+    await reportWhen(client, 40_000, ({ nodes }) => nodes[2]?.state === "live");
+  });
+});
+
 test("tablet-admin/redundancy-kept: the successor of a drained node is not drained or removed when it dies", async () => {
   const faults = [{ type: "crash", atMs: 4_000, node: 4, mode: "power", downMs: 20_000 }] as const;
   await story({ nodes: 4, durationMs: 25_000, tuning, network, faults }, async (client, until) => {

@@ -29,7 +29,14 @@ function world() {
   const lead = async (forMs: number, halfway = (): void => undefined): Promise<void> => {
     const meta = { members, status: () => ({ peers: peers() }) };
     const ports = { clock: paused, observer: noopObserver };
-    const liveness = new NodeLiveness({ ports, directory, settings: defaultSettings, meta, isActive: () => true });
+    const liveness = new NodeLiveness({
+      ports,
+      directory,
+      settings: defaultSettings,
+      meta,
+      isActive: () => true,
+      isStalled: () => false,
+    });
     await clock.advance(forMs / 2);
     halfway();
     await clock.advance(forMs / 2);

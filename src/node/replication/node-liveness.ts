@@ -8,7 +8,7 @@
  *     which there was no leader, or in which the leader was paused, does not count, and no wall clock is compared.
  * liveness/survives-leaders. The observed silence is added to the node's record every few seconds, and the next leader
  *     continues from there.
- * liveness/contact-revives. One response to the leader deletes the record.
+ * liveness/contact-revives. One response to the leader deletes the record, unless the node's disk has stalled.
  *
  * Example for liveness/observed-silence: node 5 has been down for a minute when the whole cluster loses power. A day
  * later it starts ten seconds after the others. By the wall clock it would be dead, and all its data would be copied.
@@ -38,6 +38,8 @@ export interface NodeLivenessOptions {
   };
   /** Whether this node leads the meta group, and the cluster has data to repair. */
   readonly isActive: () => boolean;
+  /** According to this leader's last survey. Such a node responds, but stores nothing. */
+  readonly isStalled: (node: NodeId) => boolean;
 }
 
 const VERSION = 1;
@@ -97,7 +99,7 @@ export class NodeLiveness {
 
   async #tick(signal: AbortSignal): Promise<StepResult> {
     if (!this.#isNeeded) return "idle";
-    const { directory, meta, ports } = this.#options;
+    const { directory, meta, ports, isStalled } = this.#options;
     const nowMs = ports.clock.monotonicMs();
     const elapsedMs = Math.min(nowMs - (this.#tickMs ?? nowMs), 2 * TICK_MS); // liveness/observed-silence
     this.#tickMs = nowMs;
@@ -108,7 +110,7 @@ export class NodeLiveness {
       if (!watched.has(peer)) continue;
       const seen = this.#seen.get(peer) ?? { contactMs: Number.NEGATIVE_INFINITY, unrecordedMs: 0 };
       this.#seen.set(peer, seen);
-      const hasResponded = lastContactMs > seen.contactMs;
+      const hasResponded = lastContactMs > seen.contactMs && !isStalled(peer);
       seen.contactMs = lastContactMs;
       seen.unrecordedMs = hasResponded ? 0 : seen.unrecordedMs + elapsedMs;
       if (!hasResponded) silent.set(PREFIX + peer, this.#nextRecord(peer, seen, members.length));

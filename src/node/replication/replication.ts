@@ -53,7 +53,9 @@ export class Replication {
     const { splitBytes, busyWorkPerSecond } = keyspace.controllerLimits;
     const isActive = (): boolean => meta.isReadyLeader && keyspace.map.isBootstrapped;
     const shared = { ports: runtime.ports, directory, settings, isActive };
-    const liveness = this.#scope.own(new NodeLiveness({ ...shared, meta }));
+    const isStalled = (id: NodeId): boolean =>
+      this.controller.report?.nodes.find(({ node }) => node === id)?.isStalled === true;
+    const liveness = this.#scope.own(new NodeLiveness({ ...shared, meta, isStalled }));
     const controller = this.#scope.own(
       new PlacementController({
         ...shared,
