@@ -1,0 +1,249 @@
+/**
+ * The contract for POSIX access to a bucket: what the mount and the file handles of the file API need from a node.
+ * Types, and the error that carries an errno.
+ * Source  POSIX.1-2024, "File System Cache" and the ERRORS section of each call; RFC 8881, section 2.10.6 (exactly-once
+ *         semantics).
+ *
+ * A path is an object key without a trailing slash. The root is the empty path. Modes and owners are stored, but not
+ * enforced here: the kernel of the client checks them, and the cluster checks the user's permissions on the bucket.
+ */
+import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import type { Call, FileCallOptions } from "../files/file-service.ts";
+
+export const errnoCodes = {
+  ENOENT: "NOT_FOUND",
+  /** The inode has been deleted or replaced by another client. */
+  ESTALE: "NOT_FOUND",
+  ENODATA: "NOT_FOUND",
+  EEXIST: "ALREADY_EXISTS",
+  ENOTEMPTY: "CONFLICT",
+  ENOTDIR: "CONFLICT",
+  EISDIR: "CONFLICT",
+  EINVAL: "REQUEST_INVALID",
+  EMLINK: "REQUEST_INVALID",
+  ENAMETOOLONG: "REQUEST_TOO_LARGE",
+  EFBIG: "REQUEST_TOO_LARGE",
+  E2BIG: "REQUEST_TOO_LARGE",
+  /** Object lock, or a hard link to a directory. */
+  EPERM: "ACCESS_DENIED",
+  EROFS: "ACCESS_DENIED",
+} as const;
+
+export type Errno = keyof typeof errnoCodes;
+
+/** `details.errno` survives the transport to a client. `text` reads `Cannot <do what>: <why>`. */
+export function errnoError(errno: Errno, text: string): AlthingError {
+  const code: ErrorCode = errnoCodes[errno];
+  return new AlthingError(code, text, { details: { errno } });
+}
+
+export type InodeType = "file" | "directory" | "symlink" | "fifo" | "socket" | "block-device" | "character-device";
+
+/** Seconds since 1970, and nanoseconds. */
+export type InodeTime = readonly [seconds: number, nanoseconds: number];
+
+export interface InodeAttributes {
+  /** A 64-bit number in decimal. It is the same through every node, and does not change with a rename or a write. */
+  readonly inode: string;
+  readonly type: InodeType;
+  /** In bytes. */
+  readonly size: number;
+  /** The bytes outside holes. */
+  readonly storedBytes: number;
+  readonly links: number;
+  /** Twelve permission bits. This and the owner are absent if only S3 has written the object. */
+  readonly mode?: number;
+  readonly uid?: number;
+  readonly gid?: number;
+  readonly device?: number;
+  readonly accessed: InodeTime;
+  readonly modified: InodeTime;
+  readonly changed: InodeTime;
+  /** Changes with the contents. A cache of the contents is valid while it stays the same. */
+  readonly etag: string;
+  /** The target of a symbolic link, in base64. */
+  readonly target?: string;
+  /** Absent: it has no extended attributes. */
+  readonly hasXattrs?: boolean;
+}
+
+/** `path` is where the client last saw the inode. If another client has renamed it, the node finds it by its number. */
+export interface InodeRef {
+  readonly path: string;
+  readonly inode: string;
+}
+
+/** A name in a directory. */
+export interface EntryRef {
+  readonly parent: InodeRef;
+  readonly name: string;
+}
+
+export interface AttributeChange {
+  readonly mode?: number;
+  readonly uid?: number;
+  readonly gid?: number;
+  readonly accessed?: InodeTime;
+  readonly modified?: InodeTime;
+}
+
+export interface InBucket {
+  readonly bucket: string;
+}
+
+/**
+ * Makes a change exactly-once and fenced. The transaction fails with SESSION_EXPIRED unless the session is open, and
+ * stores the response in the session's slot. A retry with the same `slot` and `sequence` returns that response. A slot
+ * has one request at a time, with increasing sequence numbers.
+ */
+export interface Sequenced extends InBucket {
+  readonly session: string;
+  /** Below `SESSION_SLOTS`. */
+  readonly slot: number;
+  readonly sequence: number;
+}
+
+export const SESSION_SLOTS = 64;
+
+export interface Found {
+  /** The current path, which differs from the request's after a rename by another client. */
+  readonly path: string;
+  readonly attributes: InodeAttributes;
+}
+
+export interface FileLock {
+  readonly kind: "flock" | "posix";
+  readonly type: "read" | "write";
+  /** Identifies the holder within its session. */
+  readonly owner: string;
+  readonly from: number;
+  /** Exclusive. Absent: to the end of the file, however it grows. */
+  readonly to?: number;
+  readonly pid: number;
+}
+
+/** The metadata requests, each with its response. Reads are linearizable. */
+export interface InodeCalls {
+  /** Resolves a whole path, without following symbolic links. The path may lead into a snapshot. */
+  readonly resolve: Call<InBucket & { readonly path: string }, Found>;
+  readonly lookup: Call<InBucket & EntryRef, Found>;
+  readonly getattr: Call<InBucket & { readonly file: InodeRef }, Found>;
+  /** Send `next` with the next request. It is absent on the last page. */
+  readonly readdir: Call<
+    InBucket & { readonly directory: InodeRef; readonly next?: string; readonly limit: number },
+    {
+      readonly entries: readonly { readonly name: string; readonly attributes: InodeAttributes }[];
+      readonly next?: string;
+    }
+  >;
+  /** Values are in base64. */
+  readonly xattrs: Call<InBucket & { readonly file: InodeRef }, { readonly xattrs: Readonly<Record<string, string>> }>;
+  /** The ranges outside holes from `from` on, in order; at most `limit`. */
+  readonly "data-ranges": Call<
+    InBucket & { readonly file: InodeRef; readonly from: number; readonly limit: number },
+    { readonly ranges: readonly { readonly from: number; readonly to: number }[] }
+  >;
+  /** The limits are the tightest quota that applies to `path`, or else the capacity of the cluster. */
+  readonly statfs: Call<
+    InBucket & { readonly path: string },
+    { readonly bytes: number; readonly freeBytes: number; readonly files: number; readonly freeFiles?: number }
+  >;
+
+  /** Creates an inode of any type. Fails with EEXIST. */
+  readonly create: Call<
+    Sequenced &
+      EntryRef &
+      AttributeChange & { readonly type: InodeType; readonly target?: string; readonly device?: number },
+    Found
+  >;
+  readonly setattr: Call<Sequenced & AttributeChange & { readonly file: InodeRef; readonly size?: number }, Found>;
+  readonly link: Call<Sequenced & EntryRef & { readonly file: InodeRef }, Found>;
+  /** `keep`: the inodes that the session has open. If one loses its last name, it exists until `release`. */
+  readonly unlink: Call<Sequenced & EntryRef & { readonly keep?: readonly string[] }, { readonly kept?: InodeRef }>;
+  readonly rmdir: Call<Sequenced & EntryRef, object>;
+  /** Atomic. By default it replaces the target, to which `keep` applies. */
+  readonly rename: Call<
+    Sequenced & {
+      readonly from: EntryRef;
+      readonly to: EntryRef;
+      readonly mode?: "no-replace" | "exchange";
+      readonly keep?: readonly string[];
+    },
+    { readonly kept?: InodeRef }
+  >;
+  /** Deletes an inode that the session has kept. The end of the session does that too. */
+  readonly release: Call<Sequenced & { readonly file: InodeRef }, object>;
+  /** `value` is in base64; null removes the attribute. */
+  readonly setxattr: Call<
+    Sequenced & {
+      readonly file: InodeRef;
+      readonly name: string;
+      readonly value: string | null;
+      readonly only?: "create" | "replace";
+    },
+    Found
+  >;
+  /** Replaces a range with a hole. The size does not change. */
+  readonly "punch-hole": Call<
+    Sequenced & { readonly file: InodeRef; readonly from: number; readonly to: number },
+    Found
+  >;
+
+  /** Opens a liveness session, which belongs to the calling user and the bucket. */
+  readonly "open-session": Call<
+    InBucket & { readonly client: string },
+    { readonly session: string; readonly ttlMs: number; readonly heartbeatMs: number }
+  >;
+  readonly heartbeat: Call<InBucket & { readonly session: string; readonly beat: number }, object>;
+  /** Releases the session's locks and kept inodes. */
+  readonly "end-session": Call<InBucket & { readonly session: string }, object>;
+  /** Acquires or converts a lock, or returns a conflicting one. `waitMs`: how long the node may wait for it. */
+  readonly lock: Call<
+    Sequenced & { readonly file: InodeRef; readonly lock: FileLock; readonly waitMs?: number },
+    { readonly conflict?: FileLock }
+  >;
+  readonly unlock: Call<Sequenced & { readonly file: InodeRef; readonly lock: Omit<FileLock, "type" | "pid"> }, object>;
+  readonly "test-lock": Call<
+    InBucket & { readonly session: string; readonly file: InodeRef; readonly lock: FileLock },
+    { readonly conflict?: FileLock }
+  >;
+}
+
+export type InodeCallName = keyof InodeCalls;
+
+/** One transaction: it writes the ranges in order, and then applies the attributes. */
+export interface InodeWrite extends Sequenced, AttributeChange {
+  readonly file: InodeRef;
+  /** The bytes of the request are those of these ranges, concatenated. `end` appends to the file. */
+  readonly ranges: readonly { readonly offset: number | "end"; readonly byteCount: number }[];
+}
+
+export const WRITE_BYTES_MAX: number = 16 * 1024 * 1024;
+export const WRITE_RANGES_MAX = 1_024;
+
+export interface InodeRead extends InBucket {
+  readonly file: InodeRef;
+  readonly from: number;
+  /** Exclusive. The response ends earlier at the end of the file. */
+  readonly to: number;
+}
+
+/**
+ * Methods fail with an AlthingError: one of `errnoError`, SESSION_EXPIRED, ACCESS_DENIED, QUOTA_EXCEEDED, DISK_FULL, or
+ * one that means that the cluster is unavailable. Every request but `open-session` can be retried through any node.
+ */
+export interface InodeService {
+  call<Name extends InodeCallName>(
+    name: Name,
+    request: InodeCalls[Name]["request"],
+    options?: FileCallOptions,
+  ): Promise<InodeCalls[Name]["response"]>;
+  /** Durable when it resolves. `previousEtag` tells a caching client whether another one has written meanwhile. */
+  write(
+    request: InodeWrite,
+    bytes: Uint8Array,
+    options?: FileCallOptions,
+  ): Promise<Found & { readonly previousEtag: string }>;
+  /** Reads one version of the file. Holes read as zeros. Iterate once, or close with `return()`. */
+  read(request: InodeRead, options?: FileCallOptions): Promise<Found & { readonly bytes: AsyncIterable<Uint8Array> }>;
+}
