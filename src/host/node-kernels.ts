@@ -30,6 +30,10 @@ export const nodeKernels: Kernels = {
   language,
   pbkdf2Sha256: async (password, salt, rounds) => new Uint8Array(await derive(password, salt, rounds, 32, "sha256")),
   bcrypt,
+  aes256Ctr(key, counter) {
+    const cipher = createCipheriv("aes-256-ctr", key, counter);
+    return (bytes) => cipher.update(bytes);
+  },
   encrypt({ key, nonce, context }, plain) {
     const cipher = createCipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
     cipher.setAAD(context, { plaintextLength: plain.length });

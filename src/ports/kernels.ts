@@ -28,6 +28,11 @@ export interface Kernels {
   encrypt(cipher: Cipher, plain: Uint8Array): Uint8Array;
   /** Undefined: the bytes were not encrypted with this cipher, or were tampered with. */
   decrypt(cipher: Cipher, sealed: Uint8Array): Uint8Array | undefined;
+  /**
+   * Starts AES-256 in counter mode (NIST SP 800-38A) at a big-endian counter block of 16 bytes. The function encrypts
+   * or decrypts the next bytes into new memory. It does not authenticate them.
+   */
+  aes256Ctr(key: Uint8Array, counter: Uint8Array): (bytes: Uint8Array) => Uint8Array;
   /** For text search. undefined: there is no Snowball algorithm of this name. The simulator has none. */
   language?(name: string): Language | undefined;
 }

@@ -42,3 +42,20 @@ test("both hosts encrypt alike, and reject a ciphertext with one flipped bit", (
     { numRuns: 50 },
   );
 });
+
+test.each([
+  ["nodeKernels", nodeKernels],
+  ["simKernels", simKernels],
+])("%s.aes256Ctr() gives the result of NIST SP 800-38A, F.5.5, wherever the input is cut", (_, kernels) => {
+  const key = Buffer.from("603deb1015ca71be2b73aef0857d77811f352c073b6108d72d9810a30914dff4", "hex");
+  const plain = Buffer.from("6bc1bee22e409f96e93d7e117393172aae2d8a571e03ac9c9eb76fac45af8e51", "hex");
+  for (let cut = 0; cut <= plain.length; cut++) {
+    const next = kernels.aes256Ctr(
+      key,
+      Uint8Array.from({ length: 16 }, (_, i) => 0xf0 + i),
+    );
+    expect(hex(next(plain.subarray(0, cut))) + hex(next(plain.subarray(cut)))).toBe(
+      "601ec313775789a5b7a7f504bbf3d228f443e3ca4d62b59aca84e990cacaf5c5",
+    );
+  }
+});

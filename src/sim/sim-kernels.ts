@@ -1,4 +1,5 @@
 /** The Kernels port without native code. Every result equals that of `host/`. */
+import { ctr } from "@noble/ciphers/aes.js";
 import { chacha20poly1305 } from "@noble/ciphers/chacha.js";
 import { md5, sha1 } from "@noble/hashes/legacy.js";
 import { pbkdf2 } from "@noble/hashes/pbkdf2.js";
@@ -29,6 +30,21 @@ function decrypt({ key, nonce, context }: Cipher, sealed: Uint8Array): Uint8Arra
   }
 }
 
+/** The library has no incremental interface, so each call starts again at the block of its first byte. */
+function aes256Ctr(key: Uint8Array, counter: Uint8Array): (bytes: Uint8Array) => Uint8Array {
+  const first = counter.reduce((number, byte) => (number << 8n) | BigInt(byte), 0n);
+  let position = 0;
+  return (bytes) => {
+    const skip = position % 16;
+    const block = first + BigInt((position - skip) / 16);
+    const start = counter.map((_, i) => Number((block >> BigInt(8 * (15 - i))) & 0xffn));
+    const padded = new Uint8Array(skip + bytes.length);
+    padded.set(bytes, skip);
+    position += bytes.length;
+    return ctr(key, start).encrypt(padded).subarray(skip);
+  };
+}
+
 export const simKernels: Kernels = {
   crc32,
   crc32c: crc32With(CRC32C_POLYNOMIAL),
@@ -43,4 +59,5 @@ export const simKernels: Kernels = {
   bcrypt: (password, salt) => Promise.resolve(hashSync(password, salt)),
   encrypt: ({ key, nonce, context }, plain) => chacha20poly1305(key, nonce, context).encrypt(plain),
   decrypt,
+  aes256Ctr,
 };
