@@ -19,6 +19,8 @@ export const errnoCodes = {
   ENOTEMPTY: "CONFLICT",
   ENOTDIR: "CONFLICT",
   EISDIR: "CONFLICT",
+  /** A directory cannot be renamed in one step. `mv` then copies it. */
+  EXDEV: "CONFLICT",
   EINVAL: "REQUEST_INVALID",
   EMLINK: "REQUEST_INVALID",
   ENAMETOOLONG: "REQUEST_TOO_LARGE",

@@ -1,0 +1,54 @@
+/**
+ * The contract between the inodes of a node and the layer that adds sessions, locks and permissions. Types only.
+ */
+import type { Tuple } from "../../keyspace/tuple.ts";
+import type { QueuedChange } from "../objects/change-queue.ts";
+import type { Found, InodeCallName, InodeCalls, InodeRead, InodeWrite, Sequenced } from "./inode-service.ts";
+
+export type StoreCallName = Exclude<
+  InodeCallName,
+  "open-session" | "heartbeat" | "end-session" | "lock" | "unlock" | "test-lock"
+>;
+
+/** Wraps each `Sequenced` change in its transaction. */
+export interface ChangeGuard {
+  /** The rows that `run` reads. They are prefetched with those of the change. */
+  keys(request: Sequenced): readonly Tuple[];
+  /**
+   * Calls `change`, or returns the response of an earlier attempt. Responses are JSON. If it fails with an errno,
+   * SESSION_EXPIRED, ACCESS_DENIED or REQUEST_INVALID, its writes are undone and the rest of the batch commits. A request
+   * may be run again after `change` has failed, so a failure must be passed on and not be stored.
+   */
+  run<R>(work: QueuedChange, request: Sequenced, change: () => Promise<R>): Promise<R>;
+}
+
+/** `stat` reveals attributes, `list` the entries of a directory, and `read` contents and extended attributes. */
+export type InodeAction = "stat" | "list" | "read" | "write" | "delete";
+
+export interface InodeOptions {
+  readonly guard?: ChangeGuard | undefined;
+  /**
+   * Throws ACCESS_DENIED. It is called in the transaction, with the current object key of each name that the request
+   * uses. The key of a directory ends in `/`, and that of the root is empty. A kept inode has its last key.
+   */
+  readonly authorize?: ((key: string, action: InodeAction) => void | Promise<void>) | undefined;
+}
+
+/** Like `InodeService`. It validates the values of a request; the caller has checked their types. */
+export interface InodeStore {
+  call<Name extends StoreCallName>(
+    name: Name,
+    request: InodeCalls[Name]["request"],
+    options?: InodeOptions,
+  ): Promise<InodeCalls[Name]["response"]>;
+  write(
+    request: InodeWrite,
+    bytes: Uint8Array,
+    options?: InodeOptions,
+  ): Promise<Found & { readonly previousEtag: string }>;
+  read(request: InodeRead, options?: InodeOptions): Promise<Found & { readonly bytes: AsyncIterable<Uint8Array> }>;
+  /** Deletes the inodes that a session has kept. Call it after the session is fenced. Idempotent. */
+  releaseKept(bucket: string, session: string): Promise<void>;
+  /** Ends the background compaction. */
+  close(): Promise<void>;
+}
