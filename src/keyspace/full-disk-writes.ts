@@ -10,6 +10,9 @@ import { tupleRange } from "./tuple.ts";
 const SQL_CATALOG: KeyRange = prefixRange(Uint8Array.of(0x60, 0, 0, 0, 0));
 const BUCKET_COUNTS: KeyRange = tupleRange(["fs", "c"]);
 const FILE_GARBAGE: KeyRange = tupleRange(["fs", "g"]);
+/** A mount needs its session and a replay slot to delete a file. The number of these rows is limited. */
+const CLIENT_SESSIONS: KeyRange = tupleRange(["fs", "client"]);
+const ALLOWED: readonly KeyRange[] = [SQL_CATALOG, BUCKET_COUNTS, FILE_GARBAGE, CLIENT_SESSIONS];
 
 export function freesSpace({
   key,
@@ -19,5 +22,5 @@ export function freesSpace({
   readonly value: Uint8Array | undefined;
 }): boolean {
   if (value === undefined) return true;
-  return containsKey(SQL_CATALOG, key) || containsKey(BUCKET_COUNTS, key) || containsKey(FILE_GARBAGE, key);
+  return ALLOWED.some((range) => containsKey(range, key));
 }

@@ -26,6 +26,8 @@ export const errnoCodes = {
   ENAMETOOLONG: "REQUEST_TOO_LARGE",
   EFBIG: "REQUEST_TOO_LARGE",
   E2BIG: "REQUEST_TOO_LARGE",
+  /** A file or a session has too many locks. */
+  ENOLCK: "REQUEST_TOO_LARGE",
   /** Object lock, or a hard link to a directory. */
   EPERM: "ACCESS_DENIED",
   EROFS: "ACCESS_DENIED",
@@ -106,6 +108,17 @@ export interface Sequenced extends InBucket {
 }
 
 export const SESSION_SLOTS = 64;
+export const LOCK_WAIT_MS_MAX = 5_000;
+
+/** `details.reason` of the SESSION_EXPIRED that means the client's session. A node has internal sessions too. */
+export const SESSION_ENDED = "client-session-ended";
+
+export const isSessionEnded = (error: unknown): boolean =>
+  error instanceof AlthingError && error.details["reason"] === SESSION_ENDED;
+
+/** Whether the error of a `Sequenced` request is stored in its slot, so that no attempt of it has or will have effect. */
+export const isFinalRejection = (error: unknown): boolean =>
+  error instanceof AlthingError && (error.details["errno"] !== undefined || error.code === "QUOTA_EXCEEDED");
 
 export interface Found {
   /** The current path, which differs from the request's after a rename by another client. */
@@ -199,14 +212,17 @@ export interface InodeCalls {
   readonly heartbeat: Call<InBucket & { readonly session: string; readonly beat: number }, object>;
   /** Releases the session's locks and kept inodes. */
   readonly "end-session": Call<InBucket & { readonly session: string }, object>;
-  /** Acquires or converts a lock, or returns a conflicting one. `waitMs`: how long the node may wait for it. */
+  /** Ensures that the slot's request with this sequence number, whose outcome is unknown, is not executed later. */
+  readonly cancel: Call<Sequenced, object>;
+  /** Acquires or converts a lock, or returns a conflicting one. */
   readonly lock: Call<
-    Sequenced & { readonly file: InodeRef; readonly lock: FileLock; readonly waitMs?: number },
+    Sequenced & { readonly file: InodeRef; readonly lock: FileLock },
     { readonly conflict?: FileLock }
   >;
   readonly unlock: Call<Sequenced & { readonly file: InodeRef; readonly lock: Omit<FileLock, "type" | "pid"> }, object>;
+  /** Returns a conflicting lock. `waitMs`: how long the node waits until there is none; at most `LOCK_WAIT_MS_MAX`. */
   readonly "test-lock": Call<
-    InBucket & { readonly session: string; readonly file: InodeRef; readonly lock: FileLock },
+    InBucket & { readonly session: string; readonly file: InodeRef; readonly lock: FileLock; readonly waitMs?: number },
     { readonly conflict?: FileLock }
   >;
 }
@@ -248,4 +264,6 @@ export interface InodeService {
   ): Promise<Found & { readonly previousEtag: string }>;
   /** Reads one version of the file. Holes read as zeros. Iterate once, or close with `return()`. */
   read(request: InodeRead, options?: FileCallOptions): Promise<Found & { readonly bytes: AsyncIterable<Uint8Array> }>;
+  /** Closes idle connections. Absent: there are none. */
+  close?(): void;
 }

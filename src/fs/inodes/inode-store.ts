@@ -7,7 +7,7 @@ import type { Found, InodeCallName, InodeCalls, InodeRead, InodeWrite, Sequenced
 
 export type StoreCallName = Exclude<
   InodeCallName,
-  "open-session" | "heartbeat" | "end-session" | "lock" | "unlock" | "test-lock"
+  "open-session" | "heartbeat" | "end-session" | "cancel" | "lock" | "unlock" | "test-lock"
 >;
 
 /** Wraps each `Sequenced` change in its transaction. */

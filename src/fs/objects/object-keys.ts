@@ -3,6 +3,7 @@
  *
  *     ["fs", "b", name]                      a bucket
  *     ["fs", "c", bucket, node]              a node's usage counter for a bucket, or for a folder with a quota
+ *     ["fs", "client", …]                    sessions of mounts, and their locks (`sessions/session-keys.ts`)
  *     ["fs", "d", lineage]                   bytes that snapshots share with a file (`lineages.ts`)
  *     ["fs", "e", session, blob]             the extra references to shared blobs (`shared-blobs.ts`)
  *     ["fs", "f", name]                      deleted bytes of a bucket that are not freed yet (`pending-space.ts`)

@@ -1,0 +1,19 @@
+/** Who sends a request to `InodeService`, and what it must be permitted to do. `protocols/api` decides the latter. */
+import type { InodeAction } from "../inodes/inode-store.ts";
+
+export interface InodeAccess {
+  /** `session`: open and use a session in the bucket. */
+  readonly action: InodeAction | "session";
+  readonly bucket: string;
+  /** An object key. That of a directory ends in `/`, and that of the root is empty. */
+  readonly key: string;
+  /** The access is to a directory with everything below it. */
+  readonly isTree?: boolean;
+}
+
+export interface InodeCaller {
+  readonly user: string;
+  readonly address: string;
+  /** Fails with ACCESS_DENIED. Absent: the caller has every permission. */
+  readonly authorize?: ((access: InodeAccess) => Promise<void>) | undefined;
+}
