@@ -15,6 +15,7 @@
  */
 import type { Backoff } from "../../base/backoff.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { SESSION_ENDED } from "../../fs/inodes/inode-service.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Retries } from "../../ports/retry.ts";
 
@@ -147,8 +148,9 @@ function classify({ code, details }: AlthingError): FailureKind {
       return "busy";
     case "OUTCOME_UNKNOWN":
       return Number(details["status"]) < 500 ? "foreign" : "unknown"; // a proxy's 502 may pass, its 403 will not
-    case "TIMEOUT":
     case "SESSION_EXPIRED":
+      return details["reason"] === SESSION_ENDED ? "permanent" : "unknown";
+    case "TIMEOUT":
       return "unknown";
     default:
       return "permanent";

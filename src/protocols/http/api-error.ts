@@ -59,7 +59,7 @@ export const httpStatusOfError: Readonly<Record<ErrorCode, number>> = {
 };
 
 /** The details of an error that are sent to the client. */
-const sentDetails = ["field", "missing", "next", "reason", "statement", "transaction"] as const;
+const sentDetails = ["errno", "field", "missing", "next", "reason", "statement", "transaction"] as const;
 
 export interface ApiFailure {
   readonly status: number;
