@@ -21,7 +21,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { INDEX_PARTS } from "../../storage/blobs/blob-index.ts";
-import type { BlobStore } from "../../storage/blobs/blob-store.ts";
+import type { StoredBlobs } from "../../storage/blobs/blob-store.ts";
 import { settledIn } from "../contents/blob-ids.ts";
 import { type SessionProgress, slotOfBlob } from "../contents/blob-nodes.ts";
 import { blobCount } from "../contents/content-blobs.ts";
@@ -31,7 +31,7 @@ import { ReferenceFilter } from "./reference-filter.ts";
 export interface AuditOptions {
   readonly clock: Pick<Clock, "laterIteration">;
   /** Undefined: this node has no blobs. */
-  readonly store: BlobStore | undefined;
+  readonly store: StoredBlobs | undefined;
   /** All referenced blobs, at one snapshot that starts after the call. It must fail if it cannot list all. */
   readonly references: () => AsyncIterable<readonly Extent[]>;
   /** The sessions that can still commit, each with what its node reports. Undefined: it reports nothing. */

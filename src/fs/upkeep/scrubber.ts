@@ -7,11 +7,11 @@ import { AlthingError } from "../../base/errors.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { INDEX_PARTS } from "../../storage/blobs/blob-index.ts";
-import type { BlobStore } from "../../storage/blobs/blob-store.ts";
+import type { StoredBlobs } from "../../storage/blobs/blob-store.ts";
 
 export interface ScrubberOptions {
   readonly ports: TaskPorts;
-  readonly store: () => Promise<BlobStore | undefined>;
+  readonly store: () => Promise<StoredBlobs | undefined>;
   readonly bytesPerSecond: number;
   /** Stores the part of the index that the pass has reached, across restarts. 0: the pass has ended. */
   readonly cursor: { begin(): Promise<number>; advance(part: number): Promise<void> };
@@ -50,7 +50,7 @@ export function scrubBlobs({ ports, store, bytesPerSecond, cursor }: ScrubberOpt
   return new BackgroundTask(ports, { name: "blob-scrub", step, intervalMs: INTERVAL_MS, busyDelayMs });
 }
 
-function* rangesOf(store: BlobStore, first: number): Generator<BlobRange, undefined> {
+function* rangesOf(store: StoredBlobs, first: number): Generator<BlobRange, undefined> {
   for (let part = first; part < INDEX_PARTS; part++) {
     for (const { id, bodyBytes } of store.blobsOf(part)) {
       for (let from = 0; from < bodyBytes && store.isIntact(id); from += READ_BYTES) yield [part, id, from];

@@ -35,7 +35,7 @@ import { BackgroundTask, type StepResult } from "../../ports/background-task.ts"
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
-import type { BlobStore } from "../../storage/blobs/blob-store.ts";
+import type { StoredBlobs } from "../../storage/blobs/blob-store.ts";
 import {
   BLOB_SLOTS,
   BLOBS_PER_REQUEST,
@@ -56,7 +56,7 @@ export interface UpkeepOptions {
   readonly isConnected: (node: NodeId) => boolean;
   /** How often a connection with another node has broken. */
   readonly losses: () => number;
-  readonly store: () => Promise<BlobStore | undefined>;
+  readonly store: () => Promise<StoredBlobs | undefined>;
   readonly fetcher: Pick<CopyFetcher, "fetch" | "hasBacklog">;
   /** All blobs that metadata reference, at one snapshot. */
   readonly references: () => AsyncIterable<readonly Extent[]>;

@@ -25,7 +25,7 @@ import type { SlotCopies, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
 import type { PeerCalls } from "../../group/peers/node-calls.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
-import type { BlobStore } from "../../storage/blobs/blob-store.ts";
+import type { StoredBlobs } from "../../storage/blobs/blob-store.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { ScrubCursor } from "../scrub/scrub-cursor.ts";
 import { SlotPlacement } from "./blob-placement.ts";
@@ -131,7 +131,7 @@ export class NodeFiles implements BlobExport {
     });
     objects.beginLifecycle();
     this.objects = scope.own(objects);
-    const store = (): Promise<BlobStore | undefined> => local.store();
+    const store = (): Promise<StoredBlobs | undefined> => local.store();
     const upkeep = new Upkeep({
       ports,
       nodes,

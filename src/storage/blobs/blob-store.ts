@@ -99,6 +99,9 @@ export interface NewBlob {
   readonly isCold?: boolean;
 }
 
+/** The blobs of a node, on one disk or on several. */
+export type StoredBlobs = Omit<BlobStore, "compacted">;
+
 export class BlobStore {
   readonly #ports: BlobPorts;
   readonly #options: BlobStoreOptions;

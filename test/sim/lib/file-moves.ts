@@ -13,7 +13,7 @@ import type { KeyspaceAdmin } from "../../../src/node/tablets/keyspace-admin.ts"
 import type { SimClient } from "../../../src/sim/sim-client.ts";
 import type { SimNode } from "../../../src/sim/sim-cluster.ts";
 import { type BlobId, blobIdText } from "../../../src/storage/blobs/blob-id.ts";
-import type { BlobStore } from "../../../src/storage/blobs/blob-store.ts";
+import type { StoredBlobs } from "../../../src/storage/blobs/blob-store.ts";
 
 export interface Move {
   readonly type: "drain" | "weight";
@@ -39,7 +39,7 @@ export class FileMove<TNode extends MovingNode> {
   readonly #named: (node: TNode) => Promise<readonly BlobId[]>;
   /** The last process of each node, and the last store that one of them had open. */
   readonly #nodes = new Map<number, TNode>();
-  readonly #stores = new Map<number, BlobStore>();
+  readonly #stores = new Map<number, StoredBlobs>();
   #isAsked = false;
   #hasMoved = false;
   #isOver = false;
