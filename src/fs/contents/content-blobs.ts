@@ -22,6 +22,10 @@ export function runOf({ session, counter }: BlobId): string {
 
 export const runStart = (counter: number): number => (counter < FIRST_RUN ? counter : counter - (counter % RUN_BLOBS));
 
+/** A hole has no blobs, and reads as zeros. No writer has session 0. */
+export const isHole = ({ session }: Pick<Extent, "session">): boolean => session === 0;
+export const holeOf = (byteCount: number): Extent => ({ session: 0, first: 0, byteCount });
+
 export const bytesIn = (extents: readonly Extent[]): number =>
   extents.reduce((sum, { byteCount }) => sum + byteCount, 0);
 
@@ -33,8 +37,8 @@ export interface BlobPart {
 }
 
 /** The number of blobs that an extent uses. `blobBytes`: tests have small ones. */
-export const blobCount = ({ skip = 0, byteCount }: Extent, blobBytes: number = BLOB_BYTES_MAX): number =>
-  Math.ceil((skip + byteCount) / blobBytes);
+export const blobCount = ({ session, skip = 0, byteCount }: Extent, blobBytes: number = BLOB_BYTES_MAX): number =>
+  isHole({ session }) ? 0 : Math.ceil((skip + byteCount) / blobBytes);
 
 export const blobRun = (extent: Extent, blobBytes: number): BlobRun => ({
   session: extent.session,
@@ -42,16 +46,20 @@ export const blobRun = (extent: Extent, blobBytes: number): BlobRun => ({
   count: blobCount(extent, blobBytes),
 });
 
-/** The ranges of a content whose blobs share a slot, in order. Adjacent blobs in one slot form one range. */
+/** The ranges of a content by slot, in order. Adjacent blobs in one slot form one range. A hole has no slot. */
 export function slotRanges(
   extents: readonly Extent[],
   blobBytes: number,
-): readonly { readonly from: number; readonly to: number; readonly slot: number }[] {
-  const ranges: { from: number; to: number; slot: number }[] = [];
+): readonly { readonly from: number; readonly to: number; readonly slot: number | undefined }[] {
+  const ranges: { from: number; to: number; slot: number | undefined }[] = [];
   let at = 0;
   for (const extent of extents) {
     const { session, first, skip = 0, byteCount } = extent;
     const end = at + byteCount;
+    if (isHole(extent)) {
+      ranges.push({ from: at, to: end, slot: undefined });
+      at = end;
+    }
     for (let i = 0; i < blobCount(extent, blobBytes); i++) {
       const slot = slotOfBlob({ session, counter: first + i });
       const to = Math.min(end, at + blobBytes - (i === 0 ? skip : 0));
@@ -65,7 +73,7 @@ export function slotRanges(
 }
 
 /**
- * Cuts the bytes from `from` up to `to` of a content into parts of at most `partBytes`, each in one blob.
+ * Cuts the bytes from `from` up to `to` of a content into parts of at most `partBytes`, each in one blob or hole.
  *
  * Example, with blobs of 8 and parts of 4 bytes: the bytes 6 to 14 of the extent { first: 40, skip: 1, byteCount: 15 }
  *     7 to 8 of blob 40, 0 to 4 of blob 41, 4 to 7 of blob 41

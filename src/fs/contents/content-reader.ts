@@ -10,7 +10,7 @@ import type { NodeId } from "../../base/ids.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import { type BlobNodes, type BlobPlacement, READ_BYTES_MAX, slotOfBlob } from "./blob-nodes.ts";
-import { type BlobPart, partsOf } from "./content-blobs.ts";
+import { type BlobPart, isHole, partsOf } from "./content-blobs.ts";
 import type { Content } from "./content-store.ts";
 import { hedgedCall, TooFewNodes } from "./hedged-calls.ts";
 import type { OpenReads } from "./open-reads.ts";
@@ -50,7 +50,7 @@ export class ContentReader {
       const fetchNext = (): void => {
         const { value } = parts.next();
         if (value === undefined) return;
-        const bytes = this.readPart(value);
+        const bytes = isHole(value.id) ? Promise.resolve(new Uint8Array(value.to - value.from)) : this.readPart(value);
         bytes.catch(() => undefined); // the caller may stop before it gets there
         ahead.push(bytes);
       };

@@ -27,7 +27,7 @@ export type Content =
   | { readonly type: "inline"; readonly bytes: Uint8Array }
   | { readonly type: "blobs"; readonly byteCount: number; readonly extents: readonly Extent[] };
 
-/** Blobs `first`, `first + 1`, … of a session, each with 8 MiB but the last one. */
+/** Blobs `first`, `first + 1`, … of a session, each with 8 MiB but the last one. Session 0 is a hole. */
 export interface Extent {
   readonly session: number;
   readonly first: number;

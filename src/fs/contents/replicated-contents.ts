@@ -113,7 +113,7 @@ export class ReplicatedContents implements ContentStore {
     return slotRanges(content.extents, this.#blobBytes).map(({ from, to, slot }) => ({
       from,
       to,
-      nodes: placement.owners(slot),
+      nodes: slot === undefined ? [] : placement.owners(slot),
     }));
   }
 

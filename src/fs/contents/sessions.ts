@@ -74,7 +74,8 @@ export async function beginSession(
     }
     const count = ((await counter.get(COUNT)) ?? 0) + 1;
     counter.put(COUNT, count);
-    const session = (count % COUNTS) * RANDOM + random.below(RANDOM); // blob-session/unique
+    // blob-session/unique. Session 0 is a hole.
+    const session = Math.max(1, (count % COUNTS) * RANDOM + random.below(RANDOM));
     await sessions.insert([...SESSIONS, session], { node });
     return session;
   });

@@ -34,7 +34,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Tuple, TupleElement } from "../../keyspace/tuple.ts";
 import { FolderCache, type FolderKey } from "./folder-cache.ts";
 import { splitFolder, splitPath, type TreePath } from "./name-path.ts";
-import { type NamedKey, named, type RowReader, type TransactionRows } from "./transaction-rows.ts";
+import { type NamedKey, named, nameOf, type RowReader, type TransactionRows } from "./transaction-rows.ts";
 import { decodeFolder, encodeFolder, type Folder, isFolderRow, isHiddenFile, sinceOf } from "./tree-rows.ts";
 import { retainRow, snapshotsWith, type TreeSnapshots } from "./tree-snapshots.ts";
 
@@ -72,21 +72,27 @@ export interface RetainingLocation extends TreeLocation {
 export interface MovedFolder {
   /** The folder's old location. */
   readonly old: RetainingLocation;
+  readonly location: TreeLocation;
   readonly id: string;
   /** The snapshots whose folder it has left. They need its id as an additional root. */
   readonly left: readonly number[];
 }
 
+/** Called when a folder that was once renamed is pruned. */
+export type OnMovedRemoved = (rows: TransactionRows, root: string, id: string) => Promise<void>;
+
 export class NameTree {
   readonly space: Tuple;
   readonly #newId: () => string;
+  readonly #onMovedRemoved: OnMovedRemoved | undefined;
   /** The cached ids are guesses, with which `load` reads all rows of a path in one call. */
   readonly #folders = new FolderCache((parent, name) => this.#folderKey(parent, name), CACHED_MAX);
   /** One cached entry per folder: another guess, which shows cheaply that the folder is not empty. */
   readonly #entries = new BoundedMap<Tuple>();
 
   /** `space`: the prefix of all keys. It can hold many trees: each root has an id. `newId` generates unique ids. */
-  constructor(space: Tuple, newId: () => string) {
+  constructor(space: Tuple, newId: () => string, onMovedRemoved?: OnMovedRemoved) {
+    this.#onMovedRemoved = onMovedRemoved;
     this.space = space;
     this.#newId = newId;
   }
@@ -163,11 +169,13 @@ export class NameTree {
     }
   }
 
-  /** name-tree/folder-has-entry. Removes the emptied folders. Called once, at the end of a transaction. */
+  /** name-tree/folder-has-entry. Removes the emptied folders. Called before the commit at the latest. */
   async prune(rows: TransactionRows, locations: readonly RetainingLocation[]): Promise<void> {
     const levels: Map<string, Folder>[] = [];
     const locationOf = new Map<string, RetainingLocation>();
     for (const location of locations) {
+      const marker = this.#key(idOf("", location.folders), "");
+      if (rows.known(nameOf(marker))?.value !== undefined) continue; // the folder has an entry
       location.folders.forEach((folder, depth) => {
         levels[depth] ??= new Map();
         levels[depth].set(folder.id, folder);
@@ -190,6 +198,8 @@ export class NameTree {
       for (const { key, id, row } of empty.flat()) {
         this.#retain(rows, locationOf.get(id), key, row);
         rows.delete(key);
+        const root = locationOf.get(id)?.folders[0]?.key[this.space.length] as string; // true of all keys of the tree
+        if (decodeFolder(key, row).wasMoved === true) await this.#onMovedRemoved?.(rows, root, id);
       }
     }
   }
@@ -254,7 +264,7 @@ export class NameTree {
     if (row === undefined) throw new AlthingError("NOT_FOUND", `Cannot rename ${from}: it does not exist`);
     const old: RetainingLocation = { folders: ancestors, key, snapshots };
     const folder = decodeFolder(key, row);
-    if (from === to) return { old, id: folder.id, left: [] };
+    if (from === to) return { old, location: old, id: folder.id, left: [] };
     const since = snapshots?.last ?? 0;
     const target = splitFolder(to);
     const location = await this.#findOrCreate(rows, root, { ...target, since }, (id) =>
@@ -263,14 +273,14 @@ export class NameTree {
     if ((await rows.get(location.key)) !== undefined) {
       throw new AlthingError("ALREADY_EXISTS", `Cannot rename ${from} to ${to}: there is a folder with this name`);
     }
-    rows.put(location.key, encodeFolder({ ...folder, since }));
+    rows.put(location.key, encodeFolder({ ...folder, since, wasMoved: true }));
     this.#retain(rows, old, key, row);
     rows.delete(key);
     if (folder.mayHide) await this.#markHiding(rows, location.folders);
     const numbersAt = (at: TreeLocation): readonly number[] =>
       snapshots === undefined ? [] : snapshotsWith(snapshots, this.ancestorIds(at), 0);
     const still = numbersAt(location);
-    return { old, id: folder.id, left: numbersAt(old).filter((number) => !still.includes(number)) };
+    return { old, location, id: folder.id, left: numbersAt(old).filter((number) => !still.includes(number)) };
   }
 
   /** For the walk. A name of a folder that does not end in `/` continues a long name. */

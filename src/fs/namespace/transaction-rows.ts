@@ -76,6 +76,10 @@ export class TransactionRows implements RowReader {
     this.#tx = tx;
   }
 
+  get isWritable(): boolean {
+    return this.#tx !== undefined;
+  }
+
   /** For `undoTo`. */
   get mark(): number {
     return this.#undo.length;

@@ -10,6 +10,8 @@ const FOLDER = 2;
 const HIDDEN_FILE = 3;
 /** name-tree/hidden-mark. */
 const FOLDER_THAT_HIDES = 4;
+/** Added to the type of a folder that has been renamed. */
+const MOVED = 8;
 /** Added to a row type if a snapshot number follows (name-tree/snapshot-number). Unused without snapshots. */
 const SINCE = 16;
 /** Space for the type and the snapshot number. */
@@ -22,6 +24,7 @@ export interface Folder {
   /** The folder's own row. */
   readonly key: Tuple;
   readonly mayHide: boolean;
+  readonly wasMoved?: boolean;
   /** name-tree/snapshot-number. */
   readonly since: number;
 }
@@ -42,10 +45,7 @@ function beginRow(type: number, since: number, valueBytes: number): ByteWriter {
 export const beginFile = (isHidden: boolean, since: number, valueBytes: number): ByteWriter =>
   beginRow(isHidden ? HIDDEN_FILE : FILE, since, valueBytes);
 
-function typeOf(bytes: Uint8Array): number {
-  const type = bytes[0] ?? 0;
-  return type > SINCE ? type - SINCE : type;
-}
+const typeOf = (bytes: Uint8Array): number => (bytes[0] ?? 0) % MOVED;
 
 const valueIn = (bytes: Uint8Array): Uint8Array => bytes.subarray((bytes[0] ?? 0) > SINCE ? 5 : 1);
 
@@ -69,13 +69,14 @@ export function isFolderRow(bytes: Uint8Array): boolean {
   return type === FOLDER || type === FOLDER_THAT_HIDES;
 }
 
-export const encodeFolder = ({ id, mayHide, since }: Omit<Folder, "key">): Uint8Array =>
-  beginRow(mayHide ? FOLDER_THAT_HIDES : FOLDER, since, id.length)
+export const encodeFolder = ({ id, mayHide, wasMoved = false, since }: Omit<Folder, "key">): Uint8Array =>
+  beginRow((mayHide ? FOLDER_THAT_HIDES : FOLDER) + (wasMoved ? MOVED : 0), since, id.length)
     .raw(utf8(id))
     .finish();
 
 export function decodeFolder(key: Tuple, bytes: Uint8Array): Folder {
   const type = typeOf(bytes);
   assert(type === FOLDER || type === FOLDER_THAT_HIDES, "the row is a folder's", { key, type });
-  return { id: fromUtf8(valueIn(bytes)), key, mayHide: type === FOLDER_THAT_HIDES, since: sinceOf(bytes) };
+  const [mayHide, wasMoved] = [type === FOLDER_THAT_HIDES, (bytes[0] ?? 0) % SINCE > MOVED];
+  return { id: fromUtf8(valueIn(bytes)), key, mayHide, wasMoved, since: sinceOf(bytes) };
 }

@@ -26,6 +26,7 @@ import type { ObjectName } from "./object-store.ts";
 import { type FoundObject, NO_ATTRIBUTES, type Target, targetIn } from "./object-versions.ts";
 import { asBlobs, discardOrAudit, isInBlobs } from "./owned-content.ts";
 import { etagOfParts } from "./part-checksums.ts";
+import { numbered, withoutTimes } from "./posix-fields.ts";
 import type { StoreParts } from "./store-parts.ts";
 import { byteCountOf, type StoredContent } from "./stored-content.ts";
 import type { TailMerger } from "./tail-merger.ts";
@@ -120,7 +121,8 @@ async function attemptIn(
     await versions.add(work, target, version);
   } else {
     const { checksum: _, partSizes: __, partChecksums: ___, uploadId: ____, ...rest } = old;
-    await versions.grow(work, target, found, { ...rest, etag, content: joined, modifiedMs });
+    const posix = withoutTimes(numbered(found.location, old)); // inode/stable-number
+    await versions.grow(work, target, found, { ...rest, etag, content: joined, modifiedMs, posix });
   }
   if (token !== undefined) await recordToken(work, { versions, tokensMax }, target, token, result);
   return { type: "done", result, extents: joined.type === "blobs" ? joined.extents : [] };
@@ -161,10 +163,10 @@ async function recordToken(
     return { ...row, tokenCount: count + 1 };
   });
   const { location } = (await versions.find(rows, target)) as FoundObject; // it was just written
-  const numbered = numberedTokenKey(location.key, count % tokensMax);
-  const oldest = await rows.get(numbered);
+  const numberedKey = numberedTokenKey(location.key, count % tokensMax);
+  const oldest = await rows.get(numberedKey);
   if (oldest !== undefined) await remove(rows, tokenKey(location.key, fromUtf8(decodeFile(oldest).value)));
-  rows.put(numbered, encodeFile({ isHidden: false, value: utf8(token) }));
+  rows.put(numberedKey, encodeFile({ isHidden: false, value: utf8(token) }));
   await rows.get(tokenKey(location.key, token));
   rows.put(tokenKey(location.key, token), encodeFile({ isHidden: false, value: utf8(JSON.stringify(result)) }));
 }

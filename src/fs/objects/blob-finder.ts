@@ -8,11 +8,11 @@ import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { blobCount } from "../contents/content-blobs.ts";
 import { decodeFolder, isFolderRow } from "../namespace/tree-rows.ts";
 import { decodeRetained } from "../namespace/tree-snapshots.ts";
-import { decodeBucket, trashOf } from "./bucket-table.ts";
+import { decodeBucket, keptOf, trashOf } from "./bucket-table.ts";
+import { decodeRow, layoutsIn } from "./layout-rows.ts";
 import { allBuckets, LAYOUTS, NAMES, RETAINED, UPLOADS, VERSION } from "./object-keys.ts";
 import { decodeObject } from "./object-row.ts";
 import { RowReferences } from "./row-references.ts";
-import { baseOfLayoutRow } from "./stored-content.ts";
 import { keyOfUpload } from "./uploads.ts";
 
 interface Entry {
@@ -28,8 +28,8 @@ export class BlobFinder {
   readonly #folders = new Map<string, Entry>();
   /** Layouts that contain the blob. */
   readonly #layouts = new Set<string>();
-  /** Maps each layout that extends another one to the id of its base. */
-  readonly #bases = new Map<string, string>();
+  /** The layouts that a layout extends or contains. */
+  readonly #used = new Map<string, readonly string[]>();
   #upload: Entry | undefined;
   #found: Entry | undefined;
 
@@ -48,6 +48,7 @@ export class BlobFinder {
       const { id } = decodeBucket(value);
       this.#buckets.set(id, first);
       this.#buckets.set(trashOf(id), `${first}, deleted`);
+      this.#buckets.set(keptOf(id), `${first}, deleted and still open`);
     } else if (kind === NAMES[1] && isFolderRow(value)) {
       const { id } = decodeFolder(key, value);
       if (!this.#folders.has(id)) this.#folders.set(id, { folder: first, name }); // live rows come first
@@ -55,8 +56,8 @@ export class BlobFinder {
       const upload = keyOfUpload(value);
       this.#upload = { folder: upload.bucket, name: upload.key };
     }
-    const base = kind === LAYOUTS[1] && key[3] === 0 ? baseOfLayoutRow(value) : undefined;
-    if (base !== undefined) this.#bases.set(first, base);
+    const used = kind === LAYOUTS[1] && key[3] === 0 ? layoutsIn(decodeRow(value)).map(({ id }) => id) : [];
+    if (used.length > 0) this.#used.set(first, used);
     const isReferenced = this.#isReferencedBy(key, value);
     if (kind === LAYOUTS[1] && isReferenced) this.#layouts.add(first);
     else if (kind === NAMES[1] && (isReferenced || this.#hasLayout(key, value))) {
@@ -86,8 +87,8 @@ export class BlobFinder {
   #hasLayout(key: Tuple, value: Uint8Array): boolean {
     if (this.#layouts.size === 0 || isFolderRow(value) || (key.length > 4 && key[4] !== VERSION)) return false;
     const { content } = decodeObject(value);
-    let id = content.type === "blobs" ? content.layout?.id : undefined;
-    while (id !== undefined && !this.#layouts.has(id)) id = this.#bases.get(id);
-    return id !== undefined;
+    const ids = new Set(content.type === "blobs" && content.layout !== undefined ? [content.layout.id] : []);
+    for (const id of ids) for (const used of this.#used.get(id) ?? []) ids.add(used);
+    return [...ids].some((id) => this.#layouts.has(id));
   }
 }

@@ -32,6 +32,8 @@ export interface BucketRow {
   readonly snapshotNumber?: number;
   /** Its staging name, if a restore has created it. */
   readonly restoredAs?: string;
+  /** Never stored. Set for the tree of kept inodes: the id of the bucket that counts and indexes them. */
+  readonly partOf?: string;
 }
 
 export const firstSettings: BucketSettings = { versioning: "never", tags: {}, lifecycle: [], documents: {} };
@@ -40,6 +42,9 @@ export const encodeBucket = (row: BucketRow): Uint8Array => utf8(JSON.stringify(
 
 /** The id of the root folder of a bucket's trash (`trash.ts`). */
 export const trashOf = (bucket: string): string => `${bucket}~trash`;
+
+/** The id of the root folder of the inodes that are unlinked and still open (`inodes/kept-inodes.ts`). */
+export const keptOf = (bucket: string): string => `${bucket}~kept`;
 
 /** Decode cache: the changes of a batch read the same bytes, which may contain a long policy. */
 const decoded = new WeakMap<Uint8Array, BucketRow>();

@@ -61,6 +61,8 @@ export interface Change<R> extends Needs {
   readonly bucket?: string;
   /** fs-write/guessed-reads: it writes an object that usually does not exist yet. */
   readonly isPut?: boolean;
+  /** It must not see the folders that earlier changes of its batch have emptied. */
+  readonly needsPruning?: boolean;
   run(work: QueuedChange): Promise<R>;
 }
 
@@ -211,7 +213,10 @@ export class ChangeQueue {
     const sessions = sessionsOf(changes);
     if (sessions.length > 0) await requireSessions(tx, sessions);
     const outcomes: Outcome[] = [];
-    for (const change of changes) outcomes.push(await attempt(work, change, pending));
+    for (const change of changes) {
+      if (change.needsPruning === true && work.emptied.length > 0) await names.prune(work.rows, work.emptied.splice(0));
+      outcomes.push(await attempt(work, change, pending));
+    }
     if (work.emptied.length > 0) await names.prune(work.rows, work.emptied);
     work.rows.flush();
     return outcomes;

@@ -29,6 +29,7 @@ import {
   encodeBucket,
   firstSettings,
   isRestored,
+  keptOf,
   trashOf,
 } from "./bucket-table.ts";
 import { ChangeQueue, type Needs } from "./change-queue.ts";
@@ -37,9 +38,10 @@ import { copy, rename } from "./copies.ts";
 import { FolderQuotas } from "./folder-quotas.ts";
 import { Garbage } from "./garbage.ts";
 import { addGarbage } from "./garbage-rows.ts";
+import { InodeIndex } from "./inode-index.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { idsOf } from "./new-ids.ts";
-import { allBuckets, bucketKey, countKey, NAMES } from "./object-keys.ts";
+import { allBuckets, bucketKey, countKey, NAMES, rootDirectoryKey } from "./object-keys.ts";
 import { listObjects, listVersions } from "./object-lists.ts";
 import { decodeObject, infoOf, type ObjectRow } from "./object-row.ts";
 import {
@@ -122,6 +124,8 @@ const PART_BYTES_MIN = 5 * 1024 * 1024;
 
 /** The object store of a node, with its background tasks. */
 export interface OpenObjectStore extends ObjectStore, Pick<RestoredBuckets, "stageBucket" | "publishBucket"> {
+  /** For the inodes, which work on the same rows. */
+  readonly parts: StoreParts;
   /** Starts taking part in applying lifecycle rules. */
   beginLifecycle(): void;
   /** Starts removing the rows that this or another node has left, for example when it stopped (`garbage.ts`). */
@@ -152,7 +156,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     this.contents = contents;
     const database = options.database.withValues(storedRows);
     const newId = idsOf(random);
-    const names = new NameTree(NAMES, newId);
+    const names = new NameTree(NAMES, newId, (rows, root, id) => new InodeIndex(rows, root).removeFolder(id));
     const { blobBytes = BLOB_BYTES_MAX } = tuning;
     const layouts = new Layouts(newId, new SharedBlobs(blobBytes), tuning);
     const removeGarbage = (): void => this.removeGarbage();
@@ -177,7 +181,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       clock,
       kernels,
       names,
-      versions: new ObjectVersions({ names, layouts, quotas, node, newId }),
+      versions: new ObjectVersions({ clock, names, layouts, quotas, node, newId }),
       quotas,
       changes: new ChangeQueue({
         ...tuning,
@@ -224,6 +228,10 @@ class DatabaseObjectStore implements OpenObjectStore {
       tasks,
       node,
     });
+  }
+
+  get parts(): StoreParts {
+    return this.#parts;
   }
 
   beginLifecycle(): void {
@@ -310,6 +318,9 @@ class DatabaseObjectStore implements OpenObjectStore {
       if (!(await names.isEmpty(rows, trashOf(id)))) {
         throw notEmpty("its trash is not empty; restore or remove what is in it first");
       }
+      if (!(await names.isEmpty(rows, keptOf(id)))) throw notEmpty("deleted files are still open; close them first");
+      await rows.get(rootDirectoryKey(name));
+      rows.delete(rootDirectoryKey(name));
       rows.delete(bucketKey(name));
       addGarbage(rows, id, { type: "bucket" }); // its uploads and usage counters
     });

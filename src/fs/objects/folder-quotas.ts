@@ -29,7 +29,7 @@ import { type BucketRow, bucketIn, encodeBucket } from "./bucket-table.ts";
 import { bucketKey, countKey, countsOf, quotaKey, quotasOf } from "./object-keys.ts";
 import { decodeObjectValue } from "./object-row.ts";
 import { type FolderQuota, ObjectStoreError, type QuotaLimits } from "./object-store.ts";
-import { byteCountOf } from "./stored-content.ts";
+import { storedBytesOf } from "./stored-content.ts";
 
 interface QuotaRow {
   /** The id of its usage counters. */
@@ -173,7 +173,7 @@ export class FolderQuotas {
     let [bytes, objects] = [0, 0];
     for await (const { isHidden, value } of walkTree(names, reader, root, prefix)) {
       if (isHidden) continue;
-      bytes += byteCountOf(decodeObjectValue(value).content);
+      bytes += storedBytesOf(decodeObjectValue(value).content);
       if (++objects > limit) {
         throw new AlthingError("REQUEST_TOO_LARGE", `Cannot count ${prefix}: it has more than ${limit} objects`);
       }

@@ -21,7 +21,7 @@ import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { type Amount, NOTHING } from "./bucket-counts.ts";
 import { lineageKey } from "./object-keys.ts";
 import type { ObjectRow } from "./object-row.ts";
-import { byteCountOf } from "./stored-content.ts";
+import { storedBytesOf } from "./stored-content.ts";
 
 interface LineageRow {
   readonly keptRows: number;
@@ -48,7 +48,7 @@ export async function joinLineage(
   const id = lineage ?? newId();
   if (lineage === undefined) rows.noteAbsent(lineageKey(id));
   const keptRows = ((await read(rows, id))?.keptRows ?? 0) + 1;
-  write(rows, id, { keptRows, bytes: byteCountOf(content), isCounted });
+  write(rows, id, { keptRows, bytes: storedBytesOf(content), isCounted });
   return id;
 }
 
@@ -62,7 +62,7 @@ export async function leaveToSnapshots(rows: TransactionRows, { lineage }: Objec
 
 /** Removes a retained row from its lineage. Returns the usage that its bucket no longer counts. */
 export async function dropRetained(rows: TransactionRows, { lineage, isCounted, content }: ObjectRow): Promise<Amount> {
-  if (lineage === undefined) return isCounted === true ? { bytes: byteCountOf(content), objects: 1 } : NOTHING;
+  if (lineage === undefined) return isCounted === true ? { bytes: storedBytesOf(content), objects: 1 } : NOTHING;
   const found = await read(rows, lineage);
   assert(found !== undefined, "fs-snapshot/lineage-counted-once: a retained row has its lineage", { lineage });
   if (found.keptRows > 1) {

@@ -7,6 +7,8 @@
  *     ["fs", "d", lineage]                   bytes that snapshots share with a file (`lineages.ts`)
  *     ["fs", "e", session, blob]             the extra references to shared blobs (`shared-blobs.ts`)
  *     ["fs", "f", name]                      deleted bytes of a bucket that are not freed yet (`pending-space.ts`)
+ *     ["fs", "i", bucket, inode]             the names of a renamed or linked inode (`inode-index.ts`)
+ *     ["fs", "j", name]                      the POSIX attributes of a bucket's root directory
  *     ["fs", "k", bucket, path]              the quota of a folder (`folder-quotas.ts`)
  *     ["fs", "n", folder, name]              the newest version of an object, or a folder (`name-tree.ts`)
  *     ["fs", "n", folder, name, 1, n]        an older version, newest first
@@ -58,6 +60,10 @@ export const sharedKey = (session: number, counter: number): Tuple => [SPACE, "e
 
 /** By name, so that deleting a bucket and creating it again does not reset it. */
 export const pendingSpaceKey = (name: string): Tuple => [SPACE, "f", name];
+
+export const inodeKey = (bucket: string, inode: string): Tuple => [SPACE, "i", bucket, inode];
+/** By name, so that it can be read together with the bucket. */
+export const rootDirectoryKey = (name: string): Tuple => [SPACE, "j", name];
 
 const QUOTAS: Tuple = [SPACE, "k"];
 export const quotaKey = (bucket: string, folder: string): Tuple => [...QUOTAS, bucket, folder];

@@ -6,6 +6,7 @@ import { ByteReader, ByteWriter, EMPTY_BYTES, fromUtf8, varintSize } from "../..
 import { bytesIn } from "../contents/content-blobs.ts";
 import { beginFile, decodeFile, sinceOf } from "../namespace/tree-rows.ts";
 import type { Checksum, ObjectAttributes, ObjectInfo } from "./object-store.ts";
+import { decodePosix, encodePosix, type PosixFields, type StoredPosix } from "./posix-fields.ts";
 import { byteCountOf, type ExtentNumbers, extentOf, numbersOf, type StoredContent } from "./stored-content.ts";
 
 export interface ObjectRow {
@@ -36,6 +37,8 @@ export interface ObjectRow {
   readonly lineage?: string | undefined;
   /** Only in the newest version: how many appends with a token the object has had. */
   readonly tokenCount?: number;
+  /** Absent if only S3 has written the object. */
+  readonly posix?: PosixFields | undefined;
 }
 
 interface Head {
@@ -50,8 +53,8 @@ interface Head {
   readonly g?: Readonly<Record<string, string>>;
   readonly a?: string;
   readonly x?: readonly ExtentNumbers[];
-  /** Id and rows of the layout, and the bytes of the whole content. */
-  readonly l?: readonly [string, number, number];
+  /** Id and rows of the layout, the bytes of the whole content, and those in the layout's holes. */
+  readonly l?: readonly [string, number, number, ...number[]];
   readonly p?: readonly number[];
   readonly q?: readonly string[];
   readonly s?: 1;
@@ -61,6 +64,7 @@ interface Head {
   readonly b?: 1;
   readonly r?: number;
   readonly i?: string;
+  readonly z?: StoredPosix;
 }
 
 export function encodeObject(row: ObjectRow): Uint8Array {
@@ -77,7 +81,10 @@ export function encodeObject(row: ObjectRow): Uint8Array {
   if (attributes.acl !== undefined) head.a = attributes.acl;
   if (content.type === "blobs") {
     head.x = content.extents.map(numbersOf);
-    if (content.layout !== undefined) head.l = [content.layout.id, content.layout.rowCount, content.byteCount];
+    if (content.layout !== undefined) {
+      const { id, rowCount, holeBytes } = content.layout;
+      head.l = [id, rowCount, content.byteCount, ...(holeBytes === undefined ? [] : [holeBytes])];
+    }
   }
   if (row.partSizes !== undefined) head.p = row.partSizes;
   if (row.partChecksums !== undefined) head.q = row.partChecksums;
@@ -88,6 +95,7 @@ export function encodeObject(row: ObjectRow): Uint8Array {
   if (row.isCounted === true) head.b = 1;
   if (row.untilMs !== undefined) head.r = row.untilMs;
   if (row.lineage !== undefined) head.i = row.lineage;
+  if (row.posix !== undefined) head.z = encodePosix(row.posix);
   const text = scratch.clear().rawText(JSON.stringify(head)).finish();
   const bytes = content.type === "inline" ? content.bytes : EMPTY_BYTES;
   const byteCount = varintSize(text.length) + text.length + bytes.length;
@@ -132,6 +140,7 @@ export function decodeObjectValue(value: Uint8Array): ObjectRow {
   if (head.b === 1) row.isCounted = true;
   if (head.r !== undefined) row.untilMs = head.r;
   if (head.i !== undefined) row.lineage = head.i;
+  if (head.z !== undefined) row.posix = decodePosix(head.z);
   return row;
 }
 
@@ -159,6 +168,6 @@ const isFilled = (record: Readonly<Record<string, string>>): boolean => Object.k
 function blobsOf(numbers: readonly ExtentNumbers[], layout: Head["l"]): StoredContent {
   const extents = numbers.map(extentOf);
   if (layout === undefined) return { type: "blobs", byteCount: bytesIn(extents), extents };
-  const [id, rowCount, byteCount] = layout;
-  return { type: "blobs", byteCount, layout: { id, rowCount }, extents };
+  const [id, rowCount, byteCount, holeBytes] = layout;
+  return { type: "blobs", byteCount, layout: { id, rowCount, ...(holeBytes !== undefined && { holeBytes }) }, extents };
 }

@@ -17,6 +17,7 @@
  *     the snapshots that contain it (`snapshots.ts`).
  */
 import { assert } from "../../base/assert.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { NameTree, TreeLocation } from "../namespace/name-tree.ts";
 import type { RowReader } from "../namespace/transaction-rows.ts";
 import { retainRow, SnapshotRows, snapshotsWith } from "../namespace/tree-snapshots.ts";
@@ -25,6 +26,7 @@ import { type BucketRow, bucketIn } from "./bucket-table.ts";
 import type { QueuedChange } from "./change-queue.ts";
 import { checkWrite } from "./conditions.ts";
 import type { FolderQuotas } from "./folder-quotas.ts";
+import { HardLinks, indexedInode, withInodeOf } from "./hard-links.ts";
 import { joinLineage, leaveToSnapshots } from "./lineages.ts";
 import { NAMES, RETAINED, tokensOf, versionKey, versionsOf } from "./object-keys.ts";
 import { decodeObject, encodeObject, type Mutable, type ObjectRow } from "./object-row.ts";
@@ -36,8 +38,9 @@ import {
   type WriteConditions,
   type WriteResult,
 } from "./object-store.ts";
+import { detached } from "./posix-fields.ts";
 import { type Source, snapshotAt, snapshotsOf } from "./snapshots.ts";
-import { byteCountOf, type Layouts, type StoredContent } from "./stored-content.ts";
+import { type Layouts, type StoredContent, storedBytesOf } from "./stored-content.ts";
 
 export const NO_ATTRIBUTES: ObjectAttributes = { headers: {}, metadata: {}, tags: {} };
 const NO_CONTENT: StoredContent = { type: "inline", bytes: new Uint8Array(0) };
@@ -56,6 +59,7 @@ export interface NewVersion
     | "uploadId"
     | "untilMs"
     | "lineage"
+    | "posix"
   > {
   /** The version has the same blobs as the newest one, and takes them over if it replaces it. */
   readonly inheritsBlobs?: boolean;
@@ -80,13 +84,15 @@ export interface FoundObject {
 
 export class ObjectVersions {
   readonly layouts: Layouts;
+  readonly links: HardLinks;
   readonly #names: NameTree;
   readonly #quotas: FolderQuotas;
   readonly #node: string;
   readonly #newId: () => string;
 
-  constructor(options: { names: NameTree; layouts: Layouts; quotas: FolderQuotas; node: string; newId: () => string }) {
+  constructor(options: { clock: Pick<Clock, "wallMs">; names: NameTree; layouts: Layouts; quotas: FolderQuotas; node: string; newId: () => string }) {
     this.layouts = options.layouts;
+    this.links = new HardLinks(this, options.clock);
     this.#names = options.names;
     this.#quotas = options.quotas;
     this.#node = options.node;
@@ -185,15 +191,40 @@ export class ObjectVersions {
     return changed;
   }
 
-  /** Replaces the content of the newest version. Returns whether other rows may reference the old content. */
+  /** Whether a snapshot contains the newest version. */
+  isInSnapshot(target: Target, { location, newest }: FoundObject): boolean {
+    return this.#snapshotsWith(target, location, newest).length > 0;
+  }
+
+  /** Gives other bytes to a newest version that no snapshot contains. The caller has moved the references. */
+  async overwrite(work: QueuedChange, target: Target, found: FoundObject, row: ObjectRow): Promise<void> {
+    const left = await leaveToSnapshots(work.rows, found.newest); // a lineage only grows
+    await countChange(work.rows, countedBucket(target.bucket), this.#node, left);
+    await this.#names.put(work.rows, found.location, encodeObject({ ...row, lineage: undefined }));
+    const bytes = storedBytesOf(row.content) - storedBytesOf(found.newest.content);
+    await this.#count(work, target, { bytes, objects: 0 });
+  }
+
+  /** Extends the content of the newest version. Returns whether other rows may reference the old content. */
   async grow(work: QueuedChange, target: Target, found: FoundObject, row: ObjectRow): Promise<boolean> {
+    const grown = await this.#grow(work, target, found, row);
+    for (const other of await this.links.others(work, { target, found })) {
+      const { newest } = other.found;
+      await this.layouts.share(work.rows, grown.content); // hard-link/same-inode
+      await this.#grow(work, other.target, other.found, withInodeOf(newest, grown));
+      await this.layouts.drop(work, newest.content, true);
+    }
+    return grown.isShared;
+  }
+
+  async #grow(work: QueuedChange, target: Target, found: FoundObject, row: ObjectRow): Promise<ObjectRow> {
     const { isShared, since, lineage } = await this.#renewed(work, target, found);
     const grown = { ...row, isShared: isShared || row.isShared, lineage, ...(since !== undefined && { since }) };
     const stored = await this.layouts.store(work.rows, grown);
     await this.#names.put(work.rows, found.location, encodeObject({ ...grown, ...stored }));
-    const bytes = byteCountOf(row.content) - byteCountOf(found.newest.content);
+    const bytes = storedBytesOf(row.content) - storedBytesOf(found.newest.content);
     await this.#count(work, target, { bytes, objects: 0 });
-    return grown.isShared;
+    return { ...grown, ...stored };
   }
 
   /** Fails with `no-such-object`, `no-such-version`, `is-delete-marker`. */
@@ -227,6 +258,8 @@ export class ObjectVersions {
     const { rows } = work;
     const { snapshotNumber: since } = target.bucket;
     const sharing = await this.#replaced(work, target, { location, newest }, successor);
+    const inode = indexedInode(newest);
+    if (inode !== undefined) await this.links.detach(work, target, location, inode);
     if (newest.number > 1) {
       for await (const [key, stored] of rows.scan({ ...versionsOf(location.key), limit: 1 })) {
         const next = decodeObject(stored);
@@ -262,7 +295,8 @@ export class ObjectVersions {
     if (newest !== undefined && (isVersioned || newest.versionId !== null)) {
       const key = versionKey(location.key, newest.number);
       rows.noteAbsent(key);
-      rows.put(key, encodeObject(asOlder(await this.#renewed(work, target, { location, newest }))));
+      const older = asOlder(await this.#renewed(work, target, { location, newest }));
+      rows.put(key, encodeObject({ ...older, posix: detached(older.posix) })); // inode/number-stays-live
     } else if (newest !== undefined) {
       const sharing = await this.#replaced(work, target, { location, newest }, inheritsBlobs ? "object" : "none");
       if (inheritsBlobs) ({ isShared, lineage } = sharing);
@@ -294,9 +328,14 @@ export class ObjectVersions {
     if (partChecksums !== undefined) own.partChecksums = partChecksums;
     if (uploadId !== undefined) own.uploadId = uploadId;
     if (untilMs !== undefined) own.untilMs = untilMs;
+    const [left, entered] = [indexedInode(newest), indexedInode(version)];
+    const links = left === entered ? newest?.posix?.links : undefined;
+    if (version.posix !== undefined) own.posix = { ...version.posix, links };
     const row = asNewest(own, { nullNumber, tokenCount: newest?.tokenCount, since });
     await this.#names.put(rows, location, encodeObject(row));
     await this.#countVersion(work, target, row, 1);
+    if (left !== entered && left !== undefined) await this.links.detach(work, target, location, left);
+    if (left !== entered && entered !== undefined) await this.links.attach(work, target, location, entered);
     return row;
   }
 
@@ -325,7 +364,7 @@ export class ObjectVersions {
     else if (successor === "none") await this.layouts.drop(work, newest.content, isShared);
     if (successor === "object") await this.#countVersion(work, target, newest, -1);
     else if (successor === "none" && !isRetained) await this.#countRemoved(work, target, newest);
-    else await this.#quotas.count(work.rows, target, { bytes: -byteCountOf(newest.content), objects: -1 });
+    else await this.#quotas.count(work.rows, target, { bytes: -storedBytesOf(newest.content), objects: -1 });
     return { isShared, lineage };
   }
 
@@ -370,13 +409,13 @@ export class ObjectVersions {
 
   #countVersion(work: QueuedChange, target: Target, row: ObjectRow, sign: 1 | -1): Promise<void> {
     if (row.isDeleteMarker) return Promise.resolve();
-    return this.#count(work, target, { bytes: sign * byteCountOf(row.content), objects: sign });
+    return this.#count(work, target, { bytes: sign * storedBytesOf(row.content), objects: sign });
   }
 
   /** Counts a permanent removal. The bucket still counts the bytes that snapshots retain; the folders do not. */
   async #countRemoved(work: QueuedChange, target: Target, row: ObjectRow): Promise<void> {
     if (row.lineage === undefined) return await this.#countVersion(work, target, row, -1);
-    const own = { bytes: byteCountOf(row.content), objects: 1 };
+    const own = { bytes: storedBytesOf(row.content), objects: 1 };
     const left = await leaveToSnapshots(work.rows, row);
     await countChange(work.rows, countedBucket(target.bucket), this.#node, difference(left, own));
     await this.#quotas.count(work.rows, target, { bytes: -own.bytes, objects: -1 });
@@ -388,8 +427,8 @@ export class ObjectVersions {
   }
 }
 
-export const countedBucket = ({ id, settings: { quota }, quotaNumber }: BucketRow): Counted => ({
-  id,
+export const countedBucket = ({ id, partOf, settings: { quota }, quotaNumber }: BucketRow): Counted => ({
+  id: partOf ?? id,
   what: "the bucket",
   quota,
   quotaNumber,

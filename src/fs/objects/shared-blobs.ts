@@ -15,7 +15,7 @@
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
-import { blobCount, bytesIn, FIRST_RUN } from "../contents/content-blobs.ts";
+import { blobCount, bytesIn, FIRST_RUN, isHole } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import type { QueuedChange } from "./change-queue.ts";
@@ -56,7 +56,7 @@ export class SharedBlobs {
 
   /** shared-blob/released-once. Drops a reference to each blob, and releases the blobs that have none left. */
   async drop(work: QueuedChange, extents: readonly Extent[], isShared: boolean): Promise<void> {
-    const unused = isShared ? await this.#dropShared(work.rows, extents) : extents;
+    const unused = isShared ? await this.#dropShared(work.rows, extents) : extents.filter((extent) => !isHole(extent));
     if (unused.length > 0) work.release({ type: "blobs", byteCount: bytesIn(unused), extents: unused });
   }
 

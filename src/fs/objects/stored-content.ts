@@ -2,20 +2,34 @@
  * How rows reference contents. A blob list that is too long for an object's row is a *layout*: separate rows, which
  * copies of the object share. So a listing reads little, and a copy of 5 TiB writes two small rows.
  *
- * layout/user-count. A layout exists as long as it has a user: a version, or a layout that extends it. Its first row
- *     counts them.
+ * layout/user-count. A layout exists as long as it has a user: a version, or a layout that extends or contains it.
+ *     Its first row counts them.
  * layout/one-reference. A layout holds one reference to each of its blobs (`shared-blobs.ts`), however many users it
  *     has. After the last user, `garbage.ts` drops them row by row, because there may be more than one transaction can
  *     hold.
  * layout/copy-on-write. A layout with several users never changes. A version that grows gets a new layout that extends
  *     the old one.
  */
-import { assert } from "../../base/assert.ts";
-import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { holeOf, isHole } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import type { QueuedChange } from "./change-queue.ts";
-import { addGarbage } from "./garbage-rows.ts";
+import {
+  addUsers,
+  decodeRow,
+  dropUser,
+  encode,
+  extentsAmong,
+  flatRows,
+  headOf,
+  holeBytesIn,
+  type Layout,
+  type LayoutRow,
+  layoutsIn,
+  piecesIn,
+  rowKeysOf,
+  rowsOf,
+} from "./layout-rows.ts";
 import { layoutKey } from "./object-keys.ts";
 import type { SharedBlobs } from "./shared-blobs.ts";
 
@@ -29,27 +43,8 @@ export type StoredContent =
       readonly extents: readonly Extent[];
     };
 
-export interface Layout {
-  readonly id: string;
-  readonly rowCount: number;
-}
-
 /** The compact form of an extent in a row: session, first blob, bytes, and the bytes to skip if there are any. */
 export type ExtentNumbers = readonly number[];
-
-interface LayoutHead {
-  readonly users: number;
-}
-
-interface LayoutRow {
-  /** layout/copy-on-write. Only in row 0: the layout that this one extends. */
-  readonly b?: Layout;
-  readonly x?: readonly ExtentNumbers[];
-  /** Sizes of parts. */
-  readonly p?: readonly number[];
-  /** Checksums of parts. */
-  readonly q?: readonly string[];
-}
 
 /** With more extents an object's row would exceed 8 KiB. */
 const EXTENTS_MAX = 200;
@@ -60,10 +55,6 @@ const ROW_EXTENTS = 2_000;
 /** Capacity of the layout cache, in extents. A large object is read in many small ranges. */
 const CACHED_EXTENTS_MAX = 200_000;
 
-const encode = (row: LayoutHead | LayoutRow): Uint8Array => utf8(JSON.stringify(row));
-const decodeHead = (bytes: Uint8Array): LayoutHead => JSON.parse(fromUtf8(bytes)) as LayoutHead; // written above
-const decodeRow = (bytes: Uint8Array): LayoutRow => JSON.parse(fromUtf8(bytes)) as LayoutRow; // written above
-
 export const numbersOf = ({ session, first, byteCount, skip = 0 }: Extent): ExtentNumbers =>
   skip === 0 ? [session, first, byteCount] : [session, first, byteCount, skip];
 
@@ -72,6 +63,12 @@ export const extentOf = ([session = 0, first = 0, byteCount = 0, skip = 0]: Exte
 
 export const byteCountOf = (content: StoredContent): number =>
   content.type === "inline" ? content.bytes.length : content.byteCount;
+
+/** The bytes outside holes, which quotas count. */
+export const storedBytesOf = (content: StoredContent): number =>
+  content.type === "inline"
+    ? content.bytes.length
+    : content.byteCount - (content.layout?.holeBytes ?? 0) - holeBytesIn(content.extents);
 
 /** A content with the sizes and checksums of its parts, if it was uploaded in parts. */
 export interface Assembled<C> {
@@ -116,7 +113,9 @@ export class Layouts {
     for (const part of slices(content.extents, this.#rowExtents)) add({ x: part.map(numbersOf) });
     for (const part of slices(partSizes, this.#rowExtents)) add({ p: part });
     for (const part of slices(partChecksums, this.#rowExtents)) add({ q: part });
-    return { content: { ...content, layout: { id: layout.id, rowCount }, extents: [] } };
+    const holeBytes = content.byteCount - storedBytesOf(content);
+    const grown = { id: layout.id, rowCount, ...(holeBytes > 0 && { holeBytes }) };
+    return { content: { ...content, layout: grown, extents: [] } };
   }
 
   /** Returns a layout that only this version uses, so that it can grow. */
@@ -139,7 +138,8 @@ export class Layouts {
     const name = `${layout.id} ${layout.rowCount}`;
     let known = this.#known.get(name);
     if (known === undefined) {
-      known = assembled(await chainOf(rows, layout));
+      const prefetch = (pages: readonly Layout[]): Promise<void> => rows.load(pages.flatMap(rowKeysOf));
+      known = assembled(await flatRows(layout, { read: (one) => rowsOf(rows, one), prefetch }));
       this.#cache(name, known);
     }
     const parts = stored.partSizes === undefined ? known : stored;
@@ -158,10 +158,7 @@ export class Layouts {
   /** layout/user-count: shares the content with another version. True: mark the first one's row as shared. */
   async share(rows: TransactionRows, content: StoredContent): Promise<boolean> {
     if (content.type === "inline") return false;
-    if (content.layout !== undefined) {
-      const { users } = await headOf(rows, content.layout);
-      rows.put(layoutKey(content.layout.id), encode({ users: users + 1 }));
-    }
+    if (content.layout !== undefined) await addUsers(rows, [content.layout], 1);
     await this.blobs.share(rows, content.extents);
     return content.extents.length > 0;
   }
@@ -177,9 +174,10 @@ export class Layouts {
   async removeRow(work: QueuedChange, id: string): Promise<boolean> {
     const span = { from: layoutKey(id, 0), to: layoutKey(id, 2 ** 40), limit: 1 };
     for await (const [key, stored] of work.rows.scan(span)) {
-      const { b: base, x = [] } = decodeRow(stored);
-      await this.blobs.drop(work, x.map(extentOf), true);
-      if (base !== undefined) await dropUser(work, base);
+      const row = decodeRow(stored);
+      await this.blobs.drop(work, extentsAmong(piecesIn(row)), true);
+      await work.rows.load(layoutsIn(row).map((used) => layoutKey(used.id)));
+      for (const used of layoutsIn(row)) await dropUser(work, used);
       work.rows.delete(key);
       return true;
     }
@@ -195,42 +193,6 @@ export class Layouts {
       this.#knownExtents -= content.length;
     }
   }
-}
-
-async function headOf(rows: TransactionRows, { id }: Layout): Promise<LayoutHead> {
-  const row = await rows.get(layoutKey(id));
-  assert(row !== undefined, "layout/user-count: a layout exists as long as a version has it", { id });
-  return decodeHead(row);
-}
-
-async function dropUser(work: QueuedChange, layout: Layout): Promise<void> {
-  const { users } = await headOf(work.rows, layout);
-  const key = layoutKey(layout.id);
-  if (users > 1) return work.rows.put(key, encode({ users: users - 1 }));
-  work.rows.delete(key);
-  addGarbage(work.rows, layout.id, { type: "layout", bucket: work.bucket });
-  work.hasGarbage = true;
-}
-
-/** layout/copy-on-write. The rows of a layout, after those of the layouts that it extends. */
-async function chainOf(rows: TransactionRows, layout: Layout): Promise<readonly LayoutRow[]> {
-  const chain: (readonly LayoutRow[])[] = [];
-  for (let next: Layout | undefined = layout; next !== undefined; next = chain.at(-1)?.[0]?.b) {
-    chain.push((await rowsOf(rows, next)).map(decodeRow));
-  }
-  return chain.reverse().flat();
-}
-
-async function rowsOf(rows: TransactionRows, { id, rowCount }: Layout): Promise<readonly Uint8Array[]> {
-  const keys = Array.from({ length: rowCount }, (_, i) => layoutKey(id, i));
-  await rows.load(keys);
-  return await Promise.all(
-    keys.map(async (key) => {
-      const row = await rows.get(key);
-      assert(row !== undefined, "layout/user-count: a layout has all its rows", { key });
-      return row;
-    }),
-  );
 }
 
 function assembled(stored: readonly LayoutRow[]): Assembled<readonly Extent[]> {
@@ -258,15 +220,13 @@ export async function extentsOfLayout(
   numberedRows: (id: string) => Promise<readonly Uint8Array[]>,
 ): Promise<readonly Extent[]> {
   if (layout === undefined) return [];
-  const rows = (await numberedRows(layout.id)).slice(0, layout.rowCount).map(decodeRow);
-  return [...(await extentsOfLayout(rows[0]?.b, numberedRows)), ...assembled(rows).content];
+  const read = async ({ id, rowCount }: Layout): Promise<readonly LayoutRow[]> =>
+    (await numberedRows(id)).slice(0, rowCount).map(decodeRow);
+  return assembled(await flatRows(layout, { read })).content;
 }
 
 /** The extents that a layout row references. For the audit. */
-export const extentsOfLayoutRow = (bytes: Uint8Array): readonly Extent[] => assembled([decodeRow(bytes)]).content;
-
-/** The id of the layout that a row's layout extends. */
-export const baseOfLayoutRow = (bytes: Uint8Array): string | undefined => decodeRow(bytes).b?.id;
+export const extentsOfLayoutRow = (bytes: Uint8Array): readonly Extent[] => extentsAmong(piecesIn(decodeRow(bytes)));
 
 function slices<T>(all: readonly T[], size: number): readonly (readonly T[])[] {
   return Array.from({ length: Math.ceil(all.length / size) }, (_, i) => all.slice(i * size, (i + 1) * size));
@@ -290,6 +250,10 @@ export function cutExtents(
     const end = Math.min(to - at, byteCount);
     at += byteCount;
     if (begin >= end) continue;
+    if (isHole({ session })) {
+      cut.push(holeOf(end - begin));
+      continue;
+    }
     const inBlobs = skip + begin;
     const before = Math.floor(inBlobs / blobBytes);
     cut.push(extentOf([session, first + before, end - begin, inBlobs % blobBytes]));

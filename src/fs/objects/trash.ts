@@ -22,7 +22,7 @@ import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
 import { type ObjectName, ObjectStoreError, type TrashedObject, type TrashStore } from "./object-store.ts";
 import { countedBucket, type FoundObject, type Target, targetIn } from "./object-versions.ts";
 import type { StoreParts } from "./store-parts.ts";
-import { byteCountOf } from "./stored-content.ts";
+import { byteCountOf, storedBytesOf } from "./stored-content.ts";
 
 /** Objects that one transaction removes. */
 const STEP = 100;
@@ -148,7 +148,7 @@ export class DatabaseTrash implements TrashStore {
     { content }: ObjectRow,
     left: Amount = NOTHING,
   ): Promise<void> {
-    const change = difference(left, { bytes: byteCountOf(content), objects: 1 });
+    const change = difference(left, { bytes: storedBytesOf(content), objects: 1 });
     await countChange(rows, countedBucket(bucket), this.#options.node, change);
   }
 }

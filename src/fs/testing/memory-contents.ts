@@ -4,6 +4,7 @@
  */
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { blobCount, isHole } from "../contents/content-blobs.ts";
 import type {
   Content,
   ContentStore,
@@ -92,6 +93,7 @@ export class MemoryContents implements ContentStore {
 
   #bytesOf(extent: Extent): Uint8Array {
     const { skip = 0, byteCount } = extent;
+    if (isHole(extent)) return new Uint8Array(byteCount);
     const found = this.namesOf(extent).map((name) => {
       const blob = this.blobs.get(name);
       if (blob === undefined) throw new AlthingError("NOT_FOUND", `Cannot read the blob ${name}: it was deleted`);
@@ -100,8 +102,9 @@ export class MemoryContents implements ContentStore {
     return concatBytes(found).subarray(skip, skip + byteCount);
   }
 
-  namesOf({ session, first, skip = 0, byteCount }: Extent): readonly string[] {
-    const count = Math.ceil((skip + byteCount) / this.#options.blobBytes);
+  namesOf(extent: Extent): readonly string[] {
+    const { session, first } = extent;
+    const count = blobCount(extent, this.#options.blobBytes);
     return Array.from({ length: count }, (_, i) => `${session}/${first + i}`);
   }
 

@@ -1,0 +1,104 @@
+/**
+ * Hard links. Each name of an inode has a complete row, and the rows share their blobs like copies. So listings,
+ * snapshots, lifecycle rules, the audit and backups need not know about links (ADR 160).
+ *
+ * hard-link/same-inode. All names of an inode have the same contents, ETag and POSIX attributes. One transaction
+ *     changes them all.
+ * hard-link/count. `links` is the number of names, however a name is removed: `object-versions.ts` calls `detach`
+ *     whenever a row stops being the newest version.
+ *
+ * Example: a and b are links. An S3 put replaces a with a new inode. b keeps the old contents, and has one link.
+ */
+import type { Clock } from "../../ports/clock.ts";
+import type { TreeLocation } from "../namespace/name-tree.ts";
+import type { QueuedChange } from "./change-queue.ts";
+import { InodeIndex, isSamePlace, type Place, placeOf } from "./inode-index.ts";
+import type { ObjectRow } from "./object-row.ts";
+import type { FoundObject, ObjectVersions, Target } from "./object-versions.ts";
+import { timeOf } from "./posix-fields.ts";
+
+/** A name of an inode. */
+export interface Link {
+  readonly target: Target;
+  readonly found: FoundObject;
+}
+
+export const indexedInode = (row: Pick<ObjectRow, "posix"> | undefined): string | undefined =>
+  row?.posix?.isIndexed === true ? row.posix.inode : undefined;
+
+const indexOf = ({ rows }: QueuedChange, { bucket }: Target): InodeIndex =>
+  new InodeIndex(rows, bucket.partOf ?? bucket.id);
+
+/** hard-link/same-inode. The row of another name, after the inode has become what `row` says. */
+export function withInodeOf(other: ObjectRow, row: ObjectRow): ObjectRow {
+  const { checksum: _, partSizes: __, partChecksums: ___, uploadId: ____, ...rest } = other;
+  const { content, etag, modifiedMs, posix, checksum, partSizes, partChecksums } = row;
+  return {
+    ...rest,
+    ...(checksum !== undefined && { checksum }),
+    ...(partSizes !== undefined && { partSizes }),
+    ...(partChecksums !== undefined && { partChecksums }),
+    content,
+    etag,
+    modifiedMs,
+    posix,
+    isShared: true,
+  };
+}
+
+export class HardLinks {
+  readonly #versions: ObjectVersions;
+  readonly #clock: Pick<Clock, "wallMs">;
+
+  constructor(versions: ObjectVersions, clock: Pick<Clock, "wallMs">) {
+    this.#versions = versions;
+    this.#clock = clock;
+  }
+
+  /** Adds a name whose row was just written, without `links`. */
+  async attach(work: QueuedChange, target: Target, location: TreeLocation, inode: string): Promise<void> {
+    const index = indexOf(work, target);
+    const places = [...(await index.places(inode)), placeOf(location)];
+    index.setPlaces(inode, places);
+    if (places.length > 1) await this.#count(work, target, inode, places);
+  }
+
+  /** hard-link/count. Removes a name. */
+  async detach(work: QueuedChange, target: Target, location: TreeLocation, inode: string): Promise<void> {
+    const index = indexOf(work, target);
+    const own = placeOf(location);
+    const places = (await index.places(inode)).filter((place) => !isSamePlace(place, own));
+    index.setPlaces(inode, places);
+    await this.#count(work, target, inode, places);
+  }
+
+  /** The other names of a file. */
+  async others(work: QueuedChange, { target, found }: Link): Promise<readonly Link[]> {
+    const inode = indexedInode(found.newest);
+    if (inode === undefined || found.newest.posix?.links === undefined) return [];
+    const own = placeOf(found.location);
+    const places = (await indexOf(work, target).places(inode)).filter((place) => !isSamePlace(place, own));
+    return await this.#at(work, target, inode, places);
+  }
+
+  async #count(work: QueuedChange, target: Target, inode: string, places: readonly Place[]): Promise<void> {
+    const change = { links: places.length > 1 ? places.length : undefined, changed: timeOf(this.#clock.wallMs()) };
+    const counted = (row: ObjectRow): ObjectRow => ({ ...row, posix: { ...row.posix, ...change } });
+    for (const link of await this.#at(work, target, inode, places)) {
+      await this.#versions.change(work, link.target, undefined, counted, { isSilent: false });
+    }
+  }
+
+  async #at(work: QueuedChange, known: Target, inode: string, places: readonly Place[]): Promise<readonly Link[]> {
+    const index = indexOf(work, known);
+    const links = await Promise.all(
+      places.map(async (place): Promise<readonly Link[]> => {
+        const target = { bucket: known.bucket, key: await index.pathOf(place) };
+        const found = await this.#versions.find(work.rows, target);
+        // Inode numbers are hashes, so a collision must not stop the node.
+        return found !== undefined && indexedInode(found.newest) === inode ? [{ target, found }] : [];
+      }),
+    );
+    return links.flat();
+  }
+}

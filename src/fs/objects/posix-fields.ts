@@ -1,0 +1,136 @@
+/**
+ * The POSIX attributes in the row of an object, and inode numbers (ADR 160).
+ *
+ * An object that only S3 has written has no such fields. Its inode number is derived from its name and version, and is
+ * stored by the first change that would alter it.
+ *
+ * inode/stable-number. A file keeps its number through renames, writes and appends. A put creates a new inode.
+ * inode/number-stays-live. A row that becomes an older version, a copy or trash gives up its number, so that it cannot
+ *     reappear beside another name of that inode.
+ */
+import type { InodeTime, InodeType } from "../inodes/inode-service.ts";
+import type { TreeLocation } from "../namespace/name-tree.ts";
+import type { ObjectRow } from "./object-row.ts";
+
+export interface PosixFields {
+  /** Absent: it is derived. */
+  readonly inode?: string | undefined;
+  /** Absent: a regular file, or the marker of a directory. */
+  readonly type?: InodeType | undefined;
+  readonly mode?: number | undefined;
+  readonly uid?: number | undefined;
+  readonly gid?: number | undefined;
+  readonly device?: number | undefined;
+  /** The three times default to the row's `modifiedMs`. */
+  readonly accessed?: InodeTime | undefined;
+  readonly modified?: InodeTime | undefined;
+  readonly changed?: InodeTime | undefined;
+  /** In base64. */
+  readonly target?: string | undefined;
+  /** Names, and values in base64. */
+  readonly xattrs?: readonly (readonly [name: string, value: string])[] | undefined;
+  /** `inode-index.ts` lists this name. */
+  readonly isIndexed?: true | undefined;
+  /** Absent: one. */
+  readonly links?: number | undefined;
+  /** When this version was begun, if further writes may replace it (`inodes/file-contents.ts`). */
+  readonly draftMs?: number | undefined;
+  /** Only in a kept inode: its last key. */
+  readonly keptAs?: string | undefined;
+}
+
+const shortNames: Readonly<Record<keyof PosixFields, string>> = {
+  inode: "i",
+  type: "t",
+  mode: "p",
+  uid: "u",
+  gid: "g",
+  device: "d",
+  accessed: "a",
+  modified: "m",
+  changed: "c",
+  target: "s",
+  xattrs: "x",
+  isIndexed: "n",
+  links: "l",
+  draftMs: "v",
+  keptAs: "k",
+};
+const fieldNames = Object.entries(shortNames);
+
+/** The fields under the short names that rows use. */
+export type StoredPosix = Readonly<Record<string, unknown>>;
+
+export function encodePosix(fields: PosixFields): StoredPosix {
+  const stored: Record<string, unknown> = {};
+  for (const [name, short] of fieldNames) stored[short] = fields[name as keyof PosixFields]; // JSON omits undefined
+  return stored;
+}
+
+export function decodePosix(stored: StoredPosix): PosixFields {
+  const fields: Record<string, unknown> = {};
+  for (const [name, short] of fieldNames) if (stored[short] !== undefined) fields[name] = stored[short];
+  return fields;
+}
+
+/** inode/number-stays-live */
+export function detached(fields: PosixFields | undefined): PosixFields | undefined {
+  if (fields === undefined) return undefined;
+  return { ...fields, inode: undefined, isIndexed: undefined, links: undefined, draftMs: undefined, keptAs: undefined };
+}
+
+/** The fields of a file whose contents an S3 request has just set. */
+export const withoutTimes = (fields: PosixFields): PosixFields => ({
+  ...fields,
+  modified: undefined,
+  changed: undefined,
+});
+
+export const timeOf = (ms: number): InodeTime => [Math.floor(ms / 1_000), Math.floor((ms % 1_000) * 1e6)];
+
+/** Hashes a string to a number of 63 bits that is at least 2: FUSE reserves 0 and 1. */
+export function inodeOf(text: string): string {
+  let [high, low] = [0x243f6a88, 0x13198a2e];
+  for (let i = 0; i < text.length; i++) {
+    low = mix(low ^ text.charCodeAt(i));
+    high = mix(high + low);
+    low ^= high >>> 7;
+  }
+  return ((BigInt(high >>> 1) << 32n) + BigInt(mix(low) >>> 0) + 2n).toString();
+}
+
+/** The finalizer of MurmurHash3. */
+function mix(word: number): number {
+  const a = Math.imul(word ^ (word >>> 16), 0x85ebca6b);
+  const b = Math.imul(a ^ (a >>> 13), 0xc2b2ae35);
+  return b ^ (b >>> 16);
+}
+
+/** A name in a directory, which has the id of its folder. */
+export interface Entry {
+  readonly directory: string;
+  readonly name: string;
+}
+
+/** Joins the pieces of a long name (`name-path.ts`). The keys of the tree end in the folder's id and the name. */
+export function entryAt({ folders, key }: TreeLocation): Entry {
+  let [directory, name] = key.slice(-2) as [string, string];
+  for (let depth = folders.length - 1; folders[depth]?.key.at(-1) === ""; depth--) {
+    const [parent, piece] = (folders[depth]?.key ?? []).slice(-3) as [string, string];
+    directory = parent;
+    name = piece + name;
+  }
+  return { directory, name };
+}
+
+export function inodeOfFile({ directory, name }: Entry, { posix, number, etag, modifiedMs }: ObjectRow): string {
+  if (posix?.inode !== undefined) return posix.inode;
+  const changed = posix === undefined ? "" : ` ${posix.changed?.join(".")}`;
+  return inodeOf(`${directory}/${name}/${number} ${etag} ${modifiedMs}${changed}`);
+}
+
+/** inode/stable-number. The fields of a file with its number stored. */
+export const numbered = (location: TreeLocation, row: ObjectRow): PosixFields & { readonly inode: string } => ({
+  ...row.posix,
+  inode: inodeOfFile(entryAt(location), row),
+});
