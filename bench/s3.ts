@@ -127,6 +127,7 @@ const random = {
 const link = new OneTablet();
 const http = new S3Http({
   store: openObjectStore({
+    timeBounds: () => Promise.resolve({ earliestMs: Date.now(), latestMs: Date.now() }),
     database: openDatabase(new Gateway({ process: 1, link, timestamps: link, clock }), { clock, random }).withValues(
       jsonValues,
       "reserved",

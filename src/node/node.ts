@@ -18,6 +18,7 @@ import type { AutoCompactionMode } from "../coordination/auto-compaction.ts";
 import { Coordination } from "../coordination/coordination.ts";
 import { Store, type StoreQuery, type StoreQueryResult } from "../coordination/store/store.ts";
 import type { StoreResult } from "../coordination/store/store-result.ts";
+import { timeBounds } from "../coordination/timestamps/clock-quorum.ts";
 import type { GroupHandle, GroupStatus } from "../group/handle.ts";
 import { noMajorityText } from "../group/members/majority.ts";
 import { PeerCalls } from "../group/peers/node-calls.ts";
@@ -210,7 +211,7 @@ export class AlthingNode {
       const { calls, database } = opened;
       const members = (): readonly Member[] => group.members;
       const shared = { runtime, directory, members, calls, database, tuning: tuning.files ?? {} };
-      files = scope.own(await NodeFiles.open(shared));
+      files = scope.own(await NodeFiles.open({ ...shared, timeBounds: () => timeBounds(group, ports.clock) }));
       replication = scope.own(new Replication({ runtime, directory, settings, meta: group, keyspace, files }));
       readiness = scope.own(readinessOf(runtime, group, opened, files));
       jobRuns = new JobRuns({ self: runtime.nodeId, calls, disk: ports.disk, clock: ports.clock });

@@ -63,16 +63,24 @@ export async function restoreBucket(
   // A policy names its bucket, and lifecycle rules would expire the objects of a copy.
   const isCopy = newName !== bucket;
   const { policy, ...documents } = old.settings.documents;
-  const settings = isCopy ? { ...old.settings, documents, lifecycle: [] } : old.settings;
+  const { objectLock, ...unlocked } = old.settings; // nobody could delete a locked copy
+  const settings = isCopy ? { ...unlocked, documents, lifecycle: [] } : old.settings;
   const isLessened = isCopy && (policy !== undefined || old.settings.lifecycle.length > 0);
   const warnings = isLessened ? ["The bucket policy and lifecycle rules are not restored under another name"] : [];
+  if (isCopy && objectLock !== undefined) warnings.push("Object lock is not restored under another name");
   if (!isStaged) return { name: newName, objects, warnings };
   for await (const page of objectsIn(source, paths)) {
     const queue = page.values();
     const copyAll = async (): Promise<void> => {
       for (const [key, row] of queue) {
         control.signal.throwIfAborted();
-        await copyObject(store, source, { bucket: staging, key }, row, control.signal);
+        await copyObject(
+          store,
+          source,
+          { bucket: staging, key },
+          isCopy ? { ...row, lock: undefined } : row,
+          control.signal,
+        );
         doneBytes += byteCountOf(row.content);
         control.progress(doneBytes, totalBytes);
       }
@@ -154,7 +162,7 @@ async function copyObject(
   store: RestoredBuckets,
   source: BucketSource,
   name: ObjectName,
-  { content: stored, etag, checksum, attributes }: ObjectRow,
+  { content: stored, etag, checksum, attributes, lock }: ObjectRow,
   signal: AbortSignal,
 ): Promise<void> {
   try {
@@ -164,7 +172,7 @@ async function copyObject(
     if (!hasCode(error, "NOT_FOUND")) throw error;
   }
   const content = await copyContent(store, source, stored, signal);
-  await store.put({ ...name, ...attributes, content, etag, ...(checksum === undefined ? {} : { checksum }) });
+  await store.put({ ...name, ...attributes, content, etag, lock, ...(checksum === undefined ? {} : { checksum }) });
 }
 
 async function copyContent(

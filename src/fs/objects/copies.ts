@@ -6,6 +6,7 @@ import { hasCode } from "../../base/errors.ts";
 import { checkObjectKey } from "./bucket-names.ts";
 import type { QueuedChange } from "./change-queue.ts";
 import { checkRead } from "./conditions.ts";
+import { locked, requireObjectLock } from "./object-lock.ts";
 import type { ObjectRow } from "./object-row.ts";
 import {
   type CopyOptions,
@@ -23,7 +24,7 @@ export async function copy(
   { changes, versions, clock }: StoreParts,
   source: CopySource,
   target: ObjectName,
-  { replace, conditions, checksum }: CopyOptions,
+  { replace, conditions, checksum, lock }: CopyOptions,
 ): Promise<WriteResult> {
   checkObjectKey(target.key);
   return await changes.submit({
@@ -31,6 +32,7 @@ export async function copy(
     run: async (work) => {
       const from = await sourceIn(work.rows, source);
       const to = await targetIn(work.rows, target);
+      if (lock !== undefined) requireObjectLock(to.bucket.settings, target.key);
       const row = await versions.get(work.rows, from, source.versionId);
       checkRead(source.conditions ?? {}, row, source.key);
       const isSelf = source.bucket === target.bucket && source.key === target.key;
@@ -43,6 +45,7 @@ export async function copy(
         modifiedMs: clock.wallMs(),
         isShared: inheritsBlobs ? row.isShared : await share(versions, work, from, source.versionId, row),
         inheritsBlobs,
+        lock,
         attributes: replace ?? attributes,
         ...(checksum !== undefined && { checksum }),
       };
@@ -99,6 +102,10 @@ export async function rename(
       run: async ({ rows, emptied }) => {
         const row = (await targetIn(rows, source)).bucket;
         await targetIn(rows, target);
+        if (row.settings.objectLock !== undefined) {
+          // object-lock/write-once. Finding out whether any of its versions is locked could take any time.
+          throw locked(`rename ${from}`, "its bucket has object lock", "copy its files, and delete the old ones");
+        }
         const change = { from, to, snapshots: snapshotsOf(row) };
         const { old, id, left } = await names.renameFolder(rows, row.id, change).catch(asStoreError);
         if (await hidesFiles(rows, names, row, to)) {

@@ -19,7 +19,7 @@ import { NameTree } from "../namespace/name-tree.ts";
 import { storedRows, TransactionRows } from "../namespace/transaction-rows.ts";
 import { append, TOKENS_MAX } from "./appends.ts";
 import { countedIn } from "./bucket-counts.ts";
-import { checkBucketName, checkObjectKey } from "./bucket-names.ts";
+import { checkBucketName, checkObjectKey, isStagingName } from "./bucket-names.ts";
 import type { RestoredBuckets } from "./bucket-restore.ts";
 import {
   type BucketRow,
@@ -41,6 +41,7 @@ import { Lifecycle } from "./lifecycle.ts";
 import { idsOf } from "./new-ids.ts";
 import { allBuckets, bucketKey, countKey, NAMES } from "./object-keys.ts";
 import { listObjects, listVersions } from "./object-lists.ts";
+import { checkLockSettings, ObjectLocks, requireObjectLock, type TimeBounds } from "./object-lock.ts";
 import { decodeObject, infoOf, type ObjectRow } from "./object-row.ts";
 import {
   type BucketInfo,
@@ -87,6 +88,8 @@ export interface ObjectStoreOptions {
   readonly node: string;
   /** Fails if one of these writer sessions has ended, and prevents them from ending before the commit. */
   readonly requireSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
+  /** The time according to a majority of the voters. Never rejects. Undefined: no majority has responded. */
+  readonly timeBounds: () => Promise<TimeBounds | undefined>;
   readonly tuning?: ObjectStoreTuning;
 }
 
@@ -177,7 +180,14 @@ class DatabaseObjectStore implements OpenObjectStore {
       clock,
       kernels,
       names,
-      versions: new ObjectVersions({ names, layouts, quotas, node, newId }),
+      versions: new ObjectVersions({
+        names,
+        layouts,
+        locks: new ObjectLocks(clock, options.timeBounds),
+        quotas,
+        node,
+        newId,
+      }),
       quotas,
       changes: new ChangeQueue({
         ...tuning,
@@ -240,8 +250,13 @@ class DatabaseObjectStore implements OpenObjectStore {
     return this.#lifecycle.close();
   }
 
-  async createBucket(name: string, { owner }: { readonly owner: string }): Promise<void> {
+  async createBucket(
+    name: string,
+    { owner, settings: given }: Parameters<ObjectStore["createBucket"]>[1],
+  ): Promise<void> {
     checkBucketName(name);
+    const settings = { ...firstSettings, ...given };
+    checkLockSettings(name, firstSettings, settings);
     await this.#changeBuckets(name, async (rows) => {
       const stored = await rows.get(bucketKey(name));
       if (stored !== undefined) {
@@ -265,7 +280,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         id: newId(),
         createdMs: clock.wallMs(),
         owner,
-        settings: firstSettings,
+        settings,
         quotaNumber: 0,
       };
       rows.put(bucketKey(name), encodeBucket(row));
@@ -333,6 +348,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         const why = "the bucket has had versions; suspend them instead";
         throw new AlthingError("REQUEST_INVALID", `Cannot disable versioning for ${name}: ${why}`);
       }
+      checkLockSettings(name, row.settings, settings);
       const isNewQuota = JSON.stringify(settings.quota) !== JSON.stringify(row.settings.quota);
       const quotaNumber = row.quotaNumber + (isNewQuota ? 1 : 0);
       rows.put(bucketKey(name), encodeBucket({ ...row, settings, quotaNumber }));
@@ -340,7 +356,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   async put(object: NewObject): Promise<WriteResult> {
-    const { key, content, etag, checksum, conditions, headers, metadata, tags, acl } = object;
+    const { key, content, etag, checksum, conditions, headers, metadata, tags, acl, lock } = object;
     const { changes, versions, clock } = this.#parts;
     const attributes = acl === undefined ? { headers, metadata, tags } : { headers, metadata, tags, acl };
     return await owning(this.contents, [content], async () => {
@@ -351,7 +367,8 @@ class DatabaseObjectStore implements OpenObjectStore {
         isPut: true,
         run: async (work) => {
           const target = await targetIn(work.rows, object);
-          const plain = { etag, attributes, content, isShared: false, modifiedMs: clock.wallMs() };
+          if (lock !== undefined && !isStagingName(object.bucket)) requireObjectLock(target.bucket.settings, key);
+          const plain = { etag, attributes, content, lock, isShared: false, modifiedMs: clock.wallMs() };
           const version = checksum === undefined ? plain : { ...plain, checksum };
           return resultOf(target.bucket, await versions.add(work, target, version, conditions));
         },
@@ -394,7 +411,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   async delete(name: ObjectName, options: Parameters<ObjectStore["delete"]>[1] = {}): Promise<DeleteResult> {
-    const { versionId, conditions } = options;
+    const { versionId, conditions, bypassGovernance } = options;
     checkObjectKey(name.key);
     const { changes, versions, clock } = this.#parts;
     return await changes.submit({
@@ -403,7 +420,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         const target = await targetIn(work.rows, name);
         // Tools that delete what ListObjectVersions returns name the version `null`. That must not bypass the trash.
         if (versionId !== undefined && (versionId !== null || !hasTrash(target.bucket))) {
-          return await versions.deleteVersion(work, target, versionId, conditions);
+          return await versions.deleteVersion(work, { ...target, bypassGovernance }, versionId, conditions);
         }
         if (!hasTrash(target.bucket)) return await versions.delete(work, target, clock.wallMs(), conditions);
         const found = await versions.find(work.rows, target);
@@ -434,6 +451,23 @@ class DatabaseObjectStore implements OpenObjectStore {
         const changed = (old: ObjectRow): ObjectRow => ({ ...old, attributes: { ...old.attributes, ...change } });
         const row = await this.#parts.versions.change(work, target, versionId, changed, { isSilent: false });
         return { versionId: reportedId(target.bucket, row.versionId) };
+      },
+    });
+  }
+
+  async setLock(
+    ...[name, change, { versionId, bypassGovernance } = {}]: Parameters<ObjectStore["setLock"]>
+  ): ReturnType<ObjectStore["setLock"]> {
+    checkObjectKey(name.key);
+    const given = "retention" in change ? { retention: change.retention ?? undefined } : change;
+    return await this.#parts.changes.submit({
+      objects: [name],
+      run: async (work) => {
+        const target = { ...(await targetIn(work.rows, name)), bypassGovernance };
+        requireObjectLock(target.bucket.settings, name.key);
+        const changed = (old: ObjectRow): ObjectRow => ({ ...old, lock: { ...old.lock, ...given } });
+        const row = await this.#parts.versions.change(work, target, versionId, changed, { isSilent: false });
+        return { versionId: row.versionId };
       },
     });
   }

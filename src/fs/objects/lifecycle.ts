@@ -29,7 +29,7 @@ import type { Garbage } from "./garbage.ts";
 import { isUploadDue, type LifecycleAction, verdictOn } from "./lifecycle-rules.ts";
 import { LIFECYCLE_OWNER, VERSION } from "./object-keys.ts";
 import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
-import type { LifecycleRule, ObjectName, TrashStore } from "./object-store.ts";
+import { type LifecycleRule, type ObjectName, ObjectStoreError, type TrashStore } from "./object-store.ts";
 import { targetIn } from "./object-versions.ts";
 import type { StoreParts } from "./store-parts.ts";
 import { byteCountOf } from "./stored-content.ts";
@@ -169,7 +169,7 @@ export class Lifecycle {
       );
       const last = page.files.at(-1);
       if (page.next === undefined || last === undefined) evaluated.push(...evaluator.end());
-      await Promise.all(evaluated.map((one) => this.#apply(one)));
+      await Promise.all(evaluated.map((one) => this.#apply(one).catch(ignoreLocked)));
       if (page.next === undefined || last === undefined) return true;
       const behind = last.path === page.next ? [VERSION, ...last.suffix.slice(1), null] : [];
       next = { limit: pageRows, from: page.next, everything: { behind } };
@@ -213,6 +213,11 @@ export class Lifecycle {
       if (!(await this.#pause())) return false;
     }
   }
+}
+
+/** A locked version stays until a pass after its lock has ended. */
+function ignoreLocked(error: unknown): void {
+  if (!(error instanceof ObjectStoreError && error.reason === "locked")) throw error;
 }
 
 /** Consumes the versions of a bucket in order, newest first per object, and evaluates each once the next is known. */

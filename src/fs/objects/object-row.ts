@@ -5,6 +5,7 @@
 import { ByteReader, ByteWriter, EMPTY_BYTES, fromUtf8, varintSize } from "../../base/bytes.ts";
 import { bytesIn } from "../contents/content-blobs.ts";
 import { beginFile, decodeFile, sinceOf } from "../namespace/tree-rows.ts";
+import type { VersionLock } from "./object-lock.ts";
 import type { Checksum, ObjectAttributes, ObjectInfo } from "./object-store.ts";
 import { byteCountOf, type ExtentNumbers, extentOf, numbersOf, type StoredContent } from "./stored-content.ts";
 
@@ -24,6 +25,8 @@ export interface ObjectRow {
   readonly isShared: boolean;
   /** The upload that created this object, so that its completion can be retried. */
   readonly uploadId?: string;
+  /** Its retention and legal hold. */
+  readonly lock?: VersionLock | undefined;
   /** Only in the newest version: the number of the older one whose id is `null`. */
   readonly nullNumber?: number;
   /** Only in the newest version: the snapshot after which the row was written. Absent: there was none. */
@@ -56,6 +59,7 @@ interface Head {
   readonly q?: readonly string[];
   readonly s?: 1;
   readonly u?: string;
+  readonly ol?: VersionLock;
   readonly k?: number;
   readonly w?: number;
   readonly b?: 1;
@@ -83,6 +87,7 @@ export function encodeObject(row: ObjectRow): Uint8Array {
   if (row.partChecksums !== undefined) head.q = row.partChecksums;
   if (row.isShared) head.s = 1;
   if (row.uploadId !== undefined) head.u = row.uploadId;
+  if (row.lock !== undefined) head.ol = row.lock;
   if (row.nullNumber !== undefined) head.k = row.nullNumber;
   if (row.tokenCount !== undefined) head.w = row.tokenCount;
   if (row.isCounted === true) head.b = 1;
@@ -127,6 +132,7 @@ export function decodeObjectValue(value: Uint8Array): ObjectRow {
   if (head.p !== undefined) row.partSizes = head.p;
   if (head.q !== undefined) row.partChecksums = head.q;
   if (head.u !== undefined) row.uploadId = head.u;
+  if (head.ol !== undefined) row.lock = head.ol;
   if (head.k !== undefined) row.nullNumber = head.k;
   if (head.w !== undefined) row.tokenCount = head.w;
   if (head.b === 1) row.isCounted = true;
@@ -149,6 +155,7 @@ export function infoOf(key: string, row: ObjectRow): ObjectInfo {
   const byteCount = byteCountOf(row.content);
   const info: Mutable<ObjectInfo> = { key, byteCount, modifiedMs, etag, versionId, headers, metadata, tags };
   if (acl !== undefined) info.acl = acl;
+  if (row.lock !== undefined) info.lock = row.lock;
   if (checksum !== undefined) info.checksum = checksum;
   if (partSizes !== undefined) info.partSizes = partSizes;
   return info;

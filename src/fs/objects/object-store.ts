@@ -9,6 +9,7 @@
  */
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
+import type { BucketLock, Retention, VersionLock } from "./object-lock.ts";
 
 export type ObjectStoreErrorReason =
   | "no-such-bucket"
@@ -32,6 +33,11 @@ export type ObjectStoreErrorReason =
   | "wrong-checksum"
   | "quota-exceeded"
   | "space-pending"
+  | "locked"
+  | "no-object-lock"
+  | "invalid-bucket-state"
+  | "invalid-retention"
+  | "time-unknown"
   | "read-only";
 
 /** The error code that applications see for each reason. `protocols/s3` maps the reasons to S3's codes. */
@@ -63,6 +69,12 @@ export const errorCodes: {
   "quota-exceeded": "QUOTA_EXCEEDED",
   /** The write fits into the quota once deleted bytes are freed. */
   "space-pending": "GROUP_OVERLOADED",
+  /** A retention or a legal hold protects the version. */
+  locked: "ACCESS_DENIED",
+  "no-object-lock": "REQUEST_INVALID",
+  "invalid-bucket-state": "CONFLICT",
+  "invalid-retention": "REQUEST_INVALID",
+  "time-unknown": "GROUP_NO_LEADER",
   /** The path leads into a snapshot. */
   "read-only": "ACCESS_DENIED",
 };
@@ -93,6 +105,8 @@ export interface BucketSettings {
   /** How long deleted objects can be restored. Absent: no trash. A versioned bucket does not need it. */
   readonly trashDays?: number;
   readonly lifecycle: readonly LifecycleRule[];
+  /** Absent: versions cannot be locked. */
+  readonly objectLock?: BucketLock;
   /** Protocol documents that the file system only stores, by name: policy, cors, acl. */
   readonly documents: Readonly<Record<string, string>>;
 }
@@ -204,6 +218,7 @@ export interface ObjectInfo extends ObjectAttributes {
   readonly partSizes?: readonly number[];
   /** The checksums of those parts as `algorithm:base64`, if the upload had a checksum. Not in listings. */
   readonly partChecksums?: readonly string[];
+  readonly lock?: VersionLock;
 }
 
 export interface StoredObject {
@@ -236,6 +251,7 @@ export interface NewObject extends ObjectName, ObjectAttributes {
   readonly etag: string;
   readonly checksum?: Checksum;
   readonly conditions?: WriteConditions;
+  readonly lock?: VersionLock | undefined;
 }
 
 export interface CopySource extends ObjectName {
@@ -326,7 +342,10 @@ export interface ObjectStore {
   readonly snapshots: SnapshotStore;
   readonly trash: TrashStore;
 
-  createBucket(name: string, options: { readonly owner: string }): Promise<void>;
+  createBucket(
+    name: string,
+    options: { readonly owner: string; readonly settings?: Partial<BucketSettings> },
+  ): Promise<void>;
   /** Rejected while there are objects, versions or delete markers. Open uploads are aborted. */
   deleteBucket(name: string): Promise<void>;
   listBuckets(): Promise<readonly BucketInfo[]>;
@@ -341,10 +360,7 @@ export interface ObjectStore {
     options?: { readonly versionId?: string | null; readonly conditions?: ReadConditions },
   ): Promise<StoredObject>;
   /** Deleting a missing object succeeds, as in S3. */
-  delete(
-    name: ObjectName,
-    options?: { readonly versionId?: string | null; readonly conditions?: WriteConditions },
-  ): Promise<DeleteResult>;
+  delete(name: ObjectName, options?: LockOptions & { readonly conditions?: WriteConditions }): Promise<DeleteResult>;
   /** The blobs are shared, not copied. `replace`: the new attributes; absent: those of the source, except its ACL. */
   copy(source: CopySource, target: ObjectName, options: CopyOptions): Promise<WriteResult>;
   /** Changes tags or the ACL of a version; nothing else of an object can change. */
@@ -353,6 +369,12 @@ export interface ObjectStore {
     change: { readonly tags?: Readonly<Record<string, string>>; readonly acl?: string },
     options?: { readonly versionId?: string | null },
   ): Promise<{ readonly versionId: string | null | undefined }>;
+  /** Sets the retention of a version (null removes it), or its legal hold. */
+  setLock(
+    name: ObjectName,
+    change: { readonly retention: Retention | null } | { readonly legalHold: boolean },
+    options?: LockOptions,
+  ): Promise<{ readonly versionId: string | null }>;
   list(request: ListRequest): Promise<ObjectPage>;
   listVersions(
     request: Omit<ListRequest, "continuation" | "after"> & { readonly from?: VersionPage["next"] },
@@ -360,7 +382,8 @@ export interface ObjectStore {
 
   startUpload(
     name: ObjectName,
-    options: ObjectAttributes & { readonly owner: string; readonly checksum?: UploadInfo["checksum"] },
+    options: ObjectAttributes &
+      Pick<NewObject, "lock"> & { readonly owner: string; readonly checksum?: UploadInfo["checksum"] },
   ): Promise<string>;
   putPart(
     upload: UploadName,
@@ -427,7 +450,15 @@ export interface ObjectStore {
   ): Promise<{ readonly bytes: number; readonly objects: number; readonly pendingBytes?: number }>;
 }
 
+export interface LockOptions {
+  readonly versionId?: string | null;
+  /** The caller has the permission to bypass governance retention, and has asked for it. */
+  readonly bypassGovernance?: boolean;
+}
+
 export interface CopyOptions {
+  /** The lock of the source is never copied. */
+  readonly lock?: VersionLock | undefined;
   readonly replace?: ObjectAttributes;
   readonly conditions?: WriteConditions;
   /** The checksum of the copy, if its algorithm differs from the source's. The protocol computes it. */

@@ -15,6 +15,8 @@
  *     them over.
  * versions/retain-for-snapshots. Before the newest version is replaced or removed, a copy of its row is retained for
  *     the snapshots that contain it (`snapshots.ts`).
+ *
+ * Every removal and change of a version passes through here, so this is where `object-lock.ts` is enforced.
  */
 import { assert } from "../../base/assert.ts";
 import type { NameTree, TreeLocation } from "../namespace/name-tree.ts";
@@ -27,6 +29,7 @@ import { checkWrite } from "./conditions.ts";
 import type { FolderQuotas } from "./folder-quotas.ts";
 import { joinLineage, leaveToSnapshots } from "./lineages.ts";
 import { NAMES, RETAINED, tokensOf, versionKey, versionsOf } from "./object-keys.ts";
+import type { LockTarget, ObjectLocks } from "./object-lock.ts";
 import { decodeObject, encodeObject, type Mutable, type ObjectRow } from "./object-row.ts";
 import {
   type DeleteResult,
@@ -54,6 +57,7 @@ export interface NewVersion
     | "isShared"
     | "modifiedMs"
     | "uploadId"
+    | "lock"
     | "untilMs"
     | "lineage"
   > {
@@ -67,7 +71,7 @@ export type Successor = "none" | "object" | "trash";
 /** The fields in which a successor records that other rows have the same content. */
 export type Sharing = Pick<ObjectRow, "isShared" | "lineage">;
 
-export interface Target {
+export interface Target extends LockTarget {
   readonly bucket: BucketRow;
   readonly key: string;
 }
@@ -80,13 +84,22 @@ export interface FoundObject {
 
 export class ObjectVersions {
   readonly layouts: Layouts;
+  readonly locks: ObjectLocks;
   readonly #names: NameTree;
   readonly #quotas: FolderQuotas;
   readonly #node: string;
   readonly #newId: () => string;
 
-  constructor(options: { names: NameTree; layouts: Layouts; quotas: FolderQuotas; node: string; newId: () => string }) {
+  constructor(options: {
+    names: NameTree;
+    layouts: Layouts;
+    locks: ObjectLocks;
+    quotas: FolderQuotas;
+    node: string;
+    newId: () => string;
+  }) {
     this.layouts = options.layouts;
+    this.locks = options.locks;
     this.#names = options.names;
     this.#quotas = options.quotas;
     this.#node = options.node;
@@ -132,24 +145,25 @@ export class ObjectVersions {
   /** Permanently removes one version. If it was the newest, the previous one takes its place. */
   async deleteVersion(
     work: QueuedChange,
-    { bucket, key }: Target,
+    target: Target,
     versionId: string | null,
     conditions: WriteConditions = {},
   ): Promise<DeleteResult> {
+    const { bucket, key } = target;
     const reported = reportedId(bucket, versionId);
     const found = await this.find(work.rows, { bucket, key });
     if (found === undefined) return { versionId: reported, isDeleteMarker: false };
     const { location, newest } = found;
     if (newest.versionId === versionId) {
       if (!newest.isDeleteMarker) checkWrite(conditions, newest, key);
-      await this.removeNewest(work, { bucket, key }, found);
+      await this.removeNewest(work, target, found);
       return { versionId: reported, isDeleteMarker: newest.isDeleteMarker };
     }
     const number = numberOf(versionId, newest);
     const older = number === undefined ? undefined : await olderVersion(work.rows, location, number);
     if (older === undefined || older.versionId !== versionId) return { versionId: reported, isDeleteMarker: false };
     if (!older.isDeleteMarker) checkWrite(conditions, older, key);
-    await this.#removeOlder(work, { bucket, key }, location, older);
+    await this.#removeOlder(work, target, location, older);
     if (versionId === null) {
       const { nullNumber: _, ...rest } = newest;
       await this.#names.put(work.rows, location, encodeObject(rest));
@@ -170,7 +184,7 @@ export class ObjectVersions {
     assert(found !== undefined, "a version that was found has a location");
     const { key } = found.location;
     if (row.number !== found.newest.number) {
-      const changed = change(row);
+      const changed = await this.#checkedChange(target, row, change(row));
       work.rows.put(versionKey(key, row.number), encodeObject(changed));
       return changed;
     }
@@ -180,7 +194,11 @@ export class ObjectVersions {
       await rowsOf(work.rows, target).replace(work.rows, key, encodeObject(changed));
       return changed;
     }
-    const changed = change(isSilent ? row : await this.#renewed(work, target, found));
+    const changed = await this.#checkedChange(
+      target,
+      row,
+      change(isSilent ? row : await this.#renewed(work, target, found)),
+    );
     work.rows.put(key, encodeObject(changed));
     return changed;
   }
@@ -188,7 +206,8 @@ export class ObjectVersions {
   /** Replaces the content of the newest version. Returns whether other rows may reference the old content. */
   async grow(work: QueuedChange, target: Target, found: FoundObject, row: ObjectRow): Promise<boolean> {
     const { isShared, since, lineage } = await this.#renewed(work, target, found);
-    const grown = { ...row, isShared: isShared || row.isShared, lineage, ...(since !== undefined && { since }) };
+    const checked = await this.#checkedChange(target, found.newest, row);
+    const grown = { ...checked, isShared: isShared || row.isShared, lineage, ...(since !== undefined && { since }) };
     const stored = await this.layouts.store(work.rows, grown);
     await this.#names.put(work.rows, found.location, encodeObject({ ...grown, ...stored }));
     const bytes = byteCountOf(row.content) - byteCountOf(found.newest.content);
@@ -294,13 +313,28 @@ export class ObjectVersions {
     if (partChecksums !== undefined) own.partChecksums = partChecksums;
     if (uploadId !== undefined) own.uploadId = uploadId;
     if (untilMs !== undefined) own.untilMs = untilMs;
+    const rule =
+      isDeleteMarker || version.lock?.retention !== undefined ? undefined : settings.objectLock?.defaultRetention;
+    own.lock = rule === undefined ? version.lock : await this.locks.withDefault(rule, version.lock);
     const row = asNewest(own, { nullNumber, tokenCount: newest?.tokenCount, since });
     await this.#names.put(rows, location, encodeObject(row));
     await this.#countVersion(work, target, row, 1);
     return row;
   }
 
+  /** object-lock/write-once, object-lock/only-longer. New bytes get the default retention, like a new version. */
+  async #checkedChange(target: Target, old: ObjectRow, row: ObjectRow): Promise<ObjectRow> {
+    const { objectLock } = target.bucket.settings;
+    if (objectLock === undefined) return row;
+    await this.locks.checkReplacement(target, old.lock?.retention, row.lock?.retention);
+    if (protectedPart(old) === protectedPart(row)) return row;
+    if (old.lock !== undefined) await this.locks.checkUnlocked(target, old.lock, "change");
+    if (objectLock.defaultRetention === undefined || old.etag === row.etag) return row;
+    return { ...row, lock: await this.locks.withDefault(objectLock.defaultRetention, row.lock) };
+  }
+
   async #removeOlder(work: QueuedChange, target: Target, location: TreeLocation, row: ObjectRow): Promise<void> {
+    if (row.lock !== undefined) await this.locks.checkUnlocked(target, row.lock, "remove");
     work.rows.delete(versionKey(location.key, row.number));
     await this.layouts.drop(work, row.content, row.isShared);
     await this.#countRemoved(work, target, row);
@@ -313,6 +347,7 @@ export class ObjectVersions {
     { location, newest }: FoundObject,
     successor: Successor,
   ): Promise<Sharing> {
+    if (newest.lock !== undefined) await this.locks.checkUnlocked(target, newest.lock, "remove");
     const snapshots = this.#snapshotsWith(target, location, newest);
     const isRetained = snapshots.length > 0;
     const isShared = isRetained && successor !== "none" ? await this.#share(work, newest) : newest.isShared;
@@ -387,6 +422,10 @@ export class ObjectVersions {
     if (target.bucket.hasFolderQuotas === true) await this.#quotas.count(rows, target, change);
   }
 }
+
+/** What a lock protects. Tags and the ACL may change, as in S3, and so may the blobs that store the same bytes. */
+const protectedPart = ({ etag, modifiedMs, content, attributes }: ObjectRow): string =>
+  JSON.stringify([etag, modifiedMs, byteCountOf(content), attributes.headers, attributes.metadata]);
 
 export const countedBucket = ({ id, settings: { quota }, quotaNumber }: BucketRow): Counted => ({
   id,

@@ -34,6 +34,7 @@ import { checkRead } from "./conditions.ts";
 import { addGarbage, type EndedUpload } from "./garbage-rows.ts";
 import { bucketKey, PENDING, partKey, partsOf, pendingKey, uploadKey } from "./object-keys.ts";
 import { behind } from "./object-lists.ts";
+import { requireObjectLock, type VersionLock } from "./object-lock.ts";
 import type { ObjectRow } from "./object-row.ts";
 import {
   type Checksum,
@@ -62,6 +63,7 @@ interface UploadRow extends Omit<UploadInfo, "uploadId" | "key"> {
   readonly bucket: string;
   readonly key: string;
   readonly attributes: ObjectAttributes;
+  readonly lock?: VersionLock | undefined;
 }
 
 const encode = (row: UploadRow | PendingRow): Uint8Array => utf8(JSON.stringify(row));
@@ -101,7 +103,7 @@ export class Uploads {
   async start(name: ObjectName, options: Parameters<ObjectStore["startUpload"]>[1]): Promise<string> {
     checkObjectKey(name.key);
     const { clock, newId, changes } = this.#parts;
-    const { owner, checksum, ...attributes } = options;
+    const { owner, checksum, lock, ...attributes } = options;
     const startedMs = clock.wallMs();
     const uploadId = idAt(startedMs, newId());
     const about = { owner, ...(checksum !== undefined && { checksum }) };
@@ -109,9 +111,10 @@ export class Uploads {
       objects: [],
       keys: [bucketKey(name.bucket)],
       run: async ({ rows }) => {
-        const { id: bucket } = await bucketIn(rows, name.bucket);
+        const { id: bucket, settings } = await bucketIn(rows, name.bucket);
+        if (lock !== undefined) requireObjectLock(settings, name.key);
         rows.noteAbsent(uploadKey(uploadId));
-        rows.put(uploadKey(uploadId), encode({ ...about, bucket, key: name.key, startedMs, attributes }));
+        rows.put(uploadKey(uploadId), encode({ ...about, bucket, key: name.key, startedMs, attributes, lock }));
         const location = await this.#pending.findOrCreate(rows, bucket, name.key);
         const key = pendingKey(location.key, uploadId);
         rows.noteAbsent(key);
@@ -272,6 +275,7 @@ export class Uploads {
           etag: etagOfParts(kernels, parts),
           ...(checksum !== undefined && { checksum }),
           attributes: header.attributes,
+          lock: header.lock,
           content: { type: "blobs", byteCount: bytesIn(extents), extents },
           partSizes: parts.map(({ byteCount }) => byteCount),
           ...(checksum !== undefined && {

@@ -44,6 +44,10 @@ export class ObjectWorld {
       observer: this.observer,
       node: `n${node}`,
       tuning: TINY,
+      timeBounds: () => {
+        const nowMs = this.cluster.link.clock.wallMs();
+        return Promise.resolve({ earliestMs: nowMs, latestMs: nowMs });
+      },
       requireSessions: () => Promise.resolve(),
       ...options,
     });

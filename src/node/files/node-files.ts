@@ -14,7 +14,11 @@ import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
 import type { RestoredBuckets } from "../../fs/objects/bucket-restore.ts";
-import { type ObjectStoreTuning, openObjectStore } from "../../fs/objects/database-object-store.ts";
+import {
+  type ObjectStoreOptions,
+  type ObjectStoreTuning,
+  openObjectStore,
+} from "../../fs/objects/database-object-store.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { references } from "../../fs/objects/references.ts";
 import { FilesReporter } from "../../fs/upkeep/files-report.ts";
@@ -47,6 +51,7 @@ export interface NodeFilesOptions {
   readonly runtime: NodeRuntime;
   readonly directory: Directory;
   readonly members: () => readonly Member[];
+  readonly timeBounds: ObjectStoreOptions["timeBounds"];
   readonly calls: PeerCalls;
   readonly database: Database;
   readonly tuning: FilesTuning;
@@ -127,6 +132,7 @@ export class NodeFiles implements BlobExport {
       contents,
       node: String(self),
       requireSessions: requireSession,
+      timeBounds: options.timeBounds,
       tuning: options.tuning,
     });
     objects.beginLifecycle();

@@ -28,6 +28,11 @@ const codeOfReason: { readonly [Reason in ObjectStoreErrorReason]: S3ErrorCode }
   "wrong-checksum": "BadDigest",
   "quota-exceeded": "QuotaExceeded",
   "space-pending": "SlowDown",
+  locked: "AccessDenied",
+  "no-object-lock": "InvalidRequest",
+  "invalid-bucket-state": "InvalidBucketState",
+  "invalid-retention": "InvalidRetentionPeriod",
+  "time-unknown": "ServiceUnavailable",
   "read-only": "AccessDenied",
 };
 
@@ -97,7 +102,16 @@ export function s3Failure(
 }
 
 /** Errors whose own message is more specific than S3's, for example by naming the limit. */
-const ownMessages: ReadonlySet<ObjectStoreErrorReason> = new Set(["quota-exceeded", "space-pending", "read-only"]);
+const ownMessages: ReadonlySet<ObjectStoreErrorReason> = new Set([
+  "quota-exceeded",
+  "space-pending",
+  "read-only",
+  "locked",
+  "no-object-lock",
+  "invalid-bucket-state",
+  "invalid-retention",
+  "time-unknown",
+]);
 
 function storeError({ reason, details, message }: ObjectStoreError, hasVersion: boolean): S3Error {
   const headers: Record<string, string> = {};
