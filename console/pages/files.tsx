@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { BucketEntry, FileInfo } from "../../src/fs/files/file-service.ts";
+import type { BucketEntry, FileInfo, ObjectLock } from "../../src/fs/files/file-service.ts";
 import type { VersionRow } from "../../src/protocols/console/console-routes.ts";
 import { Alert, ConfirmButton, Pager, ProgressBar } from "../components/basics.tsx";
 import { DownloadLink } from "../components/download-link.tsx";
@@ -142,6 +142,7 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
     >
       <header>
         <Path path={path} />
+        <LockBadge bucket={path.slice(0, path.indexOf("/"))} />
         <label class="button">
           Upload
           <input
@@ -200,6 +201,16 @@ function Folder({ path }: { readonly path: string }): JSX.Element {
         onNext={next === undefined ? undefined : () => setStarts([...starts, next])}
       />
     </section>
+  );
+}
+
+function LockBadge({ bucket }: { readonly bucket: string }): JSX.Element | null {
+  const { value } = usePolling<ObjectLock>("files/object-lock", { body: { bucket }, intervalMs: 60_000 });
+  if (value?.enabled !== true) return null;
+  const { defaultRetention: rule } = value;
+  const unit = rule?.count === 1 ? rule.unit.slice(0, -1) : rule?.unit;
+  return (
+    <span class="badge">{rule === null ? "object lock" : `object lock: ${rule.mode}, ${rule.count} ${unit}`}</span>
   );
 }
 
@@ -264,7 +275,7 @@ function Versions({ path, name }: { readonly path: string; readonly name: string
           </td>
         </tr>
       )}
-      {value?.versions.map(({ version, byteCount, modifiedMs, isLatest, isDeleteMarker }) => (
+      {value?.versions.map(({ version, byteCount, modifiedMs, isLatest, isDeleteMarker, lock }) => (
         <tr key={version} class="detail">
           <td>
             {isDeleteMarker ? (
@@ -275,6 +286,10 @@ function Versions({ path, name }: { readonly path: string; readonly name: string
               </DownloadLink>
             )}
             {isLatest && <span class="badge">latest</span>}
+            {lock?.retention !== undefined && (
+              <span class="badge">{`${lock.retention.mode} until ${formatTime(lock.retention.untilMs)}`}</span>
+            )}
+            {lock?.legalHold === true && <span class="badge">legal hold</span>}
           </td>
           <td class="number">{isDeleteMarker ? "" : formatBytes(byteCount)}</td>
           <td>{formatTime(modifiedMs)}</td>

@@ -67,6 +67,7 @@ const callKinds: Readonly<Record<FileCallName, "read" | "idempotent" | "once">> 
   "make-snapshot": "once",
   "remove-snapshot": "once",
   "trash-days": "idempotent",
+  "object-lock": "idempotent",
   trash: "read",
   restore: "once",
   "empty-trash": "idempotent",

@@ -205,6 +205,7 @@ const rows: Readonly<Record<string, Row>> = {
       ...each(["reader", file], "stat list usage quota quotas snapshots trash locate uploads"),
       link: ["reader", { ...file, ttlMs: 1_000 }],
       "trash-days": ["reader", bucket],
+      "object-lock": ["reader", bucket],
       ...each(["writer", file], "restore empty-trash start-upload"),
       ...each(["writer", upload], "parts abort-upload"),
       ...each(["writer", { from: "aaa/none", to: "aaa/other" }], "copy rename"),

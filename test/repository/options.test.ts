@@ -126,10 +126,14 @@ const probes: Probes = {
     "EmbeddedNode.files.",
     {
       "buckets health": [unknown],
-      "blockLocations bytes createBucket emptyTrash exists folderQuotas json list quota remove": ["a/b", unknown],
+      "blockLocations bytes createBucket emptyTrash exists folderQuotas json list objectLock quota remove": [
+        "a/b",
+        unknown,
+      ],
       "removeBucket restore snapshots stat stream text trash trashDays usage": ["a/b", unknown],
       "append copy removeSnapshot rename snapshot write": ["a/b", "a/c", unknown],
       "setTrashDays splits": ["a/b", 1, unknown],
+      enableObjectLock: ["a", null, unknown],
       setQuota: ["a/b", {}, unknown],
     },
     node.files,

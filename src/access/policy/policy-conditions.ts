@@ -7,8 +7,14 @@ import { isInNetworks, parseNetwork } from "../../base/ip-network.ts";
 import { MalformedPolicy } from "./malformed-policy.ts";
 import { isLike, withVariables } from "./wildcards.ts";
 
-/** In lower case. */
-export type ConditionKey =
+/** In lower case, except for the name of a tag. */
+export type ConditionKey = KeyName | `s3:${"existing" | "request"}objecttag/${string}`;
+
+/** All keys of tags count as one. */
+export type KeyName =
+  | `s3:${"existing" | "request"}objecttag/KEY`
+  | `s3:object-lock-${"mode" | "retain-until-date" | "remaining-retention-days" | "legal-hold"}`
+  | `s3:x-amz-grant-${"read" | "write" | "read-acp" | "write-acp" | "full-control"}`
   | `aws:${"sourceip" | "securetransport" | "currenttime" | "referer" | "useragent" | "username"}`
   | `s3:${"prefix" | "delimiter" | "max-keys" | "versionid"}`
   | `s3:x-amz-${"acl" | "copy-source" | "metadata-directive" | "storage-class" | "content-sha256"}`;
@@ -19,7 +25,7 @@ export type ConditionContext = (key: ConditionKey) => string | undefined;
 type ValueType = "string" | "number" | "date" | "boolean" | "address";
 
 /** The types of operators that each key can be used with. */
-export const conditionKeys: Readonly<Record<ConditionKey, readonly ValueType[]>> = {
+export const conditionKeys: Readonly<Record<KeyName, readonly ValueType[]>> = {
   "aws:sourceip": ["address"],
   "aws:securetransport": ["boolean", "string"],
   "aws:currenttime": ["date"],
@@ -30,6 +36,17 @@ export const conditionKeys: Readonly<Record<ConditionKey, readonly ValueType[]>>
   "s3:delimiter": ["string"],
   "s3:max-keys": ["number", "string"],
   "s3:versionid": ["string"],
+  "s3:existingobjecttag/KEY": ["string"],
+  "s3:requestobjecttag/KEY": ["string"],
+  "s3:object-lock-mode": ["string"],
+  "s3:object-lock-retain-until-date": ["date"],
+  "s3:object-lock-remaining-retention-days": ["number"],
+  "s3:object-lock-legal-hold": ["string"],
+  "s3:x-amz-grant-read": ["string"],
+  "s3:x-amz-grant-write": ["string"],
+  "s3:x-amz-grant-read-acp": ["string"],
+  "s3:x-amz-grant-write-acp": ["string"],
+  "s3:x-amz-grant-full-control": ["string"],
   "s3:x-amz-acl": ["string"],
   "s3:x-amz-copy-source": ["string"],
   "s3:x-amz-metadata-directive": ["string"],
@@ -63,7 +80,7 @@ const parseBooleans = (values: readonly string[]): readonly string[] =>
 const parseNumber = (text: string): number | undefined => (/^-?\d+(\.\d+)?$/.test(text) ? Number(text) : undefined);
 
 /** ISO 8601. A time needs an offset, or its meaning would depend on the node's time zone. */
-function parseDate(text: string): number | undefined {
+export function parseDate(text: string): number | undefined {
   const day = /^(\d{4}-\d\d-\d\d)(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/.exec(text)?.[1];
   if (day === undefined || Number.isNaN(Date.parse(text))) return undefined;
   return new Date(day).toISOString().startsWith(day) ? Date.parse(text) : undefined; // February 30 would be March 2
@@ -134,7 +151,21 @@ export const conditionOperators: ReadonlyMap<string, Operator> = new Map(
   }),
 );
 
-const isKey = (key: string): key is ConditionKey => Object.hasOwn(conditionKeys, key);
+/** The entry of `conditionKeys` for a key as a policy spells it. Fails with MalformedPolicy. */
+export function keyNameOf(given: string): KeyName {
+  const name = given.toLowerCase().replace(/\/.+/s, "/KEY");
+  if (!Object.hasOwn(conditionKeys, name)) throw malformed(`an unsupported condition key: ${given}`);
+  return name as KeyName; // just checked
+}
+
+/** Whether a condition admits only certain clients, so that its statement is not public. It must be valid. */
+export function isFixedClient(operator: string, given: string, values: readonly string[]): boolean {
+  const name = keyNameOf(given);
+  if (name === "aws:username") return operator === "StringEquals" && !values.some((one) => one.includes("${"));
+  if (name !== "aws:sourceip" || operator !== "IpAddress") return false;
+  // As in S3, a network that is larger than an IPv4 /8 or an IPv6 /32 counts as everybody.
+  return values.map(parseNetwork).every((one) => one !== undefined && one.prefixLength >= one.bits / 4);
+}
 
 /** Fails with MalformedPolicy. */
 export function compileCondition(
@@ -142,15 +173,16 @@ export function compileCondition(
   keyName: string,
   values: readonly string[],
 ): (conditionContext: ConditionContext) => boolean {
-  const key = keyName.toLowerCase();
-  if (!isKey(key)) throw malformed(`an unsupported condition key: ${keyName}`);
+  const known = keyNameOf(keyName);
+  const key = known.replace("/KEY", () => keyName.slice(keyName.indexOf("/"))) as ConditionKey; // with the tag's name
   if (name === "Null") {
     const expected = parseBooleans(values);
     return (conditionContext) => expected.includes(String(conditionContext(key) === undefined));
   }
   const operator = conditionOperators.get(name.replace(/IfExists$/, ""));
   if (operator === undefined) throw malformed(`an unsupported condition: ${name}`);
-  if (!conditionKeys[key].includes(operator.type)) throw malformed(`a condition that does not fit ${keyName}: ${name}`);
+  if (!conditionKeys[known].includes(operator.type))
+    throw malformed(`a condition that does not fit ${keyName}: ${name}`);
   // Policies write the source of a copy with and without a leading slash.
   const matches = operator.compile(
     key === "s3:x-amz-copy-source" ? values.map((one) => one.replace(/^\//, "")) : values,

@@ -78,7 +78,7 @@ describe("parsePolicy()", () => {
     ["no principal", { ...allow, Principal: undefined }],
     ["another bucket", { ...allow, Resource: "arn:aws:s3:::photos2/*" }],
     ["an action of another service", { ...allow, Action: "ec2:Run" }],
-    ...["s3:DeleteObjects", "s3:GetObjct*", "s3:PutObjectRetention", "s3:CreateBucket", "s3:ListBucket", []].map(
+    ...["s3:DeleteObjects", "s3:GetObjct*", "s3:RestoreObject", "s3:CreateBucket", "s3:ListBucket", []].map(
       (Action): [string, object] => [`the action ${String(Action)}`, { ...allow, Action }],
     ),
     ["a misspelt action among others", { ...allow, Action: undefined, NotAction: ["s3:GetObject", "s3:PutObjects"] }],

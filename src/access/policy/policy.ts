@@ -14,7 +14,13 @@ import * as v from "valibot";
 import { isUserName } from "../user-rows.ts";
 import { type S3Action, s3Actions } from "./actions.ts";
 import { MalformedPolicy } from "./malformed-policy.ts";
-import { type ConditionContext, compileCondition } from "./policy-conditions.ts";
+import {
+  type ConditionContext,
+  compileCondition,
+  isFixedClient,
+  type KeyName,
+  keyNameOf,
+} from "./policy-conditions.ts";
 import { isLike, withVariables } from "./wildcards.ts";
 
 export const POLICY_BYTES_MAX: number = 20 * 1024;
@@ -28,6 +34,8 @@ export interface PolicyRequest {
   /** policy/prefix-requests: the request covers all keys with this prefix. */
   readonly isPrefix?: boolean;
   readonly conditionContext: ConditionContext;
+  /** The statements that make the policy public allow nothing. */
+  readonly ignoresPublic?: boolean;
 }
 
 const strings = v.union([
@@ -87,8 +95,10 @@ type Statement = v.InferOutput<typeof schema>["Statement"][number];
 export interface BucketPolicy {
   /** Undefined: no statement matches. */
   evaluate(request: PolicyRequest): "allow" | "deny" | undefined;
-  /** Whether the policy has an unconditional `Allow` for all principals. */
+  /** Whether an `Allow` is for everybody, without a condition on the user's name or a small network. */
   readonly isPublic: boolean;
+  /** The keys of its conditions. */
+  readonly keys: ReadonlySet<KeyName>;
 }
 
 const RESOURCE_PREFIX = "arn:aws:s3:::";
@@ -106,20 +116,39 @@ export function parsePolicy(text: string, bucket: string): BucketPolicy {
   if (Version === "2008-10-17" && JSON.stringify(statements).includes("${")) {
     throw malformed("Policy variables need the Version 2012-10-17");
   }
-  const withEffect = (effect: Statement["Effect"]): readonly ((request: PolicyRequest) => boolean)[] =>
-    statements.filter(({ Effect }) => Effect === effect).map((statement) => compileStatement(statement, bucket));
-  const [denies, allows] = [withEffect("Deny"), withEffect("Allow")];
+  const compiled = statements.map((statement) => ({
+    effect: statement.Effect,
+    matches: compileStatement(statement, bucket),
+    isPublic: isPublicStatement(statement),
+  }));
+  const [denies, allows] = [
+    compiled.filter(({ effect }) => effect === "Deny"),
+    compiled.filter(({ effect }) => effect === "Allow"),
+  ];
   const evaluate = (request: PolicyRequest): "allow" | "deny" | undefined => {
-    if (denies.some((matches) => matches(request))) return "deny"; // policy/deny-overrides
-    return allows.some((matches) => matches(request)) ? "allow" : undefined;
+    if (denies.some(({ matches }) => matches(request))) return "deny"; // policy/deny-overrides
+    const { ignoresPublic = false } = request;
+    return allows.some(({ matches, isPublic }) => !(ignoresPublic && isPublic) && matches(request))
+      ? "allow"
+      : undefined;
   };
-  const isPublic = statements.some(
-    ({ Effect, Principal, NotPrincipal, Condition }) =>
-      Effect === "Allow" &&
-      (Principal?.includes("*") ?? NotPrincipal?.includes("*") === false) &&
-      Condition === undefined,
+  const keys = new Set(statements.flatMap(conditionsOf).map(([, key]) => keyNameOf(key)));
+  return { evaluate, isPublic: allows.some(({ isPublic }) => isPublic), keys };
+}
+
+function conditionsOf({ Condition = {} }: Statement): readonly Parameters<typeof compileCondition>[] {
+  return Object.entries(Condition).flatMap(([operator, keys]) =>
+    Object.entries(keys).map(
+      ([key, values]): Parameters<typeof compileCondition> => [operator, key, [values].flat().map(String)],
+    ),
   );
-  return { evaluate, isPublic };
+}
+
+/** Source  "The meaning of public" in "Blocking public access" of the Amazon S3 user guide. */
+function isPublicStatement(statement: Statement): boolean {
+  const { Principal, NotPrincipal } = statement;
+  const isForAll = Principal?.includes("*") ?? NotPrincipal?.includes("*") === false;
+  return isForAll && !conditionsOf(statement).some((condition) => isFixedClient(...condition));
 }
 
 /** policy/enforceable-only: `JSON.parse` drops duplicate keys, and valibot the keys of `Object.prototype`. */
@@ -142,7 +171,7 @@ function parseJson(text: string): unknown {
 
 /** policy/enforceable-only. Returns whether the statement applies to a request. */
 function compileStatement(statement: Statement, bucket: string): (request: PolicyRequest) => boolean {
-  const { Effect, Principal, NotPrincipal, Action, NotAction, Resource, NotResource, Condition = {} } = statement;
+  const { Effect, Principal, NotPrincipal, Action, NotAction, Resource, NotResource } = statement;
   const users = oneOf("Principal", Principal, NotPrincipal).map(userOf);
   const paths = oneOf("Resource", Resource, NotResource).map((resource) => pathOf(resource, bucket));
   const kinds =
@@ -151,9 +180,7 @@ function compileStatement(statement: Statement, bucket: string): (request: Polic
       : paths.map((path) => (path === bucket ? "bucket" : "object"));
   const actions = new Set(oneOf("Action", Action, NotAction).flatMap((pattern) => actionsOf(pattern, kinds)));
   const pathsFor = withVariables(paths);
-  const conditions = Object.entries(Condition).flatMap(([operator, keys]) =>
-    Object.entries(keys).map(([key, values]) => compileCondition(operator, key, [values].flat().map(String))),
-  );
+  const conditions = conditionsOf(statement).map((condition) => compileCondition(...condition));
   const hasPrefix = (Effect === "Allow") === (Resource !== undefined) ? matchesAll : mayMatchAny;
   return ({ user, action, resource, isPrefix, conditionContext }) => {
     const has = isPrefix === true ? hasPrefix : isLike;

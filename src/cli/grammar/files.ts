@@ -80,6 +80,12 @@ export function defineFs(program: Command): void {
   trashCommand("empty", "permanently delete files in the trash")
     .argument("<path>", "a bucket, a folder/, or a name prefix")
     .action(oneShot(async () => (await import("../commands/fs-history.ts")).emptyTrash));
+  command("object-lock", "show or enable the object lock of a bucket, which protects versions from deletion")
+    .argument("<bucket>")
+    .option("--enable", "enable versioning and object lock permanently, and replace the default retention")
+    .option("--governance <days>", "default retention that users with the permission manage can bypass", integerIn(1))
+    .option("--compliance <days>", "default retention that nobody can bypass", integerIn(1))
+    .action(oneShot(async () => (await import("../commands/fs-object-lock.ts")).objectLock));
   command("quota", "show or set the quota of a bucket or folder")
     .argument("<path>", "a bucket, or bucket/folder/")
     .option("--bytes <size>", "for example 500MB or 10GB; none removes the limit", byteLimit)

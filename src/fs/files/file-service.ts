@@ -6,6 +6,7 @@
  * A path is `bucket/key`, as in `photos/2024/cat.jpg`.
  */
 
+import type { DefaultRetention } from "../objects/retention.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
 
 export interface FileInfo {
@@ -64,6 +65,14 @@ export interface TrashedFile {
   readonly modifiedMs: number;
   /** In milliseconds since 1970. */
   readonly untilMs: number;
+}
+
+/** The object lock of a bucket. */
+export interface ObjectLock {
+  /** Once it is enabled, it cannot be disabled, and the bucket keeps every version. */
+  readonly enabled: boolean;
+  /** Every new file is retained for this long. Null: only if its S3 upload asks for it. */
+  readonly defaultRetention: DefaultRetention | null;
 }
 
 export interface BucketEntry {
@@ -134,6 +143,11 @@ export interface FileCalls {
   readonly "trash-days": Call<
     { readonly bucket: string; readonly days?: number | null },
     { readonly days: number | null }
+  >;
+  /** With `defaultRetention`, even null, it enables versioning and object lock, and sets that. */
+  readonly "object-lock": Call<
+    { readonly bucket: string; readonly defaultRetention?: DefaultRetention | null },
+    ObjectLock
   >;
   /** Deleted files whose path begins with `path`; within a path the most recently deleted first. */
   readonly trash: Call<

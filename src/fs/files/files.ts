@@ -22,6 +22,7 @@ import type {
   FileInfo,
   FilePage,
   FileService,
+  ObjectLock,
   OpenedFile,
   Quota,
   SnapshotEntry,
@@ -149,6 +150,19 @@ export class Files {
   /** Sets the retention of the trash. Files that are already in it keep their expiry time. */
   async setTrashDays(bucket: string, days: number | null, options?: WaitOptions): Promise<void> {
     await this.#call("trash-days", { bucket, days }, options);
+  }
+
+  async objectLock(bucket: string, options?: WaitOptions): Promise<ObjectLock> {
+    return await this.#call("object-lock", { bucket }, options);
+  }
+
+  /** Enables versioning and object lock for good, and sets the default retention. Existing files are not locked. */
+  async enableObjectLock(
+    bucket: string,
+    defaultRetention: ObjectLock["defaultRetention"],
+    options?: WaitOptions,
+  ): Promise<void> {
+    await this.#call("object-lock", { bucket, defaultRetention }, options);
   }
 
   /** Deleted files whose path begins with `path`. If one was deleted several times, the last one comes first. */

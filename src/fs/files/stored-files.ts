@@ -241,6 +241,14 @@ function handlersOf(store: ObjectStore, pageFiles: number): Handlers {
       return {};
     },
     "trash-days": ({ bucket, days }) => trashDaysOf(store, bucket, days),
+    "object-lock": async ({ bucket, defaultRetention }) => {
+      if (defaultRetention !== undefined) {
+        const objectLock = defaultRetention === null ? {} : { defaultRetention };
+        await store.changeBucket(bucket, (settings) => ({ ...settings, versioning: "enabled", objectLock }));
+      }
+      const { objectLock } = (await store.bucket(bucket)).settings;
+      return { enabled: objectLock !== undefined, defaultRetention: objectLock?.defaultRetention ?? null };
+    },
     trash: async ({ path, next }) => {
       const { bucket, key: prefix } = bucketAndPrefix("list the trash of", path);
       const page = await store.trash.list(bucket, { prefix, limit: pageFiles, ...(next !== undefined && { next }) });

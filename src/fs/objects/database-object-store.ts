@@ -440,7 +440,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   async setAttributes(
     name: ObjectName,
     { tags, acl }: Parameters<ObjectStore["setAttributes"]>[1],
-    { versionId }: { readonly versionId?: string | null } = {},
+    { versionId, conditions = {} }: Parameters<ObjectStore["setAttributes"]>[2] = {},
   ): Promise<{ readonly versionId: string | null | undefined }> {
     checkObjectKey(name.key);
     const change = { ...(tags !== undefined && { tags }), ...(acl !== undefined && { acl }) };
@@ -448,7 +448,10 @@ class DatabaseObjectStore implements OpenObjectStore {
       objects: [name],
       run: async (work) => {
         const target = await targetIn(work.rows, name);
-        const changed = (old: ObjectRow): ObjectRow => ({ ...old, attributes: { ...old.attributes, ...change } });
+        const changed = (old: ObjectRow): ObjectRow => {
+          checkWrite(conditions, old, name.key);
+          return { ...old, attributes: { ...old.attributes, ...change } };
+        };
         const row = await this.#parts.versions.change(work, target, versionId, changed, { isSilent: false });
         return { versionId: reportedId(target.bucket, row.versionId) };
       },

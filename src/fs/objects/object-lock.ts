@@ -16,33 +16,7 @@
 import type { Clock } from "../../ports/clock.ts";
 import { DAY_MS } from "./lifecycle-rules.ts";
 import { type BucketSettings, ObjectStoreError } from "./object-store.ts";
-
-/** `governance` can be bypassed with a permission, `compliance` by nobody. */
-export type RetentionMode = "governance" | "compliance";
-
-export interface Retention {
-  readonly mode: RetentionMode;
-  /** In milliseconds since 1970. */
-  readonly untilMs: number;
-}
-
-/** The protection of one version. */
-export interface VersionLock {
-  readonly retention?: Retention | undefined;
-  /** Absent: it was never set. */
-  readonly legalHold?: boolean | undefined;
-}
-
-/** The retention of new versions that do not specify one. */
-export interface DefaultRetention {
-  readonly mode: RetentionMode;
-  readonly count: number;
-  readonly unit: "days" | "years";
-}
-
-export interface BucketLock {
-  readonly defaultRetention?: DefaultRetention;
-}
+import type { DefaultRetention, Retention, VersionLock } from "./retention.ts";
 
 /** The time of day is in this interval. */
 export interface TimeBounds {

@@ -5,8 +5,8 @@
 import { ByteReader, ByteWriter, EMPTY_BYTES, fromUtf8, varintSize } from "../../base/bytes.ts";
 import { bytesIn } from "../contents/content-blobs.ts";
 import { beginFile, decodeFile, sinceOf } from "../namespace/tree-rows.ts";
-import type { VersionLock } from "./object-lock.ts";
 import type { Checksum, ObjectAttributes, ObjectInfo } from "./object-store.ts";
+import type { VersionLock } from "./retention.ts";
 import { byteCountOf, type ExtentNumbers, extentOf, numbersOf, type StoredContent } from "./stored-content.ts";
 
 export interface ObjectRow {

@@ -9,7 +9,7 @@
  */
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
-import type { BucketLock, Retention, VersionLock } from "./object-lock.ts";
+import type { BucketLock, Retention, VersionLock } from "./retention.ts";
 
 export type ObjectStoreErrorReason =
   | "no-such-bucket"
@@ -367,7 +367,7 @@ export interface ObjectStore {
   setAttributes(
     name: ObjectName,
     change: { readonly tags?: Readonly<Record<string, string>>; readonly acl?: string },
-    options?: { readonly versionId?: string | null },
+    options?: { readonly versionId?: string | null; readonly conditions?: WriteConditions },
   ): Promise<{ readonly versionId: string | null | undefined }>;
   /** Sets the retention of a version (null removes it), or its legal hold. */
   setLock(
@@ -420,7 +420,12 @@ export interface ObjectStore {
   listParts(
     upload: UploadName,
     options: { readonly after?: number; readonly limit: number },
-  ): Promise<{ readonly upload: UploadInfo; readonly parts: readonly PartInfo[]; readonly isTruncated: boolean }>;
+  ): Promise<{
+    readonly upload: UploadInfo;
+    readonly acl?: string | undefined;
+    readonly parts: readonly PartInfo[];
+    readonly isTruncated: boolean;
+  }>;
 
   // extensions to S3, for the native API
 

@@ -34,7 +34,7 @@ import { checkRead } from "./conditions.ts";
 import { addGarbage, type EndedUpload } from "./garbage-rows.ts";
 import { bucketKey, PENDING, partKey, partsOf, pendingKey, uploadKey } from "./object-keys.ts";
 import { behind } from "./object-lists.ts";
-import { requireObjectLock, type VersionLock } from "./object-lock.ts";
+import { requireObjectLock } from "./object-lock.ts";
 import type { ObjectRow } from "./object-row.ts";
 import {
   type Checksum,
@@ -51,6 +51,7 @@ import { countedBucket, type NewVersion, resultOf, targetIn } from "./object-ver
 import { asBlobs, owning } from "./owned-content.ts";
 import { checksumOfParts, etagOfParts, startSum } from "./part-checksums.ts";
 import { decodePart, encodePart, type StoredPart } from "./part-rows.ts";
+import type { VersionLock } from "./retention.ts";
 import { sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
 import { cutExtents } from "./stored-content.ts";
@@ -415,7 +416,7 @@ export class Uploads {
           parts.push(info);
         }
       }
-      return { upload: infoOf(upload.uploadId, header), parts, isTruncated };
+      return { upload: infoOf(upload.uploadId, header), acl: header.attributes.acl, parts, isTruncated };
     });
   }
 

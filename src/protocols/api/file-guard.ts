@@ -64,6 +64,13 @@ export const accessesOf: Accesses = {
   "make-snapshot": ({ path }) => [["s3:ManageBucket", path]],
   "remove-snapshot": ({ path }) => [["s3:ManageBucket", path]],
   "trash-days": ({ bucket, days }) => [[days === undefined ? "s3:ListBucket" : "s3:ManageBucket", bucket]],
+  "object-lock": ({ bucket, defaultRetention }) =>
+    defaultRetention === undefined
+      ? [["s3:GetBucketObjectLockConfiguration", bucket]]
+      : [
+          ["s3:PutBucketObjectLockConfiguration", bucket],
+          ["s3:PutBucketVersioning", bucket],
+        ],
   trash: ({ path }) => [
     ["s3:ListBucket", path],
     ["s3:ListBucketVersions", path],

@@ -4,7 +4,7 @@ import * as v from "valibot";
 import { LOGIN_TTL_MS } from "../../access/authenticator.ts";
 import type { FileCallName, FileCalls, FileService } from "../../fs/files/file-service.ts";
 import { MONITOR } from "../http/http-access.ts";
-import { fields, flag, integer, none, parseRequest, type Schema, text } from "./fields.ts";
+import { fields, flag, integer, none, oneOf, parseRequest, type Schema, text } from "./fields.ts";
 import { accessesOf, type FileGuard } from "./file-guard.ts";
 import type { ApiRoute } from "./route.ts";
 
@@ -40,6 +40,14 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
   "make-snapshot": fields({ ...path, name: text }),
   "remove-snapshot": fields({ ...path, name: text }),
   "trash-days": fields({ ...bucket, days: limit }),
+  "object-lock": fields({
+    ...bucket,
+    defaultRetention: v.exactOptional(
+      v.nullable(
+        fields({ mode: oneOf(["governance", "compliance"]), count: integer(1), unit: oneOf(["days", "years"]) }),
+      ),
+    ),
+  }),
   trash: fields({ ...path, next: v.exactOptional(text) }),
   restore: fields({ ...path, replace: v.exactOptional(flag) }),
   "empty-trash": fields({ ...path, next: v.exactOptional(text) }),

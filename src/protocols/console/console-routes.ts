@@ -5,7 +5,7 @@
  *     changes state.
  */
 import type { Authorizer } from "../../access/authorizer.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Store } from "../../coordination/store/store.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { ObjectVersion } from "../../fs/objects/object-store.ts";
@@ -30,6 +30,8 @@ export interface ConsoleRoutesOptions {
 export interface VersionRow
   extends Pick<ObjectVersion, "byteCount" | "modifiedMs" | "etag" | "isLatest" | "isDeleteMarker"> {
   readonly version: string | null;
+  /** Omitted without the permission to read it. */
+  readonly lock?: ObjectVersion["lock"];
 }
 
 const VERSIONS_MAX = 200;
@@ -56,16 +58,29 @@ function versionsRoute(guard: FileGuard): ApiRoute {
       await guard.check(request, principal, [["s3:ListBucketVersions", path]]);
       const { bucket, key } = bucketAndPrefix("list the versions of", path);
       const page = await guard.objects.listVersions({ bucket, prefix: key, limit: VERSIONS_MAX });
+      const lockAccesses = [
+        ["s3:GetObjectRetention", path],
+        ["s3:GetObjectLegalHold", path],
+      ] as const;
+      const showsLocks =
+        page.versions.some(({ lock }) => lock !== undefined) &&
+        (await guard.check(request, principal, lockAccesses).then(() => true, falseIfDenied));
       const versions = page.versions
         .filter((one) => one.key === key)
         .map(
-          ({ versionId, byteCount, modifiedMs, etag, isLatest, isDeleteMarker }): VersionRow => ({
+          ({ versionId, byteCount, modifiedMs, etag, isLatest, isDeleteMarker, lock }): VersionRow => ({
             ...{ version: versionId, byteCount, modifiedMs, etag, isLatest, isDeleteMarker },
+            ...(showsLocks && { lock }),
           }),
         );
       return { versions };
     },
   };
+}
+
+function falseIfDenied(error: unknown): false {
+  if (hasCode(error, "ACCESS_DENIED")) return false;
+  throw error;
 }
 
 /** Injects a fault. The supervisor applies it asynchronously, and later node reports show the result. */

@@ -1,21 +1,38 @@
 /**
- * Canned access control lists. Other grants are rejected, as Amazon S3 itself does by default today: user permissions
- * and bucket policies can express all of them.
+ * Access control lists of buckets and objects: their headers, their XML, and the string that the store keeps. That is
+ * the name of a canned ACL if one says the same, and JSON otherwise.
  * Source  "Access control list (ACL) overview" of the Amazon S3 user guide.
+ *
+ * s3-acl/creator-has-no-grant. A grant to the user who created the bucket is stored and shown, but allows nothing.
+ *     Every ACL starts with one, and it must not outlast the revocation of that user's permissions.
  */
+import type { AclPermission } from "../../access/policy/actions.ts";
 import { S3Error } from "../aws/s3-error.ts";
-import { childOf, childrenOf, readXml, requiredText, textOf } from "../aws/xml-reader.ts";
+import { childOf, childrenOf, readXml, textOf } from "../aws/xml-reader.ts";
 import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
 import type { S3Request } from "./s3-request.ts";
 
-type Permission = "READ" | "WRITE";
 type Group = "AllUsers" | "AuthenticatedUsers";
+type Grantee = Group | "BucketOwner" | `user:${string}`;
+type Grant = readonly [to: Grantee, permission: AclPermission | "FULL_CONTROL"];
+
+interface Acl {
+  /** The owner of an object, unless it is the owner of the bucket. */
+  readonly owner?: string | undefined;
+  readonly grants: readonly Grant[];
+}
+
+/** What a request's ACL refers to. */
+export interface AclScope extends Pick<Acl, "owner"> {
+  readonly bucketOwner: string;
+  readonly hasUser: (name: string) => boolean;
+}
 
 /** The grants of each canned ACL beyond the owner's full control. */
-const canned: Readonly<Record<string, readonly (readonly [Group, Permission])[]>> = {
+const canned: Readonly<Record<string, readonly Grant[]>> = {
   private: [],
-  "bucket-owner-read": [],
-  "bucket-owner-full-control": [],
+  "bucket-owner-read": [["BucketOwner", "READ"]],
+  "bucket-owner-full-control": [["BucketOwner", "FULL_CONTROL"]],
   "public-read": [["AllUsers", "READ"]],
   "public-read-write": [
     ["AllUsers", "READ"],
@@ -24,28 +41,133 @@ const canned: Readonly<Record<string, readonly (readonly [Group, Permission])[]>
   "authenticated-read": [["AuthenticatedUsers", "READ"]],
 };
 
+const permissions = ["READ", "WRITE", "READ_ACP", "WRITE_ACP", "FULL_CONTROL"] as const;
+/** `x-amz-grant-read-acp` and the like, each with its permission. */
+export const grantHeaders: ReadonlyMap<string, Grant[1]> = new Map(
+  permissions.map((one) => [`x-amz-grant-${one.toLowerCase().replace("_", "-")}`, one]),
+);
+
 const GROUPS = "http://acs.amazonaws.com/groups/global/";
+const GRANTS_MAX = 100;
 
-/** The header `x-amz-acl`. Fails with InvalidArgument. */
-export function cannedAcl({ headers }: Pick<S3Request, "headers">): string | undefined {
+function cannedAcl(name: string, owner?: string): Acl {
+  const own: Grantee = owner === undefined ? "BucketOwner" : `user:${owner}`;
+  return { owner, grants: [[own, "FULL_CONTROL"], ...(canned[name] ?? []).filter(([to]) => to !== own)] };
+}
+
+function decodeAcl(stored = "private"): Acl {
+  return stored.startsWith("{") ? (JSON.parse(stored) as Acl) : cannedAcl(stored); // written by `encodeAcl`
+}
+
+function encodeAcl(acl: Acl): string {
+  if (acl.grants.length > GRANTS_MAX) throw new S3Error("MalformedACLError", `An ACL has at most ${GRANTS_MAX} grants`);
+  const textOfAcl = ({ owner, grants }: Acl): string => JSON.stringify([owner, grants.map(String).sort()]);
+  return Object.keys(canned).find((name) => textOfAcl(cannedAcl(name)) === textOfAcl(acl)) ?? JSON.stringify(acl);
+}
+
+const isGroup = (to: string): to is Group => to === "AllUsers" || to === "AuthenticatedUsers";
+
+/** S3 calls a grant to all users of the cluster public too. */
+export const isPublicAcl = (stored: string | undefined): boolean =>
+  decodeAcl(stored).grants.some(([to]) => isGroup(to));
+
+/** Whether only the owner of the bucket has grants. */
+export const isPrivateAcl = (stored: string | undefined): boolean =>
+  decodeAcl(stored).grants.every(([to]) => to === "BucketOwner");
+
+/** The owner of an object. Undefined: the owner of its bucket. */
+export const ownerIn = (stored: string | undefined): string | undefined =>
+  stored?.startsWith("{") === true ? decodeAcl(stored).owner : undefined;
+
+/** `user` is undefined for an anonymous client. The owner of an object may always read and write its ACL. */
+export function aclGrants(
+  stored: string | undefined,
+  permission: AclPermission,
+  { user, ignoresPublic }: { readonly user: string | undefined; readonly ignoresPublic: boolean },
+): boolean {
+  const { owner, grants } = decodeAcl(stored);
+  if (user !== undefined && user === owner && permission.endsWith("_ACP")) return true;
+  const includesCaller = (to: Grantee): boolean =>
+    isGroup(to)
+      ? !ignoresPublic && (to === "AllUsers" || user !== undefined)
+      : user !== undefined && to === `user:${user}`; // s3-acl/creator-has-no-grant
+  return grants.some(([to, granted]) => (granted === permission || granted === "FULL_CONTROL") && includesCaller(to));
+}
+
+// ---------------------------------------------------------------- requests
+
+export function hasGrantHeader(headers: S3Request["headers"]): boolean {
+  for (const name of grantHeaders.keys()) if (headers[name] !== undefined) return true;
+  return false;
+}
+
+/** Clients send `private` by default, which shares nothing. */
+export const sharesWithOthers = (headers: S3Request["headers"]): boolean =>
+  hasGrantHeader(headers) || /^(public|authenticated)-/.test(headers["x-amz-acl"] ?? "");
+
+/** Undefined: the headers have no ACL, and the default needs none. Fails with InvalidArgument, InvalidRequest. */
+export function aclOfHeaders(headers: S3Request["headers"], scope: AclScope): string | undefined {
+  const { owner } = scope;
   const name = headers["x-amz-acl"];
-  if (name !== undefined && !Object.hasOwn(canned, name))
-    throw new S3Error("InvalidArgument", "The canned ACL is unknown");
-  return name;
+  if (!hasGrantHeader(headers)) {
+    if (name === undefined && owner === undefined) return undefined;
+    if (!Object.hasOwn(canned, name ?? "private")) throw new S3Error("InvalidArgument", "The canned ACL is unknown");
+    return owner === undefined ? name : encodeAcl(cannedAcl(name ?? "private", owner));
+  }
+  if (name !== undefined) throw new S3Error("InvalidRequest", "A request may have x-amz-acl or grants, but not both");
+  const grants = [...grantHeaders].flatMap(([header, permission]) =>
+    (headers[header]?.split(",") ?? []).map((one): Grant => {
+      const [, type = "", value = ""] = /^(\w+)="?([^"]*)"?$/.exec(one.trim()) ?? [];
+      return [granteeOf({ [type.toLowerCase()]: value }, scope), permission];
+    }),
+  );
+  return encodeAcl({ owner, grants });
 }
 
-export function aclGrants(acl: string | undefined, permission: Permission, isAnonymous: boolean): boolean {
-  return (canned[acl ?? "private"] ?? []).some(
-    ([group, granted]) => granted === permission && (group === "AllUsers" || !isAnonymous),
-  );
+/** Fails with MalformedACLError, AccessDenied, InvalidArgument. */
+export async function readAcl(text: string, scope: AclScope): Promise<string> {
+  const root = await readXml(text, "AccessControlPolicy");
+  const list = childOf(root, "AccessControlList");
+  if (list === undefined) throw new S3Error("MalformedACLError");
+  const owner = ownerId(scope.owner ?? scope.bucketOwner);
+  if ((textOf(childOf(root, "Owner"), "ID") ?? owner) !== owner) {
+    throw new S3Error("AccessDenied", "An ACL cannot change the owner; nothing was changed");
+  }
+  const grants = childrenOf(list, "Grant").map((grant): Grant => {
+    const to = childOf(grant, "Grantee");
+    const permission = permissions.find((one) => one === textOf(grant, "Permission"));
+    if (permission === undefined) throw new S3Error("MalformedACLError");
+    const names = { id: textOf(to, "ID"), uri: textOf(to, "URI"), emailaddress: textOf(to, "EmailAddress") };
+    return [granteeOf(names, scope), permission];
+  });
+  return encodeAcl({ owner: scope.owner, grants });
 }
 
-export function aclDocument(owner: string, acl: string | undefined): string {
-  const full = grantOf(grantee("CanonicalUser", ...nameFields(owner)), "FULL_CONTROL");
-  const others = (canned[acl ?? "private"] ?? []).map(([group, permission]) =>
-    grantOf(grantee("Group", field("URI", `${GROUPS}${group}`)), permission),
-  );
-  return xmlDocument("AccessControlPolicy", ownerXml(owner), element("AccessControlList", full, others));
+function granteeOf(
+  { id, uri, emailaddress }: Readonly<Record<string, string | undefined>>,
+  { bucketOwner, owner, hasUser }: AclScope,
+): Grantee {
+  if (emailaddress !== undefined) throw new S3Error("UnresolvableGrantByEmailAddress");
+  if (uri !== undefined) {
+    const group = uri.slice(GROUPS.length);
+    if (uri.startsWith(GROUPS) && isGroup(group)) return group;
+    throw new S3Error("InvalidArgument", "The groups of an ACL are AllUsers and AuthenticatedUsers");
+  }
+  if (id === ownerId(bucketOwner)) return "BucketOwner";
+  if (id !== undefined && (id === owner || hasUser(id))) return `user:${id}`;
+  throw new S3Error("InvalidArgument", "The ID of a grantee must be the name of a user; nothing was changed");
+}
+
+// ---------------------------------------------------------------- responses
+
+export function aclDocument(bucketOwner: string, stored: string | undefined): string {
+  const { owner = bucketOwner, grants } = decodeAcl(stored);
+  const granteeXml = (to: Grantee): Xml =>
+    isGroup(to)
+      ? grantee("Group", field("URI", `${GROUPS}${to}`))
+      : grantee("CanonicalUser", ...nameFields(to === "BucketOwner" ? bucketOwner : to.slice("user:".length)));
+  const list = grants.map(([to, permission]) => element("Grant", granteeXml(to), field("Permission", permission)));
+  return xmlDocument("AccessControlPolicy", ownerXml(owner), element("AccessControlList", list));
 }
 
 export function ownerXml(owner: string, name = "Owner"): Xml {
@@ -61,30 +183,4 @@ function grantee(type: string, ...children: readonly Xml[]): Xml {
   // The only element of S3 with attributes. All parts are constants or escaped.
   const open = `<Grantee xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:type="${type}">`;
   return `${open}${children.join("")}</Grantee>` as Xml;
-}
-
-const grantOf = (to: Xml, permission: string): Xml => element("Grant", to, field("Permission", permission));
-
-/** The canned ACL that equals a document. Fails with MalformedACLError, AccessDenied, NotImplemented. */
-export async function readAcl(text: string, owner: string): Promise<string> {
-  const root = await readXml(text, "AccessControlPolicy");
-  const list = childOf(root, "AccessControlList");
-  if (list === undefined) throw new S3Error("MalformedACLError");
-  if ((textOf(childOf(root, "Owner"), "ID") ?? ownerId(owner)) !== ownerId(owner)) {
-    throw new S3Error("AccessDenied", "An ACL cannot change the owner; nothing was changed");
-  }
-  const grants = childrenOf(list, "Grant").flatMap((grant) => {
-    const to = childOf(grant, "Grantee");
-    const uri = textOf(to, "URI");
-    const permission = requiredText(grant, "Permission");
-    const isOwner = uri === undefined && textOf(to, "ID") === ownerId(owner);
-    return isOwner && permission === "FULL_CONTROL" ? [] : [`${(uri ?? "user").replace(GROUPS, "")} ${permission}`];
-  });
-  const requested = grants.sort().join();
-  // The grants in `canned` are sorted.
-  const found = Object.entries(canned).find(([, list]) => list.map((grant) => grant.join(" ")).join() === requested);
-  if (found === undefined) {
-    throw new S3Error("NotImplemented", "Only grants that equal a canned ACL are supported: use a bucket policy");
-  }
-  return found[0];
 }

@@ -1,7 +1,6 @@
 /** Converts between object attributes and the headers of requests and responses. */
 import type { ObjectAttributes, ObjectInfo } from "../../fs/objects/object-store.ts";
 import { S3Error } from "../aws/s3-error.ts";
-import { cannedAcl } from "./acl.ts";
 import { checksumHeaders } from "./checksums.ts";
 import { httpDate } from "./http-date.ts";
 import { headerBytes, type S3Request, versionText } from "./s3-request.ts";
@@ -22,7 +21,7 @@ export const METADATA_PREFIX = "x-amz-meta-";
 const METADATA_BYTES_MAX = 2 * 1024;
 
 /** Fails with MetadataTooLarge, InvalidTag, InvalidArgument. */
-export function attributesOf({ headers }: Pick<S3Request, "headers">): ObjectAttributes {
+export function attributesOf({ headers, acl }: Pick<S3Request, "headers" | "acl">): ObjectAttributes {
   const stored: Record<string, string> = {};
   for (const name of storedHeaders) {
     const value = name === "content-encoding" ? withoutChunks(headers[name]) : headers[name];
@@ -39,7 +38,6 @@ export function attributesOf({ headers }: Pick<S3Request, "headers">): ObjectAtt
     metadata[key] = value;
   }
   if (bytes > METADATA_BYTES_MAX) throw new S3Error("MetadataTooLarge");
-  const acl = cannedAcl({ headers });
   return {
     headers: stored,
     metadata,
@@ -57,7 +55,7 @@ function withoutChunks(encoding: string | undefined): string | undefined {
     .join(",");
 }
 
-function tagsOfHeader(text: string | undefined): Readonly<Record<string, string>> {
+export function tagsOfHeader(text: string | undefined): Readonly<Record<string, string>> {
   return text === undefined
     ? {}
     : checkTags([...new URLSearchParams(Buffer.from(text, "latin1").toString())], "object");

@@ -39,6 +39,12 @@ export class Authentication {
       throw new S3Error("AccessDenied", "This cluster has no users yet. Create a user and an access key first");
     }
     const attempt: Attempt = { protocol: "s3", address: request.address, isLast };
+    const anonymous = (): Sender => ({
+      caller: s3CallerOf(access, atAddress(ANONYMOUS, request.address)),
+      signer: undefined,
+    });
+    // The preflight of a presigned URL has a signature that is for another method.
+    if (request.method === "OPTIONS") return anonymous();
     const claim = readClaim(request, nowMs);
     if (claim !== undefined) {
       let signer: ChunkSigner | undefined;
@@ -49,8 +55,7 @@ export class Authentication {
       return { caller, signer };
     }
     const old = readV2Claim(target.query, nowMs);
-    if (old === undefined)
-      return { caller: s3CallerOf(access, atAddress(ANONYMOUS, request.address)), signer: undefined };
+    if (old === undefined) return anonymous();
     const signed = { ...request, headers: withAllHoistedHeaders(request.headers, target.query) };
     const verify = (secret: string): void => verifyV2Url(signed, target, { signature: old.signature, secret });
     return { caller: this.#callerOf(old.accessKeyId, attempt, verify), signer: undefined };

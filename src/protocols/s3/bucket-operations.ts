@@ -5,12 +5,13 @@ import type { BucketSettings } from "../../fs/objects/object-store.ts";
 import { S3Error, type S3ErrorCode } from "../aws/s3-error.ts";
 import { childOf, onlyChildren, readXml, textOf } from "../aws/xml-reader.ts";
 import { element, field, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
-import { aclDocument, cannedAcl, ownerXml } from "./acl.ts";
+import { blocked, checkOwnership, isBlocked, ownerships } from "./access-settings.ts";
+import { aclOfHeaders, ownerXml } from "./acl.ts";
 import { receiveOptionalText, receiveText } from "./body.ts";
 import { corsDocument, readCors } from "./cors.ts";
 import { lifecycleDocument, readLifecycle } from "./lifecycle.ts";
 import { readToken, tokenOf } from "./list-operations.ts";
-import { aclOfRequest } from "./object-operations.ts";
+import { flagOf } from "./lock-operations.ts";
 import { isBucketVisible } from "./permission.ts";
 import {
   nameOf,
@@ -59,17 +60,24 @@ export async function listBuckets({ store, region }: S3Context, { caller, query 
   );
 }
 
-export async function createBucket({ store, kernels }: S3Context, request: S3Request): Promise<S3Response> {
-  const { bucket, caller } = request;
-  const acl = cannedAcl(request);
+export async function createBucket({ store, kernels, hasUser }: S3Context, request: S3Request): Promise<S3Response> {
+  const { bucket, caller, headers } = request;
+  const owner = nameOf(caller);
+  const acl = aclOfHeaders(headers, { bucketOwner: owner, hasUser });
+  const ownership = headers["x-amz-object-ownership"];
+  if (ownership !== undefined && !ownerships.some((one) => one === ownership)) {
+    throw new S3Error("InvalidArgument", `x-amz-object-ownership must be one of ${ownerships.join(", ")}`);
+  }
+  const documents = { ...(acl !== undefined && { acl }), ...(ownership !== undefined && { ownership }) };
+  checkOwnership(documents);
+  const lock =
+    flagOf(headers, "x-amz-bucket-object-lock-enabled") && ({ versioning: "enabled", objectLock: {} } as const);
   const text = await receiveOptionalText(kernels, request, XML_BYTES_MAX);
   const configuration = text === "" ? undefined : await readXml(text, "CreateBucketConfiguration");
   onlyChildren(configuration, ["LocationConstraint", "Tags"]); // any region is accepted
   const tagSet = childOf(configuration, "Tags");
-  const tags = tagSet === undefined ? undefined : tagsIn(tagSet, "bucket");
-  await store.createBucket(bucket, { owner: nameOf(caller) });
-  if (acl !== undefined) await storeDocument({ store }, bucket, "acl", acl);
-  if (tags !== undefined) await store.changeBucket(bucket, (settings) => ({ ...settings, tags }));
+  const tags = tagSet === undefined ? {} : tagsIn(tagSet, "bucket");
+  await store.createBucket(bucket, { owner, settings: { documents, tags, ...lock } });
   return { status: 200, headers: { location: `/${bucket}` } };
 }
 
@@ -144,23 +152,26 @@ export async function deleteBucketLifecycle({ store }: S3Context, { bucket }: S3
 
 // ---------------------------------------------------------------- documents that only the protocol reads
 
-type DocumentName = "policy" | "cors" | "acl";
+type DocumentName = "policy" | "cors" | "acl" | "public-access-block" | "ownership";
 
-export const documentOf = ({ documents }: BucketSettings, name: DocumentName): string | undefined => documents[name];
+const documentOf = ({ documents }: BucketSettings, name: DocumentName): string | undefined => documents[name];
 
-async function storeDocument(
+/** `check` sees the settings in the transaction, and may reject the change. */
+export async function storeDocument(
   { store }: Pick<S3Context, "store">,
   bucket: string,
   name: DocumentName,
   text: string | undefined,
+  check?: (settings: BucketSettings) => void,
 ): Promise<void> {
   await store.changeBucket(bucket, (settings) => {
+    check?.(settings);
     const { [name]: _, ...others } = settings.documents;
     return { ...settings, documents: text === undefined ? others : { ...others, [name]: text } };
   });
 }
 
-async function documentIn(
+export async function documentIn(
   { store }: S3Context,
   bucket: string,
   name: DocumentName,
@@ -183,8 +194,10 @@ export async function getBucketPolicyStatus(context: S3Context, { bucket }: S3Re
 
 export async function putBucketPolicy(context: S3Context, request: S3Request): Promise<S3Response> {
   const text = await receiveText(context.kernels, request, POLICY_BYTES_MAX);
-  parsePolicy(text, request.bucket);
-  await storeDocument(context, request.bucket, "policy", text);
+  const { isPublic } = parsePolicy(text, request.bucket);
+  await storeDocument(context, request.bucket, "policy", text, (settings) => {
+    if (isPublic && isBlocked(settings, "BlockPublicPolicy")) throw blocked("BlockPublicPolicy");
+  });
   return noContent;
 }
 
@@ -207,14 +220,4 @@ export async function putBucketCors(context: S3Context, request: S3Request): Pro
 export async function deleteBucketCors(context: S3Context, { bucket }: S3Request): Promise<S3Response> {
   await storeDocument(context, bucket, "cors", undefined);
   return noContent;
-}
-
-export async function getBucketAcl({ store }: S3Context, { bucket }: S3Request): Promise<S3Response> {
-  const { owner, settings } = await store.bucket(bucket);
-  return xmlResponse(aclDocument(owner, documentOf(settings, "acl")));
-}
-
-export async function putBucketAcl(context: S3Context, request: S3Request): Promise<S3Response> {
-  await storeDocument(context, request.bucket, "acl", await aclOfRequest(context, request));
-  return { status: 200 };
 }

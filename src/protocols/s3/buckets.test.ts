@@ -132,7 +132,6 @@ describe("buckets", () => {
   test("reject unsupported features with NotImplemented", async () => {
     const Bucket = await newBucket();
     for (const command of [
-      new s3.GetObjectLockConfigurationCommand({ Bucket }),
       new s3.GetBucketWebsiteCommand({ Bucket }),
       new s3.GetBucketEncryptionCommand({ Bucket }),
       new s3.GetBucketNotificationConfigurationCommand({ Bucket }),

@@ -18,6 +18,7 @@ import { attributesOf } from "./attributes.ts";
 import { checksumField, namedAlgorithm, startDigest, typeText } from "./checksums.ts";
 import { readConditions, writeConditions } from "./conditions.ts";
 import { expirationOf } from "./lifecycle.ts";
+import { lockOfHeaders } from "./lock-operations.ts";
 import { partNumberOf, uploadOf } from "./multipart-operations.ts";
 import { PUT_BYTES_MAX } from "./object-operations.ts";
 import { type S3Context, type S3Request, type S3Response, versionOf, versionText, xmlResponse } from "./s3-request.ts";
@@ -63,6 +64,7 @@ export async function copyObject(
     );
   }
   const given = attributesOf(request);
+  const lock = lockOfHeaders(request);
   const conditions = readConditions(headers, "x-amz-copy-source-");
   const algorithm = namedAlgorithm(headers["x-amz-checksum-algorithm"]);
 
@@ -84,7 +86,7 @@ export async function copyObject(
       };
       const hasChecksum = found.info.checksum?.algorithm === algorithm && found.info.checksum?.type === "full-object";
       const checksum = algorithm === undefined || hasChecksum ? undefined : await checksumOf(context, found, algorithm);
-      const options = { replace, ...writeConditions(headers), ...(checksum === undefined ? {} : { checksum }) };
+      const options = { replace, lock, ...writeConditions(headers), ...(checksum === undefined ? {} : { checksum }) };
       const result = await context.store.copy(exact, { bucket, key }, options);
       return { found, result, checksum: checksum ?? found.info.checksum };
     },

@@ -14,6 +14,7 @@ const XML_BYTES_MAX = 6 * 1024 * 1024;
 const CONCURRENCY = 16;
 
 export interface DeleteRules {
+  readonly bypassGovernance: boolean;
   /** Fails with AccessDenied. */
   readonly authorize: (key: string, versionId: string | null | undefined) => Promise<void>;
   readonly failureOf: (error: unknown, hasVersion: boolean) => S3Error;
@@ -41,7 +42,7 @@ async function deleteOne(
   { store }: S3Context,
   bucket: string,
   object: XmlElement,
-  { isQuiet, authorize, failureOf }: DeleteRules & { readonly isQuiet: boolean },
+  { isQuiet, bypassGovernance, authorize, failureOf }: DeleteRules & { readonly isQuiet: boolean },
 ): Promise<Xml> {
   const key = childOf(object, "Key")?.text ?? "";
   const version = textOf(object, "VersionId") ?? "";
@@ -53,7 +54,7 @@ async function deleteOne(
       ...(etag === undefined ? {} : { ifMatch: bareEtag(etag) }),
       ...exactConditions(textOf(object, "Size"), textOf(object, "LastModifiedTime")),
     };
-    const options = versionId === undefined ? { conditions } : { versionId, conditions };
+    const options = versionId === undefined ? { conditions } : { versionId, conditions, bypassGovernance };
     const result = await store.delete({ bucket, key }, options);
     if (isQuiet) return "" as Xml;
     const isNewMarker = result.isDeleteMarker && versionId === undefined;

@@ -76,7 +76,7 @@ describe("a valid signature", () => {
   test.each(["header", "URL", "URL of version 2"])(
     "in a %s is rejected for another target or method",
     async (scheme) => {
-      const sample = await sampleBucket(rig.store, "enabled");
+      const sample = await sampleBucket(rig.store, "locked");
       const before = await stateOf(rig.store, sample.bucket);
       for (const [name, plain] of Object.entries(sampleRequests(sample))) {
         const call =
@@ -395,7 +395,7 @@ test("file-http/nothing-ignored: the file API rejects a parameter or condition t
   expect(await stateOf(rig.store, bucket)).toBe(before);
 });
 
-test("an ACL document is stored only if a canned ACL says the same", async () => {
+test("an ACL document is stored only if its grantees exist, and it keeps the owner", async () => {
   const user = (ID: string, Permission: s3.Permission = "FULL_CONTROL"): s3.Grant => ({
     Grantee: { Type: "CanonicalUser", ID },
     Permission,
@@ -411,8 +411,9 @@ test("an ACL document is stored only if a canned ACL says the same", async () =>
       (error: unknown) => (error as Error).name,
     );
   };
-  for (const other of [user("bo"), user("bo", "READ"), byMail])
-    expect(await put([user("ada"), other])).toBe("NotImplemented");
+  expect(await put([user("ada"), user("bo", "READ")])).toBe("InvalidArgument");
+  expect(await put([user("ada"), byMail])).toBe("UnresolvableGrantByEmailAddress");
+  expect(await put(Array.from({ length: 101 }, () => user("ada")))).toBe("MalformedACLError");
   expect(await put([user("ada")], "bo")).toBe("AccessDenied");
   expect(await put([user("ada")], "ada", { ACL: "public-read" })).toBe("InvalidRequest");
   expect(await put([user("ada")])).toBe("stored");

@@ -10,7 +10,8 @@ import type { Checksum, ObjectInfo, ObjectPage, ObjectStore, ObjectVersion } fro
 import { S3Error } from "../aws/s3-error.ts";
 import { encode as uriEncode } from "../aws/signature.ts";
 import { element, escaped, field, joined, many, type Xml, xml, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
-import { ownerXml } from "./acl.ts";
+import { effectiveAcl } from "./access-settings.ts";
+import { ownerIn, ownerXml } from "./acl.ts";
 import { checksumNames, typeText } from "./checksums.ts";
 import { numberIn, type S3Context, type S3Request, type S3Response, versionText, xmlResponse } from "./s3-request.ts";
 
@@ -70,7 +71,7 @@ export async function listObjectsV2({ store }: S3Context, request: S3Request): P
     limit === 0
       ? emptyPage
       : await store.list({ bucket, prefix, limit, ...optional("delimiter", delimiter), ...range });
-  const owner = query.get("fetch-owner") === "true" ? (await store.bucket(bucket)).owner : undefined;
+  const owner = query.get("fetch-owner") === "true" ? await ownersIn(store, bucket) : undefined;
   return xmlResponse(
     xmlDocument(
       "ListBucketResult",
@@ -105,7 +106,7 @@ export async function listObjects({ store }: S3Context, request: S3Request): Pro
     limit === 0
       ? emptyPage
       : await store.list({ bucket, prefix, limit, ...optional("delimiter", delimiter), ...after });
-  const { owner } = await store.bucket(bucket);
+  const owner = await ownersIn(store, bucket);
   const last = [page.objects.at(-1)?.key ?? "", page.prefixes.at(-1) ?? ""].sort(compareUtf8).at(-1);
   return xmlResponse(
     xmlDocument(
@@ -125,10 +126,25 @@ function compareUtf8(a: string, b: string): number {
   return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }
 
-function contentsXml(page: ObjectPage, encode: Paging["encode"], owner: string | undefined): readonly Xml[] {
-  const end = xml`${owner === undefined ? emptyXml : ownerXml(owner)}</Contents>`;
+/** The element `Owner` of an object. */
+type OwnerXml = (info: ObjectInfo) => Xml;
+
+async function ownersIn(store: ObjectStore, bucket: string): Promise<OwnerXml> {
+  const { owner, settings } = await store.bucket(bucket);
+  const ofBucket = ownerXml(owner);
+  return ({ acl }) => {
+    const writer = acl === undefined ? undefined : ownerIn(effectiveAcl(settings, acl));
+    return writer === undefined ? ofBucket : ownerXml(writer);
+  };
+}
+
+function contentsXml(page: ObjectPage, encode: Paging["encode"], owner: OwnerXml | undefined): readonly Xml[] {
   return [
-    ...many(page.objects, (info) => xml`<Contents><Key>${escaped(encode(info.key))}</Key>${infoXml(info)}${end}`),
+    ...many(
+      page.objects,
+      (info) =>
+        xml`<Contents><Key>${escaped(encode(info.key))}</Key>${infoXml(info)}${owner?.(info) ?? emptyXml}</Contents>`,
+    ),
     ...prefixesXml(page.prefixes, encode),
   ];
 }
@@ -161,7 +177,7 @@ export async function listObjectVersions({ store }: S3Context, request: S3Reques
     limit === 0
       ? { versions: [], prefixes: [], next: undefined }
       : await store.listVersions({ bucket, prefix, limit, ...optional("delimiter", delimiter), ...from });
-  const { owner } = await store.bucket(bucket);
+  const owner = await ownersIn(store, bucket);
   return xmlResponse(
     xmlDocument(
       "ListVersionsResult",
@@ -180,7 +196,7 @@ export async function listObjectVersions({ store }: S3Context, request: S3Reques
 const markerVersion = (marker: string): string | null | undefined =>
   marker === "" ? undefined : marker === "null" ? null : marker;
 
-function versionXml(version: ObjectVersion, encode: Paging["encode"], owner: string): Xml {
+function versionXml(version: ObjectVersion, encode: Paging["encode"], owner: OwnerXml): Xml {
   const { isDeleteMarker } = version;
   return element(
     isDeleteMarker ? "DeleteMarker" : "Version",
@@ -188,7 +204,7 @@ function versionXml(version: ObjectVersion, encode: Paging["encode"], owner: str
     field("VersionId", version.versionId ?? "null"),
     field("IsLatest", version.isLatest),
     ...(isDeleteMarker ? [field("LastModified", xmlTime(version.modifiedMs))] : [infoXml(version)]),
-    ownerXml(owner),
+    owner(version),
   );
 }
 

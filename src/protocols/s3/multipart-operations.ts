@@ -17,7 +17,8 @@ import {
 import { S3Error } from "../aws/s3-error.ts";
 import { childrenOf, numberOf, onlyChildren, readXml, requiredText, textOf } from "../aws/xml-reader.ts";
 import { element, field, quoted, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
-import { ownerXml } from "./acl.ts";
+import { effectiveAcl } from "./access-settings.ts";
+import { ownerIn, ownerXml } from "./acl.ts";
 import { attributesOf } from "./attributes.ts";
 import { receiveText } from "./body.ts";
 import {
@@ -32,6 +33,7 @@ import {
 } from "./checksums.ts";
 import { bareEtag, requiredTime, writeConditions } from "./conditions.ts";
 import { expirationOf } from "./lifecycle.ts";
+import { lockOfHeaders } from "./lock-operations.ts";
 import { PARTS_MAX, PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
 import {
   locationOf,
@@ -73,7 +75,12 @@ export async function createMultipartUpload({ store }: S3Context, request: S3Req
   const checksum = uploadChecksum(headers);
   const uploadId = await store.startUpload(
     { bucket, key },
-    { ...attributesOf(request), owner: nameOf(caller), ...(checksum === undefined ? {} : { checksum }) },
+    {
+      ...attributesOf(request),
+      lock: lockOfHeaders(request),
+      owner: nameOf(caller),
+      ...(checksum === undefined ? {} : { checksum }),
+    },
   );
   return xmlResponse(
     xmlDocument(
@@ -252,8 +259,12 @@ export async function listParts({ store }: S3Context, request: S3Request): Promi
   const { bucket, key, query } = request;
   const limit = Math.min(1_000, numberIn(query, "max-parts", { min: 0, max: 2 ** 31 - 1 }) ?? 1_000);
   const after = numberIn(query, "part-number-marker", { min: 0, max: 2 ** 31 - 1 }) ?? 0;
-  const { upload, parts, isTruncated } = await store.listParts(uploadOf(request), { after, limit: Math.max(1, limit) });
+  const { upload, acl, parts, isTruncated } = await store.listParts(uploadOf(request), {
+    after,
+    limit: Math.max(1, limit),
+  });
   const listed = parts.slice(0, limit);
+  const { owner, settings } = await store.bucket(bucket);
   return xmlResponse(
     xmlDocument(
       "ListPartsResult",
@@ -261,7 +272,7 @@ export async function listParts({ store }: S3Context, request: S3Request): Promi
       field("Key", key),
       field("UploadId", upload.uploadId),
       ownerXml(upload.owner, "Initiator"),
-      ownerXml(upload.owner),
+      ownerXml(ownerIn(effectiveAcl(settings, acl)) ?? owner),
       field("StorageClass", "STANDARD"),
       field("PartNumberMarker", after),
       field("NextPartNumberMarker", listed.at(-1)?.partNumber),

@@ -1,23 +1,16 @@
-/** Objects: writing, reading, deleting, and their tags and access control lists. Copies are in `copy-operations.ts`. */
+/** Objects: writing, reading, deleting, and their tags. Copies are in `copy-operations.ts`. */
 import type { Content } from "../../fs/contents/content-store.ts";
 import type { Mutable } from "../../fs/objects/object-row.ts";
 import type { BucketSettings, Checksum, NewObject, ObjectInfo } from "../../fs/objects/object-store.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
-import { aclDocument, cannedAcl, readAcl } from "./acl.ts";
 import { attributesOf, objectHeaders } from "./attributes.ts";
-import {
-  declaredLength,
-  type ReceivedBody,
-  type ReceiveOptions,
-  receiveBody,
-  receiveOptionalText,
-  receiveText,
-} from "./body.ts";
+import { declaredLength, type ReceivedBody, type ReceiveOptions, receiveBody, receiveText } from "./body.ts";
 import { checksumField, checksumHeaders, typeText } from "./checksums.ts";
 import { type ByteRange, rangeOf, readConditions, writeConditions } from "./conditions.ts";
 import { httpDate } from "./http-date.ts";
 import { expirationOf } from "./lifecycle.ts";
+import { bypassesGovernance, lockHeaders, lockOfHeaders } from "./lock-operations.ts";
 import {
   noContent,
   numberIn,
@@ -61,10 +54,12 @@ export async function putObject(
   const { bucket, key, headers } = request;
   const { headers: stored, metadata, tags, acl } = attributesOf(request);
   const { conditions } = writeConditions(headers);
+  const lock = lockOfHeaders(request);
   const { content, received } = await storeBody(context, request, { bytesMax: PUT_BYTES_MAX });
   const { checksum, byteCount } = received;
   const object: Mutable<NewObject> = { bucket, key, content, etag: received.md5, headers: stored, metadata, tags };
   if (acl !== undefined) object.acl = acl;
+  if (lock !== undefined) object.lock = lock;
   if (conditions !== undefined) object.conditions = conditions;
   if (checksum !== undefined) object.checksum = checksum;
   const result = await context.store.put(object);
@@ -80,10 +75,11 @@ export async function putObject(
 }
 
 export async function getObject(
-  { store }: S3Context,
+  context: S3Context,
   request: S3Request,
   settings?: BucketSettings,
 ): Promise<S3Response> {
+  const { store } = context;
   const { bucket, key, query, headers, method } = request;
   const conditions = readConditions(headers);
   const options = query.size === 0 ? { conditions } : { ...versionOf(query), conditions };
@@ -100,6 +96,7 @@ export async function getObject(
   const out = objectHeaders(listed, request);
   out["content-security-policy"] = SANDBOX;
   out["x-content-type-options"] = "nosniff";
+  if (info.lock !== undefined) Object.assign(out, await lockHeaders(context, request, info.lock, settings));
   const expiration = expirationOf(info, settings);
   if (expiration !== undefined && !query.has("versionId")) out["x-amz-expiration"] = expiration;
   out["content-length"] = String(to - from);
@@ -144,9 +141,17 @@ function partRange({ byteCount, partSizes = [byteCount] }: ObjectInfo, part: num
   return { from, to: from + size };
 }
 
-export async function deleteObject({ store }: S3Context, request: S3Request): Promise<S3Response> {
+export async function deleteObject(
+  { store }: S3Context,
+  request: S3Request,
+  settings?: BucketSettings,
+): Promise<S3Response> {
   const { bucket, key, query, headers } = request;
-  const result = await store.delete({ bucket, key }, { ...versionOf(query), ...writeConditions(headers) });
+  const bypassGovernance = bypassesGovernance(request, settings);
+  const result = await store.delete(
+    { bucket, key },
+    { ...versionOf(query), ...writeConditions(headers), bypassGovernance },
+  );
   return {
     status: 204,
     headers: {
@@ -205,17 +210,21 @@ function partsXml(info: ObjectInfo, sizes: readonly number[], headers: S3Request
   );
 }
 
-// ---------------------------------------------------------------- tags and access control lists
+// ---------------------------------------------------------------- tags
 
 export async function getObjectTagging({ store }: S3Context, { bucket, key, query }: S3Request): Promise<S3Response> {
   const { info } = await store.get({ bucket, key }, versionOf(query));
   return xmlResponse(tagsDocument(info.tags), { "x-amz-version-id": versionText(info.versionId) });
 }
 
-export async function putObjectTagging({ store, kernels }: S3Context, request: S3Request): Promise<S3Response> {
-  const { bucket, key, query } = request;
-  const tags = await readTags(await receiveText(kernels, request, XML_BYTES_MAX), "object");
-  const { versionId } = await store.setAttributes({ bucket, key }, { tags }, versionOf(query));
+export async function receiveTags({ kernels }: S3Context, request: S3Request): Promise<ObjectInfo["tags"]> {
+  return await readTags(await receiveText(kernels, request, XML_BYTES_MAX), "object");
+}
+
+export async function putObjectTagging(context: S3Context, request: S3Request): Promise<S3Response> {
+  const { bucket, key, query, declared } = request;
+  const tags = declared?.tags ?? (await receiveTags(context, request));
+  const { versionId } = await context.store.setAttributes({ bucket, key }, { tags }, versionOf(query));
   return { status: 200, headers: { "x-amz-version-id": versionText(versionId) } };
 }
 
@@ -225,25 +234,4 @@ export async function deleteObjectTagging(
 ): Promise<S3Response> {
   const { versionId } = await store.setAttributes({ bucket, key }, { tags: {} }, versionOf(query));
   return { ...noContent, headers: { "x-amz-version-id": versionText(versionId) } };
-}
-
-export async function getObjectAcl({ store }: S3Context, { bucket, key, query }: S3Request): Promise<S3Response> {
-  const [{ info }, { owner }] = await Promise.all([store.get({ bucket, key }, versionOf(query)), store.bucket(bucket)]);
-  return xmlResponse(aclDocument(owner, info.acl), { "x-amz-version-id": versionText(info.versionId) });
-}
-
-export async function putObjectAcl(context: S3Context, request: S3Request): Promise<S3Response> {
-  const { bucket, key, query } = request;
-  const acl = await aclOfRequest(context, request);
-  const { versionId } = await context.store.setAttributes({ bucket, key }, { acl }, versionOf(query));
-  return { status: 200, headers: { "x-amz-version-id": versionText(versionId) } };
-}
-
-/** The ACL is in a header or in the body. */
-export async function aclOfRequest({ store, kernels }: S3Context, request: S3Request): Promise<string> {
-  const canned = cannedAcl(request);
-  const text = await receiveOptionalText(kernels, request, XML_BYTES_MAX);
-  if (canned === undefined) return await readAcl(text, (await store.bucket(request.bucket)).owner);
-  if (text === "") return canned;
-  throw new S3Error("InvalidRequest", "An ACL may be in the header x-amz-acl or in the body, but not in both");
 }

@@ -9,9 +9,11 @@
 import type { S3Action } from "../../access/policy/actions.ts";
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
 import { S3Error } from "../aws/s3-error.ts";
+import * as access from "./access-operations.ts";
 import * as buckets from "./bucket-operations.ts";
 import { copyObject, uploadPartCopy } from "./copy-operations.ts";
 import { listMultipartUploads, listObjects, listObjectsV2, listObjectVersions } from "./list-operations.ts";
+import * as locks from "./lock-operations.ts";
 import {
   abortMultipartUpload,
   completeMultipartUpload,
@@ -67,8 +69,56 @@ export const operations: readonly S3Operation[] = [
   bucket("GET ?cors", "GetBucketCors", "s3:GetBucketCORS", buckets.getBucketCors),
   bucket("PUT ?cors", "PutBucketCors", "s3:PutBucketCORS", buckets.putBucketCors),
   bucket("DELETE ?cors", "DeleteBucketCors", "s3:PutBucketCORS", buckets.deleteBucketCors),
-  bucket("GET ?acl", "GetBucketAcl", "s3:GetBucketAcl", buckets.getBucketAcl),
-  bucket("PUT ?acl", "PutBucketAcl", "s3:PutBucketAcl", buckets.putBucketAcl),
+  bucket("GET ?acl", "GetBucketAcl", "s3:GetBucketAcl", access.getBucketAcl),
+  bucket("PUT ?acl", "PutBucketAcl", "s3:PutBucketAcl", access.putBucketAcl),
+  bucket(
+    "GET ?publicAccessBlock",
+    "GetPublicAccessBlock",
+    "s3:GetBucketPublicAccessBlock",
+    access.getPublicAccessBlock,
+  ),
+  bucket(
+    "PUT ?publicAccessBlock",
+    "PutPublicAccessBlock",
+    "s3:PutBucketPublicAccessBlock",
+    access.putPublicAccessBlock,
+  ),
+  bucket(
+    "DELETE ?publicAccessBlock",
+    "DeletePublicAccessBlock",
+    "s3:PutBucketPublicAccessBlock",
+    access.deletePublicAccessBlock,
+  ),
+  bucket(
+    "GET ?ownershipControls",
+    "GetBucketOwnershipControls",
+    "s3:GetBucketOwnershipControls",
+    access.getBucketOwnershipControls,
+  ),
+  bucket(
+    "PUT ?ownershipControls",
+    "PutBucketOwnershipControls",
+    "s3:PutBucketOwnershipControls",
+    access.putBucketOwnershipControls,
+  ),
+  bucket(
+    "DELETE ?ownershipControls",
+    "DeleteBucketOwnershipControls",
+    "s3:PutBucketOwnershipControls",
+    access.deleteBucketOwnershipControls,
+  ),
+  bucket(
+    "GET ?object-lock",
+    "GetObjectLockConfiguration",
+    "s3:GetBucketObjectLockConfiguration",
+    locks.getObjectLockConfiguration,
+  ),
+  bucket(
+    "PUT ?object-lock",
+    "PutObjectLockConfiguration",
+    "s3:PutBucketObjectLockConfiguration",
+    locks.putObjectLockConfiguration,
+  ),
   bucket("GET ?tagging", "GetBucketTagging", "s3:GetBucketTagging", buckets.getBucketTagging),
   bucket("PUT ?tagging", "PutBucketTagging", "s3:PutBucketTagging", buckets.putBucketTagging),
   bucket("DELETE ?tagging", "DeleteBucketTagging", "s3:PutBucketTagging", buckets.deleteBucketTagging),
@@ -99,8 +149,12 @@ export const operations: readonly S3Operation[] = [
   object("GET ?tagging", "GetObjectTagging", "s3:GetObjectTagging", objects.getObjectTagging),
   object("PUT ?tagging", "PutObjectTagging", "s3:PutObjectTagging", objects.putObjectTagging),
   object("DELETE ?tagging", "DeleteObjectTagging", "s3:DeleteObjectTagging", objects.deleteObjectTagging),
-  object("GET ?acl", "GetObjectAcl", "s3:GetObjectAcl", objects.getObjectAcl),
-  object("PUT ?acl", "PutObjectAcl", "s3:PutObjectAcl", objects.putObjectAcl),
+  object("GET ?acl", "GetObjectAcl", "s3:GetObjectAcl", access.getObjectAcl),
+  object("PUT ?acl", "PutObjectAcl", "s3:PutObjectAcl", access.putObjectAcl),
+  object("GET ?retention", "GetObjectRetention", "s3:GetObjectRetention", locks.getObjectRetention),
+  object("PUT ?retention", "PutObjectRetention", "s3:PutObjectRetention", locks.putObjectRetention),
+  object("GET ?legal-hold", "GetObjectLegalHold", "s3:GetObjectLegalHold", locks.getObjectLegalHold),
+  object("PUT ?legal-hold", "PutObjectLegalHold", "s3:PutObjectLegalHold", locks.putObjectLegalHold),
   object("GET ?attributes", "GetObjectAttributes", "s3:GetObjectAttributes", objects.getObjectAttributes),
   object("GET ?uploadId", "ListParts", "s3:ListMultipartUploadParts", listParts),
   object("POST ?uploads", "CreateMultipartUpload", "s3:PutObject", createMultipartUpload),
@@ -117,9 +171,6 @@ export const operations: readonly S3Operation[] = [
 
 /** Query parameters of unsupported features, and the features' names. They are rejected with NotImplemented. */
 export const unsupportedFeatures: Readonly<Record<string, string>> = {
-  "object-lock": "object lock",
-  retention: "object lock",
-  "legal-hold": "object lock",
   website: "website hosting",
   encryption: "server-side encryption",
   notification: "notifications",
@@ -128,8 +179,6 @@ export const unsupportedFeatures: Readonly<Record<string, string>> = {
   logging: "access logs",
   accelerate: "transfer acceleration",
   requestPayment: "requester pays",
-  publicAccessBlock: "public access blocks",
-  ownershipControls: "ownership controls",
   inventory: "inventories",
   analytics: "analytics",
   metrics: "request metrics",

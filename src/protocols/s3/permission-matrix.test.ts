@@ -30,6 +30,8 @@ interface Case {
   readonly withVersions?: Readonly<Record<string, Permission>>;
   /** The status once it is allowed, if the sample bucket makes it fail. */
   readonly status?: number;
+  /** It needs a bucket with object lock, whatever the versioning state of the test. */
+  readonly isLocked?: boolean;
 }
 
 const op = (name: string, needs: Case["needs"], change = (call: RawCall, _: SampleBucket): RawCall => call): Case => ({
@@ -48,7 +50,34 @@ const put = { PutObject: "write" } as const;
 const get = { GetObject: "read" } as const;
 const list = { ListBucket: "list" } as const;
 
+const bypassing = (call: RawCall): RawCall => withHeaders(call, { "x-amz-bypass-governance-retention": "true" });
+const bypass = { BypassGovernanceRetention: "manage" } as const;
+const retained = {
+  "x-amz-object-lock-mode": "GOVERNANCE",
+  "x-amz-object-lock-retain-until-date": "2999-01-01T00:00:00Z",
+};
+
+const lockCases: readonly Case[] = [
+  op("GetObjectLockConfiguration", { GetBucketObjectLockConfiguration: "list" }),
+  op("PutObjectLockConfiguration", { PutBucketObjectLockConfiguration: "manage" }),
+  ...same("read", "GetObjectRetention", "GetObjectLegalHold"),
+  ...same("write", "PutObjectRetention"),
+  ...same("manage", "PutObjectLegalHold"),
+  op("PutObjectRetention", { PutObjectRetention: "write", ...bypass }, bypassing),
+  ...["DeleteObject", "DeleteObjects"].map((name) => op(name, { DeleteObject: "delete", ...bypass }, bypassing)),
+  op("PutObject", { ...put, PutObjectRetention: "write" }, (call) => withHeaders(call, retained)),
+  op("CreateMultipartUpload", { ...put, PutObjectLegalHold: "manage" }, (call) =>
+    withHeaders(call, { "x-amz-object-lock-legal-hold": "ON" }),
+  ),
+];
+
 const s3Cases: readonly Case[] = [
+  ...lockCases.map((one) => ({ ...one, isLocked: true })),
+  op("GetPublicAccessBlock", { GetBucketPublicAccessBlock: "manage" }),
+  ...["Put", "Delete"].map((verb) => op(`${verb}PublicAccessBlock`, { PutBucketPublicAccessBlock: "manage" })),
+  ...same("manage", "GetBucketOwnershipControls", "PutBucketOwnershipControls"),
+  op("DeleteBucketOwnershipControls", { PutBucketOwnershipControls: "manage" }),
+  op("PutObject", { ...put, PutObjectAcl: "manage" }, (call) => withHeaders(call, { "x-amz-grant-read": "id=ada" })),
   ...same("list", "GetBucketLocation", "GetBucketVersioning"),
   ...same(
     "manage",
@@ -166,6 +195,12 @@ const fileCases: readonly Case[] = [
   { ...api("remove-snapshot", manage, (_, { bucket }) => ({ path: bucket, name: "s" })), status: 404 },
   api("trash-days", list, (_, { bucket }) => ({ bucket })),
   { ...api("trash-days", manage, (_, { bucket }) => ({ bucket, days: 1 })), status: 400 },
+  api("object-lock", { GetBucketObjectLockConfiguration: "list" }, (_, { bucket }) => ({ bucket })),
+  api(
+    "object-lock",
+    { PutBucketObjectLockConfiguration: "manage", PutBucketVersioning: "manage" },
+    (_, { bucket }) => ({ bucket, defaultRetention: null }),
+  ),
   api("trash", { ...list, ListBucketVersions: "list" }, directory),
   { ...api("restore", { ...get, ...put, GetObjectVersion: "read" }, file), status: 404 },
   api("empty-trash", { DeleteObject: "delete", DeleteObjectVersion: "delete" }, directory),
@@ -206,7 +241,7 @@ async function check(one: Case, versioning: BucketSettings["versioning"]): Promi
   const needs = { ...one.needs, ...(versioning === "never" ? {} : one.withVersions) };
   const actions = Object.keys(needs).map((name) => `s3:${name}`);
   const permissions = allRights.filter((right) => Object.values(needs).includes(right));
-  const sample = await sampleBucket(rig.store, versioning);
+  const sample = await sampleBucket(rig.store, one.isLocked === true ? "locked" : versioning);
   const arn = `arn:aws:s3:::${sample.bucket}`;
   const store = (statement: object): Promise<void> => {
     const policy = JSON.stringify({ Statement: { Principal: "*", Resource: [arn, `${arn}/dir*`], ...statement } });
@@ -274,7 +309,9 @@ test("public ACLs allow anonymous clients exactly what they do on Amazon S3", as
     return sample;
   };
   let sample = await open();
-  for (const { name, needs, call } of s3Cases) {
+  for (const { name, needs, call } of s3Cases.filter(
+    (one) => !(one.isLocked === true && "DeleteObject" in one.needs),
+  )) {
     const { status, code } = await rawCall(rig.endpoint, call(sample));
     const ofUpload = "PutObject" in needs ? ["PutObjectAcl", "PutObjectTagging"] : [];
     const isAllowed = Object.keys(needs).every((action) => [...allowed, ...ofUpload].includes(action));

@@ -1,5 +1,5 @@
 /**
- * Decides whether a caller may perform an action, from the user's permissions, the bucket policy and canned ACLs. S3
+ * Decides whether a caller may perform an action, from the user's permissions, the bucket policy and ACLs. S3
  * and the file API both call it.
  *
  * s3-access/default-deny. A request is denied unless a user permission, a policy or an ACL allows it.
@@ -17,18 +17,21 @@
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { type BucketPolicy, parsePolicy } from "../../access/policy/policy.ts";
 import type { ConditionContext, ConditionKey } from "../../access/policy/policy-conditions.ts";
-import type { BucketSettings, ObjectStore } from "../../fs/objects/object-store.ts";
+import { DAY_MS } from "../../fs/objects/lifecycle-rules.ts";
+import type { BucketSettings, ObjectInfo, ObjectStore } from "../../fs/objects/object-store.ts";
 import { pathsOutsideSnapshots } from "../../fs/objects/snapshots.ts";
 import type { HttpClient } from "../trusted-proxies.ts";
+import { areAclsDisabled, isBlocked } from "./access-settings.ts";
 import { aclGrants } from "./acl.ts";
 import { isMissing } from "./failure.ts";
-import type { S3Caller } from "./s3-request.ts";
+import type { DeclaredValues, S3Caller } from "./s3-request.ts";
 
 /** The caller of a request, and how it was sent. */
 export interface RequestContext extends HttpClient {
   readonly caller: S3Caller;
   readonly headers: Readonly<Record<string, string | undefined>>;
   readonly nowMs: number;
+  readonly declared?: DeclaredValues;
 }
 
 export interface Access {
@@ -53,7 +56,7 @@ export interface Listing {
 }
 
 /**
- * `settings` is undefined if the bucket does not exist yet. Returns a promise only if the object's ACL must be read.
+ * `settings` is undefined if the bucket does not exist yet. Returns a promise only if the object's ACL or tags must be read.
  */
 export function isAllowed(
   store: Pick<ObjectStore, "get">,
@@ -71,27 +74,57 @@ export function isAllowed(
   if (caller.type === "guest") return authorizer.allow(principal, permission, resource);
   if (caller.type === "user" && !authorizer.isAuthenticated(principal)) return false;
   if (!authorizer.isWithinRestrictions(principal, permission, resource)) return false; // s3-access/narrowed-tokens
-  const policy = settings?.documents["policy"];
-  const verdict = policy === undefined ? undefined : evaluate(policyOf(policy, bucket), context, { ...access, action });
-  if (policy !== undefined && action !== access.action && settings?.versioning === "never") {
-    // s3-access/null-version
-    if (evaluate(policyOf(policy, bucket), context, { ...access, versionId: undefined }) === "deny") return false;
+  const text = settings?.documents["policy"];
+  const policy = text === undefined ? undefined : policyOf(text, bucket);
+  const user = caller.type === "user" ? principal.user : undefined;
+  const decide = (tags: Tags): boolean | Promise<boolean> => {
+    if (policy !== undefined) {
+      const ignoresPublic = policy.isPublic && isBlocked(settings, "RestrictPublicBuckets");
+      const verdictOn = (one: Access): Verdict => evaluate(policy, context, one, { tags, ignoresPublic });
+      const isNullVersion = action !== access.action && settings?.versioning === "never";
+      if (isNullVersion && verdictOn({ ...access, versionId: undefined }) === "deny") return false; // s3-access/null-version
+      const verdict = verdictOn({ ...access, action });
+      if (verdict === "deny") return false; // s3-access/deny-overrides
+      // s3-public/ignored-when-used
+      if (verdict === "allow" && !(ignoresPublic && user === undefined)) return true;
+    }
+    if (authorizer.allow(principal, permission, resource)) return true;
+    const { acl } = s3Actions[access.isOfUpload === true ? "s3:PutObject" : action];
+    if (acl === undefined || areAclsDisabled(settings)) return false; // s3-ownership/acls-disabled
+    const [of, needed] = acl;
+    const grantee = { user, ignoresPublic: isBlocked(settings, "IgnorePublicAcls") }; // s3-public/ignored-when-used
+    if (of === "bucket") return aclGrants(settings?.documents["acl"], needed, grantee);
+    return access.isPrefix !== true && infoOf(store, access).then((info) => aclGrants(info?.acl, needed, grantee));
+  };
+  if (policy?.keys.has("s3:existingobjecttag/KEY") !== true || s3Actions[action].on !== "object")
+    return decide(undefined);
+  // The objects below a prefix may have any tags, so a `Deny` may apply to one of them.
+  return access.isPrefix !== true && infoOf(store, access).then((info) => decide(info?.tags));
+}
+
+type Tags = ObjectInfo["tags"] | undefined;
+type Verdict = ReturnType<BucketPolicy["evaluate"]>;
+
+/** Undefined: there is no such object. */
+async function infoOf(
+  store: Pick<ObjectStore, "get">,
+  { bucket, key, versionId }: Access,
+): Promise<ObjectInfo | undefined> {
+  try {
+    return key === ""
+      ? undefined
+      : (await store.get({ bucket, key }, versionId === undefined ? {} : { versionId })).info;
+  } catch (error) {
+    if (isMissing(error)) return undefined;
+    throw error;
   }
-  if (verdict !== undefined) return verdict === "allow"; // s3-access/deny-overrides
-  const { acl } = s3Actions[access.isOfUpload === true ? "s3:PutObject" : action];
-  if (authorizer.allow(principal, permission, resource)) return true;
-  if (acl === undefined || (acl === "object-read" && access.isPrefix === true)) return false;
-  const isAnonymous = caller.type === "anonymous";
-  if (acl !== "object-read") {
-    return aclGrants(settings?.documents["acl"], acl === "bucket-read" ? "READ" : "WRITE", isAnonymous);
-  }
-  return store.get({ bucket, key }, versionId === undefined ? {} : { versionId }).then(
-    ({ info }) => aclGrants(info.acl, "READ", isAnonymous),
-    (error: unknown) => {
-      if (isMissing(error)) return false;
-      throw error;
-    },
-  );
+}
+
+/** Whether the policy has a condition on the tags or the lock that a request sets. */
+export function testsDeclaredValues(bucket: string, settings: BucketSettings | undefined): boolean {
+  const text = settings?.documents["policy"];
+  if (text === undefined) return false;
+  return [...policyOf(text, bucket).keys].some((key) => /^s3:(requestobjecttag|object-lock)/.test(key));
 }
 
 /** Whether a list of buckets shows this one to the caller. */
@@ -99,13 +132,18 @@ export function isBucketVisible({ access, principal }: S3Caller, bucket: string)
   return access.allowPart(principal, "bucket", { name: bucket });
 }
 
-function evaluate(policy: BucketPolicy, context: RequestContext, access: Access): "allow" | "deny" | undefined {
+function evaluate(
+  policy: BucketPolicy,
+  context: RequestContext,
+  access: Access,
+  { tags, ignoresPublic }: { readonly tags: Tags; readonly ignoresPublic: boolean },
+): Verdict {
   const { action, bucket, key, isPrefix = false } = access;
   const user = context.caller.type === "user" ? context.caller.principal.user : undefined;
-  const given = conditionContextOf(context, access);
-  const at = (path: string, conditionContext: ConditionContext): "allow" | "deny" | undefined => {
+  const given = conditionContextOf(context, access, tags);
+  const at = (path: string, conditionContext: ConditionContext): Verdict => {
     const resource = s3Actions[action].on === "object" ? `${bucket}/${path}` : bucket;
-    return policy.evaluate({ user, action, resource, isPrefix, conditionContext });
+    return policy.evaluate({ user, action, resource, isPrefix, conditionContext, ignoresPublic });
   };
   const isDeniedOutside = (name: ConditionKey): boolean =>
     pathsOutsideSnapshots(given(name) ?? "").some(
@@ -119,10 +157,23 @@ function evaluate(policy: BucketPolicy, context: RequestContext, access: Access)
 }
 
 /** s3-access/used-values-only */
-function conditionContextOf(context: RequestContext, { listing, versionId }: Access): ConditionContext {
-  const { headers, caller } = context;
+function conditionContextOf(context: RequestContext, { listing, versionId }: Access, tags: Tags): ConditionContext {
+  const { headers, caller, declared } = context;
+  const { retention, legalHold } = declared?.lock ?? {};
   return (key) => {
+    if (isTagKey(key)) {
+      const [of = {}, name] = [key.startsWith("s3:existing") ? tags : declared?.tags, key.slice(key.indexOf("/") + 1)];
+      return Object.hasOwn(of, name) ? of[name] : undefined;
+    }
     switch (key) {
+      case "s3:object-lock-mode":
+        return retention?.mode.toUpperCase();
+      case "s3:object-lock-retain-until-date":
+        return retention && new Date(retention.untilMs).toISOString();
+      case "s3:object-lock-remaining-retention-days":
+        return retention && String(Math.ceil((retention.untilMs - context.nowMs) / DAY_MS));
+      case "s3:object-lock-legal-hold":
+        return legalHold === undefined ? undefined : legalHold ? "ON" : "OFF";
       case "aws:sourceip":
         return context.address;
       case "aws:securetransport":
@@ -145,6 +196,11 @@ function conditionContextOf(context: RequestContext, { listing, versionId }: Acc
         return versionId === null ? "null" : versionId;
       case "s3:x-amz-copy-source":
         return canonicalSource(headers["x-amz-copy-source"]);
+      case "s3:x-amz-grant-read":
+      case "s3:x-amz-grant-write":
+      case "s3:x-amz-grant-read-acp":
+      case "s3:x-amz-grant-write-acp":
+      case "s3:x-amz-grant-full-control":
       case "s3:x-amz-acl":
       case "s3:x-amz-metadata-directive":
       case "s3:x-amz-storage-class":
@@ -153,6 +209,8 @@ function conditionContextOf(context: RequestContext, { listing, versionId }: Acc
     }
   };
 }
+
+const isTagKey = (key: ConditionKey): key is Extract<ConditionKey, `${string}/${string}`> => key.includes("/");
 
 /** As the listing reads it: an empty value is no value, and leading zeros do not matter. */
 const canonicalCount = (text: string | undefined): string | undefined =>

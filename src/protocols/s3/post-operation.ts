@@ -9,6 +9,7 @@ import { field, xmlDocument } from "../aws/xml-writer.ts";
 import { attributesOf } from "./attributes.ts";
 import { checksumHeaders } from "./checksums.ts";
 import { expirationOf } from "./lifecycle.ts";
+import { lockOfHeaders } from "./lock-operations.ts";
 import { PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
 import { checkPostPolicy } from "./post-policy.ts";
 import {
@@ -78,7 +79,7 @@ export async function postObject(
   const { bucket, key, nowMs } = request;
   const policy = fields.get("policy");
   const size = policy === undefined ? undefined : checkPostPolicy(policy, fields, { bucket, nowMs });
-  const attributes = attributesOf(request);
+  const attributes = { ...attributesOf(request), lock: lockOfHeaders(request) };
   const bytesMax = Math.min(PUT_BYTES_MAX, size?.max ?? PUT_BYTES_MAX);
   const digests = [...fields].filter(([name]) => name === "content-md5" || name.startsWith("x-amz-checksum-"));
   const body = {

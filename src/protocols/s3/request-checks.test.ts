@@ -48,7 +48,7 @@ test("s3-checks/strict-writes, s3-checks/lenient-reads: every other operation of
   await rig.store.createBucket("empty", { owner: "ada" });
   const before = await stateOf(rig.store, bucket);
   const others = model.filter(({ name }) => !ours.has(name));
-  expect(others.length).toBeGreaterThan(60);
+  expect(others.length).toBeGreaterThan(45);
   for (const { name, method, uri } of others) {
     const paths = uri.startsWith("/{Key+}")
       ? [uri.replace("{Key+}", `${bucket}/${SAMPLE_PATH}`)]
@@ -129,9 +129,8 @@ describe("each header and parameter of an operation", () => {
     [/^bucket-region$/, MARK, /<Buckets><\/Buckets>/],
     [/^continuation-token$/, "!"],
   ];
-  /** They modify features that cannot be switched on: requester pays, retention, transitions, restores. */
-  const withoutEffect =
-    /request-payer|bypass-governance-retention|transition-default-minimum|optional-object-attributes/;
+  /** They modify features that cannot be switched on: requester pays, transitions, restores. */
+  const withoutEffect = /request-payer|transition-default-minimum|optional-object-attributes/;
 
   /** Attributes of an upload, and pages of parts, become visible only in a completed upload. */
   async function completeUploads({ bucket }: SampleBucket): Promise<void> {
@@ -144,7 +143,7 @@ describe("each header and parameter of an operation", () => {
 
   test.each(model.filter(({ name }) => ours.has(name)))("$name", async ({ name, bindings }) => {
     const fresh = async (): Promise<SampleBucket> => {
-      const sample = await sampleBucket(rig.store, "enabled");
+      const sample = await sampleBucket(rig.store, "locked");
       if (name === "GetObjectAttributes") await completeUploads(sample);
       return sample;
     };

@@ -10,9 +10,12 @@
  */
 import { s3Actions } from "../../access/policy/actions.ts";
 import { S3Error } from "../aws/s3-error.ts";
+import { grantHeaders } from "./acl.ts";
 import { METADATA_PREFIX, responseOverrides } from "./attributes.ts";
 import { checksumAlgorithms } from "./checksums.ts";
+import { HOLD_HEADER, MODE_HEADER, UNTIL_HEADER } from "./lock-operations.ts";
 import { operations, type S3Operation, unsupportedFeatures } from "./operations.ts";
+import { creations } from "./request-access.ts";
 import { PATH_STYLE_HINT } from "./s3-address.ts";
 import { headerBytes, type S3Request } from "./s3-request.ts";
 
@@ -63,6 +66,7 @@ function checkParameter(operation: S3Operation, name: string, { query, caller }:
   }
   if (name === "partNumber" && (operation.name === "GetObject" || operation.name === "HeadObject")) return;
   if (name === "versionId" && operation.on === "object" && s3Actions[operation.action].version !== undefined) return;
+  if (name === "versionId" && /^(Get|Put)Object(Retention|LegalHold)$/.test(operation.name)) return;
   if (name === "partNumber" || name === "uploadId") {
     throw new S3Error("InvalidArgument", "A part is sent with PUT, and needs both partNumber and uploadId");
   }
@@ -96,8 +100,8 @@ const commonHeaders = [
   ...checksumAlgorithms.map((algorithm) => `checksum-${algorithm}`),
   // These describe the client or a proxy.
   ...["user-agent", "api-version", "security-token", "cf-id"],
-  // These have no effect without requester-pays buckets, retention and transitions, none of which can be configured.
-  ...["request-payer", "bypass-governance-retention", "transition-default-minimum-object-size"],
+  // These have no effect without requester-pays buckets and transitions, neither of which can be configured.
+  ...["request-payer", "transition-default-minimum-object-size"],
 ];
 
 /** Headers that writes accept: all of them (`true`), or the listed operations. */
@@ -113,6 +117,13 @@ const writeHeaders: ReadonlyMap<string, true | readonly string[]> = new Map<stri
   ...["", "-if-match", "-if-none-match", "-if-modified-since", "-if-unmodified-since"].map(
     (suffix) => [`x-amz-copy-source${suffix}`, copies] as const,
   ),
+  ...[...grantHeaders.keys()].map(
+    (name) => [name, [...creations, "CreateBucket", "PutBucketAcl", "PutObjectAcl"]] as const,
+  ),
+  ...[MODE_HEADER, UNTIL_HEADER, HOLD_HEADER].map((name) => [name, creations] as const),
+  ["x-amz-bypass-governance-retention", ["DeleteObject", "DeleteObjects", "PutObjectRetention"]],
+  ["x-amz-bucket-object-lock-enabled", ["CreateBucket"]],
+  ["x-amz-object-ownership", ["CreateBucket"]],
   ["x-amz-source-expected-bucket-owner", copies],
   ["x-amz-copy-source-range", ["UploadPartCopy"]],
   ["x-amz-mp-object-size", ["CompleteMultipartUpload"]],
@@ -134,7 +145,6 @@ function acceptsOnWrite(operation: S3Operation, name: string, value: string | un
   const users = writeHeaders.get(name);
   if (users !== undefined) return users === true || users.includes(operation.name);
   if (!name.startsWith("x-amz-") || name.startsWith(METADATA_PREFIX) || value === undefined) return true;
-  if (name === "x-amz-bucket-object-lock-enabled") return value.toLowerCase() === "false";
   if (name !== "x-amz-storage-class") return false;
   if (value === "STANDARD") return true;
   throw new S3Error("InvalidStorageClass", "There is one storage class: STANDARD");

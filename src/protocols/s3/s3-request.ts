@@ -2,6 +2,7 @@
 import type { Authorizer } from "../../access/authorizer.ts";
 import { isUser, type Principal } from "../../access/principal.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
+import type { VersionLock } from "../../fs/objects/retention.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import type { HttpClient } from "../trusted-proxies.ts";
@@ -44,6 +45,16 @@ export interface S3Request extends HttpClient {
   readonly body: ByteSource;
   /** The signer of the body's chunks, if they are signed. */
   readonly signer: ChunkSigner | undefined;
+  /** The ACL of the object that the request creates, as it is stored. */
+  readonly acl?: string;
+  /** Only if the bucket's policy tests them. A body that has them has been read. */
+  readonly declared?: DeclaredValues;
+}
+
+/** The tags and the lock that a request sets. */
+export interface DeclaredValues {
+  readonly tags?: Readonly<Record<string, string>> | undefined;
+  readonly lock?: VersionLock | undefined;
 }
 
 export interface S3Response {
@@ -65,6 +76,7 @@ export interface S3Context {
   readonly kernels: Kernels;
   /** The region that `?location` returns. */
   readonly region: string;
+  readonly hasUser: (name: string) => boolean;
 }
 
 /** The owner name for resources that a caller creates. */

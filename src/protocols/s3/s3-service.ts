@@ -16,7 +16,8 @@
  * | body | IncompleteBody, BadDigest, XAmzContentSHA256Mismatch, MalformedXML, … |
  * | object and conditions | NoSuchKey, NoSuchUpload, PreconditionFailed, NotModified, … |
  *
- * s3/authorize-before-body. No part of a request's body is read before the request is authorized.
+ * s3/authorize-before-body. No part of a request's body is read before the request is authorized, except for
+ *     what the decision depends on: the fields of a form, the keys to delete, and the tags or lock that a policy tests.
  * s3/no-key-disclosure. A caller that may not list a bucket learns nothing about its keys: it gets AccessDenied for a
  *     missing object.
  * s3/unknown-after-catch-up. The access key of a signed request or form is reported as unknown only after this node has
@@ -32,30 +33,26 @@ import { S3Error } from "../aws/s3-error.ts";
 import type { SignedRequest } from "../aws/signature.ts";
 import { checkOrigin, isLocalHost, isSameOriginScript, SAME_ORIGIN_ONLY } from "../http/origin-guard.ts";
 import type { HttpClient } from "../trusted-proxies.ts";
-import { aclGrants, ownerId } from "./acl.ts";
+import { aclOfUpload } from "./access-operations.ts";
+import { isPublicAcl, ownerId } from "./acl.ts";
 import { Authentication } from "./authentication.ts";
 import { listBuckets } from "./bucket-operations.ts";
 import { copySourceOf } from "./copy-operations.ts";
 import { corsHeaders, readCors } from "./cors.ts";
-import { deleteObjects } from "./delete-operation.ts";
+import { type DeleteRules, deleteObjects } from "./delete-operation.ts";
 import { isMissing, s3Failure } from "./failure.ts";
 import { FormBody } from "./form-body.ts";
+import { bypassesGovernance } from "./lock-operations.ts";
 import { operationOf, type S3Operation } from "./operations.ts";
-import { type Access, isAllowed, type Listing } from "./permission.ts";
+import { type Access, isAllowed, testsDeclaredValues } from "./permission.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
+import { accessesOf, audited, creations, declaredValues } from "./request-access.ts";
 import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
 import { revocableRequest, revocableResponse } from "./revocable-bodies.ts";
 import { addressOf, type Domains, hostedStyleHint } from "./s3-address.ts";
-import {
-  type ByteSource,
-  type S3Caller,
-  type S3Context,
-  type S3Request,
-  type S3Response,
-  versionOf,
-} from "./s3-request.ts";
+import { type ByteSource, type S3Caller, type S3Context, type S3Request, type S3Response } from "./s3-request.ts";
 
-export interface S3ServiceOptions extends S3Context {
+export interface S3ServiceOptions extends Omit<S3Context, "hasUser"> {
   readonly authenticator: Authenticator;
   readonly observer: Observer;
   /** The operator has made the address public, so any host name may point to it. */
@@ -73,11 +70,11 @@ export interface RawRequest extends SignedRequest, HttpClient {
 }
 
 export class S3Service {
-  readonly #options: S3ServiceOptions;
+  readonly #options: S3ServiceOptions & S3Context;
   readonly #authentication: Authentication;
 
   constructor(options: S3ServiceOptions) {
-    this.#options = options;
+    this.#options = { ...options, hasUser: (name) => options.authenticator.users?.user(name) !== undefined };
     this.#authentication = new Authentication(options.authenticator, options.kernels);
   }
 
@@ -140,6 +137,12 @@ export class S3Service {
     if (servesConsole && isSameOriginScript(request.headers)) {
       throw new S3Error("AccessForbidden", "An object cannot be loaded as a script by a page of the node's own origin");
     }
+    if (
+      request.method === "OPTIONS" &&
+      (origin === undefined || request.headers["access-control-request-method"] === undefined)
+    ) {
+      throw new S3Error("BadRequest", "A preflight request needs Origin and Access-Control-Request-Method");
+    }
     const cors = origin === undefined || request.bucket === "" ? undefined : await this.#cors(request, origin);
     if (cors !== undefined) return cors;
     if (request.method === "OPTIONS") throw new S3Error("AccessForbidden");
@@ -177,7 +180,8 @@ export class S3Service {
     return (await this.#options.store.bucket(bucket)).settings;
   }
 
-  async #perform(request: S3Request): Promise<S3Response> {
+  async #perform(received: S3Request): Promise<S3Response> {
+    let request = received;
     checkFeatures(request.query);
     const operation = operationOf(request);
     checkRequest(operation, request);
@@ -185,22 +189,33 @@ export class S3Service {
     const bucket = operation.name === "CreateBucket" ? undefined : await this.#options.store.bucket(request.bucket);
     checkOwner(bucket, request.headers["x-amz-expected-bucket-owner"]);
     const settings = bucket?.settings;
-    if (operation.name === "DeleteObjects") return this.#deleteObjects(request, settings);
+    if (operation.name === "DeleteObjects") return this.#deleteObjects(request, operation, settings);
     if (operation.name === "PostObject") return this.#postObject(request, operation, bucket);
-    for (const access of accessesOf(operation, request)) {
+    if (testsDeclaredValues(request.bucket, settings)) request = await this.#withDeclaredValues(request, operation);
+    for (const access of accessesOf(operation, request, settings)) {
       const authorizing = this.#authorize(request, access, settings);
       if (authorizing !== undefined) await authorizing;
     }
     if (operation.header === "x-amz-copy-source") await this.#authorizeSource(request);
+    if (creations.includes(operation.name)) request = this.#withAcl(request, bucket);
     const run = (): Promise<S3Response> =>
       runnerOf(operation)(this.#options, revocableRequest(request, s3Actions[operation.action].permission), settings);
     try {
-      return revocableResponse(request, await audited(request, operation, run));
+      return revocableResponse(request, await audited(operation, request, settings, run));
     } catch (error) {
       // s3/no-key-disclosure
       if (isMissing(error) && !(await this.#mayList(request, settings))) throw new S3Error("AccessDenied");
       throw error;
     }
+  }
+
+  async #withDeclaredValues(request: S3Request, operation: S3Operation): Promise<S3Request> {
+    return { ...request, declared: await declaredValues(this.#options, operation, request) };
+  }
+
+  #withAcl(request: S3Request, bucket: Bucket | undefined): S3Request {
+    const acl = bucket && aclOfUpload(this.#options, request, bucket);
+    return acl === undefined ? request : { ...request, acl };
   }
 
   /** s3/authorize-before-body. Fails with AccessDenied. Undefined: allowed, and nothing had to be read for it. */
@@ -254,79 +269,45 @@ export class S3Service {
     if (origin === undefined || (await this.#cors(request, origin)) === undefined) this.#rejectCrossOrigin(form);
     checkHeaders(operation, form.headers);
     checkOwner(bucket, form.headers["x-amz-expected-bucket-owner"]);
-    for (const access of accessesOf(operation, form)) await this.#authorize(form, access, bucket?.settings);
+    const settings = bucket?.settings;
+    const declared = await this.#withDeclaredValues(form, operation);
+    for (const access of accessesOf(operation, form, settings)) await this.#authorize(declared, access, settings);
+    const upload = this.#withAcl(form, bucket);
     const { body } = revocableRequest({ ...form, body: file }, "write");
-    return audited(form, operation, () => postObject(this.#options, form, { file: body, fields }, bucket?.settings));
+    return audited(operation, form, settings, () =>
+      postObject(this.#options, upload, { file: body, fields }, settings),
+    );
   }
 
-  #deleteObjects(request: S3Request, settings: BucketSettings | undefined): Promise<S3Response> {
+  #deleteObjects(
+    request: S3Request,
+    operation: S3Operation,
+    settings: BucketSettings | undefined,
+  ): Promise<S3Response> {
     const { caller, bucket } = request;
     const action = "s3:DeleteObject";
     // s3/authorize-before-body as far as possible: authorization depends on the keys, which are in the body.
-    const mayBeOpen =
-      settings?.documents["policy"] !== undefined || aclGrants(settings?.documents["acl"], "WRITE", true);
+    const mayBeOpen = settings?.documents["policy"] !== undefined || isPublicAcl(settings?.documents["acl"]);
     if (caller.type === "anonymous" && !mayBeOpen) throw denied(caller, action);
-    return deleteObjects(this.#options, request, {
-      authorize: async (key, versionId) => await this.#authorize(request, { action, bucket, key, versionId }, settings),
+    const bypassGovernance = bypassesGovernance(request, settings);
+    const actions: readonly S3Action[] = bypassGovernance ? [action, "s3:BypassGovernanceRetention"] : [action];
+    const rules: DeleteRules = {
+      bypassGovernance,
+      authorize: async (key, versionId) => {
+        for (const one of actions) await this.#authorize(request, { action: one, bucket, key, versionId }, settings);
+      },
       failureOf: (error, hasVersion) => this.#failureOf(error, `/${bucket}?delete`, hasVersion),
-    });
+    };
+    return audited(operation, request, settings, () => deleteObjects(this.#options, request, rules));
   }
 }
 
 type Bucket = BucketInfo & { readonly settings: BucketSettings };
 
-/** Operations that take the ACL and tags of a new object from their headers. */
-const creations: ReadonlySet<string> = new Set(["PutObject", "PostObject", "CopyObject", "CreateMultipartUpload"]);
-
-/** The permissions that a request needs for its own bucket and key. */
-function accessesOf({ name, action, on }: S3Operation, { bucket, key, query, headers }: S3Request): readonly Access[] {
-  const { versionId } = on === "object" ? versionOf(query) : {};
-  const listing = action.startsWith("s3:ListBucket") ? listingOf(query) : undefined;
-  const accesses: Access[] = [{ action, bucket, key, versionId, listing }];
-  if (name === "GetObjectAttributes") accesses.push({ bucket, key, versionId, action: "s3:GetObject" });
-  const { "x-amz-acl": acl, "x-amz-tagging": tags = "" } = headers;
-  if (sharesWithOthers(acl) && creations.has(name)) {
-    accesses.push({ action: "s3:PutObjectAcl", bucket, key, isOfUpload: true });
-  }
-  if (tags !== "" && creations.has(name))
-    accesses.push({ action: "s3:PutObjectTagging", bucket, key, isOfUpload: true });
-  return accesses;
-}
-
-function listingOf(query: S3Request["query"]): Listing {
-  return { prefix: query.get("prefix"), delimiter: query.get("delimiter"), maxKeys: query.get("max-keys") };
-}
-
 /** `expected` is a header such as `x-amz-expected-bucket-owner`. Fails with AccessDenied. */
 function checkOwner(bucket: BucketInfo | undefined, expected: string | undefined): void {
   if (expected === undefined || bucket === undefined || expected === ownerId(bucket.owner)) return;
   throw new S3Error("AccessDenied", `The bucket ${bucket.name} is not owned by ${expected}; nothing was changed`);
-}
-
-/** The operations that change who may use a bucket or an object, with their names in the audit log. */
-const auditedActions: ReadonlyMap<string, string> = new Map([
-  ["PutBucketPolicy", "bucket.put-policy"],
-  ["DeleteBucketPolicy", "bucket.delete-policy"],
-  ["PutBucketAcl", "bucket.put-acl"],
-  ["PutObjectAcl", "object.put-acl"],
-]);
-
-/** Clients send `private` by default, which grants nothing. */
-const sharesWithOthers = (acl: string | undefined): boolean => acl !== undefined && aclGrants(acl, "READ", false);
-
-function auditedAction(name: string, acl: string | undefined): string | undefined {
-  if (name !== "CreateBucket" && !creations.has(name)) return auditedActions.get(name);
-  return sharesWithOthers(acl) ? auditedActions.get(creations.has(name) ? "PutObjectAcl" : "PutBucketAcl") : undefined;
-}
-
-function audited(request: S3Request, { name }: S3Operation, run: () => Promise<S3Response>): Promise<S3Response> {
-  const acl = request.headers["x-amz-acl"];
-  const action = auditedAction(name, acl);
-  if (action === undefined) return run();
-  const { caller, bucket, key, query } = request;
-  const details = { operation: name, acl, version: query.get("versionId") };
-  const target = key === "" ? bucket : `${bucket}/${key}`;
-  return caller.access.audited(caller.principal, { category: "permission", action, target, details }, run);
 }
 
 function runnerOf({ name, run }: S3Operation): NonNullable<S3Operation["run"]> {

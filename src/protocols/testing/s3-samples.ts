@@ -20,9 +20,10 @@ const NO_ATTRIBUTES = { headers: {}, metadata: {}, tags: {} };
 
 let count = 0;
 
+/** `locked`: versioning is enabled, and the bucket has object lock. The current version has a retention that has ended. */
 export async function sampleBucket(
   store: ObjectStore,
-  versioning: BucketSettings["versioning"] = "never",
+  versioning: BucketSettings["versioning"] | "locked" = "never",
 ): Promise<SampleBucket> {
   const bucket = `sample-${count++}`;
   const name = { bucket, key: SAMPLE_KEY };
@@ -35,15 +36,22 @@ export async function sampleBucket(
     versioning: versioning === "never" ? versioning : "enabled",
     tags: { a: "1" },
     lifecycle: [{ id: "old", isEnabled: true, prefix: "logs/", tags: {}, expireAfterDays: 1 }],
-    documents: { cors: CORS, policy: samplePolicy(bucket) },
+    documents: {
+      cors: CORS,
+      policy: samplePolicy(bucket),
+      "public-access-block": "",
+      ownership: "BucketOwnerPreferred",
+    },
+    ...(versioning === "locked" && { objectLock: {} }),
   }));
   const [{ versionId }, uploadId] = await Promise.all([
     store.put({ ...object, ...name }),
     store.startUpload(name, { ...NO_ATTRIBUTES, owner: "ada" }),
   ]);
   if (versioning === "suspended") await store.changeBucket(bucket, (settings) => ({ ...settings, versioning }));
+  const lock = { retention: { mode: "governance", untilMs: 0 }, legalHold: false } as const;
   await Promise.all([
-    store.put({ ...object, ...name }),
+    store.put({ ...object, ...name, ...(versioning === "locked" && { lock }) }),
     store.putPart({ ...name, uploadId }, { partNumber: 1, content, etag: ETAG }),
   ]);
   return { bucket, uploadId, versionId: versionId ?? "null" };
@@ -69,6 +77,10 @@ function samplePolicy(bucket: string): string {
   };
   return JSON.stringify({ Statement });
 }
+
+/** Elements inside each other. The last string is the text. */
+export const nested = (...parts: readonly string[]): string =>
+  parts.reduceRight((inner, name) => `<${name}>${inner}</${name}>`);
 
 /** Requests by the name of their operation. Copies read `SAMPLE_KEY`. */
 export function sampleRequests({ bucket, uploadId }: SampleBucket): Readonly<Record<string, RawCall>> {
@@ -106,6 +118,30 @@ export function sampleRequests({ bucket, uploadId }: SampleBucket): Readonly<Rec
     DeleteBucketCors: onBucket("DELETE", "cors"),
     GetBucketAcl: onBucket("GET", "acl"),
     PutBucketAcl: onBucket("PUT", "acl", "", { "x-amz-acl": "public-read" }),
+    GetPublicAccessBlock: onBucket("GET", "publicAccessBlock"),
+    PutPublicAccessBlock: onBucket(
+      "PUT",
+      "publicAccessBlock",
+      nested("PublicAccessBlockConfiguration", "BlockPublicPolicy", "true"),
+    ),
+    DeletePublicAccessBlock: onBucket("DELETE", "publicAccessBlock"),
+    GetBucketOwnershipControls: onBucket("GET", "ownershipControls"),
+    PutBucketOwnershipControls: onBucket(
+      "PUT",
+      "ownershipControls",
+      nested("OwnershipControls", "Rule", "ObjectOwnership", "ObjectWriter"),
+    ),
+    DeleteBucketOwnershipControls: onBucket("DELETE", "ownershipControls"),
+    GetObjectLockConfiguration: onBucket("GET", "object-lock"),
+    PutObjectLockConfiguration: onBucket(
+      "PUT",
+      "object-lock",
+      nested("ObjectLockConfiguration", "ObjectLockEnabled", "Enabled"),
+    ),
+    GetObjectRetention: onObject("GET", "retention"),
+    PutObjectRetention: onObject("PUT", "retention", nested("Retention", "")),
+    GetObjectLegalHold: onObject("GET", "legal-hold"),
+    PutObjectLegalHold: onObject("PUT", "legal-hold", nested("LegalHold", "Status", "ON")),
     GetBucketTagging: onBucket("GET", "tagging"),
     PutBucketTagging: onBucket("PUT", "tagging", TAGS),
     DeleteBucketTagging: onBucket("DELETE", "tagging"),
