@@ -6,6 +6,8 @@ import { hasCode } from "../../base/errors.ts";
 import { checkObjectKey } from "./bucket-names.ts";
 import type { QueuedChange } from "./change-queue.ts";
 import { checkRead } from "./conditions.ts";
+import { InodeIndex } from "./inode-index.ts";
+import { locked, requireObjectLock } from "./object-lock.ts";
 import type { ObjectRow } from "./object-row.ts";
 import {
   type CopyOptions,
@@ -14,7 +16,8 @@ import {
   ObjectStoreError,
   type WriteResult,
 } from "./object-store.ts";
-import { type FoundObject, type NewVersion, resultOf, targetIn } from "./object-versions.ts";
+import { type FoundObject, type NewVersion, resultOf, type Target, targetIn } from "./object-versions.ts";
+import { detached, numbered, timeOf, withoutTimes } from "./posix-fields.ts";
 import { followFolder, hidesFiles, type Source, snapshotsOf, sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
 
@@ -23,7 +26,7 @@ export async function copy(
   { changes, versions, clock }: StoreParts,
   source: CopySource,
   target: ObjectName,
-  { replace, conditions, checksum }: CopyOptions,
+  { replace, conditions, checksum, lock }: CopyOptions,
 ): Promise<WriteResult> {
   checkObjectKey(target.key);
   return await changes.submit({
@@ -31,6 +34,7 @@ export async function copy(
     run: async (work) => {
       const from = await sourceIn(work.rows, source);
       const to = await targetIn(work.rows, target);
+      if (lock !== undefined) requireObjectLock(to.bucket.settings, target.key);
       const row = await versions.get(work.rows, from, source.versionId);
       checkRead(source.conditions ?? {}, row, source.key);
       const isSelf = source.bucket === target.bucket && source.key === target.key;
@@ -41,8 +45,10 @@ export async function copy(
       const version: NewVersion = {
         ...newVersionOf(row),
         modifiedMs: clock.wallMs(),
-        isShared: inheritsBlobs ? row.isShared : await share(versions, work, from, source.versionId, row),
+        isShared: inheritsBlobs ? row.isShared : await shareVersion(versions, work, from, source.versionId, row),
         inheritsBlobs,
+        posix: row.posix && detached(withoutTimes(row.posix)),
+        lock,
         attributes: replace ?? attributes,
         ...(checksum !== undefined && { checksum }),
       };
@@ -52,7 +58,7 @@ export async function copy(
 }
 
 /** Shares the blobs with another row. Returns whether the new row must be marked as shared. */
-async function share(
+export async function shareVersion(
   versions: StoreParts["versions"],
   work: QueuedChange,
   from: Source,
@@ -77,6 +83,7 @@ export function newVersionOf(row: ObjectRow): NewVersion {
     ...(partChecksums !== undefined && { partChecksums }),
     isShared,
     modifiedMs,
+    posix: detached(row.posix), // inode/number-stays-live
   };
 }
 
@@ -85,38 +92,24 @@ export function newVersionOf(row: ObjectRow): NewVersion {
  * versioned bucket the old name gets a delete marker and keeps the older versions.
  */
 export async function rename(
-  { changes, names, versions, quotas, clock }: StoreParts,
+  parts: StoreParts,
   bucket: string,
   { from, to, replace = false }: { readonly from: string; readonly to: string; readonly replace?: boolean },
 ): Promise<void> {
+  const { changes, versions } = parts;
   checkObjectKey(from);
   checkObjectKey(to);
   const source = { bucket, key: from };
   const target = { bucket, key: to };
   if (from.endsWith("/") || to.endsWith("/")) {
-    await changes.alone({
-      objects: [],
-      run: async ({ rows, emptied }) => {
-        const row = (await targetIn(rows, source)).bucket;
-        await targetIn(rows, target);
-        const change = { from, to, snapshots: snapshotsOf(row) };
-        const { old, id, left } = await names.renameFolder(rows, row.id, change).catch(asStoreError);
-        if (await hidesFiles(rows, names, row, to)) {
-          const why = "a snapshot has the path of files in it, which would become unreachable";
-          throw new ObjectStoreError("precondition-failed", `Cannot rename ${from} to ${to}: ${why}`);
-        }
-        emptied.push(old);
-        followFolder(rows, bucket, row, id, left);
-        await quotas.move(rows, row, from, to);
-      },
-    });
+    await changes.alone({ objects: [], run: (work) => moveFolder(parts, work, bucket, { from, to }) });
     return;
   }
   await changes.submit({
     objects: [source, target],
     run: async (work) => {
       const [old, location] = [await targetIn(work.rows, source), await targetIn(work.rows, target)];
-      const row = await versions.get(work.rows, old);
+      await versions.get(work.rows, old);
       if (from === to) return;
       const existing = await versions.find(work.rows, location);
       if (existing !== undefined && !existing.newest.isDeleteMarker && !replace) {
@@ -125,17 +118,67 @@ export async function rename(
           `Cannot rename ${from} to ${to}: there is an object with this name`,
         );
       }
-      if (old.bucket.settings.versioning === "never") {
-        const found = (await versions.find(work.rows, old)) as FoundObject; // `get` has found it
-        const sharing = await versions.removeNewest(work, old, found, "object");
-        await versions.add(work, location, { ...newVersionOf(row), ...sharing });
-        return;
-      }
-      const isShared = await share(versions, work, old, undefined, row);
-      await versions.add(work, location, { ...newVersionOf(row), isShared });
-      await versions.delete(work, old, clock.wallMs());
+      await moveObject(parts, work, old, location);
     },
   });
+}
+
+export async function moveFolder(
+  { names, quotas }: StoreParts,
+  { rows, emptied }: QueuedChange,
+  bucket: string,
+  { from, to }: { readonly from: string; readonly to: string },
+): Promise<void> {
+  const row = (await targetIn(rows, { bucket, key: from })).bucket;
+  await targetIn(rows, { bucket, key: to });
+  if (row.settings.objectLock !== undefined) {
+    // object-lock/write-once. Finding out whether any of its versions is locked could take any time.
+    throw locked(`rename ${from}`, "its bucket has object lock", "copy its files, and delete the old ones");
+  }
+  const change = { from, to, snapshots: snapshotsOf(row) };
+  const { old, location, id, left } = await names.renameFolder(rows, row.id, change).catch(asStoreError);
+  if (await hidesFiles(rows, names, row, to)) {
+    const why = "a snapshot has the path of files in it, which would become unreachable";
+    throw new ObjectStoreError("precondition-failed", `Cannot rename ${from} to ${to}: ${why}`);
+  }
+  emptied.push(old);
+  followFolder(rows, bucket, row, id, left);
+  await quotas.move(rows, row, from, to);
+  if (from !== to) await new InodeIndex(rows, row.id).moveFolder(id, old, location);
+}
+
+/** inode/stable-number. Moves an existing object, and replaces the target. */
+export async function moveObject(
+  { versions, clock }: StoreParts,
+  work: QueuedChange,
+  old: Target,
+  location: Target,
+): Promise<void> {
+  const found = (await versions.find(work.rows, old)) as FoundObject; // the caller has found it
+  const { newest: row } = found;
+  const own = { isIndexed: true as const, draftMs: undefined, changed: timeOf(clock.wallMs()) };
+  const moved = { ...newVersionOf(row), posix: { ...numbered(found.location, row), ...own } };
+  if (old.bucket.settings.versioning === "never") {
+    const sharing = await versions.removeNewest(work, old, found, "object");
+    await versions.add(work, location, { ...moved, ...sharing });
+    return;
+  }
+  const isShared = await shareVersion(versions, work, old, undefined, row);
+  await giveUpNumber(versions, work, old, row);
+  await versions.add(work, location, { ...moved, isShared });
+  await versions.delete(work, old, clock.wallMs());
+}
+
+/** inode/number-stays-live. Call before a version passes on a derived number. */
+export async function giveUpNumber(
+  versions: StoreParts["versions"],
+  work: QueuedChange,
+  target: Target,
+  { posix }: ObjectRow,
+): Promise<void> {
+  if (posix?.inode !== undefined) return;
+  const generation = (posix?.generation ?? 0) + 1;
+  await versions.change(work, target, undefined, (row) => ({ ...row, posix: { ...posix, generation } }));
 }
 
 function asStoreError(error: unknown): never {

@@ -162,6 +162,18 @@ export class FolderQuotas {
     return quota?.isCounted === true ? await countedIn(reader, quota.id) : undefined;
   }
 
+  /** The quotas of a folder and of its ancestors. */
+  async above(
+    reader: RowReader,
+    bucket: BucketRow,
+    folder: string,
+  ): Promise<readonly { readonly limits: QuotaLimits; readonly used: Amount }[]> {
+    const folders = bucket.hasFolderQuotas === true ? foldersOf(folder) : [];
+    const found = await Promise.all(folders.map((one) => quotaAt(reader, quotaKey(bucket.id, one))));
+    const quotas = found.filter((quota) => quota !== undefined).filter(({ isCounted }) => isCounted);
+    return await Promise.all(quotas.map(async ({ id, limits }) => ({ limits, used: await countedIn(reader, id) })));
+  }
+
   /** The sum over all versions below a prefix. Fails with REQUEST_TOO_LARGE if there are more than `limit`. */
   async usage(
     reader: RowReader,

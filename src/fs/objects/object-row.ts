@@ -7,6 +7,7 @@ import { bytesIn } from "../contents/content-blobs.ts";
 import { beginFile, decodeFile, sinceOf } from "../namespace/tree-rows.ts";
 import type { Checksum, ObjectAttributes, ObjectInfo } from "./object-store.ts";
 import { decodePosix, encodePosix, type PosixFields, type StoredPosix } from "./posix-fields.ts";
+import type { VersionLock } from "./retention.ts";
 import { byteCountOf, type ExtentNumbers, extentOf, numbersOf, type StoredContent } from "./stored-content.ts";
 
 export interface ObjectRow {
@@ -25,6 +26,8 @@ export interface ObjectRow {
   readonly isShared: boolean;
   /** The upload that created this object, so that its completion can be retried. */
   readonly uploadId?: string;
+  /** Its retention and legal hold. */
+  readonly lock?: VersionLock | undefined;
   /** Only in the newest version: the number of the older one whose id is `null`. */
   readonly nullNumber?: number;
   /** Only in the newest version: the snapshot after which the row was written. Absent: there was none. */
@@ -59,6 +62,7 @@ interface Head {
   readonly q?: readonly string[];
   readonly s?: 1;
   readonly u?: string;
+  readonly ol?: VersionLock;
   readonly k?: number;
   readonly w?: number;
   readonly b?: 1;
@@ -90,6 +94,7 @@ export function encodeObject(row: ObjectRow): Uint8Array {
   if (row.partChecksums !== undefined) head.q = row.partChecksums;
   if (row.isShared) head.s = 1;
   if (row.uploadId !== undefined) head.u = row.uploadId;
+  if (row.lock !== undefined) head.ol = row.lock;
   if (row.nullNumber !== undefined) head.k = row.nullNumber;
   if (row.tokenCount !== undefined) head.w = row.tokenCount;
   if (row.isCounted === true) head.b = 1;
@@ -135,6 +140,7 @@ export function decodeObjectValue(value: Uint8Array): ObjectRow {
   if (head.p !== undefined) row.partSizes = head.p;
   if (head.q !== undefined) row.partChecksums = head.q;
   if (head.u !== undefined) row.uploadId = head.u;
+  if (head.ol !== undefined) row.lock = head.ol;
   if (head.k !== undefined) row.nullNumber = head.k;
   if (head.w !== undefined) row.tokenCount = head.w;
   if (head.b === 1) row.isCounted = true;
@@ -158,6 +164,7 @@ export function infoOf(key: string, row: ObjectRow): ObjectInfo {
   const byteCount = byteCountOf(row.content);
   const info: Mutable<ObjectInfo> = { key, byteCount, modifiedMs, etag, versionId, headers, metadata, tags };
   if (acl !== undefined) info.acl = acl;
+  if (row.lock !== undefined) info.lock = row.lock;
   if (checksum !== undefined) info.checksum = checksum;
   if (partSizes !== undefined) info.partSizes = partSizes;
   return info;

@@ -15,6 +15,8 @@
  *     them over.
  * versions/retain-for-snapshots. Before the newest version is replaced or removed, a copy of its row is retained for
  *     the snapshots that contain it (`snapshots.ts`).
+ *
+ * Every removal and change of a version passes through here, so this is where `object-lock.ts` is enforced.
  */
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -29,6 +31,7 @@ import type { FolderQuotas } from "./folder-quotas.ts";
 import { HardLinks, indexedInode, withInodeOf } from "./hard-links.ts";
 import { joinLineage, leaveToSnapshots } from "./lineages.ts";
 import { NAMES, RETAINED, tokensOf, versionKey, versionsOf } from "./object-keys.ts";
+import type { LockTarget, ObjectLocks } from "./object-lock.ts";
 import { decodeObject, encodeObject, type Mutable, type ObjectRow } from "./object-row.ts";
 import {
   type DeleteResult,
@@ -40,7 +43,7 @@ import {
 } from "./object-store.ts";
 import { detached } from "./posix-fields.ts";
 import { type Source, snapshotAt, snapshotsOf } from "./snapshots.ts";
-import { type Layouts, type StoredContent, storedBytesOf } from "./stored-content.ts";
+import { byteCountOf, type Layouts, type StoredContent, storedBytesOf } from "./stored-content.ts";
 
 export const NO_ATTRIBUTES: ObjectAttributes = { headers: {}, metadata: {}, tags: {} };
 const NO_CONTENT: StoredContent = { type: "inline", bytes: new Uint8Array(0) };
@@ -57,6 +60,7 @@ export interface NewVersion
     | "isShared"
     | "modifiedMs"
     | "uploadId"
+    | "lock"
     | "untilMs"
     | "lineage"
     | "posix"
@@ -71,7 +75,7 @@ export type Successor = "none" | "object" | "trash";
 /** The fields in which a successor records that other rows have the same content. */
 export type Sharing = Pick<ObjectRow, "isShared" | "lineage">;
 
-export interface Target {
+export interface Target extends LockTarget {
   readonly bucket: BucketRow;
   readonly key: string;
 }
@@ -85,13 +89,23 @@ export interface FoundObject {
 export class ObjectVersions {
   readonly layouts: Layouts;
   readonly links: HardLinks;
+  readonly locks: ObjectLocks;
   readonly #names: NameTree;
   readonly #quotas: FolderQuotas;
   readonly #node: string;
   readonly #newId: () => string;
 
-  constructor(options: { clock: Pick<Clock, "wallMs">; names: NameTree; layouts: Layouts; quotas: FolderQuotas; node: string; newId: () => string }) {
+  constructor(options: {
+    clock: Pick<Clock, "wallMs">;
+    names: NameTree;
+    layouts: Layouts;
+    locks: ObjectLocks;
+    quotas: FolderQuotas;
+    node: string;
+    newId: () => string;
+  }) {
     this.layouts = options.layouts;
+    this.locks = options.locks;
     this.links = new HardLinks(this, options.clock);
     this.#names = options.names;
     this.#quotas = options.quotas;
@@ -138,24 +152,25 @@ export class ObjectVersions {
   /** Permanently removes one version. If it was the newest, the previous one takes its place. */
   async deleteVersion(
     work: QueuedChange,
-    { bucket, key }: Target,
+    target: Target,
     versionId: string | null,
     conditions: WriteConditions = {},
   ): Promise<DeleteResult> {
+    const { bucket, key } = target;
     const reported = reportedId(bucket, versionId);
     const found = await this.find(work.rows, { bucket, key });
     if (found === undefined) return { versionId: reported, isDeleteMarker: false };
     const { location, newest } = found;
     if (newest.versionId === versionId) {
       if (!newest.isDeleteMarker) checkWrite(conditions, newest, key);
-      await this.removeNewest(work, { bucket, key }, found);
+      await this.removeNewest(work, target, found);
       return { versionId: reported, isDeleteMarker: newest.isDeleteMarker };
     }
     const number = numberOf(versionId, newest);
     const older = number === undefined ? undefined : await olderVersion(work.rows, location, number);
     if (older === undefined || older.versionId !== versionId) return { versionId: reported, isDeleteMarker: false };
     if (!older.isDeleteMarker) checkWrite(conditions, older, key);
-    await this.#removeOlder(work, { bucket, key }, location, older);
+    await this.#removeOlder(work, target, location, older);
     if (versionId === null) {
       const { nullNumber: _, ...rest } = newest;
       await this.#names.put(work.rows, location, encodeObject(rest));
@@ -176,7 +191,7 @@ export class ObjectVersions {
     assert(found !== undefined, "a version that was found has a location");
     const { key } = found.location;
     if (row.number !== found.newest.number) {
-      const changed = change(row);
+      const changed = await this.#checkedChange(target, row, change(row));
       work.rows.put(versionKey(key, row.number), encodeObject(changed));
       return changed;
     }
@@ -186,7 +201,11 @@ export class ObjectVersions {
       await rowsOf(work.rows, target).replace(work.rows, key, encodeObject(changed));
       return changed;
     }
-    const changed = change(isSilent ? row : await this.#renewed(work, target, found));
+    const changed = await this.#checkedChange(
+      target,
+      row,
+      change(isSilent ? row : await this.#renewed(work, target, found)),
+    );
     work.rows.put(key, encodeObject(changed));
     return changed;
   }
@@ -198,6 +217,7 @@ export class ObjectVersions {
 
   /** Gives other bytes to a newest version that no snapshot contains. The caller has moved the references. */
   async overwrite(work: QueuedChange, target: Target, found: FoundObject, row: ObjectRow): Promise<void> {
+    if (found.newest.lock !== undefined) await this.locks.checkUnlocked(target, found.newest.lock, "change");
     const left = await leaveToSnapshots(work.rows, found.newest); // a lineage only grows
     await countChange(work.rows, countedBucket(target.bucket), this.#node, left);
     await this.#names.put(work.rows, found.location, encodeObject({ ...row, lineage: undefined }));
@@ -219,7 +239,8 @@ export class ObjectVersions {
 
   async #grow(work: QueuedChange, target: Target, found: FoundObject, row: ObjectRow): Promise<ObjectRow> {
     const { isShared, since, lineage } = await this.#renewed(work, target, found);
-    const grown = { ...row, isShared: isShared || row.isShared, lineage, ...(since !== undefined && { since }) };
+    const checked = await this.#checkedChange(target, found.newest, row);
+    const grown = { ...checked, isShared: isShared || row.isShared, lineage, ...(since !== undefined && { since }) };
     const stored = await this.layouts.store(work.rows, grown);
     await this.#names.put(work.rows, found.location, encodeObject({ ...grown, ...stored }));
     const bytes = storedBytesOf(row.content) - storedBytesOf(found.newest.content);
@@ -331,6 +352,9 @@ export class ObjectVersions {
     const [left, entered] = [indexedInode(newest), indexedInode(version)];
     const links = left === entered ? newest?.posix?.links : undefined;
     if (version.posix !== undefined) own.posix = { ...version.posix, links };
+    const rule =
+      isDeleteMarker || version.lock?.retention !== undefined ? undefined : settings.objectLock?.defaultRetention;
+    own.lock = rule === undefined ? version.lock : await this.locks.withDefault(rule, version.lock);
     const row = asNewest(own, { nullNumber, tokenCount: newest?.tokenCount, since });
     await this.#names.put(rows, location, encodeObject(row));
     await this.#countVersion(work, target, row, 1);
@@ -339,7 +363,19 @@ export class ObjectVersions {
     return row;
   }
 
+  /** object-lock/write-once, object-lock/only-longer. New bytes get the default retention, like a new version. */
+  async #checkedChange(target: Target, old: ObjectRow, row: ObjectRow): Promise<ObjectRow> {
+    const { objectLock } = target.bucket.settings;
+    if (objectLock === undefined) return row;
+    await this.locks.checkReplacement(target, old.lock?.retention, row.lock?.retention);
+    if (protectedPart(old) === protectedPart(row)) return row;
+    if (old.lock !== undefined) await this.locks.checkUnlocked(target, old.lock, "change");
+    if (objectLock.defaultRetention === undefined || old.etag === row.etag) return row;
+    return { ...row, lock: await this.locks.withDefault(objectLock.defaultRetention, row.lock) };
+  }
+
   async #removeOlder(work: QueuedChange, target: Target, location: TreeLocation, row: ObjectRow): Promise<void> {
+    if (row.lock !== undefined) await this.locks.checkUnlocked(target, row.lock, "remove");
     work.rows.delete(versionKey(location.key, row.number));
     await this.layouts.drop(work, row.content, row.isShared);
     await this.#countRemoved(work, target, row);
@@ -352,6 +388,7 @@ export class ObjectVersions {
     { location, newest }: FoundObject,
     successor: Successor,
   ): Promise<Sharing> {
+    if (newest.lock !== undefined) await this.locks.checkUnlocked(target, newest.lock, "remove");
     const snapshots = this.#snapshotsWith(target, location, newest);
     const isRetained = snapshots.length > 0;
     const isShared = isRetained && successor !== "none" ? await this.#share(work, newest) : newest.isShared;
@@ -426,6 +463,10 @@ export class ObjectVersions {
     if (target.bucket.hasFolderQuotas === true) await this.#quotas.count(rows, target, change);
   }
 }
+
+/** What a lock protects. Tags and the ACL may change, as in S3, and so may the blobs that store the same bytes. */
+const protectedPart = ({ etag, modifiedMs, content, attributes }: ObjectRow): string =>
+  JSON.stringify([etag, modifiedMs, byteCountOf(content), attributes.headers, attributes.metadata]);
 
 export const countedBucket = ({ id, partOf, settings: { quota }, quotaNumber }: BucketRow): Counted => ({
   id: partOf ?? id,

@@ -15,6 +15,8 @@ import type { ObjectRow } from "./object-row.ts";
 export interface PosixFields {
   /** Absent: it is derived. */
   readonly inode?: string | undefined;
+  /** How often this row has given up a number. It is part of the next derived one. */
+  readonly generation?: number | undefined;
   /** Absent: a regular file, or the marker of a directory. */
   readonly type?: InodeType | undefined;
   readonly mode?: number | undefined;
@@ -41,6 +43,7 @@ export interface PosixFields {
 
 const shortNames: Readonly<Record<keyof PosixFields, string>> = {
   inode: "i",
+  generation: "e",
   type: "t",
   mode: "p",
   uid: "u",
@@ -76,7 +79,9 @@ export function decodePosix(stored: StoredPosix): PosixFields {
 /** inode/number-stays-live */
 export function detached(fields: PosixFields | undefined): PosixFields | undefined {
   if (fields === undefined) return undefined;
-  return { ...fields, inode: undefined, isIndexed: undefined, links: undefined, draftMs: undefined, keptAs: undefined };
+  const generation = fields.inode === undefined ? fields.generation : (fields.generation ?? 0) + 1;
+  const { inode: _, isIndexed: __, links: ___, draftMs: ____, keptAs: _____, ...rest } = fields;
+  return { ...rest, generation };
 }
 
 /** The fields of a file whose contents an S3 request has just set. */
@@ -124,9 +129,7 @@ export function entryAt({ folders, key }: TreeLocation): Entry {
 }
 
 export function inodeOfFile({ directory, name }: Entry, { posix, number, etag, modifiedMs }: ObjectRow): string {
-  if (posix?.inode !== undefined) return posix.inode;
-  const changed = posix === undefined ? "" : ` ${posix.changed?.join(".")}`;
-  return inodeOf(`${directory}/${name}/${number} ${etag} ${modifiedMs}${changed}`);
+  return posix?.inode ?? inodeOf(`${directory}/${name}/${number} ${etag} ${modifiedMs} ${posix?.generation ?? 0}`);
 }
 
 /** inode/stable-number. The fields of a file with its number stored. */

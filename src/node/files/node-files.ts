@@ -14,7 +14,11 @@ import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
 import type { RestoredBuckets } from "../../fs/objects/bucket-restore.ts";
-import { type ObjectStoreTuning, openObjectStore } from "../../fs/objects/database-object-store.ts";
+import {
+  type ObjectStoreOptions,
+  type ObjectStoreTuning,
+  openObjectStore,
+} from "../../fs/objects/database-object-store.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { references } from "../../fs/objects/references.ts";
 import { FilesReporter } from "../../fs/upkeep/files-report.ts";
@@ -27,9 +31,11 @@ import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { StoredBlobs } from "../../storage/blobs/blob-store.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
+import type { ReplicationReport } from "../replication/replication-report.ts";
 import { ScrubCursor } from "../scrub/scrub-cursor.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 import { serveBlobs } from "./blob-server.ts";
+import { clusterCapacity } from "./cluster-capacity.ts";
 import { LocalBlobs, type LocalBlobsOptions } from "./local-blobs.ts";
 import { PeerBlobs } from "./peer-blobs.ts";
 
@@ -47,15 +53,20 @@ export interface NodeFilesOptions {
   readonly runtime: NodeRuntime;
   readonly directory: Directory;
   readonly members: () => readonly Member[];
+  readonly timeBounds: ObjectStoreOptions["timeBounds"];
   readonly calls: PeerCalls;
   readonly database: Database;
   readonly tuning: FilesTuning;
+  /** Surveys the cluster. Undefined: the node is still starting. */
+  readonly replicationReport: () => Promise<ReplicationReport> | undefined;
 }
 
 export class NodeFiles implements BlobExport {
   readonly contents: ContentStore & BlobExport;
   /** Buckets and objects. */
   readonly objects: ObjectStore & RestoredBuckets;
+  /** The same files, for POSIX access. */
+  readonly inodes: InodeStore;
   /** The replicas on this node's disk. */
   readonly local: LocalBlobs;
   readonly placement: SlotPlacement;
@@ -127,10 +138,13 @@ export class NodeFiles implements BlobExport {
       contents,
       node: String(self),
       requireSessions: requireSession,
+      timeBounds: options.timeBounds,
       tuning: options.tuning,
     });
     objects.beginLifecycle();
     this.objects = scope.own(objects);
+    const capacity = clusterCapacity(ports.clock, options.replicationReport);
+    this.inodes = scope.own(openInodeStore({ ...ports, parts: objects.parts, capacity, tuning }));
     const store = (): Promise<StoredBlobs | undefined> => local.store();
     const upkeep = new Upkeep({
       ports,

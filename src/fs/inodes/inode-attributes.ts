@@ -1,0 +1,64 @@
+/** What `stat` reports for the rows of a file or a directory. */
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import type { ObjectRow } from "../objects/object-row.ts";
+import {
+  decodePosix,
+  encodePosix,
+  inodeOf,
+  type PosixFields,
+  type StoredPosix,
+  timeOf,
+} from "../objects/posix-fields.ts";
+import type { Source } from "../objects/snapshots.ts";
+import { byteCountOf, storedBytesOf } from "../objects/stored-content.ts";
+import type { Inode } from "./inode-finder.ts";
+import { decodedBytes } from "./inode-requests.ts";
+import type { Found, InodeAttributes } from "./inode-service.ts";
+
+/** The root directory has no marker, because the empty key is not an object. */
+export const encodeRoot = (fields: PosixFields): Uint8Array => utf8(JSON.stringify(encodePosix(fields)));
+export const decodeRoot = (stored: Uint8Array | undefined): PosixFields | undefined =>
+  stored === undefined ? undefined : decodePosix(JSON.parse(fromUtf8(stored)) as StoredPosix); // written above
+
+/** A snapshot has its own numbers, so that a client can cache its files beside the live ones. */
+export const numberIn = ({ snapshot }: Source, inode: string): string =>
+  snapshot === undefined ? inode : inodeOf(`${inode}@${snapshot.number}`);
+
+function common(
+  { mode, uid, gid, accessed, modified, changed, xattrs }: PosixFields,
+  modifiedMs: number,
+): Pick<InodeAttributes, "mode" | "uid" | "gid" | "accessed" | "modified" | "changed" | "hasXattrs"> {
+  const written = timeOf(modifiedMs);
+  return {
+    ...(mode !== undefined && { mode }),
+    ...(uid !== undefined && { uid }),
+    ...(gid !== undefined && { gid }),
+    accessed: accessed ?? written,
+    modified: modified ?? written,
+    changed: changed ?? written,
+    ...(xattrs !== undefined && { hasXattrs: true }),
+  };
+}
+
+export function attributesOfFile(inode: string, { posix = {}, content, etag, modifiedMs }: ObjectRow): InodeAttributes {
+  const { type = "file", target, device, links = 1, keptAs } = posix;
+  return {
+    inode,
+    type,
+    size: target === undefined ? byteCountOf(content) : decodedBytes(target),
+    storedBytes: storedBytesOf(content),
+    links: keptAs === undefined ? links : 0,
+    ...common(posix, modifiedMs),
+    etag,
+    ...(target !== undefined && { target }),
+    ...(device !== undefined && { device }),
+  };
+}
+
+/** A directory has one link, which tools read as "unknown" (as on Btrfs), until `inode-reads.ts` counts them. */
+export function foundOf(found: Inode): Found {
+  const { path, inode, target } = found;
+  if (!found.isDirectory) return { path, attributes: attributesOfFile(inode, found.found.newest) };
+  const own = common(found.posix ?? {}, found.marker?.modifiedMs ?? target.bucket.createdMs);
+  return { path, attributes: { inode, type: "directory", size: 0, storedBytes: 0, links: 1, ...own, etag: "" } };
+}

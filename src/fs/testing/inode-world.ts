@@ -1,0 +1,35 @@
+/** A bucket of an `ObjectWorld`, used through its inodes by path. */
+import { sleep } from "../../ports/clock.ts";
+import { IDLE_MS } from "../inodes/compactor.ts";
+import { openInodeStore } from "../inodes/database-inode-store.ts";
+import type { InodeStore } from "../inodes/inode-store.ts";
+import type { ObjectStoreOptions, OpenObjectStore } from "../objects/database-object-store.ts";
+import { InodePaths } from "./inode-paths.ts";
+import { ObjectWorld } from "./object-world.ts";
+
+export const CAPACITY = { bytes: 1e9, freeBytes: 1e8 };
+
+export class InodeWorld extends ObjectWorld {
+  readonly inodes: InodeStore;
+  readonly paths: InodePaths;
+
+  constructor(tuning: NonNullable<ObjectStoreOptions["tuning"]> = { blobBytes: 8, extentsMax: 3, joinMin: 3 }) {
+    super({ tuning });
+    this.inodes = this.inodesOf(this.store, tuning);
+    this.paths = new InodePaths(this.inodes, "photos");
+  }
+
+  inodesOf({ parts }: OpenObjectStore, tuning: NonNullable<ObjectStoreOptions["tuning"]>): InodeStore {
+    const capacity = (): Promise<typeof CAPACITY> => Promise.resolve(CAPACITY);
+    return openInodeStore({ parts, clock: parts.clock, observer: this.observer, capacity, tuning });
+  }
+
+  /** Waits for compaction and garbage collection. */
+  async quiet(): Promise<void> {
+    await sleep(this.store.parts.clock, 3 * IDLE_MS);
+  }
+
+  async objectText(key: string): Promise<string> {
+    return this.textOf(await this.store.get(this.nameOf(key)));
+  }
+}
