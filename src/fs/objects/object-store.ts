@@ -168,6 +168,8 @@ export interface LifecycleRule {
   readonly isEnabled: boolean;
   readonly prefix: string;
   readonly tags: Readonly<Record<string, string>>;
+  /** The rule was written without a `Filter`. Clients compare what they read with what they wrote. */
+  readonly hasBarePrefix?: boolean;
   readonly bytesOver?: number;
   readonly bytesUnder?: number;
   readonly expireAfterDays?: number;

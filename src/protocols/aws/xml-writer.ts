@@ -70,9 +70,9 @@ export function xmlDocument(name: string, ...children: readonly (Xml | readonly 
   return `<?xml version="1.0" encoding="UTF-8"?>\n<${name} xmlns="${NAMESPACE}">${content}</${name}>`;
 }
 
-/** S3's errors have no namespace. */
-export function errorDocument(...children: readonly Xml[]): string {
-  return `<?xml version="1.0" encoding="UTF-8"?>\n${element("Error", children)}`;
+/** S3's errors and its response to a form have no namespace. */
+export function plainDocument(name: string, ...children: readonly Xml[]): string {
+  return `<?xml version="1.0" encoding="UTF-8"?>\n${element(name, children)}`;
 }
 
 let lastSecond = { second: Number.NaN, text: "" };

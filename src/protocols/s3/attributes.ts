@@ -50,9 +50,9 @@ export function attributesOf({ headers, acl }: Pick<S3Request, "headers" | "acl"
 function withoutChunks(encoding: string | undefined): string | undefined {
   return encoding
     ?.split(",")
-    .map((one) => one.trim())
-    .filter((one) => one !== "aws-chunked")
-    .join(",");
+    .filter((one) => one.trim() !== "aws-chunked")
+    .join(",")
+    .trim();
 }
 
 export function tagsOfHeader(text: string | undefined): Readonly<Record<string, string>> {

@@ -71,6 +71,7 @@ export class Authentication {
       if (policy === "") throw new S3Error("InvalidArgument", "A signed form needs a policy");
       return this.#callerOf(oldId, attempt, (secret) => verifyV2Text(policy, oldSignature, secret));
     }
+    if (oldId !== undefined) throw new S3Error("InvalidArgument", "A form with AWSAccessKeyId needs a signature");
     const claim = formClaim(fields);
     if (claim === undefined) return sender;
     return this.#callerOf(claim.accessKeyId, attempt, (secret) => this.#verifier.verifyText(policy, claim, secret));

@@ -168,7 +168,11 @@ export async function uploadPartCopy({ store }: S3Context, request: S3Request): 
   const upload = { ...uploadOf(request), partNumber: partNumberOf(request) };
   const part = await store
     .copyPart({ ...source, conditions, ...(range === undefined ? {} : { range }) }, upload)
-    .catch(asSource);
+    .catch((error: unknown) => {
+      const isOutside = error instanceof ObjectStoreError && error.reason === "invalid-part";
+      if (isOutside) throw new S3Error("InvalidRange", error.message);
+      return asSource(error);
+    });
   return xmlResponse(
     xmlDocument(
       "CopyPartResult",

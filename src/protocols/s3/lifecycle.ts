@@ -20,6 +20,7 @@ import { element, field, type Xml, xmlDocument, xmlTime } from "../aws/xml-write
 import { httpDate } from "./http-date.ts";
 
 const RULES_MAX = 1_000;
+const ID_MAX = 255;
 
 /** Fails with MalformedXML, InvalidArgument, NotImplemented. */
 export async function readLifecycle(text: string): Promise<readonly LifecycleRule[]> {
@@ -47,8 +48,12 @@ function readRule(rule: XmlElement, index: number): LifecycleRule {
   const conditions = conditionsOf(rule);
   checkActions({ expiration, noncurrent, uploads }, conditions);
   const date = textOf(expiration, "Date");
+  const id = textOf(rule, "ID") ?? `rule-${index + 1}`;
+  if (id.length > ID_MAX) throw new S3Error("InvalidArgument", `The ID of a rule has at most ${ID_MAX} characters`);
+  if (textOf(expiration, "Days") === "0") throw new S3Error("InvalidArgument", "Days must be a positive integer");
   return dropUndefined({
-    id: textOf(rule, "ID") ?? `rule-${index + 1}`,
+    id,
+    hasBarePrefix: conditions === rule && childOf(rule, "Prefix") !== undefined ? true : undefined,
     isEnabled: status === "Enabled",
     prefix: childOf(conditions, "Prefix")?.text ?? "",
     tags: Object.fromEntries(
@@ -164,6 +169,7 @@ const group = (name: string, fields: readonly Xml[]): readonly Xml[] =>
 
 /** Several conditions are wrapped in an `And`. */
 function filterXml(rule: LifecycleRule): Xml {
+  if (rule.hasBarePrefix === true) return field("Prefix", rule.prefix);
   const conditions = [
     ...(rule.prefix === "" ? [] : [field("Prefix", rule.prefix)]),
     ...Object.entries(rule.tags).map(([key, value]) => element("Tag", field("Key", key), field("Value", value))),

@@ -5,7 +5,7 @@
  */
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
 import { S3Error } from "../aws/s3-error.ts";
-import { field, xmlDocument } from "../aws/xml-writer.ts";
+import { field, plainDocument } from "../aws/xml-writer.ts";
 import { attributesOf } from "./attributes.ts";
 import { checksumHeaders } from "./checksums.ts";
 import { expirationOf } from "./lifecycle.ts";
@@ -116,7 +116,7 @@ function successResponse(
   }
   const status = fields.get("success_action_status");
   if (status === "201") {
-    const xml = xmlDocument(
+    const xml = plainDocument(
       "PostResponse",
       field("Location", location),
       field("Bucket", bucket),

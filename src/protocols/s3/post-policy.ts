@@ -6,16 +6,22 @@
  *     could add one. So must the bucket, or the signed form could be sent to any bucket of its signer.
  */
 import * as v from "valibot";
+import { parseDate } from "../../access/policy/policy-conditions.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { checksumAlgorithms } from "./checksums.ts";
 
 const schema = v.object({
-  expiration: v.string(),
+  expiration: v.pipe(v.string(), v.transform(parseDate), v.number()),
   conditions: v.array(
     v.union([
       v.strictTuple([v.pipe(v.string(), v.toLowerCase(), v.picklist(["eq", "starts-with"])), v.string(), v.string()]),
       v.strictTuple([v.literal("content-length-range"), v.number(), v.number()]),
-      v.record(v.string(), v.union([v.string(), v.number()])),
+      v.pipe(
+        v.unknown(),
+        v.check((one) => !Array.isArray(one)), // `record` accepts arrays
+        v.record(v.string(), v.union([v.string(), v.number()])),
+        v.minEntries(1),
+      ),
     ]),
   ),
 });
@@ -45,8 +51,7 @@ export function checkPostPolicy(
   { bucket, nowMs }: { readonly bucket: string; readonly nowMs: number },
 ): SizeRange | undefined {
   const { expiration, conditions } = parsePostPolicy(policy);
-  if (!(Date.parse(expiration) > nowMs))
-    throw new S3Error("AccessDenied", "Invalid according to Policy: Policy expired.");
+  if (expiration <= nowMs) throw new S3Error("AccessDenied", "Invalid according to Policy: Policy expired.");
   const values = new Map(fields).set("bucket", bucket);
   const covered = new Set<string>();
   let size: SizeRange | undefined;

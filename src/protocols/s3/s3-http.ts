@@ -11,7 +11,7 @@ import { AssertionError } from "../../base/assert.ts";
 import { messageOf } from "../../base/errors.ts";
 import { joinedHeaders } from "../aws/key-authentication.ts";
 import { S3Error } from "../aws/s3-error.ts";
-import { errorDocument, field } from "../aws/xml-writer.ts";
+import { field, plainDocument } from "../aws/xml-writer.ts";
 import { securityOf } from "../connection-security.ts";
 import type { Traffic } from "../request-metrics.ts";
 import { isForwarded, TrustedProxies } from "../trusted-proxies.ts";
@@ -153,7 +153,8 @@ function errorResponse(error: S3Error, path: string, id: string): S3Response {
   return {
     status,
     headers: { ...headers, "content-type": "application/xml", "x-content-type-options": "nosniff" },
-    body: errorDocument(
+    body: plainDocument(
+      "Error",
       field("Code", code),
       field("Message", message),
       field("Resource", resource),

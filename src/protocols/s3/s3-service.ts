@@ -194,7 +194,8 @@ export class S3Service {
     if (testsDeclaredValues(request.bucket, settings)) request = await this.#withDeclaredValues(request, operation);
     for (const access of accessesOf(operation, request, settings)) {
       const authorizing = this.#authorize(request, access, settings);
-      if (authorizing !== undefined) await authorizing;
+      if (authorizing !== undefined)
+        await authorizing.catch((error: unknown) => this.#explainDenial(request, access, settings, error));
     }
     if (operation.header === "x-amz-copy-source") await this.#authorizeSource(request);
     if (creations.includes(operation.name)) request = this.#withAcl(request, bucket);
@@ -225,6 +226,19 @@ export class S3Service {
     return Promise.resolve(verdict).then((isGranted) => {
       if (!isGranted) throw denied(request.caller, access.action);
     });
+  }
+
+  /** A missing object has no ACL that could allow a read. A caller who may list it learns that it is missing. */
+  async #explainDenial(
+    request: S3Request,
+    access: Access,
+    settings: BucketSettings | undefined,
+    denial: unknown,
+  ): Promise<never> {
+    if (access.action !== "s3:GetObject" || access.versionId !== undefined || !(await this.#mayList(request, settings)))
+      throw denial;
+    const isAbsent = await this.#options.store.get(access).then(() => false, isMissing);
+    throw isAbsent ? new S3Error("NoSuchKey") : denial;
   }
 
   /** Reading the source of a copy needs a permission of its own. */
