@@ -77,7 +77,7 @@ const slow: readonly string[] = [
   "src/protocols/http2/{conformance,floods,interop}.test.ts",
   "src/protocols/pg/{driver-errors,hostile-sessions,long-messages,pg-connection}.test.ts",
   "src/protocols/s3/{access,bad-input,enforcement,hosts,model,multipart,permission-matrix,request-checks}.test.ts",
-  "src/protocols/s3/short-requests.test.ts",
+  "src/protocols/s3/{protection,responses,short-requests}.test.ts",
   "src/ring/{placements,slot-table}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
   "src/server/{access-limits,access-matrix,access-records,job-saga-access,protocol-server,query-thread,sql-roles}.test.ts",

@@ -282,6 +282,8 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   protocols: ["src/protocols/grpc/grpc-server.test.ts", "src/server/protocol-server.test.ts"],
   "protocols/pg": ["src/protocols/pg/pg-connection.test.ts"],
   "protocols/s3": [],
+  "protocols/s3/access-settings.ts": ["src/protocols/s3/protection.test.ts"],
+  "protocols/s3/acl.ts": ["src/protocols/s3/protection.test.ts"],
   "protocols/s3/body.ts": ["src/protocols/s3/streams.test.ts", "src/protocols/s3/bad-input.test.ts"],
   "protocols/s3/list-operations.ts": ["src/protocols/s3/model.test.ts", "src/protocols/s3/enforcement.test.ts"],
   "protocols/s3/multipart-operations.ts": [

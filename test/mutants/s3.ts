@@ -5,6 +5,60 @@ const enforcement = "src/protocols/s3/enforcement.test.ts";
 
 export const s3Mutants: readonly Mutant[] = [
   {
+    name: "older-locked-version-removed",
+    engine: "unit",
+    invariant: "object-lock/write-once",
+    test: "src/fs/objects/object-lock.test.ts",
+    edits: [
+      {
+        file: "src/fs/objects/object-versions.ts",
+        find: 'if (row.lock !== undefined) await this.locks.checkUnlocked(target, row.lock, "remove");',
+        replace: "",
+      },
+    ],
+    why: "a locked version can be deleted once it has been overwritten",
+  },
+  {
+    name: "compliance-bypassed",
+    engine: "unit",
+    invariant: "object-lock/write-once",
+    test: "src/fs/objects/object-lock.test.ts",
+    edits: [
+      {
+        file: "src/fs/objects/object-lock.ts",
+        find: 'mode === "governance" && bypassGovernance === true',
+        replace: "bypassGovernance === true",
+      },
+    ],
+    why: "an administrator deletes a version that is retained in compliance mode",
+  },
+  {
+    name: "retention-mode-changed",
+    engine: "unit",
+    invariant: "object-lock/only-longer",
+    test: "src/fs/objects/object-lock.test.ts",
+    edits: [
+      { file: "src/fs/objects/object-lock.ts", find: "next?.mode === old.mode &&", replace: "next !== undefined &&" },
+    ],
+    why: "a compliance retention becomes a governance one, which can be bypassed",
+  },
+  {
+    name: "retention-ends-by-fastest-clock",
+    engine: "unit",
+    invariant: "object-lock/majority-time",
+    test: "src/fs/objects/object-lock.test.ts",
+    edits: [{ file: "src/fs/objects/object-lock.ts", find: ".earliestMs >= untilMs", replace: ".latestMs >= untilMs" }],
+    why: "one clock that is ahead ends every retention while a voter is down",
+  },
+  {
+    name: "public-acl-not-ignored",
+    engine: "unit",
+    invariant: "s3-public/ignored-when-used",
+    test: "src/protocols/s3/protection.test.ts",
+    edits: [{ file: "src/protocols/s3/acl.ts", find: "!ignoresPublic && (to", replace: "(to" }],
+    why: "objects stay public after IgnorePublicAcls is set",
+  },
+  {
     name: "version-not-signed-in-old-urls",
     engine: "unit",
     invariant: "sigv2/signed-parts",

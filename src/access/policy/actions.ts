@@ -105,7 +105,7 @@ export const s3Actions: Readonly<Record<S3Action, ActionRule>> = {
   "s3:GetObjectVersionAcl": readAcl,
   "s3:PutObjectAcl": { ...writeAcl, version: "s3:PutObjectVersionAcl" },
   "s3:PutObjectVersionAcl": writeAcl,
-  // A backup client can lock what it writes, but whoever steals its key cannot unlock it.
+  // A backup client can lock what it writes, but an attacker with its key cannot unlock it.
   "s3:GetObjectRetention": { on: "object", permission: "read" },
   "s3:PutObjectRetention": { on: "object", permission: "write" },
   "s3:GetObjectLegalHold": { on: "object", permission: "read" },

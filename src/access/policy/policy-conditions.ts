@@ -163,7 +163,7 @@ export function isFixedClient(operator: string, given: string, values: readonly 
   const name = keyNameOf(given);
   if (name === "aws:username") return operator === "StringEquals" && !values.some((one) => one.includes("${"));
   if (name !== "aws:sourceip" || operator !== "IpAddress") return false;
-  // As in S3, a network that is larger than an IPv4 /8 or an IPv6 /32 counts as everybody.
+  // As in S3, a network that is larger than an IPv4 /8 or an IPv6 /32 is public.
   return values.map(parseNetwork).every((one) => one !== undefined && one.prefixLength >= one.bits / 4);
 }
 

@@ -95,7 +95,7 @@ type Statement = v.InferOutput<typeof schema>["Statement"][number];
 export interface BucketPolicy {
   /** Undefined: no statement matches. */
   evaluate(request: PolicyRequest): "allow" | "deny" | undefined;
-  /** Whether an `Allow` is for everybody, without a condition on the user's name or a small network. */
+  /** Whether an `Allow` is for all principals, without a condition on the user's name or a small network. */
   readonly isPublic: boolean;
   /** The keys of its conditions. */
   readonly keys: ReadonlySet<KeyName>;

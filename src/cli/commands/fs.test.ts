@@ -180,6 +180,18 @@ test("a folder comes back from a snapshot, deleted files from the trash, and quo
   expect(await ok("quota", "box")).toMatch(/QUOTA OF\n +2 +box\/a\/\n$/);
 });
 
+test("object-lock enables the lock only when told to, and a locked file cannot be appended to", async () => {
+  await ok("mkdir", "vault");
+  expect(await run("object-lock", "vault", "--compliance", "1")).toMatchObject({ code: 2 });
+  expect(await ok("object-lock", "vault")).toBe("vault: object lock is disabled\n");
+  expect(await ok("object-lock", "vault", "--enable", "--governance", "30")).toBe(
+    "vault: new files are retained for 30 days in governance mode\n",
+  );
+  await ok("append", "vault/a", "1");
+  expect((await run("append", "vault/a", "2")).stderr).toContain("retained in governance mode until");
+  expect(await ok("cat", "vault/a")).toBe("1");
+});
+
 test("errors say what to do next, and have their exit codes", async () => {
   expect(await run("cat", "box/none")).toMatchObject({ code: 4, stderr: expect.stringContaining("fs ls BUCKET") });
   expect(await run("cat", "none/none")).toMatchObject({ code: 4, stderr: expect.stringContaining("fs mkdir BUCKET") });

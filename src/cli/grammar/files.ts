@@ -84,7 +84,7 @@ export function defineFs(program: Command): void {
     .argument("<bucket>")
     .option("--enable", "enable versioning and object lock permanently, and replace the default retention")
     .option("--governance <days>", "default retention that users with the permission manage can bypass", integerIn(1))
-    .option("--compliance <days>", "default retention that nobody can bypass", integerIn(1))
+    .option("--compliance <days>", "default retention that no user can bypass", integerIn(1))
     .action(oneShot(async () => (await import("../commands/fs-object-lock.ts")).objectLock));
   command("quota", "show or set the quota of a bucket or folder")
     .argument("<path>", "a bucket, or bucket/folder/")

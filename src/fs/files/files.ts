@@ -156,7 +156,7 @@ export class Files {
     return await this.#call("object-lock", { bucket }, options);
   }
 
-  /** Enables versioning and object lock for good, and sets the default retention. Existing files are not locked. */
+  /** Enables versioning and object lock permanently, and sets the default retention. Existing files are not locked. */
   async enableObjectLock(
     bucket: string,
     defaultRetention: ObjectLock["defaultRetention"],

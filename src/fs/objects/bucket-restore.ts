@@ -63,7 +63,7 @@ export async function restoreBucket(
   // A policy names its bucket, and lifecycle rules would expire the objects of a copy.
   const isCopy = newName !== bucket;
   const { policy, ...documents } = old.settings.documents;
-  const { objectLock, ...unlocked } = old.settings; // nobody could delete a locked copy
+  const { objectLock, ...unlocked } = old.settings; // a locked copy could not be deleted
   const settings = isCopy ? { ...unlocked, documents, lifecycle: [] } : old.settings;
   const isLessened = isCopy && (policy !== undefined || old.settings.lifecycle.length > 0);
   const warnings = isLessened ? ["The bucket policy and lifecycle rules are not restored under another name"] : [];

@@ -4,8 +4,10 @@
  * Owns    the rules. `object-versions.ts` applies them in the transaction that removes or changes a version, with the
  *         bucket's row of that transaction. So no protocol, user or cache decides.
  *
- * object-lock/write-once. A locked version keeps its key, bytes and metadata. Only governance retention can be bypassed.
- * object-lock/only-longer. Until it ends, a retention can be extended, but not shortened, removed or given another mode.
+ * object-lock/write-once. A locked version keeps its key, bytes and metadata. Only governance retention can be
+ *     bypassed.
+ * object-lock/only-longer. Until it ends, a retention can be extended, but not shortened, removed or given another
+ *     mode.
  * object-lock/permanent. A bucket with object lock keeps it, and keeps versioning enabled.
  * object-lock/majority-time. A retention ends when the clocks of a majority of the voters have passed its date. A
  *     default retention counts from the latest time that a majority considers possible.
@@ -82,7 +84,9 @@ export class ObjectLocks {
     if (mode === "governance" && bypassGovernance === true) return;
     if (await this.#hasEnded({ mode, untilMs })) return;
     const next = mode === "governance" ? "wait, or bypass the retention through S3" : "wait until then";
-    throw locked(action, `it is retained in ${mode} mode until ${new Date(untilMs).toISOString()}`, next);
+    // oxlint-disable-next-line no-restricted-globals -- formats a given time
+    const until = new Date(untilMs).toISOString();
+    throw locked(action, `it is retained in ${mode} mode until ${until}`, next);
   }
 
   /** object-lock/majority-time */
@@ -90,7 +94,7 @@ export class ObjectLocks {
     return (await this.#now()).earliestMs >= untilMs;
   }
 
-  /** Advances the last response with the monotonic clock, which nobody can set. Fails with `time-unknown`. */
+  /** Advances the last response with the monotonic clock, which cannot be set. Fails with `time-unknown`. */
   async #now(): Promise<TimeBounds> {
     const ageMs = (): number => this.#clock.monotonicMs() - (this.#last?.monotonicMs ?? Number.NEGATIVE_INFINITY);
     if (ageMs() >= REFRESH_MS) this.#asking ??= this.#ask();

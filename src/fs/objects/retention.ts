@@ -1,6 +1,6 @@
 /** The types of object lock. `object-lock.ts` has its rules. */
 
-/** `governance` can be bypassed with a permission, `compliance` by nobody. */
+/** `governance` can be bypassed with a permission, `compliance` cannot. */
 export type RetentionMode = "governance" | "compliance";
 
 export interface Retention {

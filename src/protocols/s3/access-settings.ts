@@ -3,7 +3,7 @@
  * Source  "Blocking public access to your Amazon S3 storage" and "Controlling ownership of objects and disabling ACLs"
  *         of the Amazon S3 user guide.
  *
- * s3-public/blocked-when-set. `BlockPublicAcls` and `BlockPublicPolicy` reject the request that would grant public access.
+ * s3-public/blocked-when-set. `BlockPublicAcls` and `BlockPublicPolicy` reject requests that grant public access.
  * s3-public/ignored-when-used. `IgnorePublicAcls` and `RestrictPublicBuckets` disable the public grants that exist.
  * s3-ownership/acls-disabled. With `BucketOwnerEnforced`, ACLs allow nothing and cannot be set.
  */

@@ -56,7 +56,7 @@ export interface Listing {
 }
 
 /**
- * `settings` is undefined if the bucket does not exist yet. Returns a promise only if the object's ACL or tags must be read.
+ * `settings` is undefined if the bucket does not exist yet. Returns a promise only if the object must be read.
  */
 export function isAllowed(
   store: Pick<ObjectStore, "get">,
@@ -82,7 +82,8 @@ export function isAllowed(
       const ignoresPublic = policy.isPublic && isBlocked(settings, "RestrictPublicBuckets");
       const verdictOn = (one: Access): Verdict => evaluate(policy, context, one, { tags, ignoresPublic });
       const isNullVersion = action !== access.action && settings?.versioning === "never";
-      if (isNullVersion && verdictOn({ ...access, versionId: undefined }) === "deny") return false; // s3-access/null-version
+      // s3-access/null-version
+      if (isNullVersion && verdictOn({ ...access, versionId: undefined }) === "deny") return false;
       const verdict = verdictOn({ ...access, action });
       if (verdict === "deny") return false; // s3-access/deny-overrides
       // s3-public/ignored-when-used

@@ -20,7 +20,7 @@ const NO_ATTRIBUTES = { headers: {}, metadata: {}, tags: {} };
 
 let count = 0;
 
-/** `locked`: versioning is enabled, and the bucket has object lock. The current version has a retention that has ended. */
+/** `locked`: the bucket has versioning and object lock, and the retention of the current version has ended. */
 export async function sampleBucket(
   store: ObjectStore,
   versioning: BucketSettings["versioning"] | "locked" = "never",
