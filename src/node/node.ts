@@ -211,7 +211,13 @@ export class AlthingNode {
       const { calls, database } = opened;
       const members = (): readonly Member[] => group.members;
       const shared = { runtime, directory, members, calls, database, tuning: tuning.files ?? {} };
-      files = scope.own(await NodeFiles.open({ ...shared, timeBounds: () => timeBounds(group, ports.clock) }));
+      files = scope.own(
+        await NodeFiles.open({
+          ...shared,
+          timeBounds: () => timeBounds(group, ports.clock),
+          replicationReport: () => replication?.report(),
+        }),
+      );
       replication = scope.own(new Replication({ runtime, directory, settings, meta: group, keyspace, files }));
       readiness = scope.own(readinessOf(runtime, group, opened, files));
       jobRuns = new JobRuns({ self: runtime.nodeId, calls, disk: ports.disk, clock: ports.clock });

@@ -76,7 +76,8 @@ export function xattrsAfter(
   const others = xattrs.filter(([other]) => other !== name);
   const exists = others.length < xattrs.length;
   if (exists && only === "create") throw errnoError("EEXIST", `${action}: ${name} exists`);
-  if (!exists && (only === "replace" || value === null)) throw errnoError("ENODATA", `${action}: ${name} does not exist`);
+  if (!exists && (only === "replace" || value === null))
+    throw errnoError("ENODATA", `${action}: ${name} does not exist`);
   if (value === null) return others.length === 0 ? undefined : others;
   const all = [...others, [name, value] as const];
   if (all.reduce((sum, [one, text]) => sum + utf8(one).length + decodedBytes(text), 0) > XATTR_BYTES_MAX) {

@@ -9,6 +9,8 @@
  * compaction/same-content. The file keeps its bytes, ETag, version and times. A range is replaced only where it still
  *     has the blob that was copied, so concurrent writes win, and do not make the compaction fail.
  */
+
+import { hasCode } from "../../base/errors.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { blobCount, bytesIn } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
@@ -17,7 +19,6 @@ import type { ObjectRow } from "../objects/object-row.ts";
 import { owning } from "../objects/owned-content.ts";
 import type { StoreParts } from "../objects/store-parts.ts";
 import { cutExtents } from "../objects/stored-content.ts";
-import { hasCode } from "../../base/errors.ts";
 import type { InodeRef } from "./inode-service.ts";
 import { type InodeWork, inSnapshot, inTransaction } from "./inode-work.ts";
 import type { LayoutPages, StoredBlobs } from "./layout-pages.ts";
@@ -199,7 +200,8 @@ export class Compactor {
     const byteCount = bytesIn(extents);
     const writer = contents.write({ inline: false });
     try {
-      for await (const bytes of contents.read({ type: "blobs", byteCount, extents }, 0, byteCount)) await writer.write(bytes);
+      for await (const bytes of contents.read({ type: "blobs", byteCount, extents }, 0, byteCount))
+        await writer.write(bytes);
       return (await writer.finish()) as Blobs; // not inline
     } catch (error) {
       writer.abandon();

@@ -2,6 +2,7 @@
 import { hasCode } from "../../base/errors.ts";
 import type { TaskPorts } from "../../ports/background-task.ts";
 import type { ObjectStoreTuning } from "../objects/database-object-store.ts";
+import type { PosixFields } from "../objects/posix-fields.ts";
 import type { StoreParts } from "../objects/store-parts.ts";
 import { changeAttributes, posixOf, xattrsAfter } from "./attribute-changes.ts";
 import { Compactor } from "./compactor.ts";
@@ -36,7 +37,6 @@ import { release, releaseKept } from "./kept-inodes.ts";
 import { LayoutPages } from "./layout-pages.ts";
 import { create, link, rename, rmdir, unlink } from "./name-changes.ts";
 import { Slices } from "./slices.ts";
-import type { PosixFields } from "../objects/posix-fields.ts";
 
 export interface InodeStoreOptions extends TaskPorts {
   readonly parts: StoreParts;
@@ -121,7 +121,8 @@ class DatabaseInodeStore implements InodeStore {
   ): Pick<Handlers, "resolve" | "lookup" | "getattr" | "readdir" | "xattrs" | "data-ranges" | "statfs"> {
     const parts = this.#parts;
     return {
-      resolve: ({ bucket, path }, options) => inSnapshot(parts, { bucket, path }, options, (view) => resolve(view, path)),
+      resolve: ({ bucket, path }, options) =>
+        inSnapshot(parts, { bucket, path }, options, (view) => resolve(view, path)),
       lookup: (request, options) =>
         inSnapshot(parts, { bucket: request.bucket, entries: [request] }, options, async (view) => {
           const { inode, path } = await view.entry(request, ["stat"]);
@@ -130,7 +131,9 @@ class DatabaseInodeStore implements InodeStore {
       getattr: ({ bucket, file }, options) =>
         inSnapshot(parts, { bucket, refs: [file] }, options, async (view) => stat(view, await view.open(file, "stat"))),
       readdir: (request, options) =>
-        inSnapshot(parts, { bucket: request.bucket, refs: [request.directory] }, options, (view) => readdir(view, request)),
+        inSnapshot(parts, { bucket: request.bucket, refs: [request.directory] }, options, (view) =>
+          readdir(view, request),
+        ),
       xattrs: ({ bucket, file }, options) =>
         inSnapshot(parts, { bucket, refs: [file] }, options, async (view) => ({
           xattrs: Object.fromEntries(posixOf(await view.open(file, "read")).xattrs ?? []),
@@ -156,7 +159,9 @@ class DatabaseInodeStore implements InodeStore {
       create: (request, options) =>
         inTransaction(parts, request, { entries: [request] }, options, (work) => create(work, request)),
       link: (request, options) =>
-        inTransaction(parts, request, { refs: [request.file], entries: [request] }, options, (work) => link(work, request)),
+        inTransaction(parts, request, { refs: [request.file], entries: [request] }, options, (work) =>
+          link(work, request),
+        ),
       unlink: (request, options) =>
         evenIfFull((isFull) =>
           inTransaction(parts, request, { entries: [request] }, options, (work) => unlink(work, request, isFull)),
@@ -166,7 +171,9 @@ class DatabaseInodeStore implements InodeStore {
           inTransaction(parts, request, { entries: [request] }, options, (work) => rmdir(work, request, isFull)),
         ),
       rename: (request, options) =>
-        inTransaction(parts, request, { entries: [request.from, request.to] }, options, (work) => rename(work, request)),
+        inTransaction(parts, request, { entries: [request.from, request.to] }, options, (work) =>
+          rename(work, request),
+        ),
       release: (request, options) =>
         inTransaction(parts, request, { refs: [request.file] }, options, (work) => release(work, request)),
       setattr: (request, options) => {

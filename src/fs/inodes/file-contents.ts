@@ -90,7 +90,9 @@ export class FileContents {
     const { contents } = this.#parts;
     const { ranges = [], bytes = EMPTY_BYTES } = change;
     const prepared: Prepared = {};
-    const isLarge = ranges.some(({ offset, byteCount }) => (offset === "end" ? 0 : offset) + byteCount > this.#inlineBytes);
+    const isLarge = ranges.some(
+      ({ offset, byteCount }) => (offset === "end" ? 0 : offset) + byteCount > this.#inlineBytes,
+    );
     try {
       if (isLarge && bytes.length > 0) prepared.data = await this.#store(bytes);
       for (;;) {
@@ -228,7 +230,8 @@ function planOf(change: ContentChange, oldSize: number): { readonly edits: reado
     source += byteCount;
     size = Math.max(size, endOf(edit));
   }
-  if (hole !== undefined) edits.push({ offset: hole.from, byteCount: Math.min(hole.to, size) - hole.from, source: undefined });
+  if (hole !== undefined)
+    edits.push({ offset: hole.from, byteCount: Math.min(hole.to, size) - hole.from, source: undefined });
   checkSize(size);
   return { edits: disjoint(edits), size };
 }

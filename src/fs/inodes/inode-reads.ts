@@ -1,8 +1,9 @@
 /** The requests that change nothing. */
-import { type Content } from "../contents/content-store.ts";
+
 import { isHole } from "../contents/content-blobs.ts";
-import { LAST } from "../namespace/name-tree.ts";
+import { type Content } from "../contents/content-store.ts";
 import { comparePaths } from "../namespace/name-order.ts";
+import { LAST } from "../namespace/name-tree.ts";
 import { allRows } from "../namespace/transaction-rows.ts";
 import { listTree } from "../namespace/tree-list.ts";
 import { countedIn } from "../objects/bucket-counts.ts";
@@ -81,14 +82,21 @@ export async function readdir(view: InodeView, request: InodeCalls["readdir"]["r
     .filter(({ path }) => !hidden.has(path))
     .map(({ path: name, value }) => {
       const row = decodeObjectValue(value);
-      return { name, attributes: attributesOfFile(numberIn(target, inodeOfFile({ directory: folder.id, name }, row)), row) };
+      return {
+        name,
+        attributes: attributesOfFile(numberIn(target, inodeOfFile({ directory: folder.id, name }, row)), row),
+      };
     });
   const own = directories.filter(({ name }) => !later.includes(`${name}/`));
   return { entries: [...entries, ...own], ...(next !== undefined && { next }) };
 }
 
 /** The entries for those of the keys, each a name and a slash, that are directories. */
-async function directoriesIn(view: InodeView, parent: DirectoryInode, keys: readonly string[]): Promise<Page["entries"]> {
+async function directoriesIn(
+  view: InodeView,
+  parent: DirectoryInode,
+  keys: readonly string[],
+): Promise<Page["entries"]> {
   const names = keys.map((key) => key.slice(0, -1)).filter(isPosixName);
   const { folder, target } = parent;
   if (folder !== undefined && target.snapshot === undefined) {
@@ -96,7 +104,9 @@ async function directoriesIn(view: InodeView, parent: DirectoryInode, keys: read
     await view.parts.names.load(view.rows, paths);
   }
   const found = await Promise.all(names.map((name) => view.directoryAt(pathIn(parent.path, name))));
-  return names.flatMap((name, i) => (found[i] === undefined ? [] : [{ name, attributes: foundOf(found[i]).attributes }]));
+  return names.flatMap((name, i) =>
+    found[i] === undefined ? [] : [{ name, attributes: foundOf(found[i]).attributes }],
+  );
 }
 
 async function listSnapshots(view: InodeView, directory: DirectoryInode, from: string, limit: number): Promise<Page> {

@@ -52,7 +52,11 @@ export class InodeView extends InodeFinder {
   }
 
   /** inode/authorized-first. `isDirectory`: what a name that does not exist would become. */
-  async entry({ parent: ref, name }: EntryRef, actions: readonly InodeAction[], isDirectory = false): Promise<FoundEntry> {
+  async entry(
+    { parent: ref, name }: EntryRef,
+    actions: readonly InodeAction[],
+    isDirectory = false,
+  ): Promise<FoundEntry> {
     const parent = await this.find(ref);
     if (!parent.isDirectory) {
       await this.authorize(keyOf(parent), ["stat"]);

@@ -4,9 +4,10 @@
  *
  * kept-inode/until-released. A kept inode can be read and written until its session releases it or ends.
  */
-import { giveUpNumber, newVersionOf, shareVersion } from "../objects/copies.ts";
-import type { BucketRow } from "../objects/bucket-table.ts";
+
 import { listTree } from "../namespace/tree-list.ts";
+import type { BucketRow } from "../objects/bucket-table.ts";
+import { giveUpNumber, newVersionOf, shareVersion } from "../objects/copies.ts";
 import { ObjectStoreError } from "../objects/object-store.ts";
 import type { StoreParts } from "../objects/store-parts.ts";
 import { type FileInode, keptBucket } from "./inode-finder.ts";

@@ -55,7 +55,10 @@ export const extentsAmong = (pieces: readonly Piece[]): readonly Extent[] =>
   pieces.filter((piece): piece is Extent => !isPage(piece));
 
 export const holeBytesIn = (pieces: readonly Piece[]): number =>
-  pieces.reduce((sum, piece) => sum + (isPage(piece) ? (piece.holeBytes ?? 0) : isHole(piece) ? piece.byteCount : 0), 0);
+  pieces.reduce(
+    (sum, piece) => sum + (isPage(piece) ? (piece.holeBytes ?? 0) : isHole(piece) ? piece.byteCount : 0),
+    0,
+  );
 
 /** The extents and pages of a row, without the layout that it extends. */
 export const piecesIn = ({ x = [], c }: LayoutRow): readonly Piece[] =>

@@ -96,11 +96,19 @@ export class InodeModel {
       const stat = await paths.stat(path);
       if (isLive) {
         node.ref ??= { path, inode: stat.inode };
-        same([stat.inode, (await paths.stat(node.ref)).inode], [node.ref.inode, node.ref.inode], `the number of ${path}`);
+        same(
+          [stat.inode, (await paths.stat(node.ref)).inode],
+          [node.ref.inode, node.ref.inode],
+          `the number of ${path}`,
+        );
       }
       if (node.entries !== undefined) {
         const entries = await paths.list(path);
-        same(entries.map(({ name }) => name), [...node.entries.keys()].sort(), `the directory ${path}`);
+        same(
+          entries.map(({ name }) => name),
+          [...node.entries.keys()].sort(),
+          `the directory ${path}`,
+        );
         for (const { name, attributes } of entries) {
           same(attributes.inode, (await paths.stat(join(path, name))).inode, `the entry ${name}`);
         }
@@ -113,7 +121,8 @@ export class InodeModel {
       same(await paths.read(path, from, from + length), node.text.slice(from, from + length), `a range of ${path}`);
       let text = "";
       const { content, info } = await objects.get({ bucket, key: path });
-      for await (const bytes of objects.contents.read(content, 0, info.byteCount)) text += String.fromCharCode(...bytes);
+      for await (const bytes of objects.contents.read(content, 0, info.byteCount))
+        text += String.fromCharCode(...bytes);
       same([text, info.etag], [node.text, stat.etag], `the object ${path}`);
     }
   }
@@ -161,7 +170,12 @@ export class InodeModel {
     const type = this.#pick(["file", "file", "directory"] as const);
     const created = this.#target.paths.create(path, { type, mode: 0o640 });
     if (!(await this.#expect(created, node === undefined ? "ok" : "EEXIST", `create ${path}`))) return false;
-    entries.set(name, { text: "", mode: 0o640, ref: await created, ...(type === "directory" && { entries: new Map() }) });
+    entries.set(name, {
+      text: "",
+      mode: 0o640,
+      ref: await created,
+      ...(type === "directory" && { entries: new Map() }),
+    });
     return true;
   }
 
@@ -212,7 +226,10 @@ export class InodeModel {
   async #rename(): Promise<boolean> {
     const { paths, isVersioned } = this.#target;
     const [from, to] = [this.#entry(true), this.#entry()];
-    if (from.node !== undefined && to.path.length + Math.max(...this.#all("", from.node).map(([path]) => path.length)) > 900) {
+    if (
+      from.node !== undefined &&
+      to.path.length + Math.max(...this.#all("", from.node).map(([path]) => path.length)) > 900
+    ) {
       return false; // S3 could not read it
     }
     const isExchange = !isVersioned && to.node !== undefined && this.#pick([true, false]);
@@ -243,7 +260,8 @@ export class InodeModel {
     const { paths } = this.#target;
     const { path, name, entries, node } = this.#entry(true);
     const keep = this.#keep(node);
-    const removed = node?.entries === undefined ? paths.unlink(path, keep) : paths.rmdir(path).then(() => ({ kept: undefined }));
+    const removed =
+      node?.entries === undefined ? paths.unlink(path, keep) : paths.rmdir(path).then(() => ({ kept: undefined }));
     const expected = node === undefined ? "ENOENT" : (node.entries?.size ?? 0) > 0 ? "ENOTEMPTY" : "ok";
     if (!(await this.#expect(removed, expected, `remove ${path}`))) return false;
     entries.delete(name);

@@ -15,7 +15,8 @@ export function clusterCapacity(
   let last: { readonly atMs: number; readonly capacity: Promise<Capacity> } | undefined;
   const measure = async (): Promise<Capacity> => {
     const report = await survey();
-    if (report === undefined) throw new AlthingError("UNREACHABLE", "Cannot report the free space: the node is starting");
+    if (report === undefined)
+      throw new AlthingError("UNREACHABLE", "Cannot report the free space: the node is starting");
     const total = (field: "dataBytes" | "freeBytes"): number =>
       Math.floor(report.nodes.reduce((sum, node) => sum + (node[field] ?? 0), 0) / Math.max(1, report.copiesWanted));
     const bounded = (bytes: number): number => Math.min(bytes, Number.MAX_SAFE_INTEGER);

@@ -13,6 +13,8 @@ import { BlobIds } from "../../fs/contents/blob-ids.ts";
 import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
+import { openInodeStore } from "../../fs/inodes/database-inode-store.ts";
+import type { InodeStore } from "../../fs/inodes/inode-store.ts";
 import type { RestoredBuckets } from "../../fs/objects/bucket-restore.ts";
 import {
   type ObjectStoreOptions,
