@@ -11,6 +11,7 @@ import { fileSnapshotMutants } from "./file-snapshots.ts";
 import { fileSpaceMutants } from "./file-space.ts";
 import { filesMutants } from "./files.ts";
 import { groupMutants } from "./group.ts";
+import { inodeMutants } from "./inodes.ts";
 import { keyspaceMutants } from "./keyspace.ts";
 import { largeStatementMutants } from "./large-statements.ts";
 import { largeTransactionMutants } from "./large-transactions.ts";
@@ -74,6 +75,7 @@ export const mutants: readonly Mutant[] = [
   ...unitMutants,
   ...objectMutants,
   ...fileSpaceMutants,
+  ...inodeMutants,
   ...fileSnapshotMutants,
   ...backupMutants,
   ...accessMutants,

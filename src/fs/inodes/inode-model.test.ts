@@ -7,7 +7,7 @@ import { referenceCounts } from "../testing/reference-counts.ts";
 
 const SEEDS = process.env["ALTHING_LONG"] === "1" ? 40 : 1;
 const FIRST = Number(process.env["ALTHING_INODES_SEED"] ?? 1);
-const STEPS = 240;
+const STEPS = SEEDS > 1 ? 400 : 120;
 
 const kinds: Readonly<Record<string, Partial<BucketSettings>>> = {
   plain: {},

@@ -7,6 +7,7 @@
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Content } from "../contents/content-store.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
+import { isStagingName } from "../objects/bucket-names.ts";
 import type { Needs, QueuedChange } from "../objects/change-queue.ts";
 import { rootDirectoryKey } from "../objects/object-keys.ts";
 import { ObjectStoreError } from "../objects/object-store.ts";
@@ -91,6 +92,8 @@ export function checkWritable(...inodes: readonly (Inode | undefined)[]): void {
 }
 
 function needsOf(bucket: string, { refs = [], entries = [], path }: Named): Needs {
+  if (isStagingName(bucket))
+    throw new ObjectStoreError("no-such-bucket", `Cannot use the bucket ${bucket}: it does not exist`);
   for (const ref of refs) checkRef(ref);
   for (const entry of entries) checkEntry(entry);
   if (path !== undefined) checkPath(path);

@@ -20,7 +20,8 @@ interface Node {
 
 export interface ModelTarget {
   readonly paths: InodePaths;
-  readonly objects: Pick<ObjectStore, "contents" | "put" | "get" | "delete" | "append" | "rename" | "snapshots">;
+  /** Absent: no S3 requests and no snapshots, which cannot be retried. */
+  readonly objects?: Pick<ObjectStore, "contents" | "put" | "get" | "delete" | "append" | "rename" | "snapshots">;
   readonly bucket: string;
   readonly isVersioned: boolean;
   /** The typical size of a write. */
@@ -86,7 +87,7 @@ export class InodeModel {
       await (entries === undefined ? paths.unlink(path) : paths.rmdir(path));
     }
     for (const { ref } of this.#kept) if (ref !== undefined) await paths.call("release", { file: ref });
-    for (const name of this.#snapshots.keys()) await objects.snapshots.remove(bucket, "", name);
+    for (const name of this.#snapshots.keys()) await objects?.snapshots.remove(bucket, "", name);
   }
 
   async #compareTree(root: string, top: Node, isLive: boolean): Promise<void> {
@@ -119,6 +120,7 @@ export class InodeModel {
       same(actual, [node.text.length, node.mode, links, node.text], `the file ${path}`);
       const [from, length] = [this.#prng.below(node.text.length + 2), this.#length()];
       same(await paths.read(path, from, from + length), node.text.slice(from, from + length), `a range of ${path}`);
+      if (objects === undefined) continue;
       let text = "";
       const { content, info } = await objects.get({ bucket, key: path });
       for await (const bytes of objects.contents.read(content, 0, info.byteCount))
@@ -272,7 +274,7 @@ export class InodeModel {
   async #object(): Promise<boolean> {
     const { objects, bucket, paths } = this.#target;
     const [{ path: key, name, entries, node }, to] = [this.#entry(this.#pick([true, false])), this.#entry()];
-    if (node?.entries !== undefined) return false;
+    if (objects === undefined || node?.entries !== undefined) return false;
     const kind = node === undefined ? "put" : this.#pick(["put", "append", "delete", "rename"] as const);
     const text = this.#text();
     if (kind === "put" || kind === "append") {
@@ -296,6 +298,7 @@ export class InodeModel {
 
   async #snapshot(): Promise<boolean> {
     const { objects, bucket } = this.#target;
+    if (objects === undefined) return false;
     const name = this.#pick(["one", "two"]);
     if (this.#snapshots.delete(name)) await objects.snapshots.remove(bucket, "", name);
     else if (this.#pick([true, false])) {

@@ -33,3 +33,13 @@ export class InodeWorld extends ObjectWorld {
     return this.textOf(await this.store.get(this.nameOf(key)));
   }
 }
+
+/** Runs a test in a new world with the bucket `photos`. */
+export async function inWorld(
+  test: (world: InodeWorld, paths: InodePaths) => Promise<void>,
+  tuning?: ObjectStoreOptions["tuning"],
+): Promise<void> {
+  const world = new InodeWorld(tuning);
+  await world.bucket();
+  await world.until(test(world, world.paths), 3_600_000);
+}
