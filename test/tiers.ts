@@ -57,7 +57,7 @@ const slow: readonly string[] = [
   "src/database/remote/response-limits.test.ts",
   "src/embedded/node-thread.test.ts",
   "src/fs/contents/contents.test.ts",
-  "src/fs/inodes/{file-contents,inode-model}.test.ts",
+  "src/fs/inodes/{file-contents,inode-model,inode-restore}.test.ts",
   "src/fs/namespace/name-tree.test.ts",
   "src/fs/objects/{garbage,object-boundaries,object-faults,object-model,pending-space,shared-blobs,uploads}.test.ts",
   "src/group/snapshots/checkpoint-file.test.ts",

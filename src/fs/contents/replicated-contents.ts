@@ -14,7 +14,7 @@ import type { BlobIds } from "./blob-ids.ts";
 import { type BlobNodes, type BlobPlacement, READ_BYTES_MAX } from "./blob-nodes.ts";
 import type { BodyBuffers } from "./body-buffers.ts";
 import { BodyMemory } from "./body-memory.ts";
-import { blobRun, slotRanges } from "./content-blobs.ts";
+import { blobRun, isHole, slotRanges } from "./content-blobs.ts";
 import { ContentReader } from "./content-reader.ts";
 import type { Content, ContentStore, ContentWriter, Extent, LocatedRange, ReleasedContent } from "./content-store.ts";
 import { BlobContentWriter, inlineLimit } from "./content-writer.ts";
@@ -160,4 +160,4 @@ export class ReplicatedContents implements ContentStore {
 }
 
 const extentsOf = (contents: readonly Content[]): readonly Extent[] =>
-  contents.flatMap((content) => (content.type === "blobs" ? content.extents : []));
+  contents.flatMap((content) => (content.type === "blobs" ? content.extents.filter((extent) => !isHole(extent)) : []));

@@ -3,7 +3,7 @@
  * Source  "General purpose bucket naming rules" and "Naming Amazon S3 objects" of the Amazon S3 User Guide.
  */
 import { utf8 } from "../../base/bytes.ts";
-import { ObjectStoreError } from "./object-store.ts";
+import { type ObjectName, ObjectStoreError } from "./object-store.ts";
 
 export const OBJECT_KEY_BYTES_MAX = 1_024;
 
@@ -25,6 +25,11 @@ function problemOf(name: string): string | undefined {
   if (/^\d+\.\d+\.\d+\.\d+$/.test(name)) return "its name looks like an IP address";
   if (/^(xn--|sthree-|amzn-s3-demo-)|(-s3alias|--ol-s3|\.mrap|--x-s3)$/.test(name)) return "S3 reserves such names";
   return name === "v3beta" ? "the node serves etcd's JSON gateway under this path" : undefined;
+}
+
+/** A restore also copies the longer paths that mounts and renames of folders create. */
+export function checkKeyOf({ bucket, key }: ObjectName): void {
+  if (!isStagingName(bucket)) checkObjectKey(key);
 }
 
 export function checkObjectKey(key: string): void {

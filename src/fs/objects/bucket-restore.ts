@@ -3,19 +3,20 @@
  * name no client can create or list, and one transaction then gives it its name and settings.
  *
  * bucket-restore/atomic. The bucket appears with all its objects, or not at all.
+ * bucket-restore/inodes. Files keep their POSIX attributes, hard links and holes.
  * bucket-restore/resumable. An object of the staging bucket is complete, so a new attempt skips it.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { RestoreControl, RestoreSource } from "../../database/restore-source.ts";
 import { decodeTuple, encodeTuple, type Tuple, tupleRange } from "../../keyspace/tuple.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
-import type { BlobId } from "../../storage/blobs/blob-id.ts";
-import { partsOf } from "../contents/content-blobs.ts";
+import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
+import { bytesIn, holeOf, isHole, partsOf } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
 import { decodeFolder, isFolderRow, isHiddenFile } from "../namespace/tree-rows.ts";
 import { checkBucketName, stagingName } from "./bucket-names.ts";
 import { type BucketRow, decodeBucket } from "./bucket-table.ts";
-import { bucketKey, layoutKey, NAMES } from "./object-keys.ts";
+import { bucketKey, layoutKey, NAMES, rootDirectoryKey } from "./object-keys.ts";
 import { decodeObject, type ObjectRow } from "./object-row.ts";
 import type { ObjectName, ObjectStore } from "./object-store.ts";
 import { byteCountOf, extentsOfLayout, type StoredContent } from "./stored-content.ts";
@@ -25,8 +26,13 @@ export interface RestoredBuckets
   extends Pick<ObjectStore, "contents" | "put" | "get" | "delete" | "list" | "deleteBucket"> {
   /** Creates the staging bucket unless it exists. False: it has become `name`. Fails with ALREADY_EXISTS. */
   stageBucket(staging: string, name: string): Promise<boolean>;
-  /** Fails with ALREADY_EXISTS. */
-  publishBucket(staging: string, name: string, old: Pick<BucketRow, "owner" | "settings">): Promise<void>;
+  /** `root`: the row of the root directory. Fails with ALREADY_EXISTS. */
+  publishBucket(
+    staging: string,
+    name: string,
+    old: Pick<BucketRow, "owner" | "settings">,
+    root?: Uint8Array,
+  ): Promise<void>;
 }
 
 export interface BucketSource extends RestoreSource {
@@ -35,6 +41,8 @@ export interface BucketSource extends RestoreSource {
 
 const CONCURRENT_OBJECTS = 8;
 const PAGE_OBJECTS = 256;
+/** A file that was written in place alternates between an old blob and newer ones. */
+const RECENT_BLOBS = 2;
 
 /** Fails with NOT_FOUND, ALREADY_EXISTS, REQUEST_INVALID, and as the source and the store do. It may be retried. */
 export async function restoreBucket(
@@ -71,12 +79,12 @@ export async function restoreBucket(
   if (!isStaged) return { name: newName, objects, warnings };
   for await (const page of objectsIn(source, paths)) {
     const queue = page.values();
-    const copyAll = async (): Promise<void> => {
+    const copyAll = async (cached: BucketSource): Promise<void> => {
       for (const [key, row] of queue) {
         control.signal.throwIfAborted();
         await copyObject(
           store,
-          source,
+          cached,
           { bucket: staging, key },
           isCopy ? { ...row, lock: undefined } : row,
           control.signal,
@@ -85,12 +93,29 @@ export async function restoreBucket(
         control.progress(doneBytes, totalBytes);
       }
     };
-    const copies = await Promise.allSettled(Array.from({ length: CONCURRENT_OBJECTS }, copyAll));
+    const copies = await Promise.allSettled(
+      Array.from({ length: CONCURRENT_OBJECTS }, () => copyAll(withRecentBlobs(source))),
+    );
     for (const copy of copies) if (copy.status === "rejected") throw copy.reason;
   }
+  const [root] = await valuesBelow(source, rootDirectoryKey(bucket));
   await control.commit();
-  await store.publishBucket(staging, newName, { owner: old.owner, settings }); // bucket-restore/atomic
+  await store.publishBucket(staging, newName, { owner: old.owner, settings }, root); // bucket-restore/atomic
   return { name: newName, objects, warnings };
+}
+
+/** The same source, which reads the blobs that it has just read only once. */
+function withRecentBlobs(source: BucketSource): BucketSource {
+  const recent = new Map<string, Uint8Array>();
+  const readBlob = async (id: BlobId): Promise<Uint8Array> => {
+    const name = blobIdText(id);
+    const blob = recent.get(name) ?? (await source.readBlob(id));
+    recent.delete(name);
+    recent.set(name, blob);
+    for (const oldest of [...recent.keys()].slice(0, -RECENT_BLOBS)) recent.delete(oldest);
+    return blob;
+  };
+  return { ...source, pages: (range) => source.pages(range), readBlob };
 }
 
 /** Removes the staging bucket of a restore that will not be completed. */
@@ -137,7 +162,8 @@ async function* namesIn(
   for await (const page of source.pages(tupleRange(NAMES))) {
     yield page.flatMap(([key, value]) => {
       const [folder, name, more] = decodeTuple(key).slice(NAMES.length);
-      return typeof folder === "string" && typeof name === "string" && more === undefined
+      // A folder that continues a long name has an empty string after it.
+      return typeof folder === "string" && typeof name === "string" && (more ?? "") === ""
         ? [{ folder, name, value }]
         : [];
     });
@@ -162,7 +188,7 @@ async function copyObject(
   store: RestoredBuckets,
   source: BucketSource,
   name: ObjectName,
-  { content: stored, etag, checksum, attributes, lock }: ObjectRow,
+  { content: stored, etag, checksum, attributes, lock, posix }: ObjectRow,
   signal: AbortSignal,
 ): Promise<void> {
   try {
@@ -172,7 +198,15 @@ async function copyObject(
     if (!hasCode(error, "NOT_FOUND")) throw error;
   }
   const content = await copyContent(store, source, stored, signal);
-  await store.put({ ...name, ...attributes, content, etag, lock, ...(checksum === undefined ? {} : { checksum }) });
+  await store.put({
+    ...name,
+    ...attributes,
+    content,
+    etag,
+    lock,
+    posix,
+    ...(checksum === undefined ? {} : { checksum }),
+  });
 }
 
 async function copyContent(
@@ -185,10 +219,37 @@ async function copyContent(
   const rowsOf = async (id: string): Promise<readonly Uint8Array[]> =>
     (await valuesBelow(source, layoutKey(id))).slice(1);
   const extents: readonly Extent[] = [...(await extentsOfLayout(stored.layout, rowsOf)), ...stored.extents];
-  const writer = store.contents.write();
+  if (!extents.some(isHole)) return await copyExtents(store, source, extents, { signal, inline: true });
+  const copies: Content[] = [];
+  const copied: Extent[] = [];
+  try {
+    for (const extent of extents) {
+      if (isHole(extent)) {
+        copied.push(holeOf(extent.byteCount)); // bucket-restore/inodes
+        continue;
+      }
+      // Each in blobs of its own, because a blob that two extents cover would be shared.
+      const copy = await copyExtents(store, source, [extent], { signal, inline: false });
+      copies.push(copy);
+      if (copy.type === "blobs") copied.push(...copy.extents);
+    }
+  } catch (error) {
+    store.contents.discard(copies);
+    throw error;
+  }
+  return { type: "blobs", byteCount: stored.byteCount, extents: copied };
+}
+
+async function copyExtents(
+  store: RestoredBuckets,
+  source: BucketSource,
+  extents: readonly Extent[],
+  { signal, inline }: { readonly signal: AbortSignal; readonly inline: boolean },
+): Promise<Content> {
+  const writer = store.contents.write({ inline });
   try {
     const sizes = { partBytes: BLOB_BYTES_MAX, blobBytes: BLOB_BYTES_MAX };
-    for (const { id, from, to } of partsOf(extents, { from: 0, to: stored.byteCount }, sizes)) {
+    for (const { id, from, to } of partsOf(extents, { from: 0, to: bytesIn(extents) }, sizes)) {
       signal.throwIfAborted();
       const blob = await source.readBlob(id);
       if (blob.length < to) throw new AlthingError("DATA_CORRUPT", "Cannot restore: a blob of the backup is too short");

@@ -25,6 +25,7 @@ import type { DatabaseTransaction } from "../../database/database-transaction.ts
 import type { SpeculativeReads } from "../../database/speculative-reads.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { isHole } from "../contents/content-blobs.ts";
 import type { Content, ContentStore, ReleasedContent } from "../contents/content-store.ts";
 import type { NameTree, RetainingLocation } from "../namespace/name-tree.ts";
 import { TransactionRows } from "../namespace/transaction-rows.ts";
@@ -251,7 +252,8 @@ function sessionsOf(changes: readonly Change<unknown>[]): readonly number[] {
   const sessions = new Set<number>();
   for (const { contents = [] } of changes) {
     for (const content of contents) {
-      if (content.type === "blobs") for (const { session } of content.extents) sessions.add(session);
+      if (content.type !== "blobs") continue;
+      for (const extent of content.extents) if (!isHole(extent)) sessions.add(extent.session);
     }
   }
   return [...sessions];

@@ -19,7 +19,7 @@ import { NameTree } from "../namespace/name-tree.ts";
 import { storedRows, TransactionRows } from "../namespace/transaction-rows.ts";
 import { append, TOKENS_MAX } from "./appends.ts";
 import { countedIn } from "./bucket-counts.ts";
-import { checkBucketName, checkObjectKey, isStagingName } from "./bucket-names.ts";
+import { checkBucketName, checkKeyOf, checkObjectKey, isStagingName } from "./bucket-names.ts";
 import type { RestoredBuckets } from "./bucket-restore.ts";
 import {
   type BucketRow,
@@ -309,7 +309,12 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   /** bucket-restore/atomic */
-  async publishBucket(staging: string, name: string, old: Pick<BucketRow, "owner" | "settings">): Promise<void> {
+  async publishBucket(
+    staging: string,
+    name: string,
+    old: Pick<BucketRow, "owner" | "settings">,
+    root?: Uint8Array,
+  ): Promise<void> {
     await this.#changeBuckets(name, async (rows) => {
       if (await isRestored(rows, staging, name)) return;
       const row = await bucketIn(rows, staging);
@@ -318,6 +323,8 @@ class DatabaseObjectStore implements OpenObjectStore {
         encodeBucket({ ...row, ...old, quotaNumber: row.quotaNumber + 1, restoredAs: staging }),
       );
       rows.delete(bucketKey(staging));
+      await rows.get(rootDirectoryKey(name));
+      if (root !== undefined) rows.put(rootDirectoryKey(name), root);
     }).finally(() => this.#buckets.forget(staging));
   }
 
@@ -372,7 +379,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     const { changes, versions, clock } = this.#parts;
     const attributes = acl === undefined ? { headers, metadata, tags } : { headers, metadata, tags, acl };
     return await owning(this.contents, [content], async () => {
-      checkObjectKey(key);
+      checkKeyOf(object);
       return await changes.submit({
         objects: [object],
         contents: [content],
@@ -382,7 +389,10 @@ class DatabaseObjectStore implements OpenObjectStore {
           if (lock !== undefined && !isStagingName(object.bucket)) requireObjectLock(target.bucket.settings, key);
           const plain = { etag, attributes, content, lock, isShared: false, modifiedMs: clock.wallMs() };
           const version = checksum === undefined ? plain : { ...plain, checksum };
-          return resultOf(target.bucket, await versions.add(work, target, version, conditions));
+          const { posix } = object;
+          const added =
+            posix === undefined ? version : await versions.links.restored(work, target, { ...version, posix });
+          return resultOf(target.bucket, await versions.add(work, target, added, conditions));
         },
       });
     });
@@ -390,7 +400,8 @@ class DatabaseObjectStore implements OpenObjectStore {
 
   async get(name: ObjectName, options: Parameters<ObjectStore["get"]>[1] = {}): Promise<StoredObject> {
     const outside = pathsOutsideSnapshots(name.key)[0];
-    checkObjectKey(outside === undefined || outside === "" ? name.key : outside); // the path in a snapshot is longer
+    // The path in a snapshot is longer.
+    checkKeyOf(outside === undefined || outside === "" ? name : { ...name, key: outside });
     const { reads, versions } = this.#parts;
     const { versionId, conditions } = options;
     return await reads.submit({
@@ -424,7 +435,7 @@ class DatabaseObjectStore implements OpenObjectStore {
 
   async delete(name: ObjectName, options: Parameters<ObjectStore["delete"]>[1] = {}): Promise<DeleteResult> {
     const { versionId, conditions, bypassGovernance } = options;
-    checkObjectKey(name.key);
+    checkKeyOf(name);
     const { changes, versions, clock } = this.#parts;
     return await changes.submit({
       objects: [name],

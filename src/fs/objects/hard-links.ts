@@ -14,7 +14,7 @@ import type { TreeLocation } from "../namespace/name-tree.ts";
 import type { QueuedChange } from "./change-queue.ts";
 import { InodeIndex, isSamePlace, type Place, placeOf } from "./inode-index.ts";
 import type { ObjectRow } from "./object-row.ts";
-import type { FoundObject, ObjectVersions, Target } from "./object-versions.ts";
+import type { FoundObject, NewVersion, ObjectVersions, Target } from "./object-versions.ts";
 import { timeOf } from "./posix-fields.ts";
 
 /** A name of an inode. */
@@ -70,6 +70,18 @@ export class HardLinks {
     const places = (await index.places(inode)).filter((place) => !isSamePlace(place, own));
     index.setPlaces(inode, places);
     await this.#count(work, target, inode, places);
+  }
+
+  /** bucket-restore/inodes. A further name of a restored inode shares the content of the first, and releases its own. */
+  async restored(work: QueuedChange, target: Target, version: NewVersion): Promise<NewVersion> {
+    const inode = indexedInode(version);
+    if (inode === undefined || version.posix?.links === undefined) return version;
+    const [first] = await this.#at(work, target, inode, (await indexOf(work, target).places(inode)).slice(0, 1));
+    if (first === undefined) return { ...version, isShared: true };
+    const { content, modifiedMs } = first.found.newest;
+    await this.#versions.layouts.share(work.rows, content);
+    await this.#versions.layouts.drop(work, version.content, false);
+    return { ...version, content, modifiedMs, isShared: true };
   }
 
   /** The other names of a file. */

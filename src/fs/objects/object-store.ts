@@ -9,6 +9,7 @@
  */
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
+import type { PosixFields } from "./posix-fields.ts";
 import type { BucketLock, Retention, VersionLock } from "./retention.ts";
 
 export type ObjectStoreErrorReason =
@@ -249,6 +250,8 @@ export interface WriteConditions {
 }
 
 export interface NewObject extends ObjectName, ObjectAttributes {
+  /** Only for a restore. */
+  readonly posix?: PosixFields | undefined;
   readonly content: Content;
   readonly etag: string;
   readonly checksum?: Checksum;

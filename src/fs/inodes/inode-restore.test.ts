@@ -1,0 +1,75 @@
+import { expect, it } from "vitest";
+import { Prng } from "../../base/prng.ts";
+import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
+import { encodeTuple, type Tuple } from "../../keyspace/tuple.ts";
+import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
+import type { BlobId } from "../../storage/blobs/blob-id.ts";
+import { storedRows } from "../namespace/transaction-rows.ts";
+import { type BucketSource, restoreBucket } from "../objects/bucket-restore.ts";
+import { InodeModel } from "../testing/inode-model.ts";
+import { InodePaths } from "../testing/inode-paths.ts";
+import { type InodeWorld, inWorld } from "../testing/inode-world.ts";
+import { referenceCounts } from "../testing/reference-counts.ts";
+
+async function backupOf({ cluster, contents }: InodeWorld): Promise<BucketSource> {
+  const rows: (readonly [Uint8Array, Uint8Array])[] = [];
+  const scan = cluster.db.withValues(storedRows, "reserved").scan<Tuple>({ prefix: ["fs"] });
+  for await (const [key, value] of scan) rows.push([encodeTuple(key), value]);
+  const blobs = new Map(contents.blobs);
+  return {
+    async *pages(range: KeyRange) {
+      yield rows.filter(([key]) => containsKey(range, key));
+    },
+    readBlob: ({ session, counter }: BlobId) => Promise.resolve(blobs.get(`${session}/${counter}`)),
+  } as unknown as BucketSource; // a bucket needs no more
+}
+
+/** Everything that a restore preserves. */
+async function treeOf(paths: InodePaths, path = ""): Promise<readonly unknown[]> {
+  const { type, size, storedBytes, links, mode, uid, target, etag, modified } = await paths.stat(path);
+  const { xattrs } = await paths.call("xattrs", { file: await paths.ref(path) });
+  const own = { path, type, size, storedBytes, links, mode, uid, target, etag, xattrs };
+  const tree: unknown[] = [own, mode !== undefined && uid !== undefined && modified];
+  if (type === "file") tree.push(await paths.read(path, Math.max(0, size - 100_000), size));
+  for (const name of type === "directory" ? await paths.names(path) : []) {
+    tree.push(...(await treeOf(paths, path === "" ? name : `${path}/${name}`)));
+  }
+  return tree;
+}
+
+it("bucket-restore/inodes: a restore keeps attributes, links, holes and long paths", { timeout: 60_000 }, () =>
+  inWorld(
+    async (world, paths) => {
+      const { store: objects } = world;
+      const model = new InodeModel(
+        { paths, objects, bucket: "photos", isVersioned: false, writeBytes: 2_000 },
+        new Prng(3),
+      );
+      for (let step = 0; step < 60; step++) await model.step();
+      const file = await paths.create("sparse", { uid: 5, mode: 0o600 });
+      for (let i = 0; i < 6; i++) await paths.write(file, [2 ** 40 + 9 * i, "data"]);
+      await paths.call("setxattr", { file, name: "user.größe", value: "YQ==" });
+      await paths.create("symlink", { type: "symlink", target: "YQ==" });
+      let deep = "n".repeat(250);
+      for (let depth = 0; depth < 4; depth++) deep = `${(await paths.mkdir(deep)).path}/${"n".repeat(250)}`;
+      await paths.link("sparse", deep);
+      await paths.call("setattr", { file: await paths.ref(""), uid: 9, mode: 0o700 });
+
+      const signal = new AbortController().signal;
+      const control = { id: "1", signal, progress: () => {}, commit: () => Promise.resolve() };
+      await restoreBucket(objects, { bucket: "photos", newName: "copy" }, await backupOf(world), control);
+
+      const copy = new InodePaths(world.inodes, "copy");
+      expect(await treeOf(copy)).toEqual(await treeOf(paths));
+      await copy.write(deep, [2 ** 40, "D"]);
+      expect([await copy.read("sparse", 2 ** 40, 2 ** 40 + 4), await paths.read(file, 2 ** 40, 2 ** 40 + 4)]).toEqual([
+        "Data",
+        "data",
+      ]);
+      await world.quiet();
+      const { named, problems } = await referenceCounts(world.cluster.db, BLOB_BYTES_MAX);
+      expect([problems, [...world.contents.blobs.keys()].sort()]).toEqual([[], [...named].sort()]);
+    },
+    { extentsMax: 3 },
+  ),
+);
