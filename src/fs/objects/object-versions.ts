@@ -217,10 +217,10 @@ export class ObjectVersions {
 
   /** Gives other bytes to a newest version that no snapshot contains. The caller has moved the references. */
   async overwrite(work: QueuedChange, target: Target, found: FoundObject, row: ObjectRow): Promise<void> {
-    if (found.newest.lock !== undefined) await this.locks.checkUnlocked(target, found.newest.lock, "change");
+    const checked = await this.#checkedChange(target, found.newest, row);
     const left = await leaveToSnapshots(work.rows, found.newest); // a lineage only grows
     await countChange(work.rows, countedBucket(target.bucket), this.#node, left);
-    await this.#names.put(work.rows, found.location, encodeObject({ ...row, lineage: undefined }));
+    await this.#names.put(work.rows, found.location, encodeObject({ ...checked, lineage: undefined }));
     const bytes = storedBytesOf(row.content) - storedBytesOf(found.newest.content);
     await this.#count(work, target, { bytes, objects: 0 });
   }
@@ -368,7 +368,7 @@ export class ObjectVersions {
     const { objectLock } = target.bucket.settings;
     if (objectLock === undefined) return row;
     await this.locks.checkReplacement(target, old.lock?.retention, row.lock?.retention);
-    if (protectedPart(old) === protectedPart(row)) return row;
+    if (protectedPart(target.key, old) === protectedPart(target.key, row)) return row;
     if (old.lock !== undefined) await this.locks.checkUnlocked(target, old.lock, "change");
     if (objectLock.defaultRetention === undefined || old.etag === row.etag) return row;
     return { ...row, lock: await this.locks.withDefault(objectLock.defaultRetention, row.lock) };
@@ -464,9 +464,14 @@ export class ObjectVersions {
   }
 }
 
-/** What a lock protects. Tags and the ACL may change, as in S3, and so may the blobs that store the same bytes. */
-const protectedPart = ({ etag, modifiedMs, content, attributes }: ObjectRow): string =>
-  JSON.stringify([etag, modifiedMs, byteCountOf(content), attributes.headers, attributes.metadata]);
+/**
+ * What a lock protects. Tags and the ACL may change, as in S3, and so may the blobs that store the same bytes. The POSIX
+ * attributes of a directory change with its entries.
+ */
+function protectedPart(key: string, { etag, modifiedMs, content, attributes, posix }: ObjectRow): string {
+  const own = key.endsWith("/") ? [] : [posix?.mode, posix?.uid, posix?.gid, posix?.modified, posix?.xattrs];
+  return JSON.stringify([etag, modifiedMs, byteCountOf(content), attributes.headers, attributes.metadata, own]);
+}
 
 export const countedBucket = ({ id, partOf, settings: { quota }, quotaNumber }: BucketRow): Counted => ({
   id: partOf ?? id,
