@@ -6,6 +6,7 @@ import { replicationAdvice } from "../../src/client/health/replication-advice.ts
 import { encodeKey } from "../../src/database/database-key.ts";
 import type { Replication } from "../../src/node/replication/replication.ts";
 import type { ReplicationReport } from "../../src/node/replication/replication-report.ts";
+import { sleep } from "../../src/ports/clock.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
@@ -244,6 +245,23 @@ test("liveness/contact-revives: the tablets of a node that responds, but whose d
     await at(client, 1, ({ database }) => database.put("second", 2));
     await reportWhen(client, 38_000, (now) => now.nodes[2]?.state === "dead" && isWhole(now));
     await reportWhen(client, 40_000, ({ nodes }) => nodes[2]?.state === "live");
+  });
+});
+
+test("survey/real-copies: a node reports its stalled disk without waiting for that disk", async () => {
+  const faults = [{ type: "stalled-disk", atMs: 3_000, node: 3, forMs: 10_000 }] as const;
+  await story({ durationMs: 18_000, tuning, network, faults }, async (client, until) => {
+    await fill(client, [], 0);
+    await until(3_500);
+    await at(client, 1, ({ database }) => database.put("second", 2));
+    await until(9_000);
+    await at(client, 3, async ({ node, clock }) => {
+      // A simulated stall delays only writes. On a real disk, other calls may hang too.
+      const files = node.files ?? expect.unreachable();
+      const [state, resumed] = [files.state.bind(files), sleep(clock, 4_000)];
+      files.state = () => resumed.then(state);
+    });
+    expect((await report(client)).nodes[2]?.isStalled).toBe(true);
   });
 });
 

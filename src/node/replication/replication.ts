@@ -37,6 +37,12 @@ export interface ReplicationOptions {
 const SURVEY_MS = 2_000;
 /** Callers without credentials start at most one survey in this time, so that they cannot load the cluster. */
 const PROBE_MS = 1_000;
+/** A survey uses only its condition (survey/real-copies). Measuring the rest could wait for the stalled disk. */
+const STALLED_REPORT: NodeReport = {
+  condition: "stalled",
+  ...{ freeBytes: 0, dataBytes: 0, reserveBytes: 0, blobBytes: 0, garbageBytes: 0, intact: [], led: [] },
+  blobs: { auditedVersion: 0, damaged: 0, lost: 0, slots: new Map() },
+};
 
 export class Replication {
   /** For metrics. */
@@ -165,6 +171,7 @@ export class Replication {
   }
 
   async #ownReport(): Promise<NodeReport> {
+    if (this.#condition === "stalled") return STALLED_REPORT;
     const { runtime, keyspace, files } = this.#options;
     const [diskBytes, blobs, { bytes, garbageBytes }] = await Promise.all([
       runtime.ports.disk.freeBytes(),
