@@ -15,7 +15,7 @@ const members = [1, 2, 3].map((id): Member => {
 
 function world() {
   const [clock, directory] = [new ManualClock(), new MapDirectory()];
-  const state = { isThirdUp: false, pausedMs: 0 };
+  const state = { isThirdUp: false, pausedMs: 0, survey: "missed" };
   const contact = (id: number): number =>
     id === 2 || state.isThirdUp ? clock.monotonicMs() : Number.NEGATIVE_INFINITY;
   const peers = () =>
@@ -35,7 +35,9 @@ function world() {
       settings: defaultSettings,
       meta,
       isActive: () => true,
-      isStalled: () => false,
+      surveyed: () => [
+        { node: THIRD, state: state.survey === "live" ? "live" : "down", isStalled: state.survey === "stalled" },
+      ],
     });
     await clock.advance(forMs / 2);
     halfway();
@@ -74,4 +76,17 @@ test("liveness/contact-revives: one response deletes the record", async () => {
   state.isThirdUp = true;
   await lead(2_000);
   expect(downRecord(directory, THIRD)).toBeUndefined();
+});
+
+test.each([
+  ["missed", true],
+  ["live", undefined],
+])("liveness/stall-persists: a dead node with a stalled disk, whose next surveys are %s", async (survey, isDead) => {
+  const { directory, state, lead } = world();
+  Object.assign(state, { isThirdUp: true, survey: "stalled" });
+  await lead(640_000, () => {
+    expect(downRecord(directory, THIRD)?.isDead).toBe(true);
+    state.survey = survey;
+  });
+  expect(downRecord(directory, THIRD)?.isDead).toBe(isDead);
 });

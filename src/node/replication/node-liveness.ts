@@ -9,6 +9,7 @@
  * liveness/survives-leaders. The observed silence is added to the node's record every few seconds, and the next leader
  *     continues from there.
  * liveness/contact-revives. One response to the leader deletes the record, unless the node's disk has stalled.
+ * liveness/stall-persists. A stall ends only when a survey finds the node live, not when the node misses one.
  *
  * Example for liveness/observed-silence: node 5 has been down for a minute when the whole cluster loses power. A day
  * later it starts ten seconds after the others. By the wall clock it would be dead, and all its data would be copied.
@@ -38,8 +39,12 @@ export interface NodeLivenessOptions {
   };
   /** Whether this node leads the meta group, and the cluster has data to repair. */
   readonly isActive: () => boolean;
-  /** According to this leader's last survey. Such a node responds, but stores nothing. */
-  readonly isStalled: (node: NodeId) => boolean;
+  /** The nodes in this leader's last survey. */
+  readonly surveyed: () => readonly {
+    readonly node: number;
+    readonly state: "live" | "down" | "dead";
+    readonly isStalled: boolean;
+  }[];
 }
 
 const VERSION = 1;
@@ -68,6 +73,8 @@ export class NodeLiveness {
   readonly #task: BackgroundTask;
   /** Each node's last response as of the previous tick, and its silence that is not in the directory yet. */
   readonly #seen = new Map<NodeId, { contactMs: number; unrecordedMs: number }>();
+  /** These nodes respond, but store nothing. */
+  readonly #stalled = new Set<number>();
   #tickMs: number | undefined;
 
   constructor(options: NodeLivenessOptions) {
@@ -84,6 +91,7 @@ export class NodeLiveness {
     if (this.#isNeeded) this.#task.wake(TICK_MS);
     else {
       this.#seen.clear();
+      this.#stalled.clear();
       this.#tickMs = undefined;
     }
   }
@@ -99,10 +107,14 @@ export class NodeLiveness {
 
   async #tick(signal: AbortSignal): Promise<StepResult> {
     if (!this.#isNeeded) return "idle";
-    const { directory, meta, ports, isStalled } = this.#options;
+    const { directory, meta, ports, surveyed } = this.#options;
     const nowMs = ports.clock.monotonicMs();
     const elapsedMs = Math.min(nowMs - (this.#tickMs ?? nowMs), 2 * TICK_MS); // liveness/observed-silence
     this.#tickMs = nowMs;
+    for (const { node, state, isStalled } of surveyed()) {
+      if (isStalled) this.#stalled.add(node);
+      else if (state === "live") this.#stalled.delete(node); // liveness/stall-persists
+    }
     const silent = new Map<string, DownRecord | undefined>();
     const { members } = meta;
     const watched = new Set(members.flatMap(({ id, incarnation }) => (incarnation === 0 ? [] : [id])));
@@ -110,7 +122,7 @@ export class NodeLiveness {
       if (!watched.has(peer)) continue;
       const seen = this.#seen.get(peer) ?? { contactMs: Number.NEGATIVE_INFINITY, unrecordedMs: 0 };
       this.#seen.set(peer, seen);
-      const hasResponded = lastContactMs > seen.contactMs && !isStalled(peer);
+      const hasResponded = lastContactMs > seen.contactMs && !this.#stalled.has(peer);
       seen.contactMs = lastContactMs;
       seen.unrecordedMs = hasResponded ? 0 : seen.unrecordedMs + elapsedMs;
       if (!hasResponded) silent.set(PREFIX + peer, this.#nextRecord(peer, seen, members.length));

@@ -59,9 +59,9 @@ export class Replication {
     const { splitBytes, busyWorkPerSecond } = keyspace.controllerLimits;
     const isActive = (): boolean => meta.isReadyLeader && keyspace.map.isBootstrapped;
     const shared = { ports: runtime.ports, directory, settings, isActive };
-    const isStalled = (id: NodeId): boolean =>
-      this.controller.report?.nodes.find(({ node }) => node === id)?.isStalled === true;
-    const liveness = this.#scope.own(new NodeLiveness({ ...shared, meta, isStalled }));
+    const liveness = this.#scope.own(
+      new NodeLiveness({ ...shared, meta, surveyed: () => this.controller.report?.nodes ?? [] }),
+    );
     const controller = this.#scope.own(
       new PlacementController({
         ...shared,
