@@ -87,7 +87,7 @@ export function backupRoutes(backups: NodeBackups, access: Authorizer): readonly
       const { incremental = false, keepHistoryMs = incremental ? DAY_MS : 0 } = input;
       const request: BackupRequest = { mode: incremental ? "incremental" : "full", keepHistoryMs };
       return await audited(call, "create", target, async () => {
-        await backups.prepareTarget(target, secrets);
+        await backups.prepareTarget(target, secrets, { incremental });
         return await jobs.submitBackup(target, request, secrets);
       });
     }),

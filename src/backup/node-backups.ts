@@ -103,10 +103,14 @@ export class NodeBackups {
     calls.handle(CallService.backups, (request) => this.#serve(request));
   }
 
-  /** Initializes an empty target, or checks that it is this cluster's. Fails with REQUEST_INVALID. */
-  async prepareTarget(target: string, secrets: JobSecrets): Promise<void> {
+  /** Checks that a target is this cluster's, or initializes it unless `incremental`. Fails with REQUEST_INVALID. */
+  async prepareTarget(
+    target: string,
+    secrets: JobSecrets,
+    options: { readonly incremental?: boolean } = {},
+  ): Promise<void> {
     try {
-      await (await this.#load()).prepareTarget(this.env, { target, secrets });
+      await (await this.#load()).prepareTarget(this.env, { target, secrets }, options);
     } catch (cause) {
       if (!(cause instanceof AlthingError) || hasCode(cause, "GROUP_NO_LEADER") || hasCode(cause, "ABORTED"))
         throw cause;

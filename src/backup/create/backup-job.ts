@@ -21,7 +21,7 @@ import { droppedRanges, fileWithBlob, type NeededBlob, neededBlobs } from "../ba
 import { BackupData, blobsOf } from "../format/backup-chain.ts";
 import { BackupCollection } from "../format/backup-collection.ts";
 import { DataFileWriter } from "../format/data-file.ts";
-import type { DataFile, Manifest, RowsFile } from "../format/manifest.ts";
+import { type DataFile, MARKER_FILE, type Manifest, type RowsFile } from "../format/manifest.ts";
 import { backupError } from "../format/target.ts";
 import type { BackupRequest } from "../jobs/backup-jobs.ts";
 import type { JobKind, RunningJob } from "../jobs/job-run.ts";
@@ -57,12 +57,23 @@ export function backupKind(env: BackupEnvironment): JobKind {
   };
 }
 
-/** Checks a target before a job or a schedule is created for it. Fails as `BackupCollection.create` does. */
+/**
+ * Checks a target before a job or a schedule is created for it. An increment never initializes a target: an empty
+ * directory may be the mount point of a file system that is not mounted. Fails as `BackupCollection.create` does, and
+ * with NOT_FOUND.
+ */
 export async function prepareTarget(
   env: BackupEnvironment,
   job: Pick<RunningJob, "target" | "secrets">,
+  { incremental = false }: { readonly incremental?: boolean } = {},
 ): Promise<void> {
   using access = await accessOf(env, job, env.closing);
+  if (incremental && (await access.target.get(MARKER_FILE)) === undefined)
+    throw backupError(
+      "NOT_FOUND",
+      `Cannot create an incremental backup in ${job.target}: it has no backups; nothing was changed`,
+      "check the location and that it is mounted, or create a full backup with --keep-history",
+    );
   await BackupCollection.create(access, { cluster: env.cluster, clusterId: env.rows.clusterId });
 }
 

@@ -167,6 +167,13 @@ test("a whole cluster at a point in time", async () => {
   }
 });
 
+test("an increment to a target without backups fails, and does not initialize the target", async () => {
+  const { code, stderr } = await run("backup", "create", at("unmounted"), "--incremental");
+  expect(code).not.toBe(0);
+  expect(stderr).toContain("it has no backups; nothing was changed");
+  expect(await readdir(folder)).not.toContain("unmounted");
+});
+
 test("bad input fails with its cause, and leaves nothing", async () => {
   const failure = async (...args: readonly string[]): Promise<string> => {
     const { code, stderr } = await run("restore", ...args, "--new-name", "never");
