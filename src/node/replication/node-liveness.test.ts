@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { logIndex, nodeId } from "../../base/ids.ts";
 import { defaultSettings } from "../../config/cluster-settings.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
-import { noopObserver } from "../../ports/observer.ts";
+import type { ObservedEvent } from "../../ports/observer.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { MapDirectory } from "../tablets/testing/map-directory.ts";
 import { downRecord, NodeLiveness } from "./node-liveness.ts";
@@ -15,6 +15,7 @@ const members = [1, 2, 3].map((id): Member => {
 
 function world() {
   const [clock, directory] = [new ManualClock(), new MapDirectory()];
+  const events: ObservedEvent[] = [];
   const state = { isThirdUp: false, pausedMs: 0 };
   const contact = (id: number): number =>
     id === 2 || state.isThirdUp ? clock.monotonicMs() : Number.NEGATIVE_INFINITY;
@@ -28,7 +29,7 @@ function world() {
   /** A new leader, which knows only the directory. */
   const lead = async (forMs: number, halfway = (): void => undefined): Promise<void> => {
     const meta = { members, status: () => ({ peers: peers() }) };
-    const ports = { clock: paused, observer: noopObserver };
+    const ports = { clock: paused, observer: { observe: (event: ObservedEvent) => void events.push(event) } };
     const liveness = new NodeLiveness({
       ports,
       directory,
@@ -42,7 +43,7 @@ function world() {
     await clock.advance(forMs / 2);
     await liveness.close();
   };
-  return { clock, directory, state, lead };
+  return { clock, directory, events, state, lead };
 }
 
 test("liveness/survives-leaders: a node is dead after five minutes, under leaders that last 20 s each", async () => {
@@ -74,4 +75,15 @@ test("liveness/contact-revives: one response deletes the record", async () => {
   state.isThirdUp = true;
   await lead(2_000);
   expect(downRecord(directory, THIRD)).toBeUndefined();
+});
+
+test("the events name the other node as `peer`, because `node` in a log line is its writer", async () => {
+  const { events, state, lead } = world();
+  await lead(320_000);
+  state.isThirdUp = true;
+  await lead(2_000);
+  expect(events.filter(({ type }) => type.startsWith("node-"))).toEqual([
+    { type: "node-dead", level: "warn", peer: THIRD, downMs: expect.any(Number) },
+    { type: "node-returned", level: "info", peer: THIRD },
+  ]);
 });

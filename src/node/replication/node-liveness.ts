@@ -125,11 +125,11 @@ export class NodeLiveness {
     const expect = changes.map(({ name }) => ({ name, version: directory.get(name)?.version ?? 0 }));
     if (!(await directory.update({ expect, changes }, { signal }))) return "idle";
     for (const { name, bytes } of changes) {
-      const node = Number(name.slice(PREFIX.length));
+      const peer = Number(name.slice(PREFIX.length));
       const record = silent.get(name);
-      if (bytes === undefined) ports.observer.observe({ type: "node-returned", level: "info", node });
+      if (bytes === undefined) ports.observer.observe({ type: "node-returned", level: "info", peer });
       else if (record?.isDead === true)
-        ports.observer.observe({ type: "node-dead", level: "warn", node, downMs: record.downMs });
+        ports.observer.observe({ type: "node-dead", level: "warn", peer, downMs: record.downMs });
     }
     return "idle";
   }
