@@ -118,7 +118,7 @@ const slow: readonly string[] = [
  * layers above consensus are the same for both engines, and the simulator runs both under faults every time.
  */
 const long: readonly string[] = [
-  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,engine-churn,kubernetes,resize,unread-responses,upgrade}.test.ts",
+  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,engine-churn,kubernetes,resize,unread-responses,upgrade}.test.ts",
 ];
 
 /** Names with which a test file registers tests only where a system package is installed. */
