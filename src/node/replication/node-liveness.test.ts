@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { logIndex, nodeId } from "../../base/ids.ts";
 import { defaultSettings } from "../../config/cluster-settings.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
-import { noopObserver } from "../../ports/observer.ts";
+import type { ObservedEvent } from "../../ports/observer.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { MapDirectory } from "../tablets/testing/map-directory.ts";
 import { downRecord, NodeLiveness } from "./node-liveness.ts";
@@ -15,7 +15,8 @@ const members = [1, 2, 3].map((id): Member => {
 
 function world() {
   const [clock, directory] = [new ManualClock(), new MapDirectory()];
-  const state = { isThirdUp: false, pausedMs: 0 };
+  const events: ObservedEvent[] = [];
+  const state = { isThirdUp: false, pausedMs: 0, survey: "missed" };
   const contact = (id: number): number =>
     id === 2 || state.isThirdUp ? clock.monotonicMs() : Number.NEGATIVE_INFINITY;
   const peers = () =>
@@ -28,21 +29,23 @@ function world() {
   /** A new leader, which knows only the directory. */
   const lead = async (forMs: number, halfway = (): void => undefined): Promise<void> => {
     const meta = { members, status: () => ({ peers: peers() }) };
-    const ports = { clock: paused, observer: noopObserver };
+    const ports = { clock: paused, observer: { observe: (event: ObservedEvent) => void events.push(event) } };
     const liveness = new NodeLiveness({
       ports,
       directory,
       settings: defaultSettings,
       meta,
       isActive: () => true,
-      isStalled: () => false,
+      surveyed: () => [
+        { node: THIRD, state: state.survey === "live" ? "live" : "down", isStalled: state.survey === "stalled" },
+      ],
     });
     await clock.advance(forMs / 2);
     halfway();
     await clock.advance(forMs / 2);
     await liveness.close();
   };
-  return { clock, directory, state, lead };
+  return { clock, directory, events, state, lead };
 }
 
 test("liveness/survives-leaders: a node is dead after five minutes, under leaders that last 20 s each", async () => {
@@ -74,4 +77,28 @@ test("liveness/contact-revives: one response deletes the record", async () => {
   state.isThirdUp = true;
   await lead(2_000);
   expect(downRecord(directory, THIRD)).toBeUndefined();
+});
+
+test.each([
+  ["missed", true],
+  ["live", undefined],
+])("liveness/stall-persists: a dead node with a stalled disk, whose next surveys are %s", async (survey, isDead) => {
+  const { directory, state, lead } = world();
+  Object.assign(state, { isThirdUp: true, survey: "stalled" });
+  await lead(640_000, () => {
+    expect(downRecord(directory, THIRD)?.isDead).toBe(true);
+    state.survey = survey;
+  });
+  expect(downRecord(directory, THIRD)?.isDead).toBe(isDead);
+});
+
+test("the events name the other node as `peer`, because `node` in a log line is its writer", async () => {
+  const { events, state, lead } = world();
+  await lead(320_000);
+  state.isThirdUp = true;
+  await lead(2_000);
+  expect(events.filter(({ type }) => type.startsWith("node-"))).toEqual([
+    { type: "node-dead", level: "warn", peer: THIRD, downMs: expect.any(Number) },
+    { type: "node-returned", level: "info", peer: THIRD },
+  ]);
 });
