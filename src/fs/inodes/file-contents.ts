@@ -136,11 +136,12 @@ export class FileContents {
   ): Promise<Written> {
     const file = regularFile(await work.open(request.file, "write"));
     checkWritable(file);
-    const { content: old, etag: previousEtag } = file.found.newest;
+    const { content: old, etag: previousEtag, lock } = file.found.newest;
     const { edits, size } = planOf(change, byteCountOf(old));
     const attributes = attributesIn(request);
     const unused = new Set(contentsOf(prepared));
-    if (edits.length === 0 && size === byteCountOf(old)) {
+    const isLockedTruncation = change.size === 0 && lock !== undefined; // the times of that version cannot change
+    if (edits.length === 0 && size === byteCountOf(old) && !isLockedTruncation) {
       await changeAttributes(work, file, { ...(change.size !== undefined && { modified: work.now }), ...attributes });
     } else if (size === 0 || (old.type === "inline" && size <= this.#inlineBytes)) {
       const bytes = patched(old.type === "inline" ? old.bytes : EMPTY_BYTES, { edits, size }, change.bytes);

@@ -19,8 +19,7 @@ test("a locked version keeps its bytes and attributes, whatever is done to its f
     const file = await paths.create(PATH, { mode: 0o644 });
     await paths.write(file, [0, TEXT]); // a draft, which the next write would replace
     const { versionId } = await store.setLock(name, { legalHold: true });
-    const modified = (await paths.stat("")).modified;
-    for (const change of [{ mode: 0 }, { uid: 7 }, { gid: 7 }, { modified }]) {
+    for (const change of [{ mode: 0 }, { uid: 7 }, { gid: 7 }, { modified: [5, 0] as const }]) {
       expect(await outcomeOf(paths.call("setattr", { file, ...change }))).toBe("EPERM");
     }
     expect(await outcomeOf(paths.call("setxattr", { file, name: "user.a", value: "YQ==" }))).toBe("EPERM");
@@ -50,6 +49,7 @@ test("with a default retention every write is a locked version, and a deleted op
 
     await paths.mkdir("dir");
     const file = await paths.create(PATH);
+    await paths.truncate(file, 0); // O_TRUNC
     for (const text of ["a", "b"]) await paths.write(file, ["end", text]);
     const { kept = file } = await paths.unlink(PATH, [file.inode]);
     await paths.write(kept, ["end", "c"]);
@@ -58,5 +58,5 @@ test("with a default retention every write is a locked version, and a deleted op
     expect(await outcomeOf(paths.read(kept))).toBe("ESTALE");
     const { versions } = await world.store.listVersions({ bucket: "photos", prefix: PATH, limit: 9 });
     const locked = versions.filter(({ lock }) => lock?.retention !== undefined);
-    expect(locked.map(({ byteCount }) => byteCount)).toEqual([2, 1, 0]);
+    expect(locked.map(({ byteCount }) => byteCount)).toEqual([2, 1, 0, 0]);
   }));
