@@ -16,7 +16,7 @@ import { hedgedCall, TooFewNodes } from "./hedged-calls.ts";
 import type { OpenReads } from "./open-reads.ts";
 
 export interface ContentReaderOptions {
-  readonly clock: Pick<Clock, "timer">;
+  readonly clock: Pick<Clock, "timer" | "laterIteration">;
   readonly nodes: BlobNodes;
   readonly placement: BlobPlacement;
   readonly openReads: OpenReads;
@@ -50,7 +50,7 @@ export class ContentReader {
       const fetchNext = (): void => {
         const { value } = parts.next();
         if (value === undefined) return;
-        const bytes = isHole(value.id) ? Promise.resolve(new Uint8Array(value.to - value.from)) : this.readPart(value);
+        const bytes = isHole(value.id) ? this.#zeros(value) : this.readPart(value);
         bytes.catch(() => undefined); // the caller may stop before it gets there
         ahead.push(bytes);
       };
@@ -63,6 +63,12 @@ export class ContentReader {
     } finally {
       end();
     }
+  }
+
+  /** Yields to the event loop like any other read: a checksum over a hole of terabytes would otherwise block it. */
+  async #zeros({ from, to }: BlobPart): Promise<Uint8Array> {
+    await new Promise<void>((resolve) => this.#options.clock.laterIteration(resolve));
+    return new Uint8Array(to - from);
   }
 
   /** `except` is known to have no intact replica. Fails with NOT_FOUND, DATA_CORRUPT, UNREACHABLE, CLOSED. */

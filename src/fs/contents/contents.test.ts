@@ -1,7 +1,7 @@
 /**
  * Contents over nodes in memory, whose failures the test chooses. Whole nodes under faults: `test/sim/files.test.ts`.
  */
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import { type NodeId, nodeId } from "../../base/ids.ts";
@@ -12,7 +12,7 @@ import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
 import { BLOBS_PER_REQUEST, type BlobNodes, type BlobPlacement } from "./blob-nodes.ts";
 import { BodyBuffers } from "./body-buffers.ts";
-import { FIRST_RUN, partsOf, RUN_BLOBS } from "./content-blobs.ts";
+import { FIRST_RUN, holeOf, partsOf, RUN_BLOBS } from "./content-blobs.ts";
 import type { Content, ContentWriter } from "./content-store.ts";
 import { RELEASES_MAX } from "./releases.ts";
 import { ReplicatedContents } from "./replicated-contents.ts";
@@ -489,6 +489,17 @@ describe("ContentStore.release()", () => {
     expect(contents.openReads.among(blobs)).toEqual([0, 1]);
     await reading.return?.();
     expect(contents.openReads.among(blobs)).toEqual([]);
+  });
+});
+
+describe("a hole", () => {
+  it("reads as zeros, in later iterations of the event loop, and is on no node", async () => {
+    const byteCount = 10 * BLOB_BYTES;
+    const content: Content = { type: "blobs", byteCount, extents: [holeOf(byteCount)] };
+    using later = vi.spyOn(clock, "laterIteration");
+    expect(await read(content)).toEqual(new Uint8Array(byteCount));
+    expect(later).toHaveBeenCalledTimes(10);
+    expect(contents.locate(content)).toEqual([{ from: 0, to: byteCount, nodes: [] }]);
   });
 });
 
