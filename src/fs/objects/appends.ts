@@ -22,7 +22,7 @@ import { decodeFile, encodeFile } from "../namespace/tree-rows.ts";
 import { checkObjectKey } from "./bucket-names.ts";
 import type { QueuedChange } from "./change-queue.ts";
 import { numberedTokenKey, tokenKey } from "./object-keys.ts";
-import type { ObjectName } from "./object-store.ts";
+import { type ObjectName, ObjectStoreError } from "./object-store.ts";
 import { type FoundObject, NO_ATTRIBUTES, type Target, targetIn } from "./object-versions.ts";
 import { asBlobs, discardOrAudit, isInBlobs } from "./owned-content.ts";
 import { etagOfParts } from "./part-checksums.ts";
@@ -107,6 +107,10 @@ async function attemptIn(
     return { type: "done", result, extents: [] };
   }
   const old = found === undefined || found.newest.isDeleteMarker ? undefined : found.newest;
+  if (old?.posix?.type !== undefined) {
+    const why = `it is a ${old.posix.type}, not a regular file; nothing was appended`;
+    throw new ObjectStoreError("precondition-failed", `Cannot append to ${name.key}: ${why}`);
+  }
   const before: StoredContent = old?.content ?? { type: "inline", bytes: EMPTY_BYTES };
   const joined = join(before, content, head);
   if (joined === undefined) return { type: "head", bytes: before.type === "inline" ? before.bytes : EMPTY_BYTES };

@@ -12,7 +12,7 @@
  *     outcome of the transaction is unknown, the audit decides.
  */
 import { AlthingError } from "../../base/errors.ts";
-import { bytesIn } from "../contents/content-blobs.ts";
+import { bytesIn, isHole } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
 import type { ObjectName } from "./object-store.ts";
 import { targetIn } from "./object-versions.ts";
@@ -92,12 +92,14 @@ export class TailMerger {
   }
 }
 
-/** Returns the trailing blobs of which each is at most twice as large as all its successors together. */
+/** Returns the trailing blobs of which each is at most twice as large as all its successors together. Holes stay. */
 function runAtEnd(extents: readonly Extent[]): readonly Extent[] {
   let bytes = 0;
   let from = extents.length;
   for (; from > 0; from--) {
-    const { byteCount = 0 } = extents[from - 1] ?? {};
+    const extent = extents[from - 1];
+    if (extent === undefined || isHole(extent)) break;
+    const { byteCount } = extent;
     const isSimilar = bytes === 0 || byteCount <= 2 * bytes;
     if (!isSimilar || bytes + byteCount > BYTES_MAX) break;
     bytes += byteCount;
