@@ -10,6 +10,7 @@ import { API_PREFIX, CALLS_PATH, RUNS_PATH } from "../database/remote/api-path.t
 import { OpenTransactions } from "../database/remote/open-transactions.ts";
 import { StoredFiles } from "../fs/files/stored-files.ts";
 import type { ObjectStore } from "../fs/objects/object-store.ts";
+import type { NodeInodes } from "../fs/sessions/node-inodes.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
@@ -26,6 +27,9 @@ import { ClientCalls } from "../protocols/api/client-calls.ts";
 import { ClusterSessions } from "../protocols/api/cluster-sessions.ts";
 import { FILES_PATH, FileContents } from "../protocols/api/file-contents.ts";
 import { FileGuard } from "../protocols/api/file-guard.ts";
+import { InodeContents } from "../protocols/api/inode-contents.ts";
+import { inodeRoutes } from "../protocols/api/inode-routes.ts";
+import { READ_PATH, WRITE_PATH } from "../protocols/api/inode-wire.ts";
 import { JobAccess } from "../protocols/api/job-access.ts";
 import { jobRoutes } from "../protocols/api/job-routes.ts";
 import { replicationRoutes, STOP_PROBE_PATH, serveStopProbe } from "../protocols/api/replication-routes.ts";
@@ -69,6 +73,7 @@ export interface DataServices {
   readonly clusterVersion: ClusterVersion;
   readonly scrub: TabletScrub;
   readonly objects: ObjectStore;
+  readonly inodes: NodeInodes;
   /** The intermediate output of jobs, for the tasks that run on this node. */
   readonly runs: Pick<JobRuns, "read">;
   /** etcd's keys, for the console. */
@@ -88,6 +93,7 @@ export function dataNodeProtocols(port: Port, services: DataServices): readonly 
     ...acceptorProtocols(port),
     keyspaceApi(port, services),
     fileContents(port, services),
+    inodeContents(port, services),
     stopProbe(services),
     runCopy(port, services),
     s3(port, services),
@@ -139,6 +145,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
   const {
     keyspace,
     objects,
+    inodes,
     store,
     sql,
     askSqlNodes,
@@ -172,6 +179,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),
       ...[...sagaRoutes(sagas, ports.random), ...sagaPageRoutes(sagas, ports)],
       ...(backups === undefined ? [] : [...backupRoutes(backups, access), restoreRoute(backups, access)]),
+      ...(inodes === undefined || files === undefined ? [] : inodeRoutes(inodes, files.guard)),
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
       ...(scrub === undefined ? [] : scrubRoutes(scrub)),
       ...(settings === undefined ? [] : settingRoutes(settings)),
@@ -207,6 +215,18 @@ export function fileContents(port: Port, { objects }: Pick<DataServices, "object
   const guard = new FileGuard(httpAccessOf(port), objects);
   const contents = new FileContents(new StoredFiles(objects, nodeKernels), guard, port.observer);
   return { uploads: FILES_PATH, mounts: { [FILES_PATH]: (_, request, response) => contents.serve(request, response) } };
+}
+
+function inodeContents(port: Port, { objects, inodes }: DataServices): Protocol {
+  const http = httpAccessOf(port);
+  const guard = new FileGuard(http, objects);
+  const contents = new InodeContents({ inodes, http, guard, budget: port.pending, observer: port.observer });
+  return {
+    mounts: {
+      [READ_PATH]: (path, _, response) => path === READ_PATH && contents.serve("read", response),
+      [WRITE_PATH]: (path, _, response) => path === WRITE_PATH && contents.serve("write", response),
+    },
+  };
 }
 
 function stopProbe({ replication }: DataServices): Protocol {

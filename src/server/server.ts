@@ -395,6 +395,7 @@ function dataServices(
     replication,
     scrub: keyspace.scrub,
     objects: files.objects,
+    inodes: files.inodes,
     backups: scope.own(
       new NodeBackups({
         node,

@@ -49,8 +49,8 @@ export const fileApiMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/protocols/api/file-guard.ts",
-        find: "if (hasAllFiles && authorizer.isAuthenticated(principal)) return;",
-        replace: "if (authorizer.isAuthenticated(principal)) return;",
+        find: "return hasAll && access.isAuthenticated(principal);",
+        replace: "return hasAll || access.isAuthenticated(principal);",
       },
     ],
     why: "every user may read and write all files, whatever its permissions",

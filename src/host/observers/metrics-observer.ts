@@ -90,6 +90,19 @@ export class MetricsObserver implements Observer {
         this.set("filesOrphanBytes", number(event["orphanBytes"]));
         this.set("filesGarbageBytes", number(event["garbageBytes"]));
         break;
+      case "inode-call": {
+        const call = label(event["call"]);
+        this.#count("inodeCalls", 1, { call, outcome: label(event["outcome"]) });
+        this.#count("inodeCallSeconds", number(event["tookMs"]) / 1_000, { call });
+        break;
+      }
+      case "file-lock-conflict":
+        this.#count("fileLockConflicts", 1);
+        break;
+      case "file-sessions-checked":
+        this.set("fileSessions", number(event["sessions"]));
+        this.set("fileSessionLockedFiles", number(event["lockedFiles"]));
+        break;
       case "disk-stalled":
       case "disk-recovered":
         this.set("groupDiskStalled", event.type === "disk-stalled" ? 1 : 0, group);

@@ -69,6 +69,21 @@ export const counters = {
     help: "Time spent in event-loop iterations over 20 ms, by their main cause.",
     labels: ["cause"],
   },
+  inodeCalls: {
+    name: "althing_inode_calls_total",
+    help: "Requests of mounts and file handles, by call and outcome: ok, rejected (such as ENOENT), or failed.",
+    labels: ["call", "outcome"],
+  },
+  inodeCallSeconds: {
+    name: "althing_inode_call_seconds_total",
+    help: "Total duration of the requests of mounts and file handles, including waits for locks.",
+    labels: ["call"],
+  },
+  fileLockConflicts: {
+    name: "althing_file_lock_conflicts_total",
+    help: "Requests for a file lock that another holder had.",
+    labels: [],
+  },
   threadReads: {
     name: "althing_thread_reads_total",
     help: "Large reads executed by the reader thread, by their kind.",
@@ -206,6 +221,16 @@ export const gauges = {
   filesOrphanBytes: {
     name: "althing_files_orphan_bytes",
     help: "Bytes that no file needs any more and that are not deleted yet, usually because of a reader or a backup.",
+    labels: [],
+  },
+  fileSessions: {
+    name: "althing_file_sessions",
+    help: "Sessions of mounts and file handles in the cluster. Only the nodes that serve them report them.",
+    labels: [],
+  },
+  fileSessionLockedFiles: {
+    name: "althing_file_session_locked_files",
+    help: "Files with locks in the cluster, counted once for each session that holds one.",
     labels: [],
   },
   filesGarbageBytes: {

@@ -29,7 +29,7 @@ import type { TaskRegistry } from "../../ports/task-registry.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
 import { type HttpAccess, OPERATE } from "../http/http-access.ts";
-import { respondJson } from "../http/respond.ts";
+import { longPolls, respondJson } from "../http/respond.ts";
 import { adminRoutes } from "./admin-routes.ts";
 import { receiveApiBody } from "./api-body.ts";
 import { KeyspaceAccess } from "./authorized-service.ts";
@@ -194,7 +194,7 @@ export class JsonApi {
     const base64Bytes = Math.ceil((limits.transactionBytesMax * 4) / 3);
     const bytesMax = route.carriesData === true ? base64Bytes + STATEMENT_BYTES : PLAIN_BODY_BYTES_MAX;
     receiveApiBody(response, { bytesMax, budget, what: "request" }, (bytes) => {
-      void this.#respond(route, call, () => jsonOf(bytes(), response.req.headers), path, response);
+      void this.#respond(route, call, () => jsonOf(verified(bytes(), response.req.headers)), path, response);
     });
   }
 
@@ -207,6 +207,7 @@ export class JsonApi {
   ): Promise<void> {
     const closed = new AbortController();
     response.once("close", () => closed.abort());
+    if (route.isLongPoll === true) longPolls.add(response);
     let result: object;
     try {
       this.#options.http.require(principal, route.rule, operationAt(path)); // http-access/rule-first
@@ -266,8 +267,8 @@ const LEVELS_MAX: number = DEPTH_MAX + 10;
 
 const strict = new TextDecoder("utf-8", { fatal: true });
 
-/** An empty body is an empty object. http-api/body-digest */
-function jsonOf(body: Uint8Array, headers: IncomingMessage["headers"]): unknown {
+/** http-api/body-digest. Fails with REQUEST_INVALID. */
+export function verified(body: Uint8Array, headers: IncomingMessage["headers"]): Uint8Array {
   const { "content-md5": md5 } = headers;
   const sha256 = signedDigest(headers);
   if (md5 !== undefined && md5 !== createHash("md5").update(body).digest("base64")) {
@@ -276,6 +277,11 @@ function jsonOf(body: Uint8Array, headers: IncomingMessage["headers"]): unknown 
   if (sha256 !== undefined && sha256 !== createHash("sha256").update(body).digest("hex")) {
     throw new AlthingError("REQUEST_INVALID", "Cannot read the request: its SHA-256 does not match the body");
   }
+  return body;
+}
+
+/** An empty body is an empty object. Fails with REQUEST_INVALID or VALUE_TOO_DEEP. */
+export function jsonOf(body: Uint8Array): unknown {
   if (body.length === 0) return {};
   if (isDeeper(body, LEVELS_MAX)) {
     throw new AlthingError(

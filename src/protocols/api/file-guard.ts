@@ -9,6 +9,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { fileAudience } from "../../access/authenticator.ts";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { GUEST, type Principal } from "../../access/principal.ts";
+import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { FileCallName, FileCalls } from "../../fs/files/file-service.ts";
@@ -113,12 +114,47 @@ export class FileGuard {
 
   /** file-guard/authorize-first. Fails with ACCESS_DENIED, and with NOT_FOUND if there is no such bucket. */
   async check(request: IncomingMessage, principal: Principal, accesses: readonly FileAccess[]): Promise<void> {
+    await this.checkAny(request, principal, [accesses]);
+  }
+
+  /** Like `check`, but one of the choices suffices. The error and the audit log name the last one. */
+  async checkAny(
+    request: IncomingMessage,
+    principal: Principal,
+    choices: readonly (readonly FileAccess[])[],
+  ): Promise<void> {
+    let deny: (() => AlthingError) | undefined;
+    for (const accesses of choices) {
+      deny = await this.#denialOf(request, principal, accesses);
+      if (deny === undefined) return;
+    }
+    assert(deny !== undefined, "file-guard/authorize-first: there is a choice");
+    throw deny();
+  }
+
+  /** Like `check`, but a denial is no error, and is not recorded. */
+  async allows(request: IncomingMessage, principal: Principal, accesses: readonly FileAccess[]): Promise<boolean> {
+    return (await this.#denialOf(request, principal, accesses)) === undefined;
+  }
+
+  /** Whether no policy can deny the principal anything. */
+  hasAllFiles(principal: Principal): boolean {
+    const { access } = this.#http;
+    // Not every guest: the token of a task that a guest has submitted is narrowed.
+    const hasAll = principal.restrictions === GUEST.restrictions || access.isAdministrator(principal);
+    return hasAll && access.isAuthenticated(principal);
+  }
+
+  /** Returns a function that records the denial and returns its error. Undefined: all accesses are allowed. */
+  async #denialOf(
+    request: IncomingMessage,
+    principal: Principal,
+    accesses: readonly FileAccess[],
+  ): Promise<(() => AlthingError) | undefined> {
+    if (this.hasAllFiles(principal)) return undefined;
     const { objects } = this;
     const { proxies, access: authorizer } = this.#http;
     const caller = s3CallerOf(authorizer, principal);
-    // Not every guest: the token of a task that a guest has submitted is narrowed.
-    const hasAllFiles = principal.restrictions === GUEST.restrictions || authorizer.isAdministrator(principal);
-    if (hasAllFiles && authorizer.isAuthenticated(principal)) return;
     const { remoteAddress = "", isEncrypted } = securityOf(request.socket);
     const { referer, "user-agent": agent } = request.headers;
     const context: RequestContext = {
@@ -142,8 +178,9 @@ export class FileGuard {
       if (await isAllowed(objects, context, access, settings)) continue;
       const missing: Requirement = [permission, { type: "bucket", name: bucket, prefix: access.key }];
       const cause = authorizer.allow(principal, ...missing) ? "the bucket's policy denies it" : missing;
-      throw authorizer.denial(principal, `${permission} ${path} (${action})`, cause);
+      return () => authorizer.denial(principal, `${permission} ${path} (${action})`, cause);
     }
+    return undefined;
   }
 
   /** A token for the download of this one file. Fails as `check` does, and with ACCESS_DENIED for a guest. */

@@ -25,6 +25,8 @@ export interface ApiRoute {
   readonly path: string;
   /** The body contains keys with values, so it may be as large as a transaction. */
   readonly carriesData?: boolean;
+  /** The request may wait for a change, so its latency is not recorded. */
+  readonly isLongPoll?: boolean;
   /** Checked first (http-access/rule-first). A POST that requires `OPERATE` is recorded in the audit log. */
   readonly rule: AccessRule;
   /** The result is serialized as JSON. */

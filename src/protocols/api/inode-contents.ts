@@ -1,0 +1,99 @@
+/**
+ * `POST inodes/read` and `POST inodes/write`: the bytes of `InodeService`. `inode-wire.ts` describes their framing.
+ *
+ * A write is buffered, within `WRITE_BYTES_MAX` and the port's budget. A read is streamed, and aborted if it fails
+ * halfway or if the caller's permission is revoked.
+ */
+import type { ServerResponse } from "node:http";
+import type { Principal } from "../../access/principal.ts";
+import type { ByteBudget } from "../../base/byte-budget.ts";
+import { AlthingError } from "../../base/errors.ts";
+import { type InodeService, WRITE_BYTES_MAX } from "../../fs/inodes/inode-service.ts";
+import type { NodeInodes } from "../../fs/sessions/node-inodes.ts";
+import type { Observer } from "../../ports/observer.ts";
+import type { HttpAccess } from "../http/http-access.ts";
+import { respondJson } from "../http/respond.ts";
+import { jsonOf, verified } from "./api.ts";
+import { BINARY_HEADERS, failDownload, receiveApiBody, sendDownload } from "./api-body.ts";
+import { parseRequest } from "./fields.ts";
+import type { FileGuard } from "./file-guard.ts";
+import { inodeCaller } from "./inode-guard.ts";
+import { readRequest, writeRequest } from "./inode-requests.ts";
+import { FOUND_HEADER, INODES_PATH, REQUEST_BYTES_MAX, unframeWrite } from "./inode-wire.ts";
+
+export interface InodeContentsOptions {
+  readonly inodes: NodeInodes;
+  readonly http: HttpAccess;
+  readonly guard: FileGuard;
+  readonly budget: ByteBudget;
+  readonly observer: Observer;
+}
+
+export class InodeContents {
+  readonly #options: InodeContentsOptions;
+
+  constructor(options: InodeContentsOptions) {
+    this.#options = options;
+  }
+
+  /** False: the method is not POST. */
+  serve(name: "read" | "write", response: ServerResponse): boolean {
+    if (response.req.method !== "POST") return false;
+    const { http, budget, observer } = this.#options;
+    const path = `${INODES_PATH}${name}`;
+    const fail = (error: unknown): void => {
+      response.req.resume();
+      failDownload(response, error, path, observer);
+    };
+    const bytesMax = REQUEST_BYTES_MAX + (name === "write" ? WRITE_BYTES_MAX : 0);
+    http.authorize(response.req, "handler", `use ${path}`).then((principal) => {
+      receiveApiBody(response, { bytesMax, budget, what: "request" }, (body) => {
+        this.#respond(name, principal, body, response).catch(fail);
+      });
+    }, fail);
+    return true;
+  }
+
+  async #respond(
+    name: "read" | "write",
+    principal: Principal,
+    receive: () => Uint8Array,
+    response: ServerResponse,
+  ): Promise<void> {
+    const { inodes, http, guard } = this.#options;
+    http.require(principal, "handler", `${name} a file`); // http-access/rule-first
+    const body = verified(receive(), response.req.headers);
+    const service = inodes.as(inodeCaller(guard, response.req, principal));
+    if (name === "write") await this.#write(service, body, response);
+    else await this.#read(service, principal, body, response);
+  }
+
+  async #write(service: InodeService, body: Uint8Array, response: ServerResponse): Promise<void> {
+    const { json, bytes } = unframeWrite(body);
+    const request = parseRequest(writeRequest, jsonOf(json), "write the file");
+    const declared = request.ranges.reduce((sum, { byteCount }) => sum + byteCount, 0);
+    if (declared !== bytes.length) {
+      const why = `its ranges have ${declared} bytes, and ${bytes.length} were sent; nothing was written`;
+      throw new AlthingError("REQUEST_INVALID", `Cannot write the file: ${why}`);
+    }
+    const { budget } = this.#options;
+    budget.charge(body.length); // it stays in memory until it is durable
+    try {
+      respondJson(response, 200, `${JSON.stringify(await service.write(request, bytes))}\n`);
+    } finally {
+      budget.release(body.length);
+    }
+  }
+
+  async #read(service: InodeService, principal: Principal, body: Uint8Array, response: ServerResponse): Promise<void> {
+    const request = parseRequest(readRequest, jsonOf(body), "read the file");
+    const { bytes, ...found } = await service.read(request);
+    const resource = { type: "bucket", name: request.bucket, prefix: found.path } as const;
+    this.#options.http.abortOnRevocation(response, principal, [["read", resource]]);
+    await sendDownload(response, bytes, 200, {
+      ...BINARY_HEADERS,
+      "content-length": Math.max(0, Math.min(request.to, found.attributes.size) - request.from),
+      [FOUND_HEADER]: Buffer.from(JSON.stringify(found)).toString("base64"),
+    });
+  }
+}

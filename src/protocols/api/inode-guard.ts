@@ -1,0 +1,51 @@
+/**
+ * Authorization for `InodeService`: each access to an inode needs the S3 action with the same effect, so user
+ * permissions, policies and ACLs apply as in `file-guard.ts`. A directory has the key of its path with a `/`.
+ *
+ * inode-guard/stat-as-listing. Attributes are visible to a caller who may read the file, or list it or its parent. The
+ *     root is visible to every caller with a permission in the bucket.
+ */
+import type { IncomingMessage } from "node:http";
+import type { S3Action } from "../../access/policy/actions.ts";
+import type { Principal } from "../../access/principal.ts";
+import type { InodeAccess, InodeCaller } from "../../fs/sessions/inode-caller.ts";
+import type { FileAccess, FileGuard } from "./file-guard.ts";
+
+export function inodeCaller(guard: FileGuard, request: IncomingMessage, principal: Principal): InodeCaller {
+  const { user, address } = principal;
+  if (guard.hasAllFiles(principal)) return { user, address };
+  const authorize = async (access: InodeAccess): Promise<void> => {
+    const { action, bucket, key } = access;
+    const isRoot = action === "session" || (action === "stat" && key === "");
+    if (isRoot && guard.visibleBuckets(principal, [{ name: bucket }]).length > 0) return;
+    await guard.checkAny(request, principal, choicesOf(access));
+  };
+  return { user, address, authorize };
+}
+
+/** The caller needs all accesses of one choice. */
+function choicesOf({ action, bucket, key, isTree = false }: InodeAccess): readonly (readonly FileAccess[])[] {
+  const path = `${bucket}/${key}`;
+  const list = (prefix: string): readonly FileAccess[] => [["s3:ListBucket", prefix, { delimiter: "/" }]];
+  // Renaming a directory also moves its old versions.
+  const on = (name: S3Action, ofVersions?: S3Action): readonly FileAccess[] => [
+    [name, path, { isPrefix: isTree }],
+    ...(isTree && ofVersions !== undefined ? [[ofVersions, path, { isPrefix: true, ifVersioned: true }] as const] : []),
+  ];
+  switch (action) {
+    case "session":
+    case "list":
+      return [list(path)];
+    case "stat": {
+      // inode-guard/stat-as-listing
+      const parent = key === "" ? path : path.slice(0, path.lastIndexOf("/", path.length - 2) + 1);
+      return [list(parent), path.endsWith("/") ? list(path) : on("s3:GetObject")];
+    }
+    case "read":
+      return [on("s3:GetObject", "s3:GetObjectVersion")];
+    case "write":
+      return [on("s3:PutObject")];
+    case "delete":
+      return [on("s3:DeleteObject", "s3:DeleteObjectVersion")];
+  }
+}
