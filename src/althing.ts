@@ -49,6 +49,8 @@ export type { KeyspaceServices } from "./embedded/keyspace-services.ts";
 export type { PgConfig } from "./embedded/pg-socket.ts";
 export type { CoordinationServices } from "./embedded/services.ts";
 export type { FileData } from "./fs/files/file-data.ts";
+export type { FileHandle, FileStats } from "./fs/files/file-handle.ts";
+export type { OpenFlags } from "./fs/files/file-opener.ts";
 export type { BlockLocation, BucketEntry, FileInfo, Quota, Usage } from "./fs/files/file-service.ts";
 export type {
   AppendOptions,

@@ -44,6 +44,8 @@ export type { KeyChange, KeyWatch } from "./database/key-watch.ts";
 export type { TransactionOptions } from "./database/transaction-runner.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
 export type { FileData } from "./fs/files/file-data.ts";
+export type { FileHandle, FileStats } from "./fs/files/file-handle.ts";
+export type { OpenFlags } from "./fs/files/file-opener.ts";
 export type { BlockLocation, BucketEntry, FileInfo, Quota, Usage } from "./fs/files/file-service.ts";
 export type {
   AppendOptions,

@@ -9,6 +9,7 @@
  * http-files/download-failover. If a node fails during a download, the download resumes on another node at the same
  *     offset, and only if the file is unchanged.
  */
+import { hostname } from "node:os";
 import { AlthingError } from "../base/errors.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import type {
@@ -23,6 +24,7 @@ import type {
 } from "../fs/files/file-service.ts";
 import { Files } from "../fs/files/files.ts";
 import { digestOf } from "../fs/files/upload.ts";
+import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -31,6 +33,9 @@ import type { Credentials } from "./credentials.ts";
 import { Failover } from "./http/failover.ts";
 import { jsonOf } from "./http/response-error.ts";
 import { type HttpRequest, type HttpResponse, HttpTransport } from "./http/transport.ts";
+import { HttpInodes } from "./http-inodes.ts";
+
+const RETRY_MS = 30_000;
 
 export interface HttpFilesOptions {
   /** The URLs of the nodes, without a path. */
@@ -47,7 +52,9 @@ export interface HttpFilesOptions {
 /** `urls` are the URLs of the nodes, without a path. Opens no connection. */
 export function openHttpFiles(urls: readonly string[], credentials?: Credentials): Files {
   const service = new HttpFiles({ urls, credentials, clock: sharedClock });
-  return new Files(service, { clock: sharedClock, kernels: nodeKernels, random: new NodeRandom() });
+  const inodes = new HttpInodes({ urls, credentials, clock: sharedClock, timeoutMs: RETRY_MS });
+  const handles = { service: inodes, clock: new NodeClock(), client: `${hostname()}, pid ${process.pid}` };
+  return new Files(service, { clock: sharedClock, kernels: nodeKernels, random: new NodeRandom(), handles });
 }
 
 /** http-files/idempotent-retries. `once`: a retry could fail, or undo a change that another client made in between. */
@@ -84,7 +91,7 @@ export class HttpFiles implements FileService {
   readonly #failover: Failover;
   readonly #retryForMs: number;
 
-  constructor({ urls, clock, credentials, retryForMs = 30_000, idleTimeoutMs = 30_000 }: HttpFilesOptions) {
+  constructor({ urls, clock, credentials, retryForMs = RETRY_MS, idleTimeoutMs = 30_000 }: HttpFilesOptions) {
     this.#transport = new HttpTransport({ credentials, idleTimeoutMs });
     this.#failover = new Failover(urls, clock);
     this.#retryForMs = retryForMs;

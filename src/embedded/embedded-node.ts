@@ -98,6 +98,7 @@ export class OpenNode implements EmbeddedNode {
   close(): Promise<void> {
     this.#closing.abort();
     this.#node.files.rejectNewCalls();
+    this.#node.files.close();
     return (this.#closed ??= this.#node.close());
   }
 

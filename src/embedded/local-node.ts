@@ -5,6 +5,7 @@ import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { openServer, type ServerOptions } from "../server/server.ts";
+import { embeddedHandles } from "./inode-calls.ts";
 import { callAdmin } from "./keyspace-services.ts";
 import { localSqlSessions } from "./local-sql.ts";
 import { PgPipes } from "./pg-pipes.ts";
@@ -19,6 +20,7 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
     keyspace !== undefined && files !== undefined && server.sql !== undefined,
     "a node that is embedded holds the state",
   );
+  const handles = node.files && embeddedHandles(node.files.inodes);
   const { admin, database } = keyspace;
   const sql = localSqlSessions(server.sql);
   const pg = new PgPipes(server.sql, options.observer);
@@ -27,7 +29,7 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
     failed: server.failed,
     coordination,
     db: database,
-    files: new Files(files, { clock: new NodeClock(), kernels: nodeKernels, random: new NodeRandom() }),
+    files: new Files(files, { clock: new NodeClock(), kernels: nodeKernels, random: new NodeRandom(), handles }),
     sql,
     pg,
     keyspace: (call) => callAdmin(admin, call),

@@ -1,6 +1,7 @@
 /** Every call from the application's thread to the node's thread. Both sides number them in this order. */
 import { type EtcdCallName, etcdCallNames } from "./etcd-calls.ts";
 import { type FileCallNames, fileCallNames } from "./file-calls.ts";
+import { type InodeCallNames, inodeCallNames } from "./inode-calls.ts";
 import { type PgCallName, pgCallNames } from "./pg-calls.ts";
 import { type SqlCallName, sqlCallNames } from "./sql-calls.ts";
 import { type StreamCallName, streamCallNames } from "./stream-calls.ts";
@@ -24,6 +25,7 @@ export type NodeCallName =
   | (typeof ownNames)[number]
   | EtcdCallName
   | FileCallNames
+  | InodeCallNames
   | PgCallName
   | SqlCallName
   | StreamCallName
@@ -32,6 +34,7 @@ export const nodeCallNames: readonly NodeCallName[] = [
   ...ownNames,
   ...etcdCallNames,
   ...fileCallNames,
+  ...inodeCallNames,
   ...pgCallNames,
   ...sqlCallNames,
   ...streamCallNames,

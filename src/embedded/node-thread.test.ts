@@ -46,6 +46,14 @@ describe.each([true, false])("start({ thread: %s })", (thread) => {
   });
   afterAll(() => node?.close());
 
+  test("has file handles, whose errors keep their errno", async () => {
+    await node.files.createBucket("handles");
+    await using file = await node.files.open("handles/a/b", "w+");
+    await file.pwrite("ü", 2);
+    expect(await file.pread(new Uint8Array(5), 1)).toEqual({ bytesRead: 3, buffer: Uint8Array.of(0, 195, 188, 0, 0) });
+    await expect(node.files.open("handles/a/b", "wx")).rejects.toMatchObject({ details: { errno: "EEXIST" } });
+  });
+
   test("keeps files, and streams them piece by piece", async () => {
     const { files } = node;
     await files.createBucket("files");

@@ -27,6 +27,7 @@ import { decodeData, encodeData } from "./error-wire.ts";
 import { etcdClient } from "./etcd-calls.ts";
 import { forwardEvents } from "./event-calls.ts";
 import { fileClient } from "./file-calls.ts";
+import { embeddedHandles, inodeClient } from "./inode-calls.ts";
 import { type NodeCallName, nodeCallNames } from "./node-calls.ts";
 import type { NodeWorker } from "./node-worker.ts";
 import { pgClient } from "./pg-calls.ts";
@@ -87,6 +88,7 @@ class NodeThread {
         clock: new NodeClock(),
         kernels: nodeKernels,
         random: new NodeRandom(),
+        handles: embeddedHandles(inodeClient(this.port, this.#streams)),
       }),
       sql: sqlClient(this.port),
       pg: pgClient(this.port),

@@ -19,6 +19,7 @@ import { decodeData, encodeData } from "./error-wire.ts";
 import { etcdHandlers } from "./etcd-calls.ts";
 import { EventQueue } from "./event-calls.ts";
 import { fileHandlers, fileItems } from "./file-calls.ts";
+import { inodeHandlers, inodeItems } from "./inode-calls.ts";
 import { callAdmin, type KeyspaceCall } from "./keyspace-services.ts";
 import { localSqlSessions } from "./local-sql.ts";
 import { type NodeCallName, nodeCallNames } from "./node-calls.ts";
@@ -79,7 +80,11 @@ function handlersOf(
   observer: Observer,
 ): CallHandlers<Exclude<NodeCallName, "open" | "events">> {
   const { node, files, sql } = server;
-  assert(files !== undefined && sql !== undefined, "a node that is embedded holds files and tables");
+  const inodes = node.files?.inodes;
+  assert(
+    files !== undefined && inodes !== undefined && sql !== undefined,
+    "a node that is embedded holds files and tables",
+  );
   const { admin, service } = keyspaceOf(server);
   const transactions = new OpenTransactions({
     clock: new NodeClock(),
@@ -92,9 +97,13 @@ function handlersOf(
   return {
     ...etcdHandlers(node.coordination),
     ...fileHandlers(files),
+    ...inodeHandlers(inodes),
     ...pgHandlers(pg),
     ...sqlHandlers(sqlSessions),
-    ...streamHandlers(node.coordination, (request, options) => fileItems(files, request, options)),
+    ...streamHandlers(node.coordination, {
+      readFile: (request, options) => fileItems(files, request, options),
+      readInode: (request, options) => inodeItems(inodes, request, options),
+    }),
     ...watchHandlers(node.coordination.watches),
     transaction: (body, call) => {
       sessions.respond(decodeCall(body)).then(encodeCallResponse).then(call.respond, call.fail);

@@ -17,7 +17,7 @@ import { type MessageCodec, toEtcdError } from "./etcd-calls.ts";
 import type { CoordinationServices } from "./services.ts";
 
 /** The first call of a stream opens it and requests its first item. */
-export const streamCallNames = ["observe", "snapshot", "readFile", "next", "closeStream"] as const;
+export const streamCallNames = ["observe", "snapshot", "readFile", "readInode", "next", "closeStream"] as const;
 export type StreamCallName = (typeof streamCallNames)[number];
 
 // Client side
@@ -84,7 +84,9 @@ interface ServerStream {
 
 export function streamHandlers(
   { elections, maintenance }: Pick<Coordination, "elections" | "maintenance">,
-  readFile: (request: Uint8Array, options: CallOptions) => AsyncIterable<Uint8Array>,
+  reads: Readonly<
+    Record<"readFile" | "readInode", (request: Uint8Array, options: CallOptions) => AsyncIterable<Uint8Array>>
+  >,
 ): CallHandlers<StreamCallName> {
   const streams = new Map<number, ServerStream>();
 
@@ -120,7 +122,8 @@ export function streamHandlers(
       encoded(m.LeaderResponse, elections.observe(m.LeaderRequest.decode(request), options)),
     ),
     snapshot: open((_, options) => encoded(m.SnapshotResponse, maintenance.snapshot(options))),
-    readFile: open((request, options) => encoded(identityCodec, readFile(request, options))),
+    readFile: open((request, options) => encoded(identityCodec, reads.readFile(request, options))),
+    readInode: open((request, options) => encoded(identityCodec, reads.readInode(request, options))),
     next: (body, call) => {
       const id = new ByteReader(body).varint();
       const stream = streams.get(id);

@@ -13,6 +13,8 @@ import type { Random } from "../../ports/random.ts";
 import { comparePaths } from "../namespace/name-order.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
 import { type FileData, partsOf } from "./file-data.ts";
+import type { FileHandle } from "./file-handle.ts";
+import { FileOpener, type HandlePorts, type OpenFlags } from "./file-opener.ts";
 import type {
   BlockLocation,
   BucketEntry,
@@ -64,6 +66,8 @@ export interface FilesPorts {
   readonly clock: Pick<Clock, "timer">;
   readonly kernels: Pick<Kernels, "md5">;
   readonly random: Random;
+  /** Absent: `open` and `truncate` fail. */
+  readonly handles?: HandlePorts | undefined;
 }
 
 /** Bytes that one call can append. */
@@ -80,11 +84,13 @@ const REMOVE_FILES = 1_000;
 export class Files {
   readonly #service: FileService;
   readonly #ports: FilesPorts;
+  readonly #opener: FileOpener;
   #rejectsCalls = false;
 
   constructor(service: FileService, ports: FilesPorts) {
     this.#service = service;
     this.#ports = ports;
+    this.#opener = new FileOpener(ports.handles, (action, options, work) => this.#within(action, options, work));
   }
 
   // buckets
@@ -241,6 +247,19 @@ export class Files {
     });
   }
 
+  /**
+   * Opens a file for reads and writes at any position, like `open` of `node:fs/promises`. The flags `w` and `a` create
+   * a missing file with `mode`, and its folders. Fails with NOT_FOUND, and with ALREADY_EXISTS for the flag `x`.
+   */
+  open(path: string, flags: OpenFlags = "r", mode = 0o644, options: WaitOptions = {}): Promise<FileHandle> {
+    return this.#opener.open(path, flags, mode, options);
+  }
+
+  /** Shortens a file, or extends it with zeros that use no space. */
+  truncate(path: string, size = 0, options: WaitOptions = {}): Promise<void> {
+    return this.#opener.truncate(path, size, options);
+  }
+
   // names
 
   async stat(path: string, options?: WaitOptions): Promise<FileInfo> {
@@ -344,8 +363,9 @@ export class Files {
     return splitsOf(file, blocks, count);
   }
 
-  /** Closes idle connections to the cluster. An embedded node has none. */
+  /** Ends the sessions of file handles, and closes idle connections to the cluster. */
   close(): void {
+    this.#opener.close();
     this.#service.close?.();
   }
 
