@@ -6,12 +6,14 @@ import type { BucketEntry, FileInfo } from "../../src/fs/files/file-service.ts";
 import type { VersionRow } from "../../src/protocols/console/console-routes.ts";
 import { Alert, ConfirmButton, Pager, ProgressBar } from "../components/basics.tsx";
 import { DownloadLink } from "../components/download-link.tsx";
+import { FileSessions } from "../components/file-sessions.tsx";
 import { Icon } from "../components/icon.tsx";
 import { formatBytes, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
 import { request } from "../data/request.ts";
 import { hrefOf, route } from "../data/route.ts";
+import { mayAdminister } from "../data/session.ts";
 import { clearFailures, filesIn, upload, uploads } from "../data/uploads.ts";
 
 export function Files(): JSX.Element {
@@ -20,6 +22,7 @@ export function Files(): JSX.Element {
     <>
       <Uploads />
       {rest === "" ? <Buckets /> : <Folder key={rest} path={rest.includes("/") ? rest : `${rest}/`} />}
+      {rest === "" && mayAdminister("monitor") && <FileSessions />}
     </>
   );
 }

@@ -80,6 +80,18 @@ export function defineFs(program: Command): void {
   trashCommand("empty", "permanently delete files in the trash")
     .argument("<path>", "a bucket, a folder/, or a name prefix")
     .action(oneShot(async () => (await import("../commands/fs-history.ts")).emptyTrash));
+  const session = group(fs, "session", "show and end the sessions of mounts and file handles");
+  const sessionCommand = (name: string, description: string): Command =>
+    clientCommand(session.command(name)).description(description);
+  sessionCommand("list", "list the sessions").action(
+    oneShot(async () => (await import("../commands/fs-sessions.ts")).list),
+  );
+  sessionCommand("locks", "list the file locks of a session")
+    .argument("<id>", "as `fs session list` prints it")
+    .action(oneShot(async () => (await import("../commands/fs-sessions.ts")).locks));
+  sessionCommand("terminate", "end a session and release its locks; it cannot write any more")
+    .argument("<id>", "as `fs session list` prints it")
+    .action(oneShot(async () => (await import("../commands/fs-sessions.ts")).terminate));
   command("quota", "show or set the quota of a bucket or folder")
     .argument("<path>", "a bucket, or bucket/folder/")
     .option("--bytes <size>", "for example 500MB or 10GB; none removes the limit", byteLimit)

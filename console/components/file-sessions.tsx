@@ -1,0 +1,95 @@
+/** The sessions of mounts and file handles with their locks, as in `althing fs session`. */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { ListedLock, ListedSession } from "../../src/fs/sessions/session-table.ts";
+import { formatTime } from "../data/format.ts";
+import { useAction, usePolling } from "../data/hooks.ts";
+import { request } from "../data/request.ts";
+import { mayAdminister } from "../data/session.ts";
+import { Alert, ConfirmButton } from "./basics.tsx";
+
+const POLL_MS = 4_000;
+const COLUMNS = 7;
+
+/** Shows nothing if there are no sessions. */
+export function FileSessions(): JSX.Element | null {
+  const { value, refresh } = usePolling<{ readonly sessions: readonly ListedSession[] }>("file-sessions", {
+    intervalMs: POLL_MS,
+  });
+  const { isBusy, error, run } = useAction();
+  const [open, setOpen] = useState<string>();
+  if (value === undefined || value.sessions.length === 0) return null;
+  const terminate = (id: string): void =>
+    run(async () => {
+      await request(`file-sessions/${id}/terminate`, { body: {} });
+      refresh();
+    });
+  return (
+    <section aria-label="Mounts and file handles">
+      <h2>Mounts and file handles</h2>
+      {error !== undefined && <Alert>{error}</Alert>}
+      <div class="scroll">
+        <table>
+          <thead>
+            <tr>
+              <th>Client</th>
+              <th>Address</th>
+              <th>Bucket</th>
+              <th>User</th>
+              <th>Opened</th>
+              <th class="number">Locked files</th>
+              <th />
+            </tr>
+          </thead>
+          {value.sessions.map(({ id, client, address, bucket, user, openedMs, lockedFiles }) => (
+            <tbody key={id}>
+              <tr>
+                <th scope="row">{client}</th>
+                <td>{address}</td>
+                <td>{bucket}</td>
+                <td>{user}</td>
+                <td>{formatTime(openedMs)}</td>
+                <td class="number">{lockedFiles}</td>
+                <td class="number">
+                  <button
+                    type="button"
+                    class="small"
+                    aria-expanded={open === id}
+                    onClick={() => setOpen(open === id ? undefined : id)}
+                  >
+                    Locks
+                  </button>{" "}
+                  {mayAdminister("operate") && (
+                    <ConfirmButton label="Terminate" of={client} isDisabled={isBusy} onConfirm={() => terminate(id)} />
+                  )}
+                </td>
+              </tr>
+              {open === id && <Locks session={id} />}
+            </tbody>
+          ))}
+        </table>
+      </div>
+    </section>
+  );
+}
+
+type Lock = Omit<ListedLock, "path"> & { readonly path: string | null };
+
+function Locks({ session }: { readonly session: string }): JSX.Element {
+  const { value, error } = usePolling<{ readonly locks: readonly Lock[] }>(`file-sessions/${session}/locks`, {
+    intervalMs: POLL_MS,
+  });
+  const lines = value?.locks.map(
+    ({ path, inode, kind, type, from, to, pid }) =>
+      `${path ?? `inode ${inode}`}: ${kind} ${type} lock, bytes ${from} to ${to === undefined ? "end" : to - 1}, pid ${pid}`,
+  );
+  return (
+    <>
+      {(error !== undefined ? [error] : lines?.length === 0 ? ["No locks"] : lines)?.map((line, i) => (
+        <tr key={i} class="detail">
+          <td colSpan={COLUMNS}>{line}</td>
+        </tr>
+      ))}
+    </>
+  );
+}
