@@ -19,6 +19,7 @@ import { newSnapshot, rowsAt } from "../database/held-snapshot.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import { encodeCall } from "../database/remote/call-wire.ts";
 import { EVERY_KEY } from "../keyspace/key-range.ts";
+import { frameWrite } from "../protocols/api/inode-wire.ts";
 import { frameMessage } from "../protocols/grpc/message.ts";
 import { tagOf } from "../sql/syntax/node-tag.ts";
 import { loadParser, parseStatements } from "../sql/syntax/parse-statement.ts";
@@ -69,6 +70,11 @@ const job = {
   ...{ output: { type: "cluster", path: "aaa/out" }, partitions: null },
   ...{ memoryMb: 64, maxAttempts: 1, taskTimeoutMs: 1_000, priority: 1, compress: false },
 };
+const inode = { ...bucket, file: { path: "file", inode: "7" } };
+const entry = { parent: { path: "", inode: "1" }, name: "file" };
+const inSession = { ...bucket, session: "0".repeat(24) };
+const change = { ...inSession, slot: 0, sequence: 1 };
+const range = { kind: "flock", owner: "1", from: 0 };
 const run = { id: "run", saga: "aaa", version: 1, seed: "1", createdMs: 0 };
 
 function under(prefix: string, rows: Readonly<Record<string, Row>>): Readonly<Record<string, Row>> {
@@ -128,11 +134,14 @@ const rows: Readonly<Record<string, Row>> = {
     "node/instance": "anonymous",
     calls: ["reader", encodeCall({ ...call, action: read })],
     "files/": ["reader", undefined, "files/aaa/file"],
+    "inodes/read": ["reader", { ...inode, from: 0, to: 6 }],
+    "inodes/write": ["reader", frameWrite({ ...change, ...inode, ranges: [] }, new Uint8Array(0))],
     "runs/": ["writer", undefined, "runs/1/job?ranges=a/b/0/1"],
   }),
   ...under(`GET ${API_PREFIX}`, {
     ca: "anonymous",
     ...each("reader", "sessions statements"),
+    ...each("reader", "file-sessions file-sessions/{}/locks"),
     debug: "administrator",
     ...each("tenant", "limits whoami"),
     ...each("reader", "tablets nodes transactions transactions/{} tasks console/sql"),
@@ -199,6 +208,29 @@ const rows: Readonly<Record<string, Row>> = {
       ...each("tenant", "retry resume pause skip"), // they first read the run, and then use `send` or `resume`
       compensate: ["writer", {}, "console/sagas/run/compensate"],
       answer: ["writer", { name: "go", ok: true }, "console/sagas/run/answer"],
+    }),
+    "file-sessions/{}/terminate": "administrator",
+    // A change gets as far as its session, which has ended. `inode-access.test.ts` checks the permissions for paths.
+    ...under("inodes/", {
+      ...each(["reader", { ...bucket, path: "file" }], "resolve statfs"),
+      ...each(["reader", inode], "getattr xattrs"),
+      lookup: ["reader", { ...bucket, ...entry }],
+      readdir: ["reader", { ...bucket, directory: entry.parent, limit: 10 }],
+      "data-ranges": ["reader", { ...inode, from: 0, limit: 1 }],
+      "open-session": ["reader", { ...bucket, client: "matrix" }],
+      heartbeat: ["reader", { ...inSession, beat: 1 }],
+      "end-session": ["reader", inSession],
+      cancel: ["reader", change],
+      create: ["reader", { ...change, ...entry, type: "file" }],
+      ...each(["reader", { ...change, ...inode }], "setattr release"),
+      ...each(["reader", { ...change, ...entry }], "unlink rmdir"),
+      link: ["reader", { ...change, ...inode, ...entry }],
+      rename: ["reader", { ...change, from: entry, to: entry }],
+      setxattr: ["reader", { ...change, ...inode, name: "user.a", value: null }],
+      "punch-hole": ["reader", { ...change, ...inode, from: 0, to: 1 }],
+      lock: ["reader", { ...change, ...inode, lock: { ...range, type: "read", pid: 1 } }],
+      unlock: ["reader", { ...change, ...inode, lock: range }],
+      "test-lock": ["reader", { ...inSession, ...inode, lock: { ...range, type: "read", pid: 1 } }],
     }),
     ...under("files/", {
       health: "reader",

@@ -7,6 +7,7 @@ import { backupMutants } from "./backups.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
 import { confinementMutants } from "./confinement.ts";
 import { fileApiMutants } from "./file-api.ts";
+import { fileSessionMutants } from "./file-sessions.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
 import { fileSpaceMutants } from "./file-space.ts";
 import { filesMutants } from "./files.ts";
@@ -88,6 +89,7 @@ export const mutants: readonly Mutant[] = [
   ...confinementMutants,
   ...filesMutants,
   ...fileApiMutants,
+  ...fileSessionMutants,
   ...s3Mutants,
   ...sqlMutants,
   ...sqlObjectMutants,

@@ -135,7 +135,7 @@ export class SessionTable {
       const own = markers.filter((marker) => marker.user === user).length;
       if (markers.length >= sessionsMax || own >= userSessionsMax) {
         const who = own >= userSessionsMax ? `${user} has ${own}` : `the cluster has ${markers.length}`;
-        const next = "unmount a file system, or see `althing fs sessions`";
+        const next = "unmount a file system, or see `althing fs session list`";
         throw new AlthingError("QUOTA_EXCEEDED", `Cannot open a session: ${who} sessions, the maximum; ${next}`);
       }
       for (const key of [sessionKey(session), markerKey(session)]) rows.noteAbsent(key);

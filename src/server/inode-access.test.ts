@@ -1,0 +1,215 @@
+/** Permissions for paths in `InodeService`, the validation of its requests, and what operators see of its sessions. */
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { utf8 } from "../base/bytes.ts";
+import { jsonLines } from "../cli/testing/run-cli.ts";
+import { runInProcess } from "../cli/testing/run-in-process.ts";
+import { clock } from "../client/clock.ts";
+import { HttpInodes } from "../client/http-inodes.ts";
+import type { EntryRef, FileLock, InodeRef } from "../fs/inodes/inode-service.ts";
+import { ClientSession } from "../fs/sessions/client-session.ts";
+import { frameWrite } from "../protocols/api/inode-wire.ts";
+import { type Account, SecuredNode } from "./testing/secured-node.ts";
+
+const bucket = "box";
+const DENIED = { code: "ACCESS_DENIED" };
+const lock: FileLock = { kind: "posix", type: "read", owner: "1", from: 0, pid: 42 };
+
+interface Client {
+  readonly account: Account;
+  readonly service: HttpInodes;
+  readonly session: ClientSession;
+}
+
+let node: SecuredNode;
+let root: Client;
+/** She has every permission for `anna/`, and may read `shared/`. */
+let anna: Client;
+const clients: Client[] = [];
+
+async function clientOf(account: Account): Promise<Client> {
+  const service = new HttpInodes({ urls: [node.endpoint], clock, credentials: { token: account.token } });
+  const session = await ClientSession.open({ service, bucket, client: `${account.name}:/mnt/ü`, clock });
+  clients.push({ account, service, session });
+  return { account, service, session };
+}
+
+async function ref(path: string): Promise<InodeRef> {
+  return { path, inode: (await root.service.call("resolve", { bucket, path })).attributes.inode };
+}
+
+async function entry(path: string): Promise<EntryRef> {
+  const names = path.split("/");
+  return { parent: await ref(names.slice(0, -1).join("/")), name: names.at(-1) ?? "" };
+}
+
+const put = (path: string): Promise<unknown> =>
+  node.fetch(node.root, `files/box/${path}`, { method: "PUT", body: "x" });
+const listing = (): Promise<unknown> => node.administer("files/list", { path: "box/" });
+const write = ({ session }: Client, file: InodeRef): Promise<unknown> =>
+  session.write({ file, ranges: [{ offset: 0, byteCount: 1 }] }, utf8("y"));
+const read = async ({ service }: Client, file: InodeRef): Promise<unknown> =>
+  await Array.fromAsync((await service.read({ bucket, file, from: 0, to: 1 })).bytes);
+const rename = async ({ session }: Client, from: string, to: string, mode?: "exchange"): Promise<unknown> =>
+  await session.change("rename", { from: await entry(from), to: await entry(to), ...(mode && { mode }) });
+
+beforeAll(async () => {
+  node = await SecuredNode.open();
+  await node.administer("files/create-bucket", { bucket });
+  for (const path of ["anna/a", "anna/tree/secret", "anna/other/b", "shared/s", "private/p"]) await put(path);
+  const Statement = [
+    { Effect: "Deny", Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::box/anna/tree/secret" },
+  ];
+  await node.server.node.files?.objects.changeBucket(bucket, (settings) => ({
+    ...settings,
+    documents: { policy: JSON.stringify({ Statement }) },
+  }));
+  root = await clientOf(node.root);
+  anna = await clientOf(
+    await node.addUser("anna", "read,write,delete,list bucket:box/anna/*", "read,list bucket:box/shared/*"),
+  );
+});
+
+afterAll(async () => {
+  for (const { session, service } of clients) await session.end().finally(() => service.close());
+  await node.close();
+});
+
+describe("permissions", () => {
+  test("inode-guard/stat-as-listing: a user works below her prefix, and reads where she may", async () => {
+    const { service, session } = anna;
+    for (const path of ["", "anna", "shared/s", "anna/tree/secret"]) await service.call("resolve", { bucket, path });
+    await service.call("readdir", { bucket, directory: await ref("anna"), limit: 10 });
+    await session.change("create", { ...(await entry("anna/new")), type: "file" });
+    await write(anna, await ref("anna/new"));
+    await session.change("link", { ...(await entry("anna/linked")), file: await ref("anna/new") });
+    await rename(anna, "anna/other", "anna/renamed");
+    await session.change("unlink", await entry("anna/linked"));
+    await read(anna, await ref("shared/s"));
+    expect(await session.lock(await ref("shared/s"), lock)).toBeUndefined();
+  });
+
+  test("every call is denied outside of them, reveals no name, and changes nothing", async () => {
+    const { service, session } = anna;
+    const [shared, hidden, own] = [await ref("shared/s"), await ref("private/p"), await ref("anna/a")];
+    const calls: readonly (() => Promise<unknown>)[] = [
+      () => service.call("resolve", { bucket, path: "private/p" }),
+      () => service.call("resolve", { bucket, path: "private/missing" }),
+      () => service.call("resolve", { bucket, path: "private/p/below" }),
+      async () => await service.call("lookup", { bucket, ...(await entry("private/missing")) }),
+      () => service.call("getattr", { bucket, file: hidden }),
+      async () => await service.call("readdir", { bucket, directory: await ref(""), limit: 10 }),
+      () => service.call("xattrs", { bucket, file: hidden }),
+      () => service.call("data-ranges", { bucket, file: hidden, from: 0, limit: 1 }),
+      () => service.call("statfs", { bucket, path: "private" }),
+      () => read(anna, hidden),
+      async () => await read(anna, await ref("anna/tree/secret")),
+      () => write(anna, shared),
+      () => session.change("setattr", { file: shared, size: 0 }),
+      () => session.change("setxattr", { file: shared, name: "user.a", value: "" }),
+      () => session.change("punch-hole", { file: shared, from: 0, to: 1 }),
+      async () => await session.change("create", { ...(await entry("shared/new")), type: "directory" }),
+      async () => await session.change("create", { ...(await entry("private/p")), type: "file" }),
+      async () => await session.change("unlink", await entry("shared/s")),
+      async () => await session.change("unlink", await entry("private/missing")),
+      async () => await session.change("rmdir", await entry("shared")),
+      async () => await session.change("link", { ...(await entry("anna/l")), file: shared }),
+      async () => await session.change("link", { ...(await entry("anna/l")), file: await ref("anna/tree/secret") }),
+      async () => await session.change("link", { ...(await entry("shared/l")), file: own }),
+      () => rename(anna, "shared/s", "anna/s"),
+      () => rename(anna, "anna/a", "shared/a"),
+      () => rename(anna, "anna/tree/secret", "anna/exposed"),
+      () => rename(anna, "anna/a", "anna/tree/secret", "exchange"),
+      () => rename(anna, "anna/tree", "anna/exposed"),
+      () => session.lock(hidden, lock),
+      () => session.testLock(hidden, lock),
+      () => session.lock(shared, { ...lock, type: "write" }),
+    ];
+    const before = await listing();
+    for (const call of calls) await expect.soft(call(), String(call)).rejects.toMatchObject(DENIED);
+    expect(await listing()).toEqual(before);
+  });
+
+  test("node-inodes/authorize-current-path: a handle gives no access after its file has left the prefix", async () => {
+    await anna.session.change("create", { ...(await entry("anna/moved")), type: "file" });
+    const file = await ref("anna/moved");
+    await rename(root, "anna/moved", "private/moved");
+    await write(root, file);
+    for (const call of [read, write]) await expect(call(anna, file)).rejects.toMatchObject(DENIED);
+    await expect(anna.session.lock(file, lock)).rejects.toMatchObject(DENIED);
+  });
+
+  test("replay/own-session: nobody uses the session of another user, or in another bucket", async () => {
+    await node.administer("files/create-bucket", { bucket: "other" });
+    const [file, session] = [await ref("anna/a"), root.session.id];
+    const change = { bucket, session, slot: 0, sequence: 1e6 };
+    const { service } = anna;
+    const calls = [
+      () => service.call("heartbeat", { bucket, session, beat: 1 }),
+      () => service.call("end-session", { bucket, session }),
+      () => service.call("cancel", change),
+      () => service.call("setattr", { ...change, file, mode: 0 }),
+      () => service.call("lock", { ...change, file, lock }),
+      () => service.call("test-lock", { bucket, session, file, lock }),
+      () => root.service.call("cancel", { ...change, bucket: "other" }),
+    ];
+    for (const call of calls) await expect(call(), String(call)).rejects.toMatchObject(DENIED);
+    await write(root, file);
+  });
+});
+
+test("malformed requests are rejected", async () => {
+  const file = await ref("anna/a");
+  const change = { bucket, session: root.session.id, slot: 1, sequence: 1e9, file };
+  const requests: readonly (readonly [name: string, field: string, request: object])[] = [
+    ["setattr", "slot", { ...change, slot: 64 }],
+    ["setattr", "mode", { ...change, mode: 0o10000 }],
+    ["setattr", "modified.1", { ...change, modified: [0, 1e9] }],
+    ["setattr", "owner", { ...change, owner: 1 }],
+    ["setattr", "session", { ...change, session: "a/b" }],
+    ["setxattr", "value", { ...change, name: "user.a", value: "no base64" }],
+    ["lock", "lock", { ...change, lock: { ...lock, from: 5, to: 5 } }],
+    ["getattr", "file.inode", { bucket, file: { ...file, inode: "-1" } }],
+    ["resolve", "path", { bucket, path: "\ud800" }],
+    ["resolve", "bucket", { bucket: "box/anna", path: "" }],
+    ["read", "from", { bucket, file, from: -1, to: 1 }],
+  ];
+  for (const [name, field, request] of requests)
+    expect((await node.post(node.root, `inodes/${name}`, request)).json).toMatchObject({ error: { field } });
+  const framed = frameWrite({ ...change, ranges: [{ offset: 0, byteCount: 2 }] }, utf8("abc"));
+  for (const body of [framed, framed.subarray(0, 20), framed.subarray(0, 2)])
+    expect((await node.fetch(node.root, "inodes/write", { method: "POST", body: Buffer.from(body) })).status).toBe(400);
+});
+
+test("an operator lists sessions and locks, and terminates a session, which is fenced and audited", async () => {
+  const run = async ({ token }: Account, ...args: readonly string[]): Promise<string> => {
+    vi.stubEnv("ALTHING_TOKEN", token);
+    const { stdout, stderr } = await runInProcess(["fs", "session", ...args, "--endpoints", node.server.address]);
+    vi.unstubAllEnvs();
+    return stdout + stderr;
+  };
+  const [holder, file] = [await clientOf(anna.account), await ref("anna/a")];
+  const { id } = holder.session;
+  const exclusive: FileLock = { ...lock, type: "write", from: 3, to: 9 };
+  await holder.session.lock(file, exclusive);
+  const waiting = root.session.lock(file, exclusive, { wait: true });
+
+  expect(jsonLines(await run(node.root, "list", "--json"))).toContainEqual(
+    expect.objectContaining({ id, bucket, user: "anna", client: "anna:/mnt/ü", lockedFiles: 1 }),
+  );
+  expect(await run(node.root, "locks", id)).toMatch(/posix +write +3-8 +42 +anna\/a/);
+  const monitor = await node.addUser("monitor", "monitor cluster");
+  expect(await run(monitor, "locks", id)).toContain(`inode ${file.inode}`);
+  expect(await run(monitor, "terminate", id)).toContain("lacks the permission operate");
+
+  expect(await run(node.root, "terminate", id)).toContain("terminated");
+  expect(await waiting).toBeUndefined();
+  await expect(write(holder, file)).rejects.toMatchObject({ code: "SESSION_EXPIRED" });
+  expect(holder.session.lost.aborted).toBe(true);
+  expect(await run(node.root, "terminate", id)).toContain("Cannot find the session");
+
+  const text = async (path: string): Promise<string> => await (await node.fetch(node.root, path)).text();
+  await expect.poll(() => text("audit?category=admin"), { timeout: 10_000 }).toContain("file-sessions.terminate");
+  const metrics = await text("/metrics");
+  expect(metrics).toMatch(/^althing_inode_calls_total\{call="lock",outcome="ok"\} [1-9]/m);
+  expect(metrics).toMatch(/^althing_file_lock_conflicts_total [1-9]/m);
+});

@@ -1,0 +1,196 @@
+/**
+ * Locks, fencing and exactly-once changes on whole nodes under faults.
+ *
+ * Each client locks one file, reads its size, and appends a record with that size. Every record must be at the offset
+ * that it names. It would not be if two clients held the lock, if a retry appended again, or if a client wrote after
+ * it had lost its session or released the lock. Clients are suspended beyond the TTL while they hold the lock, lose
+ * responses, and give up on writes that a node executes later.
+ */
+import { expect, test } from "vitest";
+import { assert } from "../../src/base/assert.ts";
+import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
+import { AlthingError, hasCode } from "../../src/base/errors.ts";
+import { Prng } from "../../src/base/prng.ts";
+import {
+  type FileLock,
+  type InodeRef,
+  type InodeService,
+  isFinalRejection,
+  isSessionEnded,
+} from "../../src/fs/inodes/inode-service.ts";
+import { type ClientSession, ClientSessions } from "../../src/fs/sessions/client-session.ts";
+import type { Clock } from "../../src/ports/clock.ts";
+import { drawFaults, type FaultKind } from "../../src/sim/faults/faults.ts";
+import type { SimClient } from "../../src/sim/sim-client.ts";
+import { runSimulation } from "../../src/sim/simulate.ts";
+import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
+import { type FilesNode, startNode } from "./lib/files-scenario.ts";
+
+const firstSeed = Number(process.env["ALTHING_FILES_SEED"] ?? 1);
+const seeds = Number(process.env["ALTHING_FILES_SEEDS"] ?? (process.env["ALTHING_LONG"] === "1" ? 200 : 2));
+
+const bucket = "bucket";
+const NODES = 3;
+const CLIENTS = 3;
+const DURATION_MS = 6_000;
+const TTL_MS = 4_000;
+const ROUNDS_MIN = 5;
+const RECORD_BYTES = 16;
+const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "severance", "reset", "clog", "kill-at-write"];
+
+/** Like `HttpInodes`, it sends each request to random nodes until one of them decides it. */
+class Link implements InodeService {
+  /** No request leaves before this time, as if the client's process were suspended. */
+  suspendedUntilMs = 0;
+  readonly #client: SimClient<FilesNode>;
+
+  constructor(client: SimClient<FilesNode>) {
+    this.#client = client;
+  }
+
+  readonly call: InodeService["call"] = (name, request) =>
+    this.send(({ files }) => files.inodes.call(name, request), name === "test-lock" ? 7_000 : 2_000);
+
+  readonly read: InodeService["read"] = () => expect.unreachable();
+
+  readonly write: InodeService["write"] = async (request, bytes) => {
+    const attempt = (): ReturnType<InodeService["write"]> =>
+      this.send(({ files }) => files.inodes.write(request, bytes));
+    const { random } = this.#client;
+    if (random.below(5) === 0) {
+      // The request is delayed on its way, and the client gives up.
+      void this.#client
+        .sleep(random.below(600))
+        .then(() => this.#client.call(this.#client.anyNode(), ({ files }) => files.inodes.write(request, bytes)));
+      throw new AlthingError("TIMEOUT", "Cannot write: no response");
+    }
+    if (random.below(3) === 0) await attempt(); // the response is lost
+    return await attempt();
+  };
+
+  async send<T>(run: (node: FilesNode) => Promise<T>, timeoutMs = 2_000): Promise<T> {
+    const client = this.#client;
+    for (let attempt = 0; ; attempt++, await client.sleep(50)) {
+      await client.sleep(Math.max(0, this.suspendedUntilMs - client.nowMs));
+      const call = await client.call(client.anyNode(), run, { timeoutMs: timeoutMs + 200 * attempt });
+      if (call.type === "response") return call.value;
+      if (call.type !== "error") continue;
+      const { error } = call;
+      const isFinal = isSessionEnded(error) || isFinalRejection(error) || hasCode(error, "REQUEST_INVALID");
+      if (isFinal || !(error instanceof AlthingError)) throw error;
+    }
+  }
+}
+
+/** Sessions use only these two methods. */
+const clockOf = (client: SimClient<FilesNode>): Clock =>
+  ({
+    monotonicMs: () => client.nowMs,
+    timer: (delayMs, callback) => {
+      let isCancelled = false;
+      void client.sleep(delayMs).then(() => isCancelled || callback());
+      return {
+        cancel: () => {
+          isCancelled = true;
+        },
+      };
+    },
+  }) as Clock;
+
+function createLog(link: Link): Promise<InodeRef> {
+  return link.send(async ({ objects, files }) => {
+    await objects.createBucket(bucket, { owner: "" }).catch((error: unknown) => {
+      if (!hasCode(error, "ALREADY_EXISTS")) throw error;
+    });
+    const empty = { content: { type: "inline", bytes: new Uint8Array(0) }, etag: "", tags: {} } as const;
+    const object = { bucket, key: "log", headers: {}, metadata: {}, ...empty };
+    await objects.put({ ...object, conditions: { ifNoneMatch: "*" } }).catch((error: unknown) => {
+      if (!hasCode(error, "CHECK_FAILED")) throw error;
+    });
+    const { path, attributes } = await files.inodes.call("resolve", { bucket, path: "log" });
+    return { path, inode: attributes.inode };
+  });
+}
+
+test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
+  "appends under a lock are exclusive, fenced and applied once, seed %i",
+  async (seed) => {
+    const plan = { meanGapMs: 900, electionMs: 1_000, directories: [], nodes: NODES, durationMs: DURATION_MS, kinds };
+    const faults = drawFaults(new Prng(seed), { ...plan, rotPrefix: "blobs/", swarm: false });
+    const range = { kind: seed % 2 === 0 ? "flock" : "posix", owner: "1", from: 0 } as const;
+    const lock: FileLock = { ...range, type: "write", pid: 1 };
+    const acknowledged: string[] = [];
+    let [working, suspended, fenced] = [CLIENTS, 0, 0];
+
+    const client = async (c: SimClient<FilesNode>): Promise<void> => {
+      const link = new Link(c);
+      const file = await createLog(link);
+      const sessions = new ClientSessions({ service: link, bucket, client: `client ${c.number}`, clock: clockOf(c) });
+      const isOpen = ({ id }: ClientSession): Promise<boolean> =>
+        new Link(c).send(async ({ files }) => (await files.inodes.sessions.list()).some((open) => open.id === id));
+      const append = async (session: ClientSession, round: number): Promise<void> => {
+        await session.lock(file, lock, { wait: true });
+        const { size } = (await link.call("getattr", { bucket, file })).attributes;
+        if (round >= 2 && suspended < 2) {
+          suspended++;
+          do {
+            link.suspendedUntilMs = c.nowMs + TTL_MS;
+            await c.sleep(500);
+          } while (await isOpen(session));
+          await c.sleep(c.random.below(1_000)); // another client may take the lock meanwhile
+          link.suspendedUntilMs = 0;
+          // Directly, because the session may know of its loss by now.
+          const late = { bucket, session: session.id, slot: 1, sequence: 1e6, file, size: 0 };
+          const error = await link.call("setattr", late).catch((failure: unknown) => failure);
+          assert(isSessionEnded(error), "replay/fenced: a client that has lost its session cannot write", { error });
+          fenced++;
+        }
+        const record = `${size} ${c.number} ${round}`.padEnd(RECORD_BYTES);
+        await session.write({ file, ranges: [{ offset: "end", byteCount: RECORD_BYTES }] }, utf8(record)).then(
+          () => acknowledged.push(record),
+          (error: unknown) => {
+            if (!hasCode(error, "TIMEOUT")) throw error;
+          },
+        );
+        await session.change("unlock", { file, lock: range });
+        c.progress();
+      };
+      for (let round = 0; !c.stopping || round < ROUNDS_MIN; round++) {
+        await append(await sessions.current(), round).catch((error: unknown) => {
+          if (!isSessionEnded(error)) throw error;
+        });
+        await c.sleep(c.random.below(300));
+      }
+      await sessions.close();
+      if (--working > 0) return;
+
+      const log = await link.send(async ({ files }) => {
+        let text = "";
+        for await (const bytes of (await files.inodes.read({ bucket, file, from: 0, to: 1e9 })).bytes)
+          text += fromUtf8(bytes);
+        return text;
+      });
+      const records = log.match(/.{16}/g) ?? [];
+      expect(records.map((record) => Number.parseInt(record, 10))).toEqual(records.map((_, i) => i * RECORD_BYTES));
+      expect(records).toEqual(expect.arrayContaining(acknowledged));
+      // session-table/everything-freed. A retry of `open-session` may have left a session, which expires.
+      const countRows = async ({ database, files }: FilesNode): Promise<number> => {
+        files.inodes.sessions.watch();
+        return (await Array.fromAsync(database.scan({ prefix: ["fs", "client"] }))).length;
+      };
+      while ((await link.send(countRows)) > 0) await c.sleep(1_000);
+    };
+
+    const tuning = { sessions: { ttlMs: TTL_MS, heartbeatMs: 500 } };
+    await runSimulation<FilesNode>({
+      ...{ seed, nodes: NODES, durationMs: DURATION_MS, clients: CLIENTS, client, faults, host: nodeSimHost },
+      factory: { start: (ports, id) => startNode(ports, id, NODES, { consensus: "raft" }, tuning) },
+      isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
+      healWithinMs: 120_000,
+      clientsEndWithinMs: 180_000,
+    });
+    expect(fenced).toBe(suspended);
+    expect(fenced).toBeGreaterThan(0);
+    expect(acknowledged.length).toBeGreaterThan(2);
+  },
+);
