@@ -14,7 +14,11 @@ import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
 import type { RestoredBuckets } from "../../fs/objects/bucket-restore.ts";
-import { type ObjectStoreTuning, openObjectStore } from "../../fs/objects/database-object-store.ts";
+import {
+  type ObjectStoreOptions,
+  type ObjectStoreTuning,
+  openObjectStore,
+} from "../../fs/objects/database-object-store.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { references } from "../../fs/objects/references.ts";
 import { FilesReporter } from "../../fs/upkeep/files-report.ts";
@@ -25,7 +29,7 @@ import type { SlotCopies, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
 import type { PeerCalls } from "../../group/peers/node-calls.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
-import type { BlobStore } from "../../storage/blobs/blob-store.ts";
+import type { StoredBlobs } from "../../storage/blobs/blob-store.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
 import { ScrubCursor } from "../scrub/scrub-cursor.ts";
 import { SlotPlacement } from "./blob-placement.ts";
@@ -47,6 +51,7 @@ export interface NodeFilesOptions {
   readonly runtime: NodeRuntime;
   readonly directory: Directory;
   readonly members: () => readonly Member[];
+  readonly timeBounds: ObjectStoreOptions["timeBounds"];
   readonly calls: PeerCalls;
   readonly database: Database;
   readonly tuning: FilesTuning;
@@ -127,11 +132,12 @@ export class NodeFiles implements BlobExport {
       contents,
       node: String(self),
       requireSessions: requireSession,
+      timeBounds: options.timeBounds,
       tuning: options.tuning,
     });
     objects.beginLifecycle();
     this.objects = scope.own(objects);
-    const store = (): Promise<BlobStore | undefined> => local.store();
+    const store = (): Promise<StoredBlobs | undefined> => local.store();
     const upkeep = new Upkeep({
       ports,
       nodes,
