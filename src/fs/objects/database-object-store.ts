@@ -29,6 +29,7 @@ import {
   encodeBucket,
   firstSettings,
   isRestored,
+  keptOf,
   trashOf,
 } from "./bucket-table.ts";
 import { ChangeQueue, type Needs } from "./change-queue.ts";
@@ -37,9 +38,10 @@ import { copy, rename } from "./copies.ts";
 import { FolderQuotas } from "./folder-quotas.ts";
 import { Garbage } from "./garbage.ts";
 import { addGarbage } from "./garbage-rows.ts";
+import { InodeIndex } from "./inode-index.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { idsOf } from "./new-ids.ts";
-import { allBuckets, bucketKey, countKey, NAMES } from "./object-keys.ts";
+import { allBuckets, bucketKey, countKey, NAMES, rootDirectoryKey } from "./object-keys.ts";
 import { listObjects, listVersions } from "./object-lists.ts";
 import { checkLockSettings, ObjectLocks, requireObjectLock, type TimeBounds } from "./object-lock.ts";
 import { decodeObject, infoOf, type ObjectRow } from "./object-row.ts";
@@ -73,7 +75,7 @@ import { pathsOutsideSnapshots, snapshotAt, sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
 import { Layouts } from "./stored-content.ts";
 import { TailMerger } from "./tail-merger.ts";
-import { DatabaseTrash, hasTrash } from "./trash.ts";
+import { DatabaseTrash, hasTrash, moveToTrash } from "./trash.ts";
 import { Uploads } from "./uploads.ts";
 
 export interface ObjectStoreOptions {
@@ -125,6 +127,8 @@ const PART_BYTES_MIN = 5 * 1024 * 1024;
 
 /** The object store of a node, with its background tasks. */
 export interface OpenObjectStore extends ObjectStore, Pick<RestoredBuckets, "stageBucket" | "publishBucket"> {
+  /** For the inodes, which work on the same rows. */
+  readonly parts: StoreParts;
   /** Starts taking part in applying lifecycle rules. */
   beginLifecycle(): void;
   /** Starts removing the rows that this or another node has left, for example when it stopped (`garbage.ts`). */
@@ -155,7 +159,7 @@ class DatabaseObjectStore implements OpenObjectStore {
     this.contents = contents;
     const database = options.database.withValues(storedRows);
     const newId = idsOf(random);
-    const names = new NameTree(NAMES, newId);
+    const names = new NameTree(NAMES, newId, (rows, root, id) => new InodeIndex(rows, root).removeFolder(id));
     const { blobBytes = BLOB_BYTES_MAX } = tuning;
     const layouts = new Layouts(newId, new SharedBlobs(blobBytes), tuning);
     const removeGarbage = (): void => this.removeGarbage();
@@ -181,6 +185,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       kernels,
       names,
       versions: new ObjectVersions({
+        clock,
         names,
         layouts,
         locks: new ObjectLocks(clock, options.timeBounds),
@@ -234,6 +239,10 @@ class DatabaseObjectStore implements OpenObjectStore {
       tasks,
       node,
     });
+  }
+
+  get parts(): StoreParts {
+    return this.#parts;
   }
 
   beginLifecycle(): void {
@@ -325,6 +334,9 @@ class DatabaseObjectStore implements OpenObjectStore {
       if (!(await names.isEmpty(rows, trashOf(id)))) {
         throw notEmpty("its trash is not empty; restore or remove what is in it first");
       }
+      if (!(await names.isEmpty(rows, keptOf(id)))) throw notEmpty("deleted files are still open; close them first");
+      await rows.get(rootDirectoryKey(name));
+      rows.delete(rootDirectoryKey(name));
       rows.delete(bucketKey(name));
       addGarbage(rows, id, { type: "bucket" }); // its uploads and usage counters
     });
@@ -426,7 +438,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         const found = await versions.find(work.rows, target);
         if (found !== undefined) {
           checkWrite(conditions ?? {}, found.newest, name.key);
-          await this.trash.take(work, target, found);
+          await moveToTrash(this.#parts, work, target, found);
         }
         return { versionId: undefined, isDeleteMarker: false };
       },
@@ -440,7 +452,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   async setAttributes(
     name: ObjectName,
     { tags, acl }: Parameters<ObjectStore["setAttributes"]>[1],
-    { versionId }: { readonly versionId?: string | null } = {},
+    { versionId, conditions = {} }: Parameters<ObjectStore["setAttributes"]>[2] = {},
   ): Promise<{ readonly versionId: string | null | undefined }> {
     checkObjectKey(name.key);
     const change = { ...(tags !== undefined && { tags }), ...(acl !== undefined && { acl }) };
@@ -448,7 +460,10 @@ class DatabaseObjectStore implements OpenObjectStore {
       objects: [name],
       run: async (work) => {
         const target = await targetIn(work.rows, name);
-        const changed = (old: ObjectRow): ObjectRow => ({ ...old, attributes: { ...old.attributes, ...change } });
+        const changed = (old: ObjectRow): ObjectRow => {
+          checkWrite(conditions, old, name.key);
+          return { ...old, attributes: { ...old.attributes, ...change } };
+        };
         const row = await this.#parts.versions.change(work, target, versionId, changed, { isSilent: false });
         return { versionId: reportedId(target.bucket, row.versionId) };
       },

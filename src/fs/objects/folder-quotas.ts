@@ -29,7 +29,7 @@ import { type BucketRow, bucketIn, encodeBucket } from "./bucket-table.ts";
 import { bucketKey, countKey, countsOf, quotaKey, quotasOf } from "./object-keys.ts";
 import { decodeObjectValue } from "./object-row.ts";
 import { type FolderQuota, ObjectStoreError, type QuotaLimits } from "./object-store.ts";
-import { byteCountOf } from "./stored-content.ts";
+import { storedBytesOf } from "./stored-content.ts";
 
 interface QuotaRow {
   /** The id of its usage counters. */
@@ -162,6 +162,18 @@ export class FolderQuotas {
     return quota?.isCounted === true ? await countedIn(reader, quota.id) : undefined;
   }
 
+  /** The quotas of a folder and of its ancestors. */
+  async above(
+    reader: RowReader,
+    bucket: BucketRow,
+    folder: string,
+  ): Promise<readonly { readonly limits: QuotaLimits; readonly used: Amount }[]> {
+    const folders = bucket.hasFolderQuotas === true ? foldersOf(folder) : [];
+    const found = await Promise.all(folders.map((one) => quotaAt(reader, quotaKey(bucket.id, one))));
+    const quotas = found.filter((quota) => quota !== undefined).filter(({ isCounted }) => isCounted);
+    return await Promise.all(quotas.map(async ({ id, limits }) => ({ limits, used: await countedIn(reader, id) })));
+  }
+
   /** The sum over all versions below a prefix. Fails with REQUEST_TOO_LARGE if there are more than `limit`. */
   async usage(
     reader: RowReader,
@@ -173,7 +185,7 @@ export class FolderQuotas {
     let [bytes, objects] = [0, 0];
     for await (const { isHidden, value } of walkTree(names, reader, root, prefix)) {
       if (isHidden) continue;
-      bytes += byteCountOf(decodeObjectValue(value).content);
+      bytes += storedBytesOf(decodeObjectValue(value).content);
       if (++objects > limit) {
         throw new AlthingError("REQUEST_TOO_LARGE", `Cannot count ${prefix}: it has more than ${limit} objects`);
       }

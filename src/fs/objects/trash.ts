@@ -22,7 +22,7 @@ import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
 import { type ObjectName, ObjectStoreError, type TrashedObject, type TrashStore } from "./object-store.ts";
 import { countedBucket, type FoundObject, type Target, targetIn } from "./object-versions.ts";
 import type { StoreParts } from "./store-parts.ts";
-import { byteCountOf } from "./stored-content.ts";
+import { byteCountOf, storedBytesOf } from "./stored-content.ts";
 
 /** Objects that one transaction removes. */
 const STEP = 100;
@@ -49,19 +49,23 @@ const inTrash = ({ bucket, key }: Target): Target => ({
 export const hasTrash = ({ settings }: BucketRow): boolean =>
   settings.versioning === "never" && (settings.trashDays ?? 0) > 0;
 
+/** trash/one-place: moves an object into the trash instead of deleting it permanently. */
+export async function moveToTrash(
+  { versions, clock }: StoreParts,
+  work: QueuedChange,
+  target: Target,
+  found: FoundObject,
+): Promise<void> {
+  const untilMs = clock.wallMs() + (target.bucket.settings.trashDays ?? 0) * DAY_MS;
+  const sharing = await versions.removeNewest(work, target, found, "trash");
+  await versions.add(work, inTrash(target), { ...newVersionOf(found.newest), ...sharing, untilMs });
+}
+
 export class DatabaseTrash implements TrashStore {
   readonly #options: TrashOptions;
 
   constructor(options: TrashOptions) {
     this.#options = options;
-  }
-
-  /** trash/one-place: moves an object into the trash instead of deleting it permanently. */
-  async take(work: QueuedChange, target: Target, found: FoundObject): Promise<void> {
-    const { versions, clock } = this.#options;
-    const untilMs = clock.wallMs() + (target.bucket.settings.trashDays ?? 0) * DAY_MS;
-    const sharing = await versions.removeNewest(work, target, found, "trash");
-    await versions.add(work, inTrash(target), { ...newVersionOf(found.newest), ...sharing, untilMs });
   }
 
   async restore(name: ObjectName, { replace = false }: { readonly replace?: boolean } = {}): Promise<void> {
@@ -82,7 +86,7 @@ export class DatabaseTrash implements TrashStore {
         }
         const sharing = await versions.removeNewest(work, trashed, found, "object");
         await this.#uncount(work, target.bucket, found.newest);
-        if (existing !== undefined && hasTrash(target.bucket)) await this.take(work, target, existing);
+        if (existing !== undefined && hasTrash(target.bucket)) await moveToTrash(this.#options, work, target, existing);
         await versions.add(work, target, { ...newVersionOf(found.newest), ...sharing });
       },
     });
@@ -148,7 +152,7 @@ export class DatabaseTrash implements TrashStore {
     { content }: ObjectRow,
     left: Amount = NOTHING,
   ): Promise<void> {
-    const change = difference(left, { bytes: byteCountOf(content), objects: 1 });
+    const change = difference(left, { bytes: storedBytesOf(content), objects: 1 });
     await countChange(rows, countedBucket(bucket), this.#options.node, change);
   }
 }

@@ -13,6 +13,8 @@ import { BlobIds } from "../../fs/contents/blob-ids.ts";
 import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
+import { openInodeStore } from "../../fs/inodes/database-inode-store.ts";
+import type { InodeStore } from "../../fs/inodes/inode-store.ts";
 import type { RestoredBuckets } from "../../fs/objects/bucket-restore.ts";
 import {
   type ObjectStoreOptions,
@@ -31,9 +33,11 @@ import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { StoredBlobs } from "../../storage/blobs/blob-store.ts";
 import type { NodeRuntime } from "../node-runtime.ts";
+import type { ReplicationReport } from "../replication/replication-report.ts";
 import { ScrubCursor } from "../scrub/scrub-cursor.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 import { serveBlobs } from "./blob-server.ts";
+import { clusterCapacity } from "./cluster-capacity.ts";
 import { LocalBlobs, type LocalBlobsOptions } from "./local-blobs.ts";
 import { PeerBlobs } from "./peer-blobs.ts";
 
@@ -55,12 +59,16 @@ export interface NodeFilesOptions {
   readonly calls: PeerCalls;
   readonly database: Database;
   readonly tuning: FilesTuning;
+  /** Surveys the cluster. Undefined: the node is still starting. */
+  readonly replicationReport: () => Promise<ReplicationReport> | undefined;
 }
 
 export class NodeFiles implements BlobExport {
   readonly contents: ContentStore & BlobExport;
   /** Buckets and objects. */
   readonly objects: ObjectStore & RestoredBuckets;
+  /** The same files, for POSIX access. */
+  readonly inodes: InodeStore;
   /** The replicas on this node's disk. */
   readonly local: LocalBlobs;
   readonly placement: SlotPlacement;
@@ -137,6 +145,8 @@ export class NodeFiles implements BlobExport {
     });
     objects.beginLifecycle();
     this.objects = scope.own(objects);
+    const capacity = clusterCapacity(ports.clock, options.replicationReport);
+    this.inodes = scope.own(openInodeStore({ ...ports, parts: objects.parts, capacity, tuning }));
     const store = (): Promise<StoredBlobs | undefined> => local.store();
     const upkeep = new Upkeep({
       ports,

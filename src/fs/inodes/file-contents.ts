@@ -1,0 +1,261 @@
+/**
+ * Writes, truncations and holes: what happens to the rows of a file when its bytes change (ADR 161).
+ *
+ * file-write/bytes-first. The new bytes are durable before the transaction that references them. A small file is
+ *     changed in its row instead. If the transaction finds that the file does not fit there, it is rolled back and
+ *     repeated with blobs, as in `objects/appends.ts`.
+ * file-write/version-id. A version id never gets other bytes. In a versioned bucket a write adds a version, or replaces
+ *     a *draft* and its id: an unlocked version that POSIX requests began less than `DRAFT_MS` ago.
+ *
+ * Example for file-write/version-id:
+ *     put a                     version 1
+ *     write to a                version 2, a draft; version 1 stays
+ *     write to a, 5 s later     version 2 has a new id, and its old id does not exist
+ *     truncate a to 0           version 3, a draft: a file that is saved again keeps what it had
+ */
+import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
+import { type Content, type Extent, INLINE_BYTES_MAX } from "../contents/content-store.ts";
+import { giveUpNumber, shareVersion } from "../objects/copies.ts";
+import { type Link, withInodeOf } from "../objects/hard-links.ts";
+import type { ObjectRow } from "../objects/object-row.ts";
+import { ObjectStoreError } from "../objects/object-store.ts";
+import { discardOrAudit } from "../objects/owned-content.ts";
+import { etagOfParts } from "../objects/part-checksums.ts";
+import { numbered, timeOf } from "../objects/posix-fields.ts";
+import type { StoreParts } from "../objects/store-parts.ts";
+import { byteCountOf } from "../objects/stored-content.ts";
+import { changeAttributes } from "./attribute-changes.ts";
+import type { Compactor } from "./compactor.ts";
+import { foundOf } from "./inode-attributes.ts";
+import type { FileInode } from "./inode-finder.ts";
+import { regularFile } from "./inode-reads.ts";
+import { attributesIn, checkSize } from "./inode-requests.ts";
+import type { AttributeChange, Found, InodeRef, InodeWrite, Sequenced } from "./inode-service.ts";
+import type { InodeOptions } from "./inode-store.ts";
+import { checkWritable, type InodeWork, inTransaction } from "./inode-work.ts";
+import type { StoredBlobs } from "./layout-pages.ts";
+import { disjoint, type Edit, endOf, type Slices } from "./slices.ts";
+
+/** file-write/version-id */
+export const DRAFT_MS = 60_000;
+
+export interface ContentChange {
+  readonly ranges?: InodeWrite["ranges"];
+  readonly bytes?: Uint8Array;
+  readonly size?: number;
+  readonly hole?: { readonly from: number; readonly to: number };
+}
+
+type Request = Sequenced & AttributeChange & { readonly file: InodeRef };
+type Written = Found & { readonly previousEtag: string };
+type Blobs = Extract<Content, { readonly type: "blobs" }>;
+/** A content, and the references that its row holds. */
+type Owned = Pick<ObjectRow, "content" | "isShared">;
+
+/** The blobs that were written for a change. */
+interface Prepared {
+  data?: Blobs | undefined;
+  /** The bytes of a small file. */
+  head?: { readonly bytes: Uint8Array; readonly content: Blobs } | undefined;
+}
+
+/** file-write/bytes-first. Never reaches a client. */
+class NeedsBlobs extends ObjectStoreError {
+  readonly head: Uint8Array;
+
+  constructor(head: Uint8Array) {
+    super("precondition-failed", "Cannot write the file: its bytes are not stored yet");
+    this.head = head;
+  }
+}
+
+const NO_BLOBS: StoredBlobs = { type: "blobs", byteCount: 0, extents: [] };
+const contentsOf = ({ data, head }: Prepared): readonly Blobs[] =>
+  [data, head?.content].filter((content) => content !== undefined);
+
+export class FileContents {
+  readonly #parts: StoreParts;
+  readonly #slices: Slices;
+  readonly #compactor: Compactor;
+  readonly #inlineBytes: number;
+
+  constructor(parts: StoreParts, slices: Slices, compactor: Compactor) {
+    this.#parts = parts;
+    this.#slices = slices;
+    this.#compactor = compactor;
+    this.#inlineBytes = Math.min(INLINE_BYTES_MAX, parts.blobBytes);
+  }
+
+  async change(request: Request, change: ContentChange, options: InodeOptions): Promise<Written> {
+    const { contents } = this.#parts;
+    const { ranges = [], bytes = EMPTY_BYTES } = change;
+    const prepared: Prepared = {};
+    const isLarge = ranges.some(
+      ({ offset, byteCount }) => (offset === "end" ? 0 : offset) + byteCount > this.#inlineBytes,
+    );
+    try {
+      if (isLarge && bytes.length > 0) prepared.data = await this.#store(bytes);
+      for (;;) {
+        let removed: readonly Extent[] | undefined;
+        const named = { refs: [request.file], contents: contentsOf(prepared) };
+        const outcome = await inTransaction(this.#parts, request, named, options, (work) =>
+          this.#attempt(work, request, change, prepared, (extents) => void (removed = extents)),
+        ).catch((error: unknown) => {
+          if (error instanceof NeedsBlobs) return error;
+          throw error;
+        });
+        if (!(outcome instanceof NeedsBlobs)) {
+          contents.settle(contentsOf(prepared), "committed");
+          const file = { path: outcome.path, inode: request.file.inode };
+          if (removed !== undefined) this.#compactor.note(request.bucket, file, removed);
+          return outcome;
+        }
+        if (prepared.head !== undefined) contents.discard([prepared.head.content]);
+        prepared.head = undefined;
+        if (bytes.length > 0) prepared.data ??= await this.#store(bytes);
+        if (outcome.head.length > 0) prepared.head = { bytes: outcome.head, content: await this.#store(outcome.head) };
+      }
+    } catch (error) {
+      discardOrAudit(contents, contentsOf(prepared), error);
+      throw error;
+    }
+  }
+
+  async #store(bytes: Uint8Array): Promise<Blobs> {
+    const writer = this.#parts.contents.write({ inline: false });
+    await writer.write(bytes);
+    return (await writer.finish()) as Blobs; // not inline
+  }
+
+  async #attempt(
+    work: InodeWork,
+    request: Request,
+    change: ContentChange,
+    prepared: Prepared,
+    onSpliced: (removed: readonly Extent[]) => void,
+  ): Promise<Written> {
+    const file = regularFile(await work.open(request.file, "write"));
+    checkWritable(file);
+    const { content: old, etag: previousEtag } = file.found.newest;
+    const { edits, size } = planOf(change, byteCountOf(old));
+    const attributes = attributesIn(request);
+    const unused = new Set(contentsOf(prepared));
+    if (edits.length === 0 && size === byteCountOf(old)) {
+      await changeAttributes(work, file, { ...(change.size !== undefined && { modified: work.now }), ...attributes });
+    } else if (size === 0 || (old.type === "inline" && size <= this.#inlineBytes)) {
+      const bytes = patched(old.type === "inline" ? old.bytes : EMPTY_BYTES, { edits, size }, change.bytes);
+      await this.#rewrite(work, file, { attributes, size }, async ({ content, isShared }) => {
+        await this.#parts.versions.layouts.drop(work.change, content, isShared);
+        return { content: { type: "inline", bytes }, isShared: false };
+      });
+    } else {
+      const head = headFor(old, edits, prepared, change);
+      for (const used of [head, prepared.data]) if (used !== undefined) unused.delete(used);
+      const splice = { edits, size, added: prepared.data?.extents ?? [] };
+      await this.#rewrite(work, file, { attributes, size }, async ({ content, isShared }) => {
+        const own = content.type === "blobs" ? { content, isShared } : { content: head ?? NO_BLOBS, isShared: false };
+        const { removed, ...spliced } = await this.#slices.splice(work.change, own, splice);
+        onSpliced(removed);
+        return spliced;
+      });
+    }
+    for (const content of unused) work.change.release(content);
+    return { ...foundOf(await work.find({ path: file.path, inode: file.inode })), previousEtag };
+  }
+
+  /** hard-link/same-inode. `produce` takes over the references of the old content, and returns the new one. */
+  async #rewrite(
+    work: InodeWork,
+    file: FileInode,
+    { attributes, size }: { readonly attributes: AttributeChange; readonly size: number },
+    produce: (old: Owned) => Promise<Owned>,
+  ): Promise<void> {
+    const { versions, kernels, clock, newId } = this.#parts;
+    const { location, newest } = file.found;
+    const others = await versions.links.others(work.change, file);
+    const modifiedMs = clock.wallMs();
+    const { draftMs = Number.NEGATIVE_INFINITY, accessed = timeOf(newest.modifiedMs) } = newest.posix ?? {};
+    const isDraft = size > 0 && Math.abs(modifiedMs - draftMs) < DRAFT_MS;
+    const began = file.target.bucket.settings.versioning === "enabled" ? (isDraft ? draftMs : modifiedMs) : undefined;
+    const times = { accessed, modified: work.now, changed: work.now, draftMs: began };
+    const posix = { ...numbered(location, newest), ...times, ...attributes };
+    // Unique, and with a `-` because it is not the MD5 of the content
+    const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]);
+    const { checksum: _, partSizes: __, partChecksums: ___, uploadId: ____, ...rest } = newest;
+    const row = await this.#replace(work, file, isDraft, async (old) => {
+      const { content, isShared } = await produce(old);
+      return { ...rest, etag, modifiedMs, posix, content, isShared: isShared || others.length > 0 };
+    });
+    for (const other of others) {
+      await this.#replace(work, other, isDraft, async ({ content, isShared }) => {
+        await versions.layouts.share(work.rows, row.content);
+        await versions.layouts.drop(work.change, content, isShared);
+        return withInodeOf(other.found.newest, row);
+      });
+    }
+  }
+
+  /** file-write/version-id. If a snapshot or an older version retains the row, the new one gets its own references. */
+  async #replace(
+    { change }: InodeWork,
+    { target, found }: Link,
+    isDraft: boolean,
+    produce: (old: Owned) => Promise<ObjectRow>,
+  ): Promise<ObjectRow> {
+    const { versions, newId } = this.#parts;
+    const { newest } = found;
+    const isVersioned = target.bucket.settings.versioning === "enabled";
+    const isReplaceable = isVersioned ? isDraft && newest.versionId !== null : newest.versionId === null;
+    if (isReplaceable && newest.lock === undefined && !versions.isInSnapshot(target, found)) {
+      const row = await produce(newest);
+      const versionId = isVersioned ? `${newest.number.toString(36)}-${newId()}` : null;
+      await versions.overwrite(change, target, found, { ...row, versionId });
+      return row;
+    }
+    const isShared = await shareVersion(versions, change, target, undefined, newest);
+    await giveUpNumber(versions, change, target, newest);
+    const row = await produce({ content: newest.content, isShared });
+    await versions.add(change, target, { ...row, lineage: undefined, lock: undefined });
+    return row;
+  }
+}
+
+function planOf(change: ContentChange, oldSize: number): { readonly edits: readonly Edit[]; readonly size: number } {
+  const { ranges = [], hole } = change;
+  const edits: Edit[] = [];
+  let [size, source] = [change.size ?? oldSize, 0];
+  for (const { offset, byteCount } of ranges.filter((range) => range.byteCount > 0)) {
+    const edit = { offset: offset === "end" ? size : offset, byteCount, source };
+    edits.push(edit);
+    source += byteCount;
+    size = Math.max(size, endOf(edit));
+  }
+  if (hole !== undefined)
+    edits.push({ offset: hole.from, byteCount: Math.min(hole.to, size) - hole.from, source: undefined });
+  checkSize(size);
+  return { edits: disjoint(edits), size };
+}
+
+function patched(old: Uint8Array, { edits, size }: ReturnType<typeof planOf>, added = EMPTY_BYTES): Uint8Array {
+  const bytes = new Uint8Array(size);
+  bytes.set(old.subarray(0, size));
+  for (const { offset, byteCount, source } of edits) {
+    if (source === undefined) bytes.fill(0, offset, offset + byteCount);
+    else bytes.set(added.subarray(source, source + byteCount), offset);
+  }
+  return bytes;
+}
+
+/** file-write/bytes-first. The blob with the bytes of a small file, unless they are all overwritten. */
+function headFor(
+  old: ObjectRow["content"],
+  [first]: readonly Edit[],
+  { data, head }: Prepared,
+  { bytes = EMPTY_BYTES }: ContentChange,
+): Blobs | undefined {
+  const covered = first?.offset === 0 ? first.byteCount : 0;
+  const needed = old.type === "inline" && old.bytes.length > covered ? old.bytes : EMPTY_BYTES;
+  const hasHead = needed.length === 0 || (head !== undefined && equalBytes(head.bytes, needed));
+  if (!hasHead || (bytes.length > 0 && data === undefined)) throw new NeedsBlobs(needed.slice());
+  return needed.length === 0 ? undefined : head?.content;
+}
