@@ -73,7 +73,7 @@ function inodesOf(client: Client): Pick<InodeStore, "call" | "write" | "read"> {
   let sequence = 0;
   const send = <R>(request: (store: InodeStore, guard: ChangeGuard) => Promise<R>): Promise<R> => {
     const guard = guardOf(++sequence);
-    return retried(client, ({ files }) => request(files.inodes, guard));
+    return retried(client, ({ files }) => request(files.inodes.store, guard));
   };
   return {
     call: (name, request) => send((store, guard) => store.call(name, request, { guard })),

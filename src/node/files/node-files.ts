@@ -14,7 +14,6 @@ import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
 import { openInodeStore } from "../../fs/inodes/database-inode-store.ts";
-import type { InodeStore } from "../../fs/inodes/inode-store.ts";
 import type { RestoredBuckets } from "../../fs/objects/bucket-restore.ts";
 import {
   type ObjectStoreOptions,
@@ -23,6 +22,8 @@ import {
 } from "../../fs/objects/database-object-store.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { references } from "../../fs/objects/references.ts";
+import { NodeInodes } from "../../fs/sessions/node-inodes.ts";
+import type { SessionTuning } from "../../fs/sessions/session-table.ts";
 import { FilesReporter } from "../../fs/upkeep/files-report.ts";
 import { type BlobExport, Holds } from "../../fs/upkeep/holds.ts";
 import { scrubBlobs } from "../../fs/upkeep/scrubber.ts";
@@ -45,6 +46,7 @@ import { PeerBlobs } from "./peer-blobs.ts";
 export interface FilesTuning extends ObjectStoreTuning {
   readonly store?: LocalBlobsOptions["tuning"];
   readonly upkeep?: UpkeepTuning;
+  readonly sessions?: SessionTuning;
   /** Default 8 MiB: a disk of 10 TB takes two weeks. */
   readonly scrubBytesPerSecond?: number;
 }
@@ -68,7 +70,7 @@ export class NodeFiles implements BlobExport {
   /** Buckets and objects. */
   readonly objects: ObjectStore & RestoredBuckets;
   /** The same files, for POSIX access. */
-  readonly inodes: InodeStore;
+  readonly inodes: NodeInodes;
   /** The replicas on this node's disk. */
   readonly local: LocalBlobs;
   readonly placement: SlotPlacement;
@@ -146,7 +148,9 @@ export class NodeFiles implements BlobExport {
     objects.beginLifecycle();
     this.objects = scope.own(objects);
     const capacity = clusterCapacity(ports.clock, options.replicationReport);
-    this.inodes = scope.own(openInodeStore({ ...ports, parts: objects.parts, capacity, tuning }));
+    const inodes = scope.own(openInodeStore({ ...ports, parts: objects.parts, capacity, tuning }));
+    this.inodes = new NodeInodes({ store: inodes, database, ports, tuning: tuning.sessions });
+    scope.own(this.inodes.sessions);
     const store = (): Promise<StoredBlobs | undefined> => local.store();
     const upkeep = new Upkeep({
       ports,
