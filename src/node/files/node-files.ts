@@ -167,7 +167,10 @@ export class NodeFiles implements BlobExport {
         if (contents.releases.takeMissed(isConnected)) blobIds.requestAudit();
         return blobIds.renew();
       },
-      removeGarbage: () => objects.removeGarbage(),
+      removeGarbage: () => {
+        objects.removeGarbage();
+        this.inodes.sessions.watch(); // a client that has died with the cluster may have left kept inodes
+      },
       releasedBytes: () => contents.releases.bytes,
       holds: holdIds,
       blobBytes,
