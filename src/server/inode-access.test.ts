@@ -5,6 +5,7 @@ import { jsonLines } from "../cli/testing/run-cli.ts";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { clock } from "../client/clock.ts";
 import { HttpInodes } from "../client/http-inodes.ts";
+import { collected } from "../database/testing/memory-database.ts";
 import type { EntryRef, FileLock, InodeRef } from "../fs/inodes/inode-service.ts";
 import { ClientSession } from "../fs/sessions/client-session.ts";
 import { frameWrite } from "../protocols/api/inode-wire.ts";
@@ -48,7 +49,7 @@ const listing = (): Promise<unknown> => node.administer("files/list", { path: "b
 const write = ({ session }: Client, file: InodeRef): Promise<unknown> =>
   session.write({ file, ranges: [{ offset: 0, byteCount: 1 }] }, utf8("y"));
 const read = async ({ service }: Client, file: InodeRef): Promise<unknown> =>
-  await Array.fromAsync((await service.read({ bucket, file, from: 0, to: 1 })).bytes);
+  await collected((await service.read({ bucket, file, from: 0, to: 1 })).bytes);
 const rename = async ({ session }: Client, from: string, to: string, mode?: "exchange"): Promise<unknown> =>
   await session.change("rename", { from: await entry(from), to: await entry(to), ...(mode && { mode }) });
 
@@ -65,7 +66,7 @@ beforeAll(async () => {
   }));
   root = await clientOf(node.root);
   anna = await clientOf(
-    await node.addUser("anna", "read,write,delete,list bucket:box/anna/*", "read,list bucket:box/shared/*"),
+    await node.addUser("anna", "read,write,delete,list bucket:box/anna/", "read,list bucket:box/shared/"),
   );
 });
 
@@ -138,6 +139,45 @@ describe("permissions", () => {
     await expect(anna.session.lock(file, lock)).rejects.toMatchObject(DENIED);
   });
 
+  test("inode-guard/denial-reveals-nothing: a file, a directory and a missing name are denied alike", async () => {
+    await put("private/directory/x");
+    const denial = (path: string): Promise<unknown> => anna.service.call("resolve", { bucket, path }).catch(String);
+    const denials = await Promise.all(["private/p", "private/directory", "private/missing"].map(denial));
+    expect([...new Set(denials)]).toEqual([expect.stringContaining("Cannot use this path")]);
+    await expect(write(anna, await ref("shared/s"))).rejects.toThrow(/box\/shared\/s.*lacks the permission write/);
+  });
+
+  test("a snapshot reveals no more than its folder, and cannot be changed", async () => {
+    await node.administer("files/make-snapshot", { path: "box/anna/", name: "früh" });
+    await node.administer("files/make-snapshot", { path: "box/", name: "all" });
+    const [file, secret] = [await ref("anna/.snapshot/früh/a"), await ref("anna/.snapshot/früh/tree/secret")];
+    await read(anna, file);
+    for (const hidden of [secret, await ref(".snapshot/all/private/p")]) {
+      await expect(read(anna, hidden)).rejects.toMatchObject(DENIED);
+      await expect(anna.service.call("xattrs", { bucket, file: hidden })).rejects.toMatchObject(DENIED);
+      const link = anna.session.change("link", { ...(await entry("anna/l")), file: hidden });
+      await expect(link).rejects.toMatchObject(DENIED);
+    }
+    const READ_ONLY = { details: { errno: "EROFS" } };
+    await expect(write(anna, file)).rejects.toMatchObject(READ_ONLY);
+    await expect(rename(anna, file.path, "anna/out")).rejects.toMatchObject(READ_ONLY);
+  });
+
+  test("inode-guard/kept-as-prefix: a deleted file is not readable through the ACL of its successor", async () => {
+    const keep = async ({ session }: Client, path: string): Promise<InodeRef> => {
+      await put(path);
+      const { kept } = await session.change("unlink", { ...(await entry(path)), keep: [(await ref(path)).inode] });
+      return kept ?? expect.unreachable();
+    };
+    await read(anna, await keep(anna, "anna/open"));
+    const kept = await keep(root, "private/open");
+    await put("private/open");
+    await node.server.node.files?.objects.setAttributes({ bucket, key: "private/open" }, { acl: "public-read" });
+    await read(anna, await ref("private/open"));
+    await expect(read(anna, kept)).rejects.toMatchObject(DENIED);
+    await expect(anna.session.lock(kept, lock)).rejects.toMatchObject(DENIED);
+  });
+
   test("replay/own-session: nobody uses the session of another user, or in another bucket", async () => {
     await node.administer("files/create-bucket", { bucket: "other" });
     const [file, session] = [await ref("anna/a"), root.session.id];
@@ -171,6 +211,7 @@ test("malformed requests are rejected", async () => {
     ["getattr", "file.inode", { bucket, file: { ...file, inode: "-1" } }],
     ["resolve", "path", { bucket, path: "\ud800" }],
     ["resolve", "bucket", { bucket: "box/anna", path: "" }],
+    ["unlink", "keep", { ...change, file: undefined, parent: file, name: "a", keep: Array<string>(1_001).fill("1") }],
     ["read", "from", { bucket, file, from: -1, to: 1 }],
   ];
   for (const [name, field, request] of requests)
@@ -178,6 +219,16 @@ test("malformed requests are rejected", async () => {
   const framed = frameWrite({ ...change, ranges: [{ offset: 0, byteCount: 2 }] }, utf8("abc"));
   for (const body of [framed, framed.subarray(0, 20), framed.subarray(0, 2)])
     expect((await node.fetch(node.root, "inodes/write", { method: "POST", body: Buffer.from(body) })).status).toBe(400);
+  const deep = `{"bucket":${"[".repeat(5_000)}${"]".repeat(5_000)}}`;
+  for (const name of ["read", "lookup"])
+    for (const body of ["null", "[]", "{", deep, '{"__proto__":{"bucket":"box"}}'])
+      expect((await node.fetch(node.root, `inodes/${name}`, { method: "POST", body })).status).toBe(400);
+  const errnoOf = async (name: string, request: object): Promise<unknown> =>
+    JSON.stringify((await node.post(anna.account, `inodes/${name}`, request)).json).match(/"errno":"(\w+)"/)?.[1];
+  expect(await errnoOf("resolve", { bucket, path: "anna/../private/p" })).toBe("EINVAL");
+  expect(await errnoOf("resolve", { bucket, path: `anna${"/ü".repeat(4_000)}` })).toBe("ENAMETOOLONG");
+  expect(await errnoOf("resolve", { bucket, path: `anna${"/ü".repeat(2_000)}` })).toBe("ENOENT");
+  expect(await errnoOf("read", { bucket, file, from: 2, to: 1 })).toBe("EINVAL");
 });
 
 test("an operator lists sessions and locks, and terminates a session, which is fenced and audited", async () => {

@@ -62,4 +62,12 @@ export const fileSessionMutants: readonly Mutant[] = [
     edits: [{ file: inodes, find: 'isTree: name === "rename" &&', replace: 'isTree: name === "" &&' }],
     why: "a user reads a file that a policy denies, by renaming its directory",
   },
+  {
+    name: "kept-inode-with-its-successors-acl",
+    engine: "unit",
+    invariant: "inode-guard/kept-as-prefix",
+    test: "src/server/inode-access.test.ts",
+    edits: [{ file: "src/protocols/api/inode-guard.ts", find: "isTree || isKept }", replace: "isTree }" }],
+    why: "a user reads a deleted file, by storing a public object under its name",
+  },
 ];

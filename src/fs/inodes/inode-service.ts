@@ -116,7 +116,7 @@ export const SESSION_ENDED = "client-session-ended";
 export const isSessionEnded = (error: unknown): boolean =>
   error instanceof AlthingError && error.details["reason"] === SESSION_ENDED;
 
-/** Whether the error of a `Sequenced` request is stored in its slot, so that no attempt of it has or will have effect. */
+/** Whether the error of a `Sequenced` request is stored in its slot, so that none of its attempts takes effect. */
 export const isFinalRejection = (error: unknown): boolean =>
   error instanceof AlthingError && (error.details["errno"] !== undefined || error.code === "QUOTA_EXCEEDED");
 

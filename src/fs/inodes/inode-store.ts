@@ -29,9 +29,10 @@ export interface InodeOptions {
   readonly guard?: ChangeGuard | undefined;
   /**
    * Throws ACCESS_DENIED. It is called in the transaction, with the current object key of each name that the request
-   * uses. The key of a directory ends in `/`, and that of the root is empty. A kept inode has its last key.
+   * uses. The key of a directory ends in `/`, and that of the root is empty. A kept inode has its last key,
+   * and `isKept`.
    */
-  readonly authorize?: ((key: string, action: InodeAction) => void | Promise<void>) | undefined;
+  readonly authorize?: ((key: string, action: InodeAction, isKept?: boolean) => void | Promise<void>) | undefined;
 }
 
 /** Like `InodeService`. It validates the values of a request; the caller has checked their types. */

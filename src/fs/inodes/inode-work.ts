@@ -42,13 +42,13 @@ export class InodeView extends InodeFinder {
     this.#options = options;
   }
 
-  async authorize(key: string, actions: readonly InodeAction[]): Promise<void> {
-    for (const action of actions) await this.#options.authorize?.(key, action);
+  async authorize(key: string, actions: readonly InodeAction[], isKept = false): Promise<void> {
+    for (const action of actions) await this.#options.authorize?.(key, action, isKept);
   }
 
   async open(ref: InodeRef, ...actions: readonly InodeAction[]): Promise<Inode> {
     const inode = await this.find(ref);
-    await this.authorize(keyOf(inode), actions);
+    await this.authorize(keyOf(inode), actions, inode.path.startsWith("/"));
     return inode;
   }
 

@@ -9,6 +9,8 @@ export interface InodeAccess {
   readonly key: string;
   /** The access is to a directory with everything below it. */
   readonly isTree?: boolean;
+  /** The file is deleted and still open. An object that has its key now is another one. */
+  readonly isKept?: boolean;
 }
 
 export interface InodeCaller {

@@ -107,7 +107,8 @@ export class NodeInodes implements InodeService {
           await caller.authorize?.({ action: "session", bucket: request.bucket, key: "" });
           return await this.#change("write", request, caller, (options) => this.store.write(request, bytes, options));
         }),
-      read: (request) => this.#measured("read", () => this.store.read(request, optionsOf("read", request, caller))),
+      read: (request) =>
+        this.#measured("read", () => asReader("read", request, caller, (options) => this.store.read(request, options))),
     };
   }
 
@@ -125,7 +126,7 @@ export class NodeInodes implements InodeService {
     const send = (given: InodeOptions): Promise<object> =>
       this.store.call(name as StoreCallName, request as never, given);
     if ("slot" in request) return await this.#change(name, request, caller, send);
-    return await send(optionsOf(name, request, caller));
+    return await asReader(name, request, caller, send);
   }
 
   /** Runs a change of the store inside the fence and the slot. */
@@ -210,9 +211,9 @@ export class NodeInodes implements InodeService {
     { kind, type }: FileLock,
     { authorize }: InodeCaller,
   ): Promise<InodeRef> {
-    const check = async (key: string): Promise<void> => {
-      await authorize?.({ action: key === "" || key.endsWith("/") ? "list" : "read", bucket, key });
-      if (kind === "posix" && type === "write") await authorize?.({ action: "write", bucket, key });
+    const check: InodeOptions["authorize"] = async (key, _, isKept = false) => {
+      await authorize?.({ action: key === "" || key.endsWith("/") ? "list" : "read", bucket, key, isKept });
+      if (kind === "posix" && type === "write") await authorize?.({ action: "write", bucket, key, isKept });
     };
     const { path } = await this.store.call("getattr", { bucket, file }, { authorize: authorize && check });
     return { path, inode: file.inode };
@@ -235,10 +236,27 @@ export class NodeInodes implements InodeService {
   }
 }
 
+/** An inode that is not found has no path to authorize, so ESTALE needs some permission in the bucket. */
+async function asReader<R>(
+  name: string,
+  request: InBucket,
+  caller: InodeCaller,
+  send: (options: InodeOptions) => Promise<R>,
+): Promise<R> {
+  try {
+    return await send(optionsOf(name, request, caller));
+  } catch (error) {
+    if (isCoreError(error) && error.details["errno"] === "ESTALE")
+      await caller.authorize?.({ action: "session", bucket: request.bucket, key: "" });
+    throw error;
+  }
+}
+
 /** node-inodes/authorize-current-path */
 function optionsOf(name: string, { bucket }: InBucket, { authorize }: InodeCaller): InodeOptions {
   if (authorize === undefined) return {};
   return {
-    authorize: (key, action) => authorize({ action, bucket, key, isTree: name === "rename" && key.endsWith("/") }),
+    authorize: (key, action, isKept = false) =>
+      authorize({ action, bucket, key, isKept, isTree: name === "rename" && key.endsWith("/") }),
   };
 }

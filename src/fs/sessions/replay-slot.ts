@@ -2,8 +2,8 @@
  * The fence and the replay slot of one `Sequenced` request. Both are checked inside the transaction of its change.
  * Source  RFC 8881, section 2.10.6 (slots and the reply cache); Kleppmann 2016 (fencing).
  *
- * replay/fenced. A change commits only while its session is open: the transaction reads the session's row, as in
- *     liveness/fenced-write. It does not read the heartbeat, so the two never conflict.
+ * replay/fenced. A change commits only while its session is open: the transaction reads the session's row
+ *     (liveness/fenced-write). It does not read the heartbeat, so the two never conflict.
  * replay/own-session. Only the user who opened a session can use it, and only in its bucket.
  * replay/exactly-once. A change and its response commit together. A retry returns that response and changes nothing.
  * replay/no-stale-request. A request is not executed after a later request of its slot.

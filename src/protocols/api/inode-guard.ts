@@ -4,10 +4,15 @@
  *
  * inode-guard/stat-as-listing. Attributes are visible to a caller who may read the file, or list it or its parent. The
  *     root is visible to every caller with a permission in the bucket.
+ * inode-guard/denial-reveals-nothing. A denial names the key only if its attributes are visible to the caller. The key
+ *     would tell whether a name is a directory, and where a file has moved.
+ * inode-guard/kept-as-prefix. A deleted file that is still open is authorized like the prefix of its last key. So the
+ *     ACL and tags of a new object with that key do not apply, and a deletion does not evade a `Deny` for tags.
  */
 import type { IncomingMessage } from "node:http";
 import type { S3Action } from "../../access/policy/actions.ts";
 import type { Principal } from "../../access/principal.ts";
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { InodeAccess, InodeCaller } from "../../fs/sessions/inode-caller.ts";
 import type { FileAccess, FileGuard } from "./file-guard.ts";
 
@@ -18,18 +23,33 @@ export function inodeCaller(guard: FileGuard, request: IncomingMessage, principa
     const { action, bucket, key } = access;
     const isRoot = action === "session" || (action === "stat" && key === "");
     if (isRoot && guard.visibleBuckets(principal, [{ name: bucket }]).length > 0) return;
-    await guard.checkAny(request, principal, choicesOf(access));
+    try {
+      await guard.checkAny(request, principal, choicesOf(access));
+    } catch (error) {
+      if (!hasCode(error, "ACCESS_DENIED") || action === "session") throw error;
+      for (const accesses of choicesOf({ ...access, action: "stat", isTree: false }))
+        if (await guard.allows(request, principal, accesses)) throw error;
+      // inode-guard/denial-reveals-nothing
+      const why = `the permissions of ${user} or the bucket's policy deny it; \`althing user show\` lists permissions`;
+      throw new AlthingError("ACCESS_DENIED", `Cannot use this path in the bucket ${bucket}: ${why}`);
+    }
   };
   return { user, address, authorize };
 }
 
 /** The caller needs all accesses of one choice. */
-function choicesOf({ action, bucket, key, isTree = false }: InodeAccess): readonly (readonly FileAccess[])[] {
+function choicesOf({
+  action,
+  bucket,
+  key,
+  isTree = false,
+  isKept = false,
+}: InodeAccess): readonly (readonly FileAccess[])[] {
   const path = `${bucket}/${key}`;
   const list = (prefix: string): readonly FileAccess[] => [["s3:ListBucket", prefix, { delimiter: "/" }]];
   // Renaming a directory also moves its old versions.
   const on = (name: S3Action, ofVersions?: S3Action): readonly FileAccess[] => [
-    [name, path, { isPrefix: isTree }],
+    [name, path, { isPrefix: isTree || isKept }], // inode-guard/kept-as-prefix
     ...(isTree && ofVersions !== undefined ? [[ofVersions, path, { isPrefix: true, ifVersioned: true }] as const] : []),
   ];
   switch (action) {
