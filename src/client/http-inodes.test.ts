@@ -5,6 +5,7 @@
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../base/bytes.ts";
+import { collected } from "../database/testing/memory-database.ts";
 import type { Files } from "../fs/files/files.ts";
 import { type InodeRef, WRITE_BYTES_MAX } from "../fs/inodes/inode-service.ts";
 import { ClientSession } from "../fs/sessions/client-session.ts";
@@ -154,13 +155,13 @@ describe("HttpInodes", () => {
     const request = { bucket, file: await refOf("large", data), from: 7, to: 2_000_000 };
     proxy.responseBytesMax = 300_000;
     const service = serviceAt([proxy.url]);
-    const chunks = await Array.fromAsync((await service.read(request)).bytes);
+    const chunks = await collected((await service.read(request)).bytes);
     expect(Buffer.concat(chunks).equals(data.subarray(7))).toBe(true);
     expect(proxy.breaks).toBeGreaterThan(2);
 
     const { bytes } = await service.read(request);
     await append(await sessionOf(service), request.file, "!");
-    await expect(Array.fromAsync(bytes)).rejects.toMatchObject({ code: "CHECK_FAILED" });
+    await expect(collected(bytes)).rejects.toMatchObject({ code: "CHECK_FAILED" });
   });
 });
 

@@ -36,8 +36,11 @@ const replica = await raft.replicate(member);
 const waiting = saga.saga("waiting", (ctx) => ctx.signal("never"));
 const engine = await saga.openEngine(node, { sagas: [waiting] });
 const run = await engine.start(waiting, null);
+await node.files.createBucket("handles");
+const handle = await node.files.open("handles/a", "w+");
 
 afterAll(async () => {
+  await handle.close();
   await engine.close();
   await replica.close();
   await node.close();
@@ -132,11 +135,17 @@ const probes: Probes = {
       ],
       "removeBucket restore snapshots stat stream text trash trashDays usage": ["a/b", unknown],
       "append copy removeSnapshot rename snapshot write": ["a/b", "a/c", unknown],
-      "setTrashDays splits": ["a/b", 1, unknown],
+      "setTrashDays splits truncate": ["a/b", 1, unknown],
+      open: ["a/b", "r", 0o644, unknown],
       enableObjectLock: ["a", null, unknown],
       setQuota: ["a/b", {}, unknown],
     },
     node.files,
+  ),
+  ...probesOf(
+    "FileHandle.",
+    { "pread pwrite": [bytes, 0, unknown], appendFile: [bytes, unknown], truncate: [0, unknown], stat: [unknown] },
+    handle,
   ),
   ...probesOf(
     "KeyspaceServices.",

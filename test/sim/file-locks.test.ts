@@ -11,6 +11,7 @@ import { assert } from "../../src/base/assert.ts";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { AlthingError, hasCode } from "../../src/base/errors.ts";
 import { Prng } from "../../src/base/prng.ts";
+import { collected } from "../../src/database/testing/memory-database.ts";
 import {
   type FileLock,
   type InodeRef,
@@ -18,7 +19,7 @@ import {
   isFinalRejection,
   isSessionEnded,
 } from "../../src/fs/inodes/inode-service.ts";
-import { type ClientSession, ClientSessions } from "../../src/fs/sessions/client-session.ts";
+import { ClientSession, ClientSessions } from "../../src/fs/sessions/client-session.ts";
 import type { Clock } from "../../src/ports/clock.ts";
 import { drawFaults, type FaultKind } from "../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
@@ -40,8 +41,8 @@ const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "severance",
 
 /** Like `HttpInodes`, it sends each request to random nodes until one of them decides it. */
 class Link implements InodeService {
-  /** No request leaves before this time, as if the client's process were suspended. */
-  suspendedUntilMs = 0;
+  /** No request leaves, as if the client's process were suspended. */
+  isSuspended = false;
   readonly #client: SimClient<FilesNode>;
 
   constructor(client: SimClient<FilesNode>) {
@@ -71,13 +72,13 @@ class Link implements InodeService {
   async send<T>(run: (node: FilesNode) => Promise<T>, timeoutMs = 2_000): Promise<T> {
     const client = this.#client;
     for (let attempt = 0; ; attempt++, await client.sleep(50)) {
-      await client.sleep(Math.max(0, this.suspendedUntilMs - client.nowMs));
+      while (this.isSuspended) await client.sleep(100);
       const call = await client.call(client.anyNode(), run, { timeoutMs: timeoutMs + 200 * attempt });
       if (call.type === "response") return call.value;
       if (call.type !== "error") continue;
       const { error } = call;
       const isFinal = isSessionEnded(error) || isFinalRejection(error) || hasCode(error, "REQUEST_INVALID");
-      if (isFinal || !(error instanceof AlthingError)) throw error;
+      if (isFinal || hasCode(error, "DISK_FULL") || !(error instanceof AlthingError)) throw error;
     }
   }
 }
@@ -133,12 +134,10 @@ test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
         const { size } = (await link.call("getattr", { bucket, file })).attributes;
         if (round >= 2 && suspended < 2) {
           suspended++;
-          do {
-            link.suspendedUntilMs = c.nowMs + TTL_MS;
-            await c.sleep(500);
-          } while (await isOpen(session));
+          link.isSuspended = true;
+          while (await isOpen(session)) await c.sleep(500);
           await c.sleep(c.random.below(1_000)); // another client may take the lock meanwhile
-          link.suspendedUntilMs = 0;
+          link.isSuspended = false;
           // Directly, because the session may know of its loss by now.
           const late = { bucket, session: session.id, slot: 1, sequence: 1e6, file, size: 0 };
           const error = await link.call("setattr", late).catch((failure: unknown) => failure);
@@ -176,7 +175,7 @@ test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
       // session-table/everything-freed. A retry of `open-session` may have left a session, which expires.
       const countRows = async ({ database, files }: FilesNode): Promise<number> => {
         files.inodes.sessions.watch();
-        return (await Array.fromAsync(database.scan({ prefix: ["fs", "client"] }))).length;
+        return (await collected(database.scan({ prefix: ["fs", "client"] }))).length;
       };
       while ((await link.send(countRows)) > 0) await c.sleep(1_000);
     };
@@ -194,3 +193,45 @@ test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
     expect(acknowledged.length).toBeGreaterThan(2);
   },
 );
+
+test("on a full disk a client opens a session, locks and deletes, and cannot add anything", async () => {
+  const FULL_AT_MS = 3_000;
+  const durationMs = 10_000;
+  let isDone = false;
+  const client = async (c: SimClient<FilesNode>): Promise<void> => {
+    const link = new Link(c);
+    const file = await createLog(link);
+    const parent = { path: "", inode: (await link.call("resolve", { bucket, path: "" })).attributes.inode };
+    const options = { service: link, bucket, client: "test", clock: clockOf(c) };
+    const before = await ClientSession.open(options);
+    await before.change("create", { parent, name: "file", type: "file" });
+    await before.change("create", { parent, name: "directory", type: "directory" });
+    const isFull = ({ database }: FilesNode): Promise<boolean> =>
+      database.put("probe", 1).then(
+        () => false,
+        (error: unknown) => hasCode(error, "DISK_FULL"),
+      );
+    while (!(await link.send(isFull))) await c.sleep(200);
+
+    await before.end();
+    const session = await ClientSession.open(options);
+    expect(await session.lock(file, { kind: "flock", type: "write", owner: "1", from: 0, pid: 1 })).toBeUndefined();
+    const FULL = { code: "DISK_FULL" };
+    await expect(session.change("create", { parent, name: "new", type: "file" })).rejects.toMatchObject(FULL);
+    await expect(session.change("setattr", { file, size: 1 })).rejects.toMatchObject(FULL);
+    for (const name of ["log", "file"]) await session.change("unlink", { parent, name });
+    await session.change("rmdir", { parent, name: "directory" });
+    expect(await link.call("readdir", { bucket, directory: parent, limit: 9 })).toEqual({ entries: [] });
+    await session.end();
+    expect(await link.send(({ files }) => files.inodes.sessions.list())).toEqual([]);
+    isDone = await link.send(isFull);
+    for (; !c.stopping; await c.sleep(500)) c.progress();
+  };
+  await runSimulation<FilesNode>({
+    ...{ seed: 1, nodes: 1, durationMs, clients: 1, client, host: nodeSimHost },
+    faults: [{ type: "full-disk", atMs: FULL_AT_MS, node: 1, freeBytes: 220 * 1024, forMs: durationMs - FULL_AT_MS }],
+    factory: { start: (ports, id) => startNode(ports, id, 1, { consensus: "raft" }) },
+    isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
+  });
+  expect(isDone).toBe(true);
+});

@@ -1,12 +1,12 @@
-/** Sessions, replay slots and locks over a database in memory, in virtual time. Faults: `test/sim/file-locks.test.ts`. */
+/** Sessions, replay slots and locks over a database in memory. Faults: `test/sim/file-locks.test.ts`. */
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { collected } from "../../database/testing/memory-database.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
-import { openInodeStore } from "../inodes/database-inode-store.ts";
 import { type FileLock, type InodeRef, type InodeService, SESSION_SLOTS } from "../inodes/inode-service.ts";
 import { storedRows } from "../namespace/transaction-rows.ts";
-import { ObjectWorld } from "../testing/object-world.ts";
+import { InodeWorld } from "../testing/inode-world.ts";
 import { ClientSession, ClientSessions } from "./client-session.ts";
 import { FILE_LOCKS_MAX, LOCKED_FILES_MAX } from "./file-locks.ts";
 import { NodeInodes } from "./node-inodes.ts";
@@ -18,7 +18,7 @@ const ENDED = { code: "SESSION_EXPIRED" };
 const range = { kind: "posix", owner: "1", from: 0 } as const;
 const exclusive: FileLock = { ...range, type: "write", pid: 7 };
 
-let world: ObjectWorld;
+let world: InodeWorld;
 let inodes: NodeInodes;
 let root: InodeRef;
 let file: InodeRef;
@@ -39,20 +39,14 @@ const append = (session: string, sequence: number, text: string): Promise<unknow
   return until(inodes.write({ bucket, session, slot: 0, sequence, file, ranges }, utf8(text)));
 };
 const rows = () => world.cluster.db.withValues(storedRows, "reserved");
-const sessionRows = (): Promise<readonly unknown[]> =>
-  until(Array.fromAsync(rows().scan({ prefix: ["fs", "client"] })));
+const sessionRows = (): Promise<readonly unknown[]> => until(collected(rows().scan({ prefix: ["fs", "client"] })));
 const checks = (): number => world.observer.of("file-sessions-checked").length;
 
 beforeEach(async () => {
-  world = new ObjectWorld();
+  world = new InodeWorld();
   const ports = { clock: world.cluster.link.clock, observer: world.observer, random: fakeRandom(1) };
   const tuning = { ttlMs: TTL_MS, heartbeatMs: 300, sessionsMax: 4, userSessionsMax: 3, stepFiles: 2 };
-  inodes = new NodeInodes({
-    store: openInodeStore(world.store.parts, ports),
-    database: world.cluster.db,
-    ports,
-    tuning,
-  });
+  inodes = new NodeInodes({ store: world.inodes, database: world.cluster.db, ports, tuning });
   await world.bucket();
   await until(world.put("log", "a"));
   [root, file] = [await refOf(""), await refOf("log")];
