@@ -88,6 +88,8 @@ export type StartOptions = NodeOptions &
 
 /** `signal` and `timeoutMs` apply to the `start` call only. */
 export interface NodeOptions extends WaitOptions {
+  /** Further directories for the contents of files, each on a disk of its own. They must exist. Default: none. */
+  readonly blobDirs?: readonly string[];
   /**
    * `host:port` of the public port. Default `127.0.0.1:0`, a free port. With `false` the node has no public port, and
    * without `cluster` it then opens no TCP port at all.
@@ -183,6 +185,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
   const server = {
     node,
     dir: options.dir,
+    blobDirs: options.blobDirs,
     listen: options.listen ?? "127.0.0.1:0",
     listensForPeers: options.listen !== false || cluster !== undefined,
     ...{ insecure, certsDir, publicCertFile, publicKeyFile, clientCaFile },

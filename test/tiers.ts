@@ -71,6 +71,7 @@ const slow: readonly string[] = [
   "src/mapreduce/formats/formats.test.ts",
   "src/node/removal-recorder.test.ts",
   "src/node/files/local-blobs.test.ts",
+  "src/node/files/disks/blob-disks.test.ts",
   "src/node/replication/placement-planner.test.ts",
   "src/protocols/listener.test.ts",
   "src/protocols/api/{response-limits,transactions}.test.ts",

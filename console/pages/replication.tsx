@@ -74,6 +74,7 @@ export function Replication(): JSX.Element {
           </tbody>
         </table>
       </div>
+      {nodes.some(({ disks }) => disks.length > 0) && <Disks nodes={nodes} />}
       {problems.length > 0 && (
         <div class="scroll">
           <table aria-label="Tablets that lack copies">
@@ -102,6 +103,50 @@ export function Replication(): JSX.Element {
       )}
       <Scrub run={command("scrub run")} />
     </section>
+  );
+}
+
+const diskTones = {
+  ok: "good",
+  full: "warn",
+  draining: "warn",
+  drained: "warn",
+  waiting: "warn",
+  failed: "bad",
+} as const;
+
+function Disks({ nodes }: Pick<ReplicationReport, "nodes">): JSX.Element {
+  return (
+    <div class="scroll">
+      <table aria-label="Disks for blobs">
+        <thead>
+          <tr>
+            <th>Node</th>
+            <th>Disk</th>
+            <th>State</th>
+            <th class="number">Blobs</th>
+            <th class="number">Size</th>
+            <th class="number">Free</th>
+          </tr>
+        </thead>
+        <tbody>
+          {nodes.flatMap(({ node, name, disks }) =>
+            disks.map(({ path, state, blobs, blobBytes, freeBytes }) => (
+              <tr key={`${node} ${path}`}>
+                <td>{name}</td>
+                <th scope="row">{path}</th>
+                <td>
+                  <State tone={diskTones[state]}>{state}</State>
+                </td>
+                <td class="number">{formatCount(blobs)}</td>
+                <td class="number">{formatBytes(blobBytes)}</td>
+                <td class="number">{state === "failed" || state === "waiting" ? "–" : formatBytes(freeBytes)}</td>
+              </tr>
+            )),
+          )}
+        </tbody>
+      </table>
+    </div>
   );
 }
 

@@ -6,7 +6,7 @@
 import type { AlthingNode } from "../../src/node/node.ts";
 import type { ObservedEvent } from "../../src/ports/observer.ts";
 import type { BlobId } from "../../src/storage/blobs/blob-id.ts";
-import type { BlobStore } from "../../src/storage/blobs/blob-store.ts";
+import type { StoredBlobs } from "../../src/storage/blobs/blob-store.ts";
 import type { TabletRequest } from "../../src/txn/tablet-protocol.ts";
 import { Cluster, type ClusterClient, callAnyNode, callUntilSuccess, clusterPacket } from "./cluster.ts";
 import type { Cell, Exhibit, LogEvent, NodeView, PacketView, RunOptions, System, Table, Task } from "./system.ts";
@@ -30,7 +30,7 @@ interface Part {
 class FilesExhibit implements Exhibit {
   readonly #cluster: Cluster;
   readonly #parts: Part[] = [];
-  readonly #stores = new Map<AlthingNode, BlobStore>();
+  readonly #stores = new Map<AlthingNode, StoredBlobs>();
   /** The last known state of each node, shown while it is down. */
   readonly #rows = new Map<number, readonly Cell[]>();
   #files = 0;

@@ -1,7 +1,7 @@
 /** Writes the contents of files into a restored data directory, offline. */
 import { slotOfBlob } from "../fs/contents/blob-nodes.ts";
-import { BLOBS_DIRECTORY } from "../node/files/local-blobs.ts";
 import type { Ports } from "../ports/ports.ts";
+import { BLOBS_DIRECTORY } from "../storage/blobs/blob-files.ts";
 import type { BlobId } from "../storage/blobs/blob-id.ts";
 import { BlobStore } from "../storage/blobs/blob-store.ts";
 import { OrderedWork } from "./ordered-work.ts";

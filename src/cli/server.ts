@@ -35,6 +35,7 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
   const server = await open({
     node: settings.node,
     dir: settings.dir,
+    blobDirs: settings.blobDirs,
     listen: settings.listen,
     insecure: settings.insecure,
     ...settings.certificates,

@@ -66,6 +66,7 @@ const tuningFields = {
 const serverFields = {
   ...tuningFields,
   dir: optional(isPath),
+  blobDirs: optional(isListOf(isPath)),
   consensus: optional(isOneOf(consensusEngines)),
   insecure: optional(isBoolean),
   guestAccess: optional(isOneOf(guestAccessLevels)),
@@ -168,11 +169,12 @@ const startFields = hasFields({
 /** `dir` is required unless `memory` is set, so that omitting it cannot silently disable persistence. */
 const startOptions: Check = (value, at) => {
   startFields(value, at);
-  const { dir, memory, cluster } = value as Readonly<Record<string, unknown>>; // checked above
+  const { dir, blobDirs, memory, cluster } = value as Readonly<Record<string, unknown>>; // checked above
   if (memory !== true) return isPath(dir, "dir");
   if (dir !== undefined) {
     throw new OptionError("dir", "dir and memory exclude each other: a node in memory has no data directory");
   }
+  if (blobDirs !== undefined) throw new OptionError("blobDirs", "a node in memory cannot have blobDirs");
   // The node would forget its votes on restart, so the cluster could lose writes.
   if (cluster !== undefined) throw new OptionError("cluster", "a node in memory cannot be a member of a cluster");
 };

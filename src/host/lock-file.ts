@@ -41,8 +41,11 @@ export function lockFile(path: string): DiskLock {
     close: async () => {
       if (!held) return;
       held = false;
-      rmSync(ownerPath, { force: true });
-      database.close();
+      try {
+        rmSync(ownerPath, { force: true });
+      } finally {
+        database.close(); // even on a failed disk, which could not be unmounted otherwise
+      }
     },
   };
 }

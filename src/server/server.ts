@@ -14,6 +14,7 @@ import type { GuestAccess, NodeConfig } from "../config/node-config.ts";
 import { ETCD_VERSION } from "../coordination/coordination.ts";
 import { AlarmType } from "../coordination/messages.ts";
 import { StoredFiles } from "../fs/files/stored-files.ts";
+import { blobDirectories, checkBlobDirectories } from "../host/blob-directories.ts";
 import { DirectoryUsage } from "../host/directory-usage.ts";
 import type { Confinement } from "../host/job-sandbox.ts";
 import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
@@ -54,6 +55,7 @@ import { activityCalls } from "./activity-calls.ts";
 import { backupMetrics } from "./backup-metrics.ts";
 import { certificateMetrics, openCertificates } from "./certificates.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
+import { diskMetrics } from "./disk-metrics.ts";
 import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import { workloadReader } from "./monitoring/workload.ts";
@@ -86,6 +88,8 @@ export interface ServerOptions extends CertificateFiles {
    * The data directory, created if it is missing. Undefined: all data is in memory, and is lost when the server closes.
    */
   readonly dir: string | undefined;
+  /** Further directories for blobs. They need `dir`. */
+  readonly blobDirs?: readonly string[] | undefined;
   /** `host:port` of the public port; port 0 picks a free one. `false`: the node has no public port. */
   readonly listen: string | false;
   /** `false`: the node opens no peer port, because it is a cluster of one. Default true. */
@@ -197,6 +201,7 @@ export class Server {
 /** Fails as `openCertificates`, `AlthingNode.open` and `openProtocolServer` do. */
 export async function openServer(options: ServerOptions): Promise<Server> {
   const guestAccess = guestAccessOf(options);
+  const blobDirs = blobDirsOf(options);
   const givenToken = options.adminTokenFile === undefined ? undefined : await readAdminToken(options.adminTokenFile);
   const isNew = options.dir !== undefined && !existsSync(join(options.dir, TABLET_ENGINE_DIRECTORY));
   if (isNew && options.administrator !== undefined && options.node.initialMembers !== undefined) {
@@ -213,7 +218,9 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   if (isNew && options.expectsRows === true) prepareWriterThread();
   const network = options.listensForPeers === false ? withoutListening(opened.network) : opened.network;
   const ports = { ...opened, network: options.dev?.around(network) ?? network };
-  const node = scope.own(await AlthingNode.open(ports, engines, options.node, { packageVersion: options.version }));
+  const directories = options.dir === undefined ? undefined : await blobDirectories(options.dir, blobDirs);
+  const tuning = { packageVersion: options.version, files: { directories } };
+  const node = scope.own(await AlthingNode.open(ports, engines, options.node, tuning));
   certificates.onReload = (reason) => {
     const event = { category: "admin", action: "certificates.reload", user: undefined, address: undefined } as const;
     node.audit.record({ ...event, outcome: reason === undefined ? "success" : "failure", details: { reason } });
@@ -286,6 +293,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
     metrics.addSource(() => replicationMetrics(data.replication.controller));
+    metrics.addSource(() => diskMetrics(node.files?.local.disks ?? []));
     metrics.addSource(() => backupMetrics(data.backups.runner, data.backups.env.counts, Date.now()));
     metrics.addSource(() => runMetrics(keyspace.runCounts));
     metrics.addSource(() => gcMetrics(keyspace.gcHorizon));
@@ -417,6 +425,14 @@ function dataServices(
     sqlCounts,
     catalogLeaseCounts,
   };
+}
+
+/** Fails with CONFIG_INVALID. */
+function blobDirsOf({ dir, blobDirs = [], node }: ServerOptions): readonly string[] {
+  if (node.acceptor === true && blobDirs.length > 0)
+    throw new AlthingError("CONFIG_INVALID", "Cannot use blobDirs: an acceptor stores no files; remove the option");
+  if (dir !== undefined) checkBlobDirectories(dir, blobDirs);
+  return blobDirs;
 }
 
 async function openStorage(

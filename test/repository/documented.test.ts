@@ -17,6 +17,7 @@ import { counters, gauges, histograms } from "../../src/host/observers/metrics.t
 import { Traffic } from "../../src/protocols/request-metrics.ts";
 import { backupMetrics } from "../../src/server/backup-metrics.ts";
 import { certificateMetrics } from "../../src/server/certificates.ts";
+import { diskMetrics } from "../../src/server/disk-metrics.ts";
 import { workloadMetrics } from "../../src/server/monitoring/workload-metrics.ts";
 import {
   accessMetrics,
@@ -91,6 +92,7 @@ describe("undocumentedMetrics()", () => {
       proofs: { lease: 0, call: 0, round: 0 },
     }),
     ...taskMetrics([]),
+    ...diskMetrics([]),
     ...replicationMetrics({ report: undefined, moves: { repair: 0, zone: 0, disk: 0, load: 0, bytes: 0, leaders: 0 } }),
     ...backupMetrics({ state: undefined, ended: new Map() }, { writtenBytes: 0 }, 0),
     ...workloadMetrics({}),

@@ -36,6 +36,7 @@ interface NodeFlags extends GlobalOptions {
   readonly name?: string;
   readonly cluster?: string;
   readonly dir?: string;
+  readonly blobDirs?: readonly string[];
   readonly listen?: string;
   readonly peerListen?: string;
   readonly advertise?: string;
@@ -184,7 +185,7 @@ async function serve(
 
 /** A node without job slots runs no user code. An acceptor has no data, and runs no jobs either. */
 async function openJobs(
-  { node: { id, limits }, dir, jobSlots: slots, adminTokenFile, administrator, certificates }: NodeSettings,
+  { node: { id, limits }, dir, blobDirs, jobSlots: slots, adminTokenFile, administrator, certificates }: NodeSettings,
   { server, log: observer, confinement }: RunningServer,
 ): Promise<JobHost | undefined> {
   const { keyspace, access } = server.node;
@@ -199,7 +200,7 @@ async function openJobs(
   const { certsDir, publicKeyFile } = certificates;
   // The key separately, because it may be a link to another directory.
   const keys = certsDir === undefined ? localAuthorityDirectories() : [certsDir, path.join(certsDir, KEY_FILE)];
-  const hidden = [dir, ...keys, publicKeyFile, adminTokenFile, administrator?.passwordFile].filter(
+  const hidden = [dir, ...blobDirs, ...keys, publicKeyFile, adminTokenFile, administrator?.passwordFile].filter(
     (one) => one !== undefined,
   );
   const reserveBytes = JOB_RESERVES * limits.diskReserveBytes;

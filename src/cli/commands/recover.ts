@@ -5,7 +5,7 @@
  */
 import { readdir } from "node:fs/promises";
 import path from "node:path";
-import { blobBytesIn, copyBlobs } from "../../backup/recovered-blobs.ts";
+import { blobBytesIn, blobDirsOf, copyBlobs } from "../../backup/recovered-blobs.ts";
 import { type RecoveredNode, recoverNode } from "../../backup/recovered-node.ts";
 import { openSurvivingNode, type SurvivingGroup, type SurvivingNode } from "../../backup/survivor/surviving-node.ts";
 import { hasCode } from "../../base/errors.ts";
@@ -73,6 +73,7 @@ export async function recover(context: CommandContext, name: string, options: Re
         next: "review the list above, then add --force to continue without them; nothing was changed",
       });
     }
+    const blobDirs = await blobDirsOf(from);
     const recovered = await writeDataDirectory(context, { survivor, from, to, cluster, ports });
     output.record({
       ...planOf(from, survivor),
@@ -81,7 +82,7 @@ export async function recover(context: CommandContext, name: string, options: Re
       keyspace: { keys: recovered.keyspace.keys, bytes: recovered.keyspace.bytes },
     });
     output.line(`created cluster ${cluster} from node ${identity.nodeId} in ${options.dir}`);
-    printStartCommands(context, survivor, { to, cluster, recovered });
+    printStartCommands(context, survivor, { to, cluster, recovered, blobDirs });
   } finally {
     await survivor.close();
   }
@@ -250,7 +251,15 @@ function planOf(directory: string, survivor: SurvivingNode): Readonly<Record<str
 function printStartCommands(
   { output }: CommandContext,
   { identity }: SurvivingNode,
-  { to, cluster, recovered }: { readonly to: string; readonly cluster: string; readonly recovered: RecoveredNode },
+  {
+    to,
+    cluster,
+    recovered,
+    blobDirs,
+  }: Pick<RecoveryOptions, "to" | "cluster"> & {
+    readonly recovered: RecoveredNode;
+    readonly blobDirs: readonly string[];
+  },
 ): void {
   const { id, address, clientUrls } = recovered.member;
   const listen = clientUrls[0]?.replace(/^https?:\/\//, "");
@@ -261,12 +270,14 @@ function printStartCommands(
     `--id ${id}`,
     `--cluster ${shellWord(cluster)}`,
     `--dir ${shellWord(to)}`,
+    ...(blobDirs.length === 0 ? [] : [`--blob-dirs ${shellWord(blobDirs.join(","))}`]),
     ...(listen === undefined ? [] : [`--listen ${shellWord(listen)}`]),
     `--peer-listen ${shellWord(address)}`,
     ...(identity.consensus === nodeDefaults.consensus ? [] : [`--consensus ${identity.consensus}`]),
     ...(isOpen ? ["--certs-dir CERTS"] : []),
   ];
   output.note(`The keyspace has ${plural(recovered.keyspace.keys, "key")}, ${showBytes(recovered.keyspace.bytes)}`);
+  if (blobDirs.length > 0) output.note("The blobDirs were not copied. The new node takes them over, and changes them.");
   output.note(`Start it, or set "dir" in the node's configuration file: ${hint(`node ${flags.join(" ")}`)}`);
   output.note(`Then add nodes with new ids: ${hint("member add NAME --peer HOST:PORT")}`);
   output.note("Never restart a node on a data directory of the old cluster. The new cluster rejects it.");

@@ -8,7 +8,7 @@ import { hint } from "../invocation.ts";
 import { confinementAdvice, diagnose, hintFor } from "../status/advice.ts";
 import { nodeDetails } from "../status/node-details.ts";
 import { queryMembers } from "../status/query-members.ts";
-import { queryReplication, replicationSummary } from "../status/replication.ts";
+import { diskColumns, diskRows, queryReplication, replicationSummary } from "../status/replication.ts";
 import { upgradeAdvice } from "../status/upgrade-advice.ts";
 import { appliedBy, reportJson, reportRow, statusColumns } from "../status/view.ts";
 import { statusTasks } from "./status-tasks.ts";
@@ -52,6 +52,11 @@ export async function status(context: CommandContext, options: ClientOptions & {
     statusColumns,
     reports.map((report, i) => reportRow(report, applied, output.style, details[i])),
   );
+  const disks = replication === undefined ? [] : diskRows(replication);
+  if (disks.length > 0) {
+    output.line();
+    output.table(diskColumns, disks);
+  }
   if (replication !== undefined && replication.tablets.total > 0) output.note(replicationSummary(replication));
   const expiries = details.flatMap((one) => one?.tls?.certificates ?? []).map(({ expiresAtMs }) => expiresAtMs);
   if (expiries.length > 0) output.note(`The nodes' certificates are valid until ${showDay(Math.min(...expiries))}`);

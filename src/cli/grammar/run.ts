@@ -28,6 +28,7 @@ export function defineNode(program: Command): void {
     .option("--cluster <name>", "the cluster's name; nodes of another cluster are rejected (default: althing)")
     .option("--zone <name>", "the node's failure domain, for example a rack or an availability zone")
     .option("--dir <directory>", "the node's data directory")
+    .option("--blob-dirs <list>", "further directories for the contents of files, one on each disk", commaList)
     .option("--listen <address>", "public address, host:port (default: 127.0.0.1:7400)")
     .option("--peer-listen <address>", "address for the other nodes (default: the public port + 1)")
     .option("--advertise <address>", "public address to announce to clients (default: --listen)")

@@ -5,7 +5,10 @@ import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Advice } from "../../client/health/diagnose-cluster.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import { ApiClient, type ResponseSchema } from "../../client/http/api-client.ts";
+import { diskStates } from "../../node/files/disks/disk-status.ts";
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
+import { showBytes } from "../parse.ts";
+import type { Column } from "../table.ts";
 import type { QueryOptions } from "./query-members.ts";
 
 const counts = { total: v.number(), underReplicated: v.number(), unavailable: v.number() };
@@ -23,6 +26,12 @@ const schema: ResponseSchema<ReplicationReport> = v.object({
       ...{ replicas: v.number(), leaders: v.number(), load: v.number() },
       ...{ dataBytes: v.nullable(v.number()), freeBytes: v.nullable(v.number()), isNearlyFull: v.boolean() },
       isStalled: v.boolean(),
+      disks: v.array(
+        v.object({
+          ...{ path: v.string(), state: v.picklist(diskStates), reason: v.string(), sharesWith: v.string() },
+          ...{ blobs: v.number(), blobBytes: v.number(), garbageBytes: v.number(), freeBytes: v.number() },
+        }),
+      ),
     }),
   ),
   inconsistent: ids,
@@ -56,6 +65,26 @@ export async function queryReplication(
     if (hasCode(error, "NOT_FOUND")) return {};
     return { failure: { problem: `the state of replication is unknown: ${error.message}`, next: "try again" } };
   }
+}
+
+export const diskColumns: readonly Column[] = [
+  { title: "NODE" },
+  { title: "DISK", shrink: true },
+  { title: "STATE" },
+  { title: "BLOBS", align: "right" },
+  { title: "SIZE", align: "right" },
+  { title: "FREE", align: "right" },
+];
+
+/** The disks of the nodes that have several. */
+export function diskRows({ nodes }: ReplicationReport): readonly (readonly string[])[] {
+  return nodes.flatMap(({ name, disks }) =>
+    disks.map(({ path, state, blobs, blobBytes, freeBytes }) => {
+      const isOpen = state !== "failed" && state !== "waiting";
+      const sizes = [String(blobs), showBytes(blobBytes), showBytes(freeBytes)];
+      return [name, path, state, ...sizes.map((size) => (isOpen ? size : "-"))];
+    }),
+  );
 }
 
 /** One line for a cluster that has data. */

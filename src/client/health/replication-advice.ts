@@ -9,6 +9,7 @@ import { ADD, type Command, canRepair } from "./unreachable-remedy.ts";
 
 const LISTED_MAX = 5;
 const STALLED = "check the stalled disk; if it does not recover, stop its node";
+const FAILED = "replace the disk, or repair it and restart the node, or remove it from blobDirs";
 
 /** The problems, most severe first. */
 export function replicationAdvice(report: ReplicationReport, command: Command): readonly Advice[] {
@@ -28,6 +29,10 @@ export function replicationAdvice(report: ReplicationReport, command: Command): 
   }
   for (const { name } of nodes.filter(({ isStalled }) => isStalled))
     advice.push({ problem: `the disk of ${name} has stalled`, next: STALLED });
+  for (const { name, disks } of nodes) {
+    for (const { path, reason } of disks.filter(({ state }) => state === "failed"))
+      advice.push({ problem: `the disk ${path} of ${name} has failed (${reason})`, next: FAILED });
+  }
   const isAnyDown = nodes.some(({ state }) => state !== "live");
   if (tablets.unavailable > 0) {
     const first = isAnyDown ? "start the unreachable nodes" : "check again in a few seconds";
@@ -68,6 +73,13 @@ export function replicationWarnings(
       problem: `the disk of ${name} is nearly full, so it receives no tablets`,
       next: `free disk space on it, or ${command(ADD)}`,
     }));
+  for (const { name, disks } of nodes) {
+    for (const { path, sharesWith } of disks.filter((disk) => disk.sharesWith !== ""))
+      warnings.push({
+        problem: `${path} of ${name} is on the same file system as ${sharesWith}`,
+        next: "check that its disk is mounted",
+      });
+  }
   const storing = nodes.filter(({ drained }) => !drained);
   const unzoned = storing.filter(({ zone }) => zone === "").map(({ name }) => name);
   if (unzoned.length > 0 && unzoned.length < storing.length)

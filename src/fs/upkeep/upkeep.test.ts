@@ -154,6 +154,31 @@ it("counts a released blob once while a backup keeps it", async () => {
   expect((await site(1).upkeep.state()).orphanBytes).toBe(orphanBytes);
 });
 
+it("blob-upkeep/disk-change: a blob that returns during an audit is no orphan, and a lost one is fetched", async () => {
+  name(blob(5));
+  for (const node of [1, 2, 3]) await put(node, blob(5));
+  await untilAudited();
+  await site(1).world.store.delete([blob(5)]);
+  site(1).upkeep.noteDiskChange();
+  expect((await site(1).upkeep.slotCopies()).auditedVersion).toBe(0);
+  await untilAudited();
+  expect(placesOf(blob(5))).toEqual([1, 2, 3]);
+
+  named = [];
+  name(blob(6));
+  await put(4, blob(7)); // its session is known to the audit
+  for (const node of [1, 2, 3]) site(node).upkeep.close();
+  silent = new Set([1, 2, 3]);
+  duringScan = async () => {
+    duringScan = async () => undefined;
+    await put(4, blob(6));
+    site(4).upkeep.noteDiskChange();
+  };
+  site(4).upkeep.noteDiskChange();
+  await untilAudited();
+  expect([placesOf(blob(6)), placesOf(blob(7))]).toEqual([[4], []]);
+});
+
 it("updates the metrics between audits", async () => {
   await put(1, blob(5));
   observer.events.length = 0;

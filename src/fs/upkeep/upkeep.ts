@@ -21,6 +21,9 @@
  *     whose blobs went to the old owners may be committed just after the first scan. A node that is stalled or
  *     partitioned writes to the old owners for longer. So one more audit follows `checkMs` after all nodes have audited
  *     under the new table.
+ * blob-upkeep/disk-change. When one of the node's disks fails or returns, earlier audits no longer count, and neither
+ *     does a running one: it would take the returning blobs of other owners for orphans. Two new audits follow, the
+ *     second for the files that were being written.
  * blob-upkeep/undecided-session. If a node does not report which blobs of its session are settled, and this disk has
  *     unreferenced ones, the audit is repeated as soon as that node reports.
  *
@@ -121,6 +124,8 @@ export class Upkeep {
   #undecided: ReadonlyMap<number, number> = new Map();
   /** blob-upkeep/second-audit. */
   #needsSecondAudit = false;
+  /** blob-upkeep/disk-change: how many there have been, and how many the last complete audit has covered. */
+  readonly #diskChanges = { count: 0, audited: 0 };
   /** blob-upkeep/second-audit: the newest table under which all nodes have audited, and when this node learned that. */
   #settled = { version: FIRST_VERSION, atMs: Number.NEGATIVE_INFINITY };
   /** The cluster state that the last complete audit covered (blob-upkeep/audit-triggers). */
@@ -158,6 +163,13 @@ export class Upkeep {
   close(): void {
     this.#repairTask.stop();
     this.#metricsTask.stop();
+  }
+
+  /** blob-upkeep/disk-change */
+  noteDiskChange(): void {
+    this.#diskChanges.count++;
+    this.#audited = undefined;
+    this.#repairTask.wake();
   }
 
   /** blob-upkeep/surplus: the indexes of the blobs that this node has, owns and will keep under that slot table. */
@@ -221,10 +233,13 @@ export class Upkeep {
     const situation = `${version} ${sessions} ${losses()}`;
     const nowMs = ports.clock.monotonicMs();
     if (this.#isDue(situation, nowMs)) {
+      const changes = this.#diskChanges.count;
       const isTruncated = await this.#audit(situation);
       const tookMs = ports.clock.monotonicMs() - nowMs;
-      if (!isTruncated) {
+      if (!isTruncated && changes === this.#diskChanges.count) {
         this.#needsSecondAudit = version !== (this.#audited?.version ?? FIRST_VERSION);
+        this.#needsSecondAudit ||= changes !== this.#diskChanges.audited;
+        this.#diskChanges.audited = changes;
         this.#audited = { situation, version, atMs: nowMs, tookMs };
       }
     }
@@ -263,11 +278,12 @@ export class Upkeep {
     return isOther && sinceMs >= (this.#options.tuning?.restShare ?? REST_SHARE) * this.#audited.tookMs;
   }
 
-  /** Returns true if there are more missing blobs than it could record. */
+  /** Returns true if it is incomplete, usually because there are more missing blobs than it could record. */
   async #audit(situation: string): Promise<boolean> {
     const { ports, nodes, placement, store, references, liveSessions, blobBytes } = this.#options;
     const slots = Array.from({ length: BLOB_SLOTS }, (_, slot) => placement.owners(slot).includes(nodes.self));
     let live: ReadonlyMap<number, number> = new Map();
+    const changes = this.#diskChanges.count;
     const result = await audit({
       clock: ports.clock,
       store: await store(),
@@ -283,6 +299,7 @@ export class Upkeep {
       listMax: this.#options.tuning?.listMax,
       signal: this.#repairTask.signal,
     });
+    if (changes !== this.#diskChanges.count) return true; // blob-upkeep/disk-change
     const { missing, named, isTruncated, orphans, orphanBytes } = result;
     this.#missing.clear();
     for (const id of missing) this.#missing.set(blobIdText(id), id);

@@ -1,6 +1,7 @@
 /**
- * The blobs on this node's disk. Their directory is created when the first blob arrives.
+ * The blobs on this node. With a single disk, their directory is created when the first blob arrives.
  * Owns    opening the store, the memory for bodies that wait for the disk, and deleting in small steps.
+ * Leaves  further disks to `disks/blob-disks.ts`.
  *
  * local-blobs/stays-released. A released blob does not reappear: its id is remembered for a while, and late replicas
  *     are rejected. They arrive when one node fetches a replica while another one deletes it.
@@ -10,7 +11,8 @@
  *     finds a thread for its sync: 10 of 16 in a node that `cli/main.ts` starts, and 2 of 4 in an embedded one.
  * local-blobs/full-disk-wait. On a full disk a blob waits a few seconds for the compaction that its rejection starts.
  *
- * A failed disk stops the node, as it does for the log: a later success would prove nothing (`ports/disk.ts`).
+ * If the data directory's disk fails, the node stops, as it does for the log: a later success would prove nothing
+ * (`ports/disk.ts`).
  */
 import type { BufferPool } from "../../base/buffer-pool.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -20,8 +22,17 @@ import { BodyBuffers } from "../../fs/contents/body-buffers.ts";
 import { runOf } from "../../fs/contents/content-blobs.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
+import { BLOBS_DIRECTORY } from "../../storage/blobs/blob-files.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
-import { BlobStore, type BlobStoreOptions, type NewBlob, newReadBuffers } from "../../storage/blobs/blob-store.ts";
+import {
+  BlobStore,
+  type BlobStoreOptions,
+  type NewBlob,
+  newReadBuffers,
+  type StoredBlobs,
+} from "../../storage/blobs/blob-store.ts";
+import { BlobDisks, type DisksOptions } from "./disks/blob-disks.ts";
+import type { DiskStatus } from "./disks/disk-status.ts";
 
 export interface LocalBlobsOptions {
   readonly ports: Pick<Ports, "disk" | "kernels" | "clock" | "observer" | "random" | "tasks">;
@@ -30,11 +41,10 @@ export interface LocalBlobsOptions {
   /** How long the oldest write of the log has waited for the disk. */
   readonly logWaitsMs: () => number;
   readonly fail: (error: unknown) => void;
+  readonly disks?: DisksOptions | undefined;
   readonly tuning?: Pick<BlobStoreOptions, "segmentBytes" | "copyBytes" | "tidyMs"> | undefined;
 }
 
-/** In the data directory. */
-export const BLOBS_DIRECTORY = "blobs";
 /** Memory limit for bodies that are arriving or waiting for the disk. */
 const MEMORY_BYTES_MAX: number = 64 * 1024 * 1024;
 /** The store's limit. It also counts headers and compaction copies, and must accept every blob that got memory. */
@@ -67,7 +77,10 @@ export class LocalBlobs {
   readonly #reads: Semaphore;
   /** local-blobs/stays-released: the deleted blobs, by run, oldest first. */
   readonly #released = new Map<string, readonly BlobRun[]>();
-  #store: Promise<BlobStore> | undefined;
+  /** Called when a further disk has failed or has been opened, so that blobs have disappeared or appeared. */
+  onDiskChange: () => void = () => undefined;
+  #store: Promise<StoredBlobs> | undefined;
+  #disks: BlobDisks | undefined;
   #isClosed = false;
   #hasFailed = false;
 
@@ -77,14 +90,31 @@ export class LocalBlobs {
     this.#reads = new Semaphore(Math.max(1, Math.floor(operationsMax * READS_SHARE)));
   }
 
-  /** Finds the blobs of earlier processes. Fails with DISK_FAILED, DATA_NEWER. */
+  /** Finds the blobs of earlier processes. Fails with DISK_FAILED, DATA_NEWER, and as `BlobDisks.open` does. */
   static async open(options: LocalBlobsOptions): Promise<LocalBlobs> {
     const blobs = new LocalBlobs(options);
-    if ((await options.ports.disk.list(BLOBS_DIRECTORY)).length > 0) await blobs.#opened();
+    const { ports, disks } = options;
+    if (disks !== undefined) {
+      blobs.#disks = await BlobDisks.open({
+        ...disks,
+        ports,
+        store: blobs.#storeOptions,
+        operationsMax: ports.disk.operationsMax ?? OPERATIONS_MAX,
+        changed: () => blobs.onDiskChange(),
+        fail: (error) => blobs.#fail(error),
+      });
+    }
+    if (blobs.#disks !== undefined) blobs.#store = Promise.resolve(blobs.#disks.blobs);
+    else if ((await ports.disk.list(BLOBS_DIRECTORY)).length > 0) await blobs.#opened();
     return blobs;
   }
 
-  async store(): Promise<BlobStore | undefined> {
+  /** The data directory first. Empty if the node has no further disks. */
+  get disks(): readonly DiskStatus[] {
+    return this.#disks?.status ?? [];
+  }
+
+  async store(): Promise<StoredBlobs | undefined> {
     return await this.#store;
   }
 
@@ -158,18 +188,21 @@ export class LocalBlobs {
     return runs.some(({ first, count }) => id.counter >= first && id.counter < first + count);
   }
 
-  #opened(): Promise<BlobStore> {
-    if (this.#isClosed) throw new AlthingError("CLOSED", "Cannot store a blob: the node is shutting down");
-    if (this.#store !== undefined) return this.#store;
-    const { ports, hasSpaceFor } = this.#options;
-    const opened = BlobStore.open(ports, {
+  get #storeOptions(): BlobStoreOptions {
+    return {
       ...this.#options.tuning,
       directory: BLOBS_DIRECTORY,
-      hasSpaceFor,
+      hasSpaceFor: this.#options.hasSpaceFor,
       failed: (error) => this.#fail(error),
       pendingBytesMax: PENDING_BYTES_MAX,
       readBuffers: this.readBuffers,
-    });
+    };
+  }
+
+  #opened(): Promise<StoredBlobs> {
+    if (this.#isClosed) throw new AlthingError("CLOSED", "Cannot store a blob: the node is shutting down");
+    if (this.#store !== undefined) return this.#store;
+    const opened = BlobStore.open(this.#options.ports, this.#storeOptions);
     this.#store = opened;
     opened.catch(() => {
       if (this.#store === opened) this.#store = undefined; // a full disk may have free space again
@@ -186,7 +219,7 @@ export class LocalBlobs {
     }
   }
 
-  #fail(error: AlthingError): void {
+  #fail(error: unknown): void {
     if (!this.#hasFailed) this.#options.fail(error);
     this.#hasFailed = true;
   }

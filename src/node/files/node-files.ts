@@ -3,6 +3,7 @@
  * Owns    wiring the components. `fs/README.md` describes each.
  */
 
+import { hexOf } from "../../base/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
@@ -39,6 +40,8 @@ import { ScrubCursor } from "../scrub/scrub-cursor.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 import { serveBlobs } from "./blob-server.ts";
 import { clusterCapacity } from "./cluster-capacity.ts";
+import type { BlobDirectories } from "./disks/blob-disk.ts";
+import type { DiskOwner } from "./disks/disk-identity.ts";
 import { LocalBlobs, type LocalBlobsOptions } from "./local-blobs.ts";
 import { PeerBlobs } from "./peer-blobs.ts";
 
@@ -46,6 +49,10 @@ import { PeerBlobs } from "./peer-blobs.ts";
 export interface FilesTuning extends ObjectStoreTuning {
   readonly store?: LocalBlobsOptions["tuning"];
   readonly upkeep?: UpkeepTuning;
+  /** Default: blobs are stored only in the data directory. */
+  readonly directories?: BlobDirectories | undefined;
+  /** How often further disks are checked. Default 1 s. */
+  readonly diskTickMs?: number;
   readonly sessions?: SessionTuning;
   /** Default 8 MiB: a disk of 10 TB takes two weeks. */
   readonly scrubBytesPerSecond?: number;
@@ -78,12 +85,18 @@ export class NodeFiles implements BlobExport {
   readonly #reporter: FilesReporter;
   readonly #scope: Scope;
 
-  /** Fails with DISK_FAILED, DATA_NEWER. */
+  /** Fails as `LocalBlobs.open` does. */
   static async open(options: NodeFilesOptions): Promise<NodeFiles> {
     const { runtime } = options;
     const { ports, wal } = runtime;
+    const { directories, diskTickMs: tickMs } = options.tuning;
+    const owner = (): DiskOwner => {
+      const { cluster, nodeId, key } = runtime.identity;
+      return { cluster, nodeId, clusterIdentity: key && hexOf(key.identity) };
+    };
     const local = await LocalBlobs.open({
       ports,
+      disks: directories && { directories, owner, reserveBytes: runtime.config.limits.diskReserveBytes, tickMs },
       hasSpaceFor: (bytes) => wal.takeSpace(bytes),
       logWaitsMs: () => wal.oldestOpenMs(),
       fail: (error) => runtime.fail(error),
@@ -178,6 +191,7 @@ export class NodeFiles implements BlobExport {
     });
     scope.own(upkeep);
     this.#upkeep = upkeep;
+    local.onDiskChange = () => upkeep.noteDiskChange();
     const cursor = new ScrubCursor(ports, "blob-scrub-cursor");
     scope.own(scrubBlobs({ ports, store, bytesPerSecond: scrubBytesPerSecond, cursor }));
     serveBlobs({ calls, local, nodes, fail: (error) => runtime.fail(error) });

@@ -1,7 +1,9 @@
 /** The shares of blobs on a model of a cluster. `test/sim/repair.test.ts` fills the disk of a whole node. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type Halvings, nextHalvings, withShares } from "./blob-shares.ts";
+import { spaceOf } from "../files/cluster-capacity.ts";
+import type { DiskStatus } from "../files/disks/disk-status.ts";
+import { blobCapacity, type Halvings, nextHalvings, withShares } from "./blob-shares.ts";
 import { MIB, ModelCluster, type NodeShape } from "./testing/model-cluster.ts";
 
 /** A slot has 100 MiB, and a tenth of each disk must stay free. */
@@ -23,6 +25,20 @@ test("a share is lowered until it fits, and raised only with a margin", () => {
   expect(settle([{}, {}, {}, roomFor(780)], { 4: 3 }).halvings).toEqual({ 4: 1 });
   expect(settle([{}, {}, {}, roomFor(900)], { 4: 3 }).halvings).toEqual({});
   expect(settle([{}, {}, {}, roomFor(0)]).holders).toHaveLength(3);
+});
+
+test("the capacity for blobs counts each file system in use once", () => {
+  const disk = (path: string, other: Partial<DiskStatus> = {}): DiskStatus => ({
+    ...{ path, state: "ok", reason: "", sharesWith: "", blobs: 1, blobBytes: 100, garbageBytes: 0, freeBytes: 900 },
+    ...other,
+  });
+  const capacity = (...disks: DiskStatus[]): number =>
+    blobCapacity({ freeBytes: 900, dataBytes: 1_100, blobBytes: 100, reserveBytes: 1, disks });
+  expect([capacity(), capacity(disk("data")), capacity(disk("data"), disk("a"))]).toEqual([800, 800, 1_700]);
+  expect(capacity(disk("data"), disk("a", { sharesWith: "data" }))).toBe(890);
+  expect(capacity(disk("data", { state: "draining" }), disk("a"), disk("b", { state: "failed" }))).toBe(900);
+  const disks = [disk("data", { state: "draining" }), disk("a"), disk("b", { sharesWith: "a" }), disk("c")];
+  expect(spaceOf({ dataBytes: 1_100, freeBytes: 900, disks })).toEqual({ dataBytes: 1_400, freeBytes: 1_800 });
 });
 
 test.each<[string, NodeShape[]]>([

@@ -18,7 +18,7 @@ import { BLOB_SLOTS } from "../../fs/contents/blob-nodes.ts";
 import { checkNodes, type NodeSpec } from "../../ring/ring-node.ts";
 import { fairQuotas } from "../../ring/slot-quotas.ts";
 import { lowBytes } from "./placement-model.ts";
-import type { Survey } from "./survey.ts";
+import { occupiedBytes, type Survey, type SurveyedNode } from "./survey.ts";
 
 /** By node id. Nodes with their full weight are omitted. */
 export type Halvings = Readonly<Record<string, number>>;
@@ -53,7 +53,7 @@ export function nextHalvings(survey: Survey, holders: readonly NodeSpec[], curre
   const excess = (id: string, slots: number, lows = 1): number => {
     const disk = disks.get(id);
     if (disk === undefined) return 0;
-    return Math.max(0, slots * slotBytes - Math.max(0, disk.freeBytes + disk.blobBytes - lows * lowBytes(disk)));
+    return Math.max(0, slots * slotBytes - blobCapacity(disk, lows));
   };
   const before = quotasOf(holders, current, survey.factor);
   const total = (quotas: Quotas): number => [...quotas].reduce((sum, [id, slots]) => sum + excess(id, slots), 0);
@@ -83,6 +83,22 @@ export function nextHalvings(survey: Survey, holders: readonly NodeSpec[], curre
     }
   }
   return current;
+}
+
+/** The space for blobs on all disks of a node, if `lows` times the nearly full level stays free on each file system. */
+export function blobCapacity(node: NonNullable<SurveyedNode["disk"]>, lows = 1): number {
+  const { disks, reserveBytes } = node;
+  if (disks.length === 0) return Math.max(0, node.freeBytes + node.blobBytes - lows * lowBytes(node));
+  let capacity = 0;
+  for (const [at, first] of disks.entries()) {
+    const sharing = disks.filter((disk) => disk === first || disk.sharesWith === first.path);
+    if (first.sharesWith !== "" || !sharing.some(({ state }) => state === "ok" || state === "full")) continue;
+    const blobBytes = sharing.reduce((sum, disk) => sum + occupiedBytes(disk), 0);
+    const dataBytes = blobBytes + (at === 0 ? node.dataBytes - first.blobBytes : 0); // with the tablets
+    const { freeBytes } = at === 0 ? node : first;
+    capacity += Math.max(0, freeBytes + blobBytes - lows * lowBytes({ freeBytes, dataBytes, reserveBytes }));
+  }
+  return capacity;
 }
 
 /** The number of slots of each node, rounded. */

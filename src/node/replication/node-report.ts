@@ -2,15 +2,16 @@
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { type GroupId, groupId, type Incarnation, type NodeId, nodeId } from "../../base/ids.ts";
 import type { SlotCopies } from "../../fs/upkeep/upkeep-nodes.ts";
+import { type DiskStatus, diskStates } from "../files/disks/disk-status.ts";
 import type { TabletService } from "../tablets/tablet-service.ts";
 
 export interface NodeReport {
   readonly condition: (typeof conditions)[number];
-  /** Free disk space, including the free pages of the tablets' file. */
+  /** Free space on the data directory's disk, including the free pages of the tablets' file. */
   readonly freeBytes: number;
-  /** The size of this node's tablets and blobs. */
+  /** The size of the tablets and blobs on that disk. */
   readonly dataBytes: number;
-  /** The size of its blobs, and of deleted ones that compaction has not freed yet. */
+  /** The size of the node's blobs, and of deleted ones that compaction has not freed yet. */
   readonly blobBytes: number;
   readonly garbageBytes: number;
   /** The node's `diskReserveBytes`. */
@@ -19,6 +20,8 @@ export interface NodeReport {
   readonly intact: readonly GroupId[];
   readonly led: readonly LeaderReport[];
   readonly blobs: SlotCopies;
+  /** The data directory first. Empty if the node has no further disks. */
+  readonly disks: readonly DiskStatus[];
 }
 
 /** A tablet as its leader sees it. */
@@ -80,6 +83,12 @@ export function encodeNodeReport(report: NodeReport): Uint8Array {
   }
   out.varint(blobs.auditedVersion).varint(blobs.damaged).varint(blobs.lost).varint(blobs.slots.size);
   for (const [slot, { held, missing }] of blobs.slots) out.varint(slot).varint(held).varint(missing);
+  out.varint(report.disks.length);
+  for (const disk of report.disks) {
+    out.u8(diskStates.indexOf(disk.state)).text(disk.path).text(disk.reason).text(disk.sharesWith);
+    out.varint(disk.blobs).varint(disk.blobBytes).varint(disk.garbageBytes);
+    out.varint(Math.min(Math.floor(disk.freeBytes), Number.MAX_SAFE_INTEGER));
+  }
   return out.finish();
 }
 
@@ -97,6 +106,14 @@ export function decodeNodeReport(bytes: Uint8Array): NodeReport {
     const state = memberStates[input.u8()];
     if (state === undefined) throw new BytesError("an unknown state of a member");
     return { id, state };
+  };
+  const disk = (): DiskStatus => {
+    const state = diskStates[input.u8()];
+    if (state === undefined) throw new BytesError("an unknown state of a disk");
+    return {
+      ...{ state, path: input.text(), reason: input.text(), sharesWith: input.text() },
+      ...{ blobs: input.varint(), blobBytes: input.varint(), garbageBytes: input.varint(), freeBytes: input.varint() },
+    };
   };
   const condition = conditions[input.u8()];
   if (condition === undefined) throw new BytesError("an unknown condition of a node");
@@ -121,5 +138,6 @@ export function decodeNodeReport(bytes: Uint8Array): NodeReport {
       lost: input.varint(),
       slots: new Map(list(() => [input.varint(), { held: input.varint(), missing: input.varint() }] as const)),
     },
+    disks: list(disk),
   };
 }

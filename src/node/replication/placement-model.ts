@@ -56,7 +56,7 @@ const DISK_FACTOR = 2;
 const HOT_SHARE = 1 / 100;
 
 /** A tenth of the space that the node's data can use. Other files on the same disk do not count as capacity. */
-export const lowBytes = ({ freeBytes, dataBytes, reserveBytes }: Disk): number =>
+export const lowBytes = ({ freeBytes, dataBytes, reserveBytes }: Omit<Disk, "blobBytes" | "disks">): number =>
   Math.max(2 * reserveBytes, (freeBytes + dataBytes) / 10);
 
 export const isNearlyFull = (disk: Disk): boolean => disk.freeBytes < lowBytes(disk);

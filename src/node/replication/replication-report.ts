@@ -1,5 +1,6 @@
 /** Counts under-replicated and unavailable tablets and blobs for operators. Pure functions of a survey. */
 import type { NodeId } from "../../base/ids.ts";
+import type { DiskStatus } from "../files/disks/disk-status.ts";
 import { isNearlyFull } from "./placement-model.ts";
 import { copiesWanted, isAvailable, type Survey, type SurveyedNode, type SurveyedTablet } from "./survey.ts";
 
@@ -17,12 +18,14 @@ export interface NodeReplication extends Pick<SurveyedNode, "name" | "zone" | "d
   readonly leaders: number;
   /** The load of the tablets that it leads, per second, in point reads. */
   readonly load: number;
-  /** Null unless it is live. */
+  /** On the disk of its data directory. Null unless it is live. */
   readonly dataBytes: number | null;
   readonly freeBytes: number | null;
   readonly isNearlyFull: boolean;
   /** It responds, but counts as down because its disk completes no writes. */
   readonly isStalled: boolean;
+  /** The data directory first. Empty unless it is live and has `blobDirs`. */
+  readonly disks: readonly DiskStatus[];
 }
 
 export interface TabletProblem {
@@ -121,5 +124,6 @@ function nodeRows({ nodes, tablets }: Survey): readonly NodeReplication[] {
     freeBytes: disk?.freeBytes ?? null,
     isNearlyFull: disk !== undefined && isNearlyFull(disk),
     isStalled: condition === "stalled",
+    disks: disk?.disks ?? [],
   }));
 }

@@ -42,6 +42,7 @@ const STALLED_REPORT: NodeReport = {
   condition: "stalled",
   ...{ freeBytes: 0, dataBytes: 0, reserveBytes: 0, blobBytes: 0, garbageBytes: 0, intact: [], led: [] },
   blobs: { auditedVersion: 0, damaged: 0, lost: 0, slots: new Map() },
+  disks: [],
 };
 
 export class Replication {
@@ -179,12 +180,13 @@ export class Replication {
       files.state(),
     ]);
     const { intact, led, dataBytes } = reportReplicas(keyspace.services, runtime.identity.incarnation);
+    const { disks } = files.local;
     return {
       freeBytes: Math.min(Math.floor(diskBytes + keyspace.reusableBytes), Number.MAX_SAFE_INTEGER),
-      dataBytes: dataBytes + bytes,
+      dataBytes: dataBytes + (disks[0]?.blobBytes ?? bytes),
       reserveBytes: runtime.config.limits.diskReserveBytes,
       ...{ condition: this.#condition, blobBytes: bytes, garbageBytes },
-      ...{ intact, led, blobs },
+      ...{ intact, led, blobs, disks },
     };
   }
 }

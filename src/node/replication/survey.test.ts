@@ -27,7 +27,7 @@ const blobs = (held: number, missing = 0, auditedVersion = TABLE_VERSION): Pick<
 /** Nodes 1 to 3 have the tablet and ten blobs, and node 1 leads. `changes`: by node; null: it does not respond. */
 function judge(changes: Readonly<Record<number, Partial<NodeReport> | null>>) {
   const reports = members.flatMap(({ id }) => {
-    const empty = { freeBytes: 2 ** 40, dataBytes: 0, reserveBytes: 0, intact: [], led: [], ...blobs(0) };
+    const empty = { freeBytes: 2 ** 40, dataBytes: 0, reserveBytes: 0, intact: [], led: [], disks: [], ...blobs(0) };
     const usual = {
       ...empty,
       ...{ condition: "ok" as const, blobBytes: 0, garbageBytes: 0 },

@@ -33,7 +33,7 @@ export interface SurveyedNode extends NodeRecord {
   /** Undefined: it has not responded. */
   readonly condition: NodeReport["condition"] | undefined;
   /** Undefined unless it is live. Here `blobBytes` includes the garbage that compaction is about to free. */
-  readonly disk: Pick<NodeReport, "freeBytes" | "dataBytes" | "reserveBytes" | "blobBytes"> | undefined;
+  readonly disk: Pick<NodeReport, "freeBytes" | "dataBytes" | "reserveBytes" | "blobBytes" | "disks"> | undefined;
 }
 
 export interface SurveyedTablet {
@@ -93,6 +93,10 @@ export const isAvailable = (tablet: SurveyedTablet): boolean =>
 /** The blob store compacts a segment immediately only if at most this share of it is live. */
 const LIVE_SHARE = 0.7;
 
+/** The size of the blobs, with the garbage that compaction is about to free. */
+export const occupiedBytes = ({ blobBytes, garbageBytes }: Pick<NodeReport, "blobBytes" | "garbageBytes">): number =>
+  Math.max(blobBytes, LIVE_SHARE * (blobBytes + garbageBytes));
+
 const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
 
 export function combineReports(input: SurveyInput): Survey {
@@ -101,10 +105,7 @@ export function combineReports(input: SurveyInput): Survey {
   const reports = new Map([...input.reports].filter(([, { condition }]) => condition !== "stalled"));
   const nodes = members.filter(holdsData).map(({ id, name }): SurveyedNode => {
     const report = reports.get(id);
-    const disk = report && {
-      ...report,
-      blobBytes: Math.max(report.blobBytes, LIVE_SHARE * (report.blobBytes + report.garbageBytes)),
-    };
+    const disk = report && { ...report, blobBytes: occupiedBytes(report) };
     const condition = input.reports.get(id)?.condition;
     const down = disk === undefined ? downRecord(directory, id) : undefined;
     const state = disk !== undefined ? "live" : down?.isDead === true ? "dead" : "down";

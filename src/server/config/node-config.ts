@@ -50,6 +50,8 @@ export interface NodeConfigFile {
   readonly cluster?: string;
   /** The data directory. This and the other paths are relative to the directory of the configuration file. */
   readonly dir?: string;
+  /** Further directories for the contents of files, each on a disk of its own. They must exist. Default: none. */
+  readonly blobDirs?: readonly string[];
   /** `host:port` of the public port. */
   readonly listen?: string;
   readonly peerListen?: string;
@@ -122,6 +124,8 @@ export interface NodeSettings {
   readonly node: NodeConfig;
   /** An absolute path. */
   readonly dir: string;
+  /** Absolute paths. */
+  readonly blobDirs: readonly string[];
   /** `host:port` of the public port. */
   readonly listen: string;
   readonly logLevel: LogLevel;
@@ -208,7 +212,8 @@ function withAbsolutePaths(config: NodeConfigFile, base: string): NodeConfigFile
     const name = config[key];
     return name === undefined ? [] : [[key, path.resolve(base, name)] as const];
   });
-  return { ...config, ...Object.fromEntries(paths) };
+  const blobDirs = config.blobDirs?.map((name) => path.resolve(base, name));
+  return { ...config, ...Object.fromEntries(paths), ...(blobDirs && { blobDirs }) };
 }
 
 const pathKeys = [
@@ -233,6 +238,7 @@ const variables: Readonly<
   ALTHING_NAME: { key: "name", read: String },
   ALTHING_CLUSTER: { key: "cluster", read: String },
   ALTHING_DIR: { key: "dir", read: String },
+  ALTHING_BLOB_DIRS: { key: "blobDirs", read: readList },
   ALTHING_LISTEN: { key: "listen", read: String },
   ALTHING_PEER_LISTEN: { key: "peerListen", read: String },
   ALTHING_ADVERTISE: { key: "advertise", read: String },
@@ -375,6 +381,7 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
   return {
     node,
     dir,
+    blobDirs: paths.blobDirs ?? [],
     listen,
     logLevel: merged.logLevel ?? "info",
     insecure,

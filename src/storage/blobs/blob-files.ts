@@ -7,6 +7,8 @@ import { assert } from "../../base/assert.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
 
+/** In the data directory, and on each further disk. */
+export const BLOBS_DIRECTORY = "blobs";
 /** The number of the list that belongs to no segment. */
 export const NO_SEGMENT = 0;
 const NUMBER_DIGITS = 12;
@@ -154,6 +156,8 @@ export class BlobFiles {
     return `${this.#directory}/${name(segment, suffix)}`;
   }
 }
+
+export const isSegment = (path: string): boolean => path.endsWith(SEGMENT);
 
 class MissingFile extends Error {}
 

@@ -61,6 +61,8 @@ export interface BlobStoreOptions {
   readonly copyBytes?: number;
   /** How long after a deletion the open segment is compacted too (`compactor.ts`). Default 30 s. */
   readonly tidyMs?: number;
+  /** The name of the compaction's task, which must be unique on the node. Default `blob-compaction`. */
+  readonly taskName?: string;
   /** Default 64 MiB. Beyond it a put fails with GROUP_OVERLOADED. */
   readonly pendingBytesMax?: number;
   /** A buffer pool, for callers that release what `read` returns. */
@@ -171,6 +173,7 @@ export class BlobStore {
       marks: this.#marks,
       copyBytes: options.copyBytes ?? COPY_BYTES,
       tidyMs: options.tidyMs ?? TIDY_MS,
+      taskName: options.taskName ?? "blob-compaction",
       hasSpace: () => options.hasSpaceFor(0),
       damaged: ({ id }) => this.#reportDamage(id),
     });

@@ -48,6 +48,7 @@ export interface CompactorParts {
   /** The bytes copied per batch. */
   readonly copyBytes: number;
   readonly tidyMs: number;
+  readonly taskName: string;
   /** False: the disk is nearly full, and the segment with the least to copy comes first. */
   readonly hasSpace: () => boolean;
   readonly damaged: (blob: IndexEntry) => void;
@@ -80,7 +81,7 @@ export class Compactor {
     this.#ports = ports;
     this.#parts = parts;
     this.#task = new BackgroundTask(ports, {
-      name: "blob-compaction",
+      name: parts.taskName,
       step: (signal) => this.#step(signal),
       intervalMs: () => Math.max(1, (this.#retryAtMs ?? Number.POSITIVE_INFINITY) - ports.clock.monotonicMs()),
     });

@@ -45,7 +45,13 @@ export class ModelCluster {
     const used = this.sums(({ bytes = 0 }) => bytes);
     const nodes = this.nodes.map(({ diskBytes = 2 ** 50, state = "live", ...shape }, i): SurveyedNode => {
       const dataBytes = used[i] ?? 0;
-      const disk = { freeBytes: Math.max(0, diskBytes - dataBytes), dataBytes, reserveBytes: 64 * MIB, blobBytes: 0 };
+      const disk = {
+        freeBytes: Math.max(0, diskBytes - dataBytes),
+        dataBytes,
+        reserveBytes: 64 * MIB,
+        blobBytes: 0,
+        disks: [],
+      };
       const defaults = { id: nodeId(i + 1), name: `node-${i + 1}`, zone: "", weight: 1_000, drained: false, downMs: 0 };
       return {
         ...defaults,
