@@ -6,6 +6,7 @@ import { availabilityMutants } from "./availability.ts";
 import { backupMutants } from "./backups.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
 import { confinementMutants } from "./confinement.ts";
+import { diskMutants } from "./disks.ts";
 import { fileApiMutants } from "./file-api.ts";
 import { fileSessionMutants } from "./file-sessions.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
@@ -76,6 +77,7 @@ export const mutants: readonly Mutant[] = [
   ...unitMutants,
   ...objectMutants,
   ...fileSpaceMutants,
+  ...diskMutants,
   ...inodeMutants,
   ...fileSnapshotMutants,
   ...backupMutants,

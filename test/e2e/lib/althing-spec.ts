@@ -34,6 +34,8 @@ export function althingSpec(
     readonly preferBuilt?: boolean;
     readonly build?: string | undefined;
     readonly flags?: readonly string[];
+    /** Further flags for single nodes. */
+    readonly flagsOf?: ((node: number) => readonly string[]) | undefined;
     /** With these, the nodes accept TLS beside plaintext. */
     readonly certificates?: ClusterCertificates | undefined;
   } = {},
@@ -48,7 +50,8 @@ export function althingSpec(
         return `${to.id}=${peer}@${to.host}:${to.clientPort}`;
       });
       const tls = options.certificates === undefined ? [] : ["--certs-dir", options.certificates.node(self.id)];
-      return nodeCommand(program, self, ["--initial-cluster", members.join(","), ...tls, ...(options.flags ?? [])]);
+      const flags = [...(options.flags ?? []), ...(options.flagsOf?.(self.id) ?? [])];
+      return nodeCommand(program, self, ["--initial-cluster", members.join(","), ...tls, ...flags]);
     },
     version() {
       // Our own file.

@@ -27,13 +27,18 @@ export class S3Site {
   /** `folder`: as in `ClusterOptions`. `flags` are added for every node. */
   static async open({
     flags = [],
+    flagsOf,
     ...where
   }: {
     readonly folder?: string;
     readonly flags?: readonly string[];
+    readonly flagsOf?: (node: number) => readonly string[];
   } = {}): Promise<S3Site> {
     const certificates = new ClusterCertificates();
-    const cluster = await Cluster.start(althingSpec({ flags, certificates }), { ports: await freePorts(6), ...where });
+    const cluster = await Cluster.start(althingSpec({ flags, flagsOf, certificates }), {
+      ports: await freePorts(6),
+      ...where,
+    });
     try {
       const { signal } = new AbortController();
       const endpoints = cluster.endpoints.map((one) => `http://${one}`);

@@ -1,0 +1,55 @@
+/** Bugs of a node with several disks. */
+import type { Mutant } from "./mutant.ts";
+
+const test = "src/node/files/disks/blob-disks.test.ts";
+
+export const diskMutants: readonly Mutant[] = [
+  {
+    name: "second-copy-deleted-unverified",
+    engine: "unit",
+    invariant: "disk-mover/verified-copy",
+    test,
+    edits: [
+      { file: "src/node/files/disks/disk-mover.ts", find: "await this.#blobs.readFrom(other, id);", replace: "" },
+    ],
+    why: "the intact copy of a blob is deleted in favour of a rotten one",
+  },
+  {
+    name: "empty-mount-point-used",
+    engine: "unit",
+    invariant: "disk-identity/unmounted",
+    test,
+    edits: [
+      {
+        file: "src/node/files/disks/disk-identity.ts",
+        find: "registry.paths.includes(path) && !names.includes(NEW_DISK_FILE)",
+        replace: "false",
+      },
+    ],
+    why: "blobs fill the root file system while their disk is not mounted",
+  },
+  {
+    name: "disk-of-namesake-cluster-used",
+    engine: "unit",
+    invariant: "disk-identity/own-blobs-only",
+    test,
+    edits: [
+      {
+        file: "src/node/files/disks/disk-identity.ts",
+        find: "identity.clusterIdentity !== owner.clusterIdentity",
+        replace: "false",
+      },
+    ],
+    why: "files have the contents of another cluster's files",
+  },
+  {
+    name: "audit-survives-returning-disk",
+    engine: "unit",
+    invariant: "blob-upkeep/disk-change",
+    test: "src/fs/upkeep/upkeep.test.ts",
+    edits: [
+      { file: "src/fs/upkeep/upkeep.ts", find: "if (changes !== this.#diskChanges.count) return true;", replace: "" },
+    ],
+    why: "the last copy of a blob is deleted as an orphan when its disk returns",
+  },
+];
