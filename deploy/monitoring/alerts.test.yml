@@ -123,6 +123,15 @@ tests:
       - expr: count by (job) (ALERTS{alertname="AlthingFilesUnderReplicated",alertstate="firing"})
         eval_time: 39m
         exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingBlobDiskFailed
+    interval: 1m
+    input_series:
+      - { series: 'althing_blob_disk_failed{job="althing-bad",path="/mnt/a"}', values: 1x10 }
+      - { series: 'althing_blob_disk_failed{job="althing-ok",path="/mnt/a"}', values: 0x8 1x1 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingBlobDiskFailed",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
   - name: AlthingReplicasInconsistent
     interval: 1m
     input_series:

@@ -90,6 +90,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lacks {{ $value }} copies of file contents."
           runbook: docs/guide/runbook.md#althingfilesunderreplicated
+      - alert: AlthingBlobDiskFailed
+        expr: althing_blob_disk_failed > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk {{ $labels.path }} of {{ $labels.instance }} has failed."
+          runbook: docs/guide/runbook.md#althingblobdiskfailed
       - alert: AlthingReplicasInconsistent
         expr: max by (job, namespace) (althing_scrub_inconsistent_tablets) > 0
         for: 5m
