@@ -69,6 +69,7 @@ const slow: readonly string[] = [
   "src/mapreduce/{inline,row-output}.test.ts",
   "src/mapreduce/engine/sort.test.ts",
   "src/mapreduce/formats/formats.test.ts",
+  "src/mount/{read-ahead,write-back}.test.ts",
   "src/node/removal-recorder.test.ts",
   "src/node/files/local-blobs.test.ts",
   "src/node/files/disks/blob-disks.test.ts",

@@ -18,6 +18,7 @@ import { defineFs } from "./grammar/files.ts";
 import { defineJob } from "./grammar/job.ts";
 import { defineDb, defineTablet, defineTx } from "./grammar/keyspace.ts";
 import { defineKv } from "./grammar/kv.ts";
+import { defineMount } from "./grammar/mount.ts";
 import { defineRing } from "./grammar/ring.ts";
 import { defineDemo, defineDev, defineNode } from "./grammar/run.ts";
 import { defineSaga } from "./grammar/saga.ts";
@@ -134,6 +135,7 @@ export function createProgram(): Command {
   defineRecover(program);
   program.commandsGroup("Use a cluster:");
   defineFs(program);
+  defineMount(program);
   defineDb(program);
   defineKv(program);
   defineSql(program);

@@ -1,0 +1,290 @@
+/**
+ * Open files and their handles: open, read, write, fsync and close.
+ * Source  RFC 8881, section 10.3.1 (data caching and OPENs).
+ *
+ * mount/close-to-open. `close` and `fsync` return only when the file's buffered writes are durable, or with their
+ *     error. `open` asks the cluster for the current version. So an `open` sees everything that was closed before it.
+ * mount/errors-reach-writers. After a failed write-back, `write`, `fsync` and `close` fail on every handle that was
+ *     open. Only a lack of space is forgotten, once `fsync` has reported it, so that a database can roll back.
+ * mount/fenced. When the session is lost, buffered writes are discarded, and the handles of files that were locked or
+ *     unlinked fail with EIO. No later session sends a write that was accepted under a lost lock.
+ */
+import { constants } from "node:fs";
+import { AlthingError } from "../base/errors.ts";
+import { FILE_BYTES_MAX } from "../fs/inodes/inode-requests.ts";
+import type { InodeAttributes, InodeRef } from "../fs/inodes/inode-service.ts";
+import type { Cluster } from "./cluster.ts";
+import type { KernelCache, Reply, Request } from "./fuse/channel.ts";
+import { type ErrnoName, errnoOf, SyscallError } from "./fuse/errno.ts";
+import { numberReply, openReply, readU64 } from "./fuse/protocol.ts";
+import type { Inode, InodeCache, OpenState } from "./inode-cache.ts";
+import { lengthOf, ReadAhead, ReadMemory } from "./read-ahead.ts";
+import type { Statistics } from "./statistics.ts";
+import { WriteBack, WriteMemory, type WriteBackTarget } from "./write-back.ts";
+
+const WRITE_MEMORY_BYTES = 40 * 1024 * 1024;
+const READ_MEMORY_BYTES = 40 * 1024 * 1024;
+/** A file up to this size is fetched by `open`, in the request that validates it. */
+const PRIME_BYTES = 128 * 1024;
+/** In `fuse_write_in`: the bytes are pages of a mapping. */
+const WRITE_FROM_CACHE = 1;
+
+export class OpenFile implements OpenState {
+  readonly inode: Inode;
+  readonly handles: Set<Handle> = new Set();
+  readonly writes: WriteBack;
+  /** The owners that may hold a lock, by kind and owner, each with the handle that it used last. */
+  readonly lockOwners: Map<string, Handle> = new Map();
+  /** It has no name, and the session keeps it. */
+  isKept = false;
+  /** Handles that are open, or still being released. */
+  users = 0;
+
+  constructor(inode: Inode, writes: WriteBack) {
+    this.inode = inode;
+    this.writes = writes;
+  }
+
+  overlay(stored: InodeAttributes): InodeAttributes {
+    return this.writes.overlay(stored);
+  }
+
+  drain(): Promise<void> {
+    return this.writes.drain();
+  }
+}
+
+export interface Handle {
+  readonly id: number;
+  readonly file: OpenFile;
+  readonly isWritable: boolean;
+  readonly reads: ReadAhead;
+  /** mount/errors-reach-writers */
+  writeError: ErrnoName | undefined;
+  /** mount/fenced */
+  isFenced: boolean;
+}
+
+export interface OpenFilesOptions {
+  readonly cluster: Cluster;
+  readonly cache: InodeCache;
+  readonly kernel: KernelCache;
+  readonly statistics: Statistics;
+  readonly warn: (message: string, cause?: unknown) => void;
+}
+
+export class OpenFiles {
+  readonly writeMemory: WriteMemory = new WriteMemory(WRITE_MEMORY_BYTES);
+  readonly readMemory: ReadMemory = new ReadMemory(READ_MEMORY_BYTES);
+  readonly #options: OpenFilesOptions;
+  readonly #cache: InodeCache;
+  readonly #files = new Map<Inode, OpenFile>();
+  readonly #handles = new Map<number, Handle>();
+  #lastHandle = 0;
+
+  constructor(options: OpenFilesOptions) {
+    this.#options = options;
+    this.#cache = options.cache;
+    options.cluster.onSessionLost = () => this.#fence();
+  }
+
+  get handleCount(): number {
+    return this.#handles.size;
+  }
+
+  fileOf(inode: Inode): OpenFile | undefined {
+    return this.#files.get(inode);
+  }
+
+  /** The handle that a request names at offset `at` of its body. */
+  handleOf({ body }: Request, at = 0): Handle {
+    const handle = this.#handles.get(readU64(body, at));
+    if (handle === undefined) throw new SyscallError("EBADF");
+    return handle;
+  }
+
+  /** ESTALE makes the kernel look the name up again, and so find the file that has replaced this one. */
+  async open(request: Request): Promise<Reply> {
+    const inode = this.#cache.get(request.nodeId);
+    if (inode.removal !== undefined) await inode.removal;
+    const handle = this.createHandle(inode, request.body.readUInt32LE(0));
+    request.undo = () => void this.close(handle);
+    try {
+      await handle.file.drain();
+      await this.#validate(handle); // mount/close-to-open
+      await inode.invalidation;
+    } catch (error) {
+      request.undo();
+      throw error;
+    }
+    const keepsCache = !inode.hasStalePages;
+    if (!keepsCache) this.#options.kernel.invalidateAttributes(inode.id);
+    inode.hasStalePages = false;
+    return [openReply(handle.id, { keepsCache })];
+  }
+
+  createHandle(inode: Inode, flags: number): Handle {
+    let file = this.#files.get(inode);
+    if (file === undefined) {
+      file = new OpenFile(inode, new WriteBack(inode, this.#cache, this.writeMemory, this.#targetOf(inode)));
+      this.#files.set(inode, file);
+      inode.open = file;
+    }
+    const handle: Handle = {
+      id: ++this.#lastHandle,
+      file,
+      isWritable: (flags & (constants.O_WRONLY | constants.O_RDWR)) !== 0,
+      reads: new ReadAhead(inode, this.readMemory, (from, to) => this.#fetch(inode, from, to)),
+      writeError: undefined,
+      isFenced: false,
+    };
+    file.users++;
+    file.handles.add(handle);
+    this.#handles.set(handle.id, handle);
+    return handle;
+  }
+
+  async read(request: Request): Promise<Reply> {
+    const { file, reads } = usable(this.handleOf(request));
+    const from = readU64(request.body, 8);
+    const to = Math.min(from + request.body.readUInt32LE(16), FILE_BYTES_MAX);
+    if (from >= to) return [];
+    if (file.writes.affects(from, Math.min(to, file.inode.current.size))) await file.drain();
+    if (!file.writes.isDirty) return await reads.read(from, to);
+    // A short reply would make the kernel shrink the file, so a hole before buffered bytes is filled in.
+    const chunks = await this.#fetch(file.inode, from, to);
+    const missing = Math.min(to, file.inode.current.size) - from - lengthOf(chunks);
+    return missing > 0 ? [...chunks, Buffer.alloc(missing)] : chunks;
+  }
+
+  write(request: Request): Reply | Promise<Reply> {
+    const { body } = request;
+    const handle = this.handleOf(request);
+    const offset = readU64(body, 8);
+    const bytes = body.subarray(40, 40 + body.readUInt32LE(16));
+    const isMapped = (body.readUInt32LE(20) & WRITE_FROM_CACHE) !== 0;
+    const appends = !isMapped && (body.readUInt32LE(32) & constants.O_APPEND) !== 0;
+    if (offset + bytes.length > FILE_BYTES_MAX) throw new SyscallError("EFBIG");
+    const accept = (data: Uint8Array): Reply => {
+      throwWriteError(handle);
+      const { inode, writes } = handle.file;
+      // The kernel has put the bytes into its cache at an outdated end of the file.
+      if (appends && offset !== inode.current.size) this.#cache.dropData(inode);
+      writes.write(appends ? "end" : offset, data);
+      return [numberReply(data.length)];
+    };
+    if (!this.writeMemory.isFull) return accept(bytes);
+    return (async (copy) => {
+      while (this.writeMemory.isFull) await this.writeMemory.relieve();
+      return accept(copy);
+    })(Buffer.from(bytes));
+  }
+
+  /** mount/close-to-open */
+  async fsync(request: Request): Promise<Reply> {
+    const handle = this.handleOf(request);
+    await handle.file.drain();
+    try {
+      throwWriteError(handle);
+    } finally {
+      if (handle.writeError === "ENOSPC" || handle.writeError === "EDQUOT") handle.writeError = undefined;
+    }
+    return [];
+  }
+
+  /** Ends a handle. `unlock` runs once its writes are stored. */
+  async close(handle: Handle, unlock?: () => Promise<void>): Promise<void> {
+    const { file } = handle;
+    file.handles.delete(handle);
+    this.#handles.delete(handle.id);
+    handle.reads.clear();
+    if (handle.isWritable) await file.drain(); // pages of a mapping arrive after `close`
+    await unlock?.();
+    if (--file.users > 0) return;
+    this.#files.delete(file.inode);
+    file.inode.open = file.inode.xattrs = undefined;
+    if (file.isKept) await this.#release(file.inode);
+  }
+
+  /** Takes note of an inode that has lost its last name while it was open. */
+  async keep(inode: Inode, kept: InodeRef): Promise<void> {
+    inode.path = kept.path;
+    const file = this.#files.get(inode);
+    if (file === undefined) await this.#release(inode);
+    else file.isKept = true;
+  }
+
+  async drainAll(): Promise<void> {
+    await Promise.all([...this.#files.values()].map((file) => file.drain()));
+  }
+
+  async #validate({ file: { inode }, isWritable, reads }: Handle): Promise<void> {
+    // After a first read, the kernel probably has the pages.
+    const primes = !isWritable && !inode.wasRead && inode.attributes.size > 0 && inode.attributes.size <= PRIME_BYTES;
+    if (!primes) return await this.#cache.refresh(inode);
+    const startedMs = performance.now();
+    const read = await this.#cache.withRef(inode, (file) => this.#options.cluster.read(file, 0, PRIME_BYTES));
+    this.#cache.observe(inode, read, startedMs);
+    inode.wasRead = true;
+    if (inode.attributes === read.attributes && inode.current === read.attributes) reads.prime(read.chunks);
+  }
+
+  async #fetch(inode: Inode, from: number, to: number): Promise<readonly Uint8Array[]> {
+    const startedMs = performance.now();
+    const read = await this.#cache.withRef(inode, (file) => this.#options.cluster.read(file, from, to));
+    this.#cache.observe(inode, read, startedMs);
+    return read.chunks;
+  }
+
+  #targetOf(inode: Inode): WriteBackTarget {
+    const { cluster, statistics, warn } = this.#options;
+    return {
+      store: (write, bytes, isDiscarded) =>
+        this.#cache.withRef(inode, async (file) => {
+          const session = await cluster.session("write");
+          if (isDiscarded()) throw new SyscallError("EIO"); // mount/fenced
+          const written = await session.write({ ...write, file }, bytes);
+          statistics.writtenBytes += bytes.length;
+          return written;
+        }),
+      onFailure: (error) => {
+        statistics.failedWriteBacks++;
+        warn(`Cannot store the writes to ${inode.path} since its last fsync`, error);
+        for (const handle of this.#files.get(inode)?.handles ?? []) handle.writeError ??= errnoOf(error);
+      },
+    };
+  }
+
+  async #release(inode: Inode): Promise<void> {
+    inode.isDeleted = true;
+    inode.attributes = { ...inode.attributes, links: 0 };
+    await this.#options.cluster.change("release", { file: inode.ref }).catch((error: unknown) => {
+      this.#options.warn("Cannot free an unlinked file before the end of the session", error);
+    });
+  }
+
+  /** mount/fenced */
+  #fence(): void {
+    this.#options.statistics.lostSessions++;
+    this.#options.warn("The session has expired. Files that were locked or had unsynced writes must be opened again");
+    const error = new AlthingError("SESSION_EXPIRED", "the session has expired");
+    for (const file of this.#files.values()) {
+      if (file.writes.isDirty) file.writes.fail(error);
+      if (file.lockOwners.size === 0 && !file.isKept) continue;
+      for (const handle of file.handles) handle.isFenced = true;
+      file.lockOwners.clear();
+      file.isKept = false;
+      this.#cache.dropData(file.inode);
+    }
+  }
+}
+
+export function usable(handle: Handle): Handle {
+  if (handle.isFenced) throw new SyscallError("EIO");
+  return handle;
+}
+
+export function throwWriteError(handle: Handle): void {
+  const { writeError } = usable(handle);
+  if (writeError !== undefined) throw new SyscallError(writeError);
+}
