@@ -23,6 +23,7 @@ import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { loopMutants } from "./loops.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
 import { monitoringMutants } from "./monitoring.ts";
+import { mountMutants } from "./mount.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node.ts";
 import { objectMutants } from "./objects.ts";
@@ -94,6 +95,7 @@ export const mutants: readonly Mutant[] = [
   ...filesMutants,
   ...fileApiMutants,
   ...fileSessionMutants,
+  ...mountMutants,
   ...s3Mutants,
   ...sqlMutants,
   ...sqlObjectMutants,
