@@ -9,19 +9,22 @@ import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { atExit } from "../test/e2e/lib/at-exit.ts";
+import { fuse } from "../test/e2e/lib/faults/machine.ts";
 import {
   type Ceilings,
   type FsResult,
+  type MountResult,
   type NamesResult,
   renderFsReport,
   type StreamResult,
   type SystemResult,
 } from "./lib/fs-report.ts";
 import { hardware, isInMemory } from "./lib/hardware.ts";
+import { measureMounts } from "./lib/mount-bench.ts";
 import { S3Generator } from "./lib/s3-generator.ts";
 import { block, type S3Measure } from "./lib/s3-jobs.ts";
 import { type AlthingSystem, cpuMs, lostTerms, type S3System, startAlthing } from "./lib/s3-system.ts";
-import { seaweedVersion, startSeaweed } from "./lib/seaweed.ts";
+import { type SeaweedSystem, seaweedVersion, startSeaweed } from "./lib/seaweed.ts";
 
 const BUCKET = "bench";
 const SMALL = { bytes: 1024, connections: 64, prefix: "süß/", folderObjects: 1_000 };
@@ -35,7 +38,7 @@ const FILL_CONNECTIONS = 256;
 const FILL_REQUESTS = 100_000;
 const SAMPLE_MS = 100;
 
-const parts = ["small", "large", "names", "stream"] as const;
+const parts = ["small", "large", "names", "stream", "mount"] as const;
 type Part = (typeof parts)[number];
 
 interface Options {
@@ -77,13 +80,15 @@ export async function benchFs(args: readonly string[]): Promise<void> {
     const own = await startAlthing(subfolder(folder, "althing"), { profiles: options.profiles });
     systems.push(own);
     const version = seaweedVersion();
-    if (version === undefined) say("SeaweedFS is not measured: there is no `weed` on the path");
-    else systems.push(await startSeaweed(subfolder(folder, "seaweedfs"), version));
+    const peer = version === undefined ? undefined : await startSeaweed(subfolder(folder, "seaweedfs"), version);
+    if (peer === undefined) say("SeaweedFS is not measured: there is no `weed` on the path");
+    else systems.push(peer);
     const contestants = systems.map((system): Contestant => ({ system, small: {}, large: {}, largeCpuMs: {} }));
     for (const { system } of contestants) await createBucket(generator, system, BUCKET);
 
     const before = own.terms();
     const ceilings = await runRounds(generator, contestants, options, folder);
+    const mounts = options.parts.includes("mount") ? await runMounts(generator, own, peer, options, folder) : [];
     const names = options.parts.includes("names") ? await measureNames(generator, own, options) : undefined;
     const stream = options.parts.includes("stream") ? await measureStream(generator, own, options) : undefined;
     const results = contestants.map(({ system: { name, version: of }, ...measured }) => ({
@@ -99,13 +104,35 @@ export async function benchFs(args: readonly string[]): Promise<void> {
       lostTerms: lostTerms(before, own.terms()),
       repeated: generator.repeated.get(own.endpoints) ?? 0,
     };
-    publish({ ...common, systems: results, ...ceilings, names, stream }, options);
+    publish({ ...common, systems: results, ...ceilings, names, stream, mounts }, options);
   } finally {
     await generator.close();
     for (const system of systems) await system.close();
     forget();
     remove();
   }
+}
+
+async function runMounts(
+  generator: S3Generator,
+  own: S3System,
+  peer: SeaweedSystem | undefined,
+  { rounds, isQuick }: Options,
+  folder: string,
+): Promise<readonly MountResult[]> {
+  if (!fuse.isMet()) {
+    say(`The mount is not measured: it needs ${fuse.name}`);
+    return [];
+  }
+  await createBucket(generator, own, "mounted");
+  const sizes = { fileBytes: (isQuick ? 32 : 256) * 2 ** 20, smallFiles: isQuick ? 300 : 10_000 };
+  return await measureMounts(own, peer, {
+    bucket: "mounted",
+    folder: subfolder(folder, "mounts"),
+    rounds,
+    ...sizes,
+    say,
+  });
 }
 
 async function createBucket(generator: S3Generator, { endpoints, key }: S3System, bucket: string): Promise<void> {
@@ -346,6 +373,7 @@ function parse(args: readonly string[]): Options {
     args: [...args],
     options: {
       part: { type: "string", multiple: true, default: [...parts] },
+      only: { type: "string" },
       rounds: { type: "string" },
       keys: { type: "string" },
       quick: { type: "boolean", default: false },
@@ -353,7 +381,8 @@ function parse(args: readonly string[]): Options {
       profile: { type: "string" },
     },
   });
-  const { quick: isQuick, part, profile } = values;
+  const { quick: isQuick, only, profile } = values;
+  const part = only === undefined ? values.part : [only];
   const wrong = part.find((name) => !parts.some((known) => known === name));
   if (wrong !== undefined) throw new Error(`Cannot measure --part ${wrong}: the parts are ${parts.join(", ")}`);
   return {

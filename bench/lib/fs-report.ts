@@ -49,6 +49,18 @@ export interface StreamResult {
   readonly reading: number;
 }
 
+export interface MountResult {
+  readonly fileBytes: number;
+  /** Megabytes a second, one value for each round. */
+  readonly write: readonly number[];
+  readonly read: readonly number[];
+  readonly smallFiles: number;
+  readonly filesPerSecond: number;
+  readonly statsPerSecond: number;
+  /** The peak resident memory of a mount process. */
+  readonly peakBytes: number;
+}
+
 export interface FsResult extends Ceilings {
   readonly date: string;
   readonly hardware: Hardware;
@@ -57,6 +69,8 @@ export interface FsResult extends Ceilings {
   readonly systems: readonly SystemResult[];
   readonly names: NamesResult | undefined;
   readonly stream: StreamResult | undefined;
+  /** In the order of `systems`. Empty: not measured. */
+  readonly mounts: readonly MountResult[];
   readonly lostTerms: number;
   /** Requests that were answered with 500 or 503 and sent again. */
   readonly repeated: number;
@@ -88,6 +102,7 @@ export function renderFsReport(result: FsResult): string {
     `|---|${"--:|".repeat(systems.length + 2)}`,
     ...smallRows(systems),
     ...largeRows(result),
+    ...mountRows(result.mounts),
   ];
   if (result.writers.length > 0) {
     lines.push(
@@ -140,6 +155,24 @@ function smallRows(systems: readonly SystemResult[]): readonly string[] {
       row("p99, ms", ({ p99Ms }) => p99Ms),
     ];
   });
+}
+
+function mountRows(mounts: readonly MountResult[]): readonly string[] {
+  const [own] = mounts;
+  if (own === undefined) return [];
+  const row = (what: string, pick: (of: MountResult) => number, aim: string): string => {
+    const values = mounts.map(pick);
+    const [a = 0, b] = values;
+    return `| mount: ${what} | ${values.map(whole).join(" | ")} | ${b === undefined ? "" : (a / b).toFixed(2)} | ${aim} |`;
+  };
+  const size = `${own.fileBytes / 2 ** 20} MiB`;
+  return [
+    row(`sequential write of ${size} with fsync, MB/s`, ({ write }) => median(write), "≥ 1"),
+    row(`sequential read of ${size}, MB/s`, ({ read }) => median(read), "≥ 1"),
+    row(`tar x of ${whole(own.smallFiles)} small files, files/s`, ({ filesPerSecond }) => filesPerSecond, "≥ 0.7"),
+    row("cached stat, calls/s", ({ statsPerSecond }) => statsPerSecond, "≥ 20,000/s"),
+    row("peak memory of the process, MB", ({ peakBytes }) => peakBytes / 1e6, "≤ 300 MB"),
+  ];
 }
 
 function largeRows({ systems, writers }: FsResult): readonly string[] {

@@ -19,7 +19,12 @@ export function seaweedVersion(): string | undefined {
   return error === undefined ? (/ (\d+\.\d+) /.exec(stdout)?.[1] ?? "unknown") : undefined;
 }
 
-export async function startSeaweed(folder: string, version: string): Promise<S3System> {
+export interface SeaweedSystem extends S3System {
+  /** The address for `weed mount`. */
+  readonly filer: string;
+}
+
+export async function startSeaweed(folder: string, version: string): Promise<SeaweedSystem> {
   const key: S3Key = { id: "bench", secret: "benchmark" };
   const config = join(folder, "s3.json");
   const credentials = [{ accessKey: key.id, secretKey: key.secret }];
@@ -83,5 +88,6 @@ export async function startSeaweed(folder: string, version: string): Promise<S3S
     await close();
     throw new Error(`Cannot start SeaweedFS: ${String(error)}\n${logs}`, { cause: error });
   }
-  return { name: "SeaweedFS", version, endpoints: [endpoint], key, processes, close };
+  const filer = `${HOST}:${Number(filerCalls) - 10_000}`;
+  return { name: "SeaweedFS", version, endpoints: [endpoint], key, processes, filer, close };
 }

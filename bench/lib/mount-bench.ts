@@ -1,0 +1,168 @@
+/** The mount part of `npm run bench fs`: the same programs on Althing's mount and on SeaweedFS's. */
+import { spawnSync } from "node:child_process";
+import { createHash, randomBytes } from "node:crypto";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { open, statfs } from "node:fs/promises";
+import { join } from "node:path";
+import { root } from "../../scripts/lib/repository.ts";
+import { builtCommand } from "../../test/e2e/lib/althing-spec.ts";
+import { atExit } from "../../test/e2e/lib/at-exit.ts";
+import { Mounted } from "../../test/e2e/lib/mount/mounted.ts";
+import { NodeProcess } from "../../test/e2e/lib/node-process.ts";
+import { runTool } from "../../test/e2e/lib/s3/tools.ts";
+import { until } from "../../test/e2e/lib/until.ts";
+import type { MountResult } from "./fs-report.ts";
+import type { S3System } from "./s3-system.ts";
+import type { SeaweedSystem } from "./seaweed.ts";
+
+export interface MountOptions {
+  readonly bucket: string;
+  readonly folder: string;
+  readonly rounds: number;
+  readonly fileBytes: number;
+  readonly smallFiles: number;
+  readonly say: (line: string) => void;
+}
+
+interface BenchMount {
+  readonly path: string;
+  readonly pid: number;
+  close(): void;
+}
+
+const BLOCK_BYTES = 2 ** 20;
+const FILES_PER_DIRECTORY = 100;
+const STAT_MS = 2_000;
+const LIMIT_MS = 1_800_000;
+const FUSE_SUPER_MAGIC = 0x65735546;
+
+/** One result for each system. Each writes through one mount. A second one, with empty caches, reads and verifies. */
+export async function measureMounts(
+  own: S3System,
+  peer: SeaweedSystem | undefined,
+  options: MountOptions,
+): Promise<readonly MountResult[]> {
+  const { folder, bucket, fileBytes, smallFiles, say } = options;
+  const archive = await makeArchive(folder, smallFiles);
+  const mounts: BenchMount[] = [];
+  try {
+    const contestants = [];
+    for (const system of peer === undefined ? [own] : [own, peer]) {
+      const start = async (role: string): Promise<BenchMount> => {
+        const path = join(folder, `${system.name}-${role}`);
+        const mount = await (system === peer ? mountSeaweed(peer, path) : mountAlthing(own, bucket, path));
+        mounts.push(mount);
+        return mount;
+      };
+      const rates = { write: [] as number[], read: [] as number[] };
+      contestants.push({ name: system.name, writer: await start("writer"), reader: await start("reader"), rates });
+    }
+    for (let round = 0; round <= options.rounds; round++) {
+      const block = randomBytes(BLOCK_BYTES);
+      for (const { name, writer, reader, rates } of round % 2 === 0 ? contestants : contestants.toReversed()) {
+        const file = `large-${round}`;
+        const write = fileBytes / 1e3 / (await timed(() => writeLarge(join(writer.path, file), block, fileBytes)));
+        await runTool("sync", []); // so that unsynced data does not slow down the next measurement
+        const read = fileBytes / 1e3 / (await timed(() => readLarge(join(reader.path, file), block, fileBytes)));
+        say(`round ${round} ${name}: mount: write ${write.toFixed(0)} MB/s, read ${read.toFixed(0)} MB/s`);
+        if (round === 0) continue;
+        rates.write.push(write);
+        rates.read.push(read);
+      }
+    }
+    const results: MountResult[] = [];
+    for (const { name, writer, reader, rates } of contestants) {
+      const tar = (mode: string, { path }: BenchMount): Promise<string> =>
+        runTool("tar", ["-C", path, mode, archive], { limitMs: LIMIT_MS });
+      const filesPerSecond = (smallFiles / (await timed(() => tar("-xf", writer)))) * 1_000;
+      say(`${name}: mount: unpacked ${filesPerSecond.toFixed(0)} files/s`);
+      await tar("-df", reader); // compares contents, modes and times
+      const statsPerSecond = await statRate(join(reader.path, "small/0/0"));
+      const peakBytes = Math.max(peakMemory(writer), peakMemory(reader));
+      results.push({ ...rates, fileBytes, smallFiles, filesPerSecond, statsPerSecond, peakBytes });
+    }
+    return results;
+  } finally {
+    for (const mount of mounts) mount.close();
+  }
+}
+
+async function mountAlthing({ endpoints }: S3System, bucket: string, path: string): Promise<BenchMount> {
+  const program = existsSync(builtCommand(root)) ? builtCommand(root) : undefined;
+  const mounted = await Mounted.start(bucket, path, ["--endpoints", endpoints.join(",")], program);
+  return { path, pid: mounted.cli.child.pid ?? 0, close: () => mounted.destroy() };
+}
+
+async function mountSeaweed({ filer }: SeaweedSystem, path: string): Promise<BenchMount> {
+  const cache = `${path}-cache`;
+  for (const directory of [path, cache]) mkdirSync(directory);
+  const flags = [`-filer=${filer}`, "-filer.path=/mounted", `-dir=${path}`, `-cacheDir=${cache}`];
+  const args = [`-logdir=${cache}`, "mount", ...flags, `-localSocket=${cache}/socket`];
+  const process = new NodeProcess({ file: "weed", args, env: { HOME: cache } }, `${path}.log`);
+  process.start();
+  const close = (): void => {
+    forget();
+    void process.kill();
+    spawnSync("umount", ["--force", "--lazy", "--no-canonicalize", path]);
+  };
+  const forget = atExit(close);
+  await until(
+    "the mount of SeaweedFS",
+    60_000,
+    async () => (await statfs(path)).type === FUSE_SUPER_MAGIC || undefined,
+  );
+  return { path, pid: process.pid, close };
+}
+
+/** Files of 1 to 4 KiB. */
+async function makeArchive(folder: string, count: number): Promise<string> {
+  for (let i = 0; i < count; i++) {
+    const directory = join(folder, "small", String(Math.floor(i / FILES_PER_DIRECTORY)));
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(join(directory, String(i)), randomBytes(1024 + ((i * 977) % 3072)));
+  }
+  await runTool("tar", ["-C", folder, "-cf", join(folder, "small.tar"), "small"]);
+  return join(folder, "small.tar");
+}
+
+/** Each block starts with a digest of its offset. */
+function stamp(block: Buffer, offset: number): Buffer {
+  createHash("md5").update(String(offset)).digest().copy(block);
+  return block;
+}
+
+async function writeLarge(path: string, block: Buffer, bytes: number): Promise<void> {
+  await using file = await open(path, "wx");
+  for (let at = 0; at < bytes; at += BLOCK_BYTES) await file.writeFile(stamp(block, at));
+  await file.sync();
+}
+
+async function readLarge(path: string, block: Buffer, bytes: number): Promise<void> {
+  await using file = await open(path);
+  const buffer = Buffer.alloc(BLOCK_BYTES);
+  for (let at = 0; at < bytes; at += BLOCK_BYTES) {
+    const { bytesRead } = await file.read(buffer, 0, BLOCK_BYTES, at);
+    if (bytesRead !== BLOCK_BYTES || !buffer.equals(stamp(block, at))) {
+      throw new Error(`Cannot use the run: ${path} has wrong bytes at offset ${at}`);
+    }
+  }
+}
+
+/** For longer than the cache timeout, so that it includes revalidations. */
+async function statRate(path: string): Promise<number> {
+  const script = `let count = 0;
+    for (const end = Date.now() + ${STAT_MS}; Date.now() < end; count++) {
+      if (fs.statSync(process.argv[1]).size !== 1024) throw new Error("wrong size");
+    }
+    console.log(String(count));`;
+  return (Number(await runTool(process.execPath, ["-e", script, path])) / STAT_MS) * 1_000;
+}
+
+const peakMemory = ({ pid }: BenchMount): number =>
+  Number(/^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) * 1024;
+
+async function timed(work: () => Promise<unknown>): Promise<number> {
+  const startedMs = performance.now();
+  await work();
+  return performance.now() - startedMs;
+}
