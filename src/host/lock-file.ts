@@ -11,8 +11,9 @@
  *     releases all record locks of the process on it. So the holder's name is in a second file, which has no influence
  *     on the lock.
  */
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { accessSync, constants, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { hostname } from "node:os";
+import { dirname } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 import type { DiskLock } from "../ports/disk.ts";
 import { errnoOf } from "./disk-error.ts";
@@ -29,7 +30,7 @@ export function lockFile(path: string): DiskLock {
   } catch (error) {
     database.close();
     if (sqliteCode(error) === SQLITE_BUSY) throw lockedBy(path, ownerPath, error);
-    throw new AlthingError("DISK_FAILED", `Cannot lock ${path}: ${errnoOf(error)}`, { cause: error });
+    throw lockFailure(path, error);
   }
   let held = true;
   try {
@@ -67,7 +68,7 @@ function openDatabase(path: string): Database {
   try {
     return new sqlite.DatabaseSync(path, { timeout: 0 });
   } catch (error) {
-    throw new AlthingError("DISK_FAILED", `Cannot lock ${path}: ${errnoOf(error)}`, { cause: error });
+    throw lockFailure(path, error);
   }
 }
 
@@ -84,6 +85,17 @@ function withoutExperimentalWarning<T>(action: () => T): T {
 
 function sqliteCode(error: unknown): unknown {
   return error instanceof Error && "errcode" in error ? error.errcode : undefined;
+}
+
+/** SQLite's errors have no errno, so the directory is checked for the usual causes. */
+function lockFailure(path: string, cause: unknown): AlthingError {
+  let why = errnoOf(cause);
+  try {
+    accessSync(dirname(path), constants.W_OK);
+  } catch (error) {
+    why = `its directory is not writable (${errnoOf(error)})`;
+  }
+  return new AlthingError("DISK_FAILED", `Cannot lock ${path}: ${why}`, { cause });
 }
 
 function lockedBy(path: string, ownerPath: string, cause: unknown): AlthingError {

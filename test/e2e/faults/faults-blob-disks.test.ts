@@ -115,7 +115,7 @@ describeWithNeeds("a further disk", [xfs], () => {
       await node.files.createBucket(Bucket);
       for (const key of [1, 3, 5]) await node.files.write(`${Bucket}/${key}`, bodyOf(key));
       const disks = await untilDisksAt(`${node.endpoints[0]}`, "drained 0, failed 0, failed 0, full 0, ok 3");
-      expect(disks.map(({ reason }) => reason).join("\n")).toMatch(/does not exist.*\n.*read-only/);
+      expect(disks.map(({ reason }) => reason).join("\n")).toMatch(/does not exist.*\n.*not writable \(EROFS\)/);
     }
 
     symlinkSync(at("free"), at("link"));
