@@ -51,7 +51,7 @@ const write = ({ session }: Client, file: InodeRef): Promise<unknown> =>
 const read = async ({ service }: Client, file: InodeRef): Promise<unknown> =>
   await collected((await service.read({ bucket, file, from: 0, to: 1 })).bytes);
 const rename = async ({ session }: Client, from: string, to: string, mode?: "exchange"): Promise<unknown> =>
-  await session.change("rename", { from: await entry(from), to: await entry(to), ...(mode && { mode }) });
+  await session.change("rename", { from: await entry(from), to: await entry(to), ...(mode !== undefined && { mode }) });
 
 beforeAll(async () => {
   node = await SecuredNode.open();

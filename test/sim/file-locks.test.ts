@@ -87,9 +87,9 @@ class Link implements InodeService {
 const clockOf = (client: SimClient<FilesNode>): Clock =>
   ({
     monotonicMs: () => client.nowMs,
-    timer: (delayMs, callback) => {
+    timer: (delayMs, fire) => {
       let isCancelled = false;
-      void client.sleep(delayMs).then(() => isCancelled || callback());
+      void client.sleep(delayMs).then(() => isCancelled || fire());
       return {
         cancel: () => {
           isCancelled = true;

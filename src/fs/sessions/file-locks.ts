@@ -9,7 +9,7 @@ import { assert } from "../../base/assert.ts";
 import { errnoError, type FileLock, type InBucket, type InodeRef } from "../inodes/inode-service.ts";
 import { allRows, type RowReader, type TransactionRows } from "../namespace/transaction-rows.ts";
 import { conflictOf, type HeldLock, withLock, withoutRange } from "./lock-table.ts";
-import { decodeRow, encodeRow, heldBy, heldCountKey, heldKey, locksKey, readRow } from "./session-keys.ts";
+import { decodeRow, encodeRow, heldBy, heldCountKey, heldKey, idIn, locksKey, readRow } from "./session-keys.ts";
 
 export const FILE_LOCKS_MAX = 1_000;
 export const LOCKED_FILES_MAX = 10_000;
@@ -64,7 +64,7 @@ export async function releaseLocksOf(
 /** Each with the path that it had when the session locked it. */
 export async function lockedFiles(reader: RowReader, session: string, limit: number): Promise<readonly InodeRef[]> {
   const held = await allRows(reader, { ...heldBy(session), limit });
-  return held.map(([key, value]) => ({ inode: String(key.at(-1)), path: decodeRow<string>(value) }));
+  return held.map(([key, value]) => ({ inode: idIn(key), path: decodeRow<string>(value) }));
 }
 
 export async function locksOf(reader: RowReader, { bucket, file }: LockTarget): Promise<readonly HeldLock[]> {

@@ -42,3 +42,6 @@ export async function readRow<T>(reader: Pick<RowReader, "get">, key: Tuple): Pr
   const stored = await reader.get(key);
   return stored === undefined ? undefined : decodeRow<T>(stored);
 }
+
+/** The session or inode with which one of these keys ends. */
+export const idIn = (key: Tuple): string => key.at(-1) as string; // as written by the functions above

@@ -29,6 +29,7 @@ import {
   allMarkers,
   decodeRow,
   encodeRow,
+  idIn,
   markerKey,
   readRow,
   SESSIONS,
@@ -194,8 +195,7 @@ export class SessionTable {
     return this.#database.transaction(async (snapshot) => {
       const { sessions } = await this.#rows.scan(snapshot.withValues(textValues));
       const counts = new Map<string, number>();
-      for await (const [key, value] of snapshot.scan<Tuple>(allHeldCounts))
-        counts.set(String(key.at(-1)), decodeRow(value));
+      for await (const [key, value] of snapshot.scan<Tuple>(allHeldCounts)) counts.set(idIn(key), decodeRow(value));
       return { sessions, counts, markers: await markersIn(snapshot) };
     }, options);
   }
@@ -243,6 +243,6 @@ export class SessionTable {
 
 async function markersIn(reader: RowReader): Promise<ReadonlyMap<string, Marker>> {
   const markers = new Map<string, Marker>();
-  for await (const [key, value] of reader.scan(allMarkers)) markers.set(String(key.at(-1)), decodeRow<Marker>(value));
+  for await (const [key, value] of reader.scan(allMarkers)) markers.set(idIn(key), decodeRow<Marker>(value));
   return markers;
 }
