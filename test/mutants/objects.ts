@@ -91,8 +91,8 @@ export const objectMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/objects/uploads.ts",
-        find: "        await this.#find(work.rows, upload); // multipart/late-part\n",
-        replace: "",
+        find: "await this.#find(work.rows, upload); // multipart/late-part",
+        replace: "await this.#find(work.rows, upload).catch(() => ({ attributes: { encryption: undefined } }));",
       },
     ],
     why: "a part is acknowledged that will never be in an object, and its blobs stay until the audit",

@@ -34,6 +34,8 @@ export interface Extent {
   /** Bytes at the start of the first blob that do not belong to the content. Default 0. Set by range copies. */
   readonly skip?: number;
   readonly byteCount: number;
+  /** How the bytes are encrypted (`encryption/extent-cipher.ts`). It stays the same when the extent is cut. */
+  readonly cipher?: string;
 }
 
 /** `bucket` is the name of the bucket whose quota counts the content until it is deleted. */

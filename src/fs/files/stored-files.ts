@@ -9,6 +9,8 @@ import { EMPTY_BYTES, equalBytes, hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Content } from "../contents/content-store.ts";
+import type { EncryptionKey } from "../encryption/encrypted-contents.ts";
+import { copyFile, keyForPath, keyForUpload, withKey } from "../encryption/encrypted-writes.ts";
 import {
   type NewObject,
   type ObjectAttributes,
@@ -60,16 +62,21 @@ export interface ChunkDigest {
   digest(): Promise<Uint8Array> | Uint8Array;
 }
 
+interface NewContent {
+  readonly content: Content;
+  readonly encryption: EncryptionKey | undefined;
+}
+
 export class StoredFiles implements FileService {
   readonly #store: ObjectStore;
-  readonly #kernels: Pick<Kernels, "md5">;
+  readonly #kernels: Kernels;
   readonly #handlers: Handlers;
 
   /** `pageFiles`: for tests. */
-  constructor(store: ObjectStore, kernels: Pick<Kernels, "md5">, pageFiles: number = PAGE_FILES) {
+  constructor(store: ObjectStore, kernels: Kernels, pageFiles: number = PAGE_FILES) {
     this.#store = store;
     this.#kernels = kernels;
-    this.#handlers = handlersOf(store, pageFiles);
+    this.#handlers = handlersOf(store, kernels, pageFiles);
   }
 
   call<Name extends FileCallName>(
@@ -111,6 +118,7 @@ export class StoredFiles implements FileService {
     const conditions = ifMatch === undefined ? given : { ...given, ifMatch: [ifMatch] };
     const which = version === undefined ? { conditions } : { conditions, versionId: version };
     const { info, content } = await this.#store.get(fileName("read", path), which);
+    await this.#store.encryption.unlock({ info, content });
     const end = Math.min(to ?? info.byteCount, info.byteCount);
     return {
       file: infoOf(path.slice(0, path.indexOf("/")), info),
@@ -124,16 +132,19 @@ export class StoredFiles implements FileService {
     chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
     signal: AbortSignal | undefined,
     check?: () => Promise<void>,
-  ): Promise<Content> {
-    fileName("write", target.path); // before anything is stored
-    const writer = this.#store.contents.write({ inline: target.type !== "part" });
+  ): Promise<NewContent> {
+    const name = fileName("write", target.path); // before anything is stored
+    const encryption = await (target.type === "part"
+      ? keyForUpload(this.#store, { ...name, uploadId: target.upload })
+      : keyForPath(this.#store, name, target.type === "file" ? "replace" : "change"));
+    const writer = this.#store.contents.write({ inline: target.type !== "part", encryption });
     try {
       for await (const chunk of chunks) {
         if (signal?.aborted === true) throw aborted(target.path, signal);
         await writer.write(chunk);
       }
       await check?.();
-      return await writer.finish();
+      return { content: await writer.finish(), encryption };
     } catch (error) {
       writer.abandon();
       throw error;
@@ -141,15 +152,18 @@ export class StoredFiles implements FileService {
   }
 
   /** files/visible-when-complete */
-  async #publish(target: WriteTarget, content: Content, etag: string): Promise<Written> {
+  async #publish(target: WriteTarget, { content, encryption }: NewContent, etag: string): Promise<Written> {
     const name = fileName("write", target.path);
     switch (target.type) {
       case "file": {
         const object: NewObject = { ...name, ...attributesOf(target), content, etag, ...conditionsOf(target) };
-        return { etag: (await this.#store.put(object)).etag };
+        return { etag: (await this.#store.put({ ...object, ...withKey(this.#store, encryption) })).etag };
       }
       case "part":
-        await this.#store.putPart({ ...name, uploadId: target.upload }, { partNumber: target.part, content, etag });
+        await this.#store.putPart(
+          { ...name, uploadId: target.upload },
+          { partNumber: target.part, content, etag, encryption },
+        );
         return { etag };
       case "append":
         return await this.#store.append(name, content, { token: target.token });
@@ -157,7 +171,7 @@ export class StoredFiles implements FileService {
   }
 }
 
-function handlersOf(store: ObjectStore, pageFiles: number): Handlers {
+function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number): Handlers {
   return {
     buckets: async () => {
       const buckets = await store.listBuckets();
@@ -185,7 +199,12 @@ function handlersOf(store: ObjectStore, pageFiles: number): Handlers {
       };
     },
     copy: async ({ from, to, ...checks }) => {
-      const { etag } = await store.copy(fileName("copy", from), fileName("copy to", to), conditionsOf(checks));
+      const { etag } = await copyFile(
+        { store, kernels },
+        fileName("copy", from),
+        fileName("copy to", to),
+        conditionsOf(checks),
+      );
       return { etag };
     },
     rename: async ({ from, to, replace = false }) => {
@@ -286,7 +305,9 @@ function handlersOf(store: ObjectStore, pageFiles: number): Handlers {
       };
     },
     "start-upload": async ({ path, ...attributes }) => {
-      const upload = await store.startUpload(fileName("upload", path), { ...attributesOf(attributes), owner: "" });
+      const name = fileName("upload", path);
+      const mark = withKey(store, await keyForPath(store, name, "replace"));
+      const upload = await store.startUpload(name, { ...attributesOf(attributes), ...mark, owner: "" });
       return { upload };
     },
     parts: async ({ path, upload }) => {

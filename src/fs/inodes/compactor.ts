@@ -14,6 +14,8 @@ import { hasCode } from "../../base/errors.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { blobCount, bytesIn } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
+import { MANAGED } from "../encryption/encrypted-contents.ts";
+import { isEncrypted } from "../encryption/extent-cipher.ts";
 import { isRequestError } from "../objects/change-queue.ts";
 import type { ObjectRow } from "../objects/object-row.ts";
 import { owning } from "../objects/owned-content.ts";
@@ -198,7 +200,7 @@ export class Compactor {
   async #copy(extents: readonly Extent[]): Promise<Blobs> {
     const { contents } = this.#options.parts;
     const byteCount = bytesIn(extents);
-    const writer = contents.write({ inline: false });
+    const writer = contents.write({ inline: false, encryption: extents.some(isEncrypted) ? MANAGED : undefined });
     try {
       for await (const bytes of contents.read({ type: "blobs", byteCount, extents }, 0, byteCount))
         await writer.write(bytes);

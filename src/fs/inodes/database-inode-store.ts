@@ -103,6 +103,7 @@ class DatabaseInodeStore implements InodeStore {
     return await inSnapshot(this.#parts, { bucket, refs: [file] }, options, async (view) => {
       const inode = regularFile(await view.open(file, "read"));
       const content = await contentIn(view, this.#pages, inode, { from, to });
+      await this.#parts.contents.checkKeys(content);
       const byteCount = content.type === "inline" ? content.bytes.length : content.byteCount;
       return { ...foundOf(inode), bytes: this.#parts.contents.read(content, 0, byteCount) };
     });

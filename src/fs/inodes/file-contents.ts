@@ -14,7 +14,11 @@
  *     truncate a to 0           version 3, a draft: a file that is saved again keeps what it had
  */
 import { EMPTY_BYTES, equalBytes } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
 import { type Content, type Extent, INLINE_BYTES_MAX } from "../contents/content-store.ts";
+import { type EncryptionKey, MANAGED } from "../encryption/encrypted-contents.ts";
+import { keyForRow } from "../encryption/encrypted-writes.ts";
+import { markedFor } from "../encryption/object-encryption.ts";
 import { giveUpNumber, shareVersion } from "../objects/copies.ts";
 import { type Link, withInodeOf } from "../objects/hard-links.ts";
 import type { ObjectRow } from "../objects/object-row.ts";
@@ -32,7 +36,7 @@ import { regularFile } from "./inode-reads.ts";
 import { attributesIn, checkSize } from "./inode-requests.ts";
 import type { AttributeChange, Found, InodeRef, InodeWrite, Sequenced } from "./inode-service.ts";
 import type { InodeOptions } from "./inode-store.ts";
-import { checkWritable, type InodeWork, inTransaction } from "./inode-work.ts";
+import { checkWritable, type InodeWork, inSnapshot, inTransaction } from "./inode-work.ts";
 import type { StoredBlobs } from "./layout-pages.ts";
 import { disjoint, type Edit, endOf, type Slices } from "./slices.ts";
 
@@ -54,6 +58,8 @@ type Owned = Pick<ObjectRow, "content" | "isShared">;
 
 /** The blobs that were written for a change. */
 interface Prepared {
+  /** The key that they were written with. */
+  key?: EncryptionKey | undefined;
   data?: Blobs | undefined;
   /** The bytes of a small file. */
   head?: { readonly bytes: Uint8Array; readonly content: Blobs } | undefined;
@@ -62,10 +68,12 @@ interface Prepared {
 /** file-write/bytes-first. Never reaches a client. */
 class NeedsBlobs extends ObjectStoreError {
   readonly head: Uint8Array;
+  readonly key: EncryptionKey | undefined;
 
-  constructor(head: Uint8Array) {
+  constructor(head: Uint8Array, key: EncryptionKey | undefined) {
     super("precondition-failed", "Cannot write the file: its bytes are not stored yet");
     this.head = head;
+    this.key = key;
   }
 }
 
@@ -94,7 +102,10 @@ export class FileContents {
       ({ offset, byteCount }) => (offset === "end" ? 0 : offset) + byteCount > this.#inlineBytes,
     );
     try {
-      if (isLarge && bytes.length > 0) prepared.data = await this.#store(bytes);
+      if (isLarge && bytes.length > 0) {
+        prepared.key = await this.#expectedKey(request);
+        prepared.data = await this.#store(bytes, prepared);
+      }
       for (;;) {
         let removed: readonly Extent[] | undefined;
         const named = { refs: [request.file], contents: contentsOf(prepared) };
@@ -112,8 +123,13 @@ export class FileContents {
         }
         if (prepared.head !== undefined) contents.discard([prepared.head.content]);
         prepared.head = undefined;
-        if (bytes.length > 0) prepared.data ??= await this.#store(bytes);
-        if (outcome.head.length > 0) prepared.head = { bytes: outcome.head, content: await this.#store(outcome.head) };
+        if (outcome.key !== prepared.key) {
+          contents.discard(contentsOf(prepared));
+          [prepared.data, prepared.key] = [undefined, outcome.key];
+        }
+        if (bytes.length > 0) prepared.data ??= await this.#store(bytes, prepared);
+        if (outcome.head.length > 0)
+          prepared.head = { bytes: outcome.head, content: await this.#store(outcome.head, prepared) };
       }
     } catch (error) {
       discardOrAudit(contents, contentsOf(prepared), error);
@@ -121,8 +137,23 @@ export class FileContents {
     }
   }
 
-  async #store(bytes: Uint8Array): Promise<Blobs> {
-    const writer = this.#parts.contents.write({ inline: false });
+  /** The key that the transaction will ask for, so that no plaintext reaches a disk before it. As `keyForPath`. */
+  async #expectedKey({ bucket, file }: Request): Promise<EncryptionKey | undefined> {
+    const { buckets, encryption } = this.#parts;
+    try {
+      if ((await buckets.get(bucket)).settings.isEncrypted === true) return MANAGED;
+      if (!encryption.keyring.hasKeyFile) return undefined;
+      const inode = await inSnapshot(this.#parts, { bucket, refs: [file] }, {}, (view) => view.find(file));
+      return inode.isDirectory || inode.found.newest.attributes.encryption === undefined ? undefined : MANAGED;
+    } catch (error) {
+      // The transaction reports it after the authorization, unless the request is a replay.
+      if (error instanceof AlthingError && (error.code === "NOT_FOUND" || "errno" in error.details)) return undefined;
+      throw error;
+    }
+  }
+
+  async #store(bytes: Uint8Array, { key }: Prepared): Promise<Blobs> {
+    const writer = this.#parts.contents.write({ inline: false, encryption: key });
     await writer.write(bytes);
     return (await writer.finish()) as Blobs; // not inline
   }
@@ -139,21 +170,22 @@ export class FileContents {
     const { content: old, etag: previousEtag, lock } = file.found.newest;
     const { edits, size } = planOf(change, byteCountOf(old));
     const attributes = attributesIn(request);
+    const key = keyForRow(file.target.bucket, file.found.newest, file.path);
     const unused = new Set(contentsOf(prepared));
     const isLockedTruncation = change.size === 0 && lock !== undefined; // the times of that version cannot change
     if (edits.length === 0 && size === byteCountOf(old) && !isLockedTruncation) {
       await changeAttributes(work, file, { ...(change.size !== undefined && { modified: work.now }), ...attributes });
-    } else if (size === 0 || (old.type === "inline" && size <= this.#inlineBytes)) {
+    } else if (size === 0 || (old.type === "inline" && size <= this.#inlineBytes && key === undefined)) {
       const bytes = patched(old.type === "inline" ? old.bytes : EMPTY_BYTES, { edits, size }, change.bytes);
       await this.#rewrite(work, file, { attributes, size }, async ({ content, isShared }) => {
         await this.#parts.versions.layouts.drop(work.change, content, isShared);
         return { content: { type: "inline", bytes }, isShared: false };
       });
     } else {
-      const head = headFor(old, edits, prepared, change);
+      const head = headFor(old, edits, prepared, change, key);
       for (const used of [head, prepared.data]) if (used !== undefined) unused.delete(used);
       const splice = { edits, size, added: prepared.data?.extents ?? [] };
-      await this.#rewrite(work, file, { attributes, size }, async ({ content, isShared }) => {
+      await this.#rewrite(work, file, { attributes, size, added: prepared.data }, async ({ content, isShared }) => {
         const own = content.type === "blobs" ? { content, isShared } : { content: head ?? NO_BLOBS, isShared: false };
         const { removed, ...spliced } = await this.#slices.splice(work.change, own, splice);
         onSpliced(removed);
@@ -168,7 +200,7 @@ export class FileContents {
   async #rewrite(
     work: InodeWork,
     file: FileInode,
-    { attributes, size }: { readonly attributes: AttributeChange; readonly size: number },
+    { attributes, size, added }: { attributes: AttributeChange; size: number; added?: Blobs | undefined },
     produce: (old: Owned) => Promise<Owned>,
   ): Promise<void> {
     const { versions, kernels, clock, newId } = this.#parts;
@@ -183,6 +215,7 @@ export class FileContents {
     // Unique, and with a `-` because it is not the MD5 of the content
     const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]);
     const { checksum: _, partSizes: __, partChecksums: ___, uploadId: ____, ...rest } = newest;
+    rest.attributes = markedFor(newest.attributes, byteCountOf(newest.content), added);
     const row = await this.#replace(work, file, isDraft, async (old) => {
       const { content, isShared } = await produce(old);
       return { ...rest, etag, modifiedMs, posix, content, isShared: isShared || others.length > 0 };
@@ -251,12 +284,14 @@ function patched(old: Uint8Array, { edits, size }: ReturnType<typeof planOf>, ad
 function headFor(
   old: ObjectRow["content"],
   [first]: readonly Edit[],
-  { data, head }: Prepared,
+  { data, head, key: used }: Prepared,
   { bytes = EMPTY_BYTES }: ContentChange,
+  key: EncryptionKey | undefined,
 ): Blobs | undefined {
   const covered = first?.offset === 0 ? first.byteCount : 0;
   const needed = old.type === "inline" && old.bytes.length > covered ? old.bytes : EMPTY_BYTES;
   const hasHead = needed.length === 0 || (head !== undefined && equalBytes(head.bytes, needed));
-  if (!hasHead || (bytes.length > 0 && data === undefined)) throw new NeedsBlobs(needed.slice());
+  const hasOtherKey = used !== key && (data ?? head) !== undefined;
+  if (!hasHead || (bytes.length > 0 && data === undefined) || hasOtherKey) throw new NeedsBlobs(needed.slice(), key);
   return needed.length === 0 ? undefined : head?.content;
 }

@@ -4,6 +4,7 @@
  *
  * inode/atomic-rename. One transaction removes the target and moves the source. No reader finds the target missing.
  */
+import { MANAGED_MARK } from "../encryption/object-encryption.ts";
 import { moveFolder, moveObject, newVersionOf, shareVersion } from "../objects/copies.ts";
 import { InodeIndex } from "../objects/inode-index.ts";
 import { ObjectStoreError } from "../objects/object-store.ts";
@@ -50,7 +51,9 @@ export async function create(work: InodeWork, request: Request<"create">): Promi
   const { bucket } = parent.target;
   const isDraft = request.type === "file" && bucket.settings.versioning === "enabled";
   const draft = { draftMs: isDraft ? parts.clock.wallMs() : undefined };
-  const version = emptyVersion(work, { ...posix, ...draft, ...inherited(parent, request) });
+  const empty = emptyVersion(work, { ...posix, ...draft, ...inherited(parent, request) });
+  const isEncrypted = request.type === "file" && bucket.settings.isEncrypted === true;
+  const version = isEncrypted ? { ...empty, attributes: { ...empty.attributes, encryption: MANAGED_MARK } } : empty;
   await parts.versions.add(work.change, { bucket, key: isDirectory ? keyOfDirectory(path) : path }, version);
   await touchDirectory(work, parent.path);
   const found = foundOf(existing(await work.at(path), path));

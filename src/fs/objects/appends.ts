@@ -17,6 +17,9 @@
 import { concatBytes, EMPTY_BYTES, equalBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type Content, type Extent, INLINE_BYTES_MAX } from "../contents/content-store.ts";
+import { MANAGED } from "../encryption/encrypted-contents.ts";
+import { isEncrypted } from "../encryption/extent-cipher.ts";
+import { markedFor } from "../encryption/object-encryption.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { decodeFile, encodeFile } from "../namespace/tree-rows.ts";
 import { checkObjectKey } from "./bucket-names.ts";
@@ -80,7 +83,8 @@ export async function append(
       head = undefined;
       content = await asBlobs(parts.contents, content);
       const { bytes } = attempt;
-      if (bytes.length > 0) head = { bytes, content: await asBlobs(parts.contents, { type: "inline", bytes }) };
+      const key = content.extents.some(isEncrypted) ? MANAGED : undefined;
+      if (bytes.length > 0) head = { bytes, content: await asBlobs(parts.contents, { type: "inline", bytes }, key) };
     }
   } catch (error) {
     discardOrAudit(parts.contents, unreferenced(), error);
@@ -120,13 +124,14 @@ async function attemptIn(
   const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]);
   const result = { offset: byteCountOf(before), etag };
   const modifiedMs = clock.wallMs();
+  const attributes = markedFor(old?.attributes ?? NO_ATTRIBUTES, byteCountOf(before), content);
   if (found === undefined || old === undefined) {
-    const version = { etag, attributes: NO_ATTRIBUTES, content: joined, isShared: false, modifiedMs };
+    const version = { etag, attributes, content: joined, isShared: false, modifiedMs };
     await versions.add(work, target, version);
   } else {
     const { checksum: _, partSizes: __, partChecksums: ___, uploadId: ____, ...rest } = old;
     const posix = withoutTimes(numbered(found.location, old)); // inode/stable-number
-    await versions.grow(work, target, found, { ...rest, etag, content: joined, modifiedMs, posix });
+    await versions.grow(work, target, found, { ...rest, etag, attributes, content: joined, modifiedMs, posix });
   }
   if (token !== undefined) await recordToken(work, { versions, tokensMax }, target, token, result);
   return { type: "done", result, extents: joined.type === "blobs" ? joined.extents : [] };
@@ -136,6 +141,7 @@ async function attemptIn(
 function join(before: StoredContent, added: Content, head: Head | undefined): StoredContent | undefined {
   if (before.type === "inline") {
     if (before.bytes.length === 0) return added;
+    if (byteCountOf(added) === 0) return before;
     if (added.type === "inline") {
       const isSmall = before.bytes.length + added.bytes.length <= INLINE_BYTES_MAX;
       return isSmall ? { type: "inline", bytes: concatBytes([before.bytes, added.bytes]) } : undefined;

@@ -5,6 +5,8 @@
  * bucket-restore/atomic. The bucket appears with all its objects, or not at all.
  * bucket-restore/inodes. Files keep their POSIX attributes, hard links and holes.
  * bucket-restore/resumable. An object of the staging bucket is complete, so a new attempt skips it.
+ * bucket-restore/ciphertext. Encrypted bytes are copied as they are, so no customer's key is needed. The cluster adopts
+ *     the data keys of the backup.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { RestoreControl, RestoreSource } from "../../database/restore-source.ts";
@@ -13,17 +15,20 @@ import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
 import { bytesIn, holeOf, isHole, partsOf } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
+import { alongStream } from "../encryption/encrypted-contents.ts";
+import { isEncrypted, streamOf } from "../encryption/extent-cipher.ts";
+import { type DigestSeal, MANAGED_MARK } from "../encryption/object-encryption.ts";
 import { decodeFolder, isFolderRow, isHiddenFile } from "../namespace/tree-rows.ts";
 import { checkBucketName, stagingName } from "./bucket-names.ts";
 import { type BucketRow, decodeBucket } from "./bucket-table.ts";
-import { bucketKey, layoutKey, NAMES, rootDirectoryKey } from "./object-keys.ts";
+import { bucketKey, KEYRING, layoutKey, NAMES, rootDirectoryKey } from "./object-keys.ts";
 import { decodeObject, type ObjectRow } from "./object-row.ts";
 import type { ObjectName, ObjectStore } from "./object-store.ts";
 import { byteCountOf, extentsOfLayout, type StoredContent } from "./stored-content.ts";
 
 /** The part of `DatabaseObjectStore` that a restore uses. */
 export interface RestoredBuckets
-  extends Pick<ObjectStore, "contents" | "put" | "get" | "delete" | "list" | "deleteBucket"> {
+  extends Pick<ObjectStore, "contents" | "encryption" | "put" | "get" | "delete" | "list" | "deleteBucket"> {
   /** Creates the staging bucket unless it exists. False: it has become `name`. Fails with ALREADY_EXISTS. */
   stageBucket(staging: string, name: string): Promise<boolean>;
   /** `root`: the row of the root directory. Fails with ALREADY_EXISTS. */
@@ -68,6 +73,10 @@ export async function restoreBucket(
     objects += page.length;
     for (const [, { content }] of page) totalBytes += byteCountOf(content);
   }
+  let adopted: Promise<DigestSeal> | undefined;
+  const adoptKeys = (): Promise<DigestSeal> =>
+    (adopted ??= valuesBelow(source, KEYRING).then(([keyring]) => store.encryption.adopt(keyring)));
+  if (old.settings.isEncrypted === true) await adoptKeys(); // otherwise the bucket might accept no write
   // A policy names its bucket, and lifecycle rules would expire the objects of a copy.
   const isCopy = newName !== bucket;
   const { policy, ...documents } = old.settings.documents;
@@ -84,7 +93,7 @@ export async function restoreBucket(
         control.signal.throwIfAborted();
         await copyObject(
           store,
-          cached,
+          { source: cached, adoptKeys },
           { bucket: staging, key },
           isCopy ? { ...row, lock: undefined } : row,
           control.signal,
@@ -184,9 +193,15 @@ async function* objectsIn(
   }
 }
 
+interface Backup {
+  readonly source: BucketSource;
+  /** bucket-restore/ciphertext. Called only for objects that need it, because it may need the backup's master key. */
+  readonly adoptKeys: () => Promise<DigestSeal>;
+}
+
 async function copyObject(
   store: RestoredBuckets,
-  source: BucketSource,
+  backup: Backup,
   name: ObjectName,
   { content: stored, etag, checksum, attributes, lock, posix }: ObjectRow,
   signal: AbortSignal,
@@ -197,21 +212,15 @@ async function copyObject(
   } catch (error) {
     if (!hasCode(error, "NOT_FOUND")) throw error;
   }
-  const content = await copyContent(store, source, stored, signal);
-  await store.put({
-    ...name,
-    ...attributes,
-    content,
-    etag,
-    lock,
-    posix,
-    ...(checksum === undefined ? {} : { checksum }),
-  });
+  const sealed = { etag, ...(checksum === undefined ? {} : { checksum }) };
+  const digests = attributes.encryption === MANAGED_MARK ? (await backup.adoptKeys()).open(sealed) : sealed;
+  const content = await copyContent(store, backup, stored, signal);
+  await store.put({ ...name, ...attributes, content, lock, posix, ...digests });
 }
 
 async function copyContent(
   store: RestoredBuckets,
-  source: BucketSource,
+  { source, adoptKeys }: Backup,
   stored: StoredContent,
   signal: AbortSignal,
 ): Promise<Content> {
@@ -219,7 +228,8 @@ async function copyContent(
   const rowsOf = async (id: string): Promise<readonly Uint8Array[]> =>
     (await valuesBelow(source, layoutKey(id))).slice(1);
   const extents: readonly Extent[] = [...(await extentsOfLayout(stored.layout, rowsOf)), ...stored.extents];
-  if (!extents.some(isHole)) return await copyExtents(store, source, extents, { signal, inline: true });
+  if (!extents.some(isHole) && !extents.some(isEncrypted))
+    return await copyExtents(store, source, extents, { signal, inline: true });
   const copies: Content[] = [];
   const copied: Extent[] = [];
   try {
@@ -228,10 +238,12 @@ async function copyContent(
         copied.push(holeOf(extent.byteCount)); // bucket-restore/inodes
         continue;
       }
+      const stream = streamOf(extent, BLOB_BYTES_MAX);
+      if (stream !== undefined && stream.keyId !== "") await adoptKeys();
       // Each in blobs of its own, because a blob that two extents cover would be shared.
       const copy = await copyExtents(store, source, [extent], { signal, inline: false });
       copies.push(copy);
-      if (copy.type === "blobs") copied.push(...copy.extents);
+      if (copy.type === "blobs") copied.push(...(stream ? alongStream(copy.extents, stream) : copy.extents));
     }
   } catch (error) {
     store.contents.discard(copies);

@@ -27,6 +27,7 @@ import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { isHole } from "../contents/content-blobs.ts";
 import type { Content, ContentStore, ReleasedContent } from "../contents/content-store.ts";
+import { EncryptionError } from "../encryption/encryption-error.ts";
 import type { NameTree, RetainingLocation } from "../namespace/name-tree.ts";
 import { TransactionRows } from "../namespace/transaction-rows.ts";
 import { BatchDelay } from "./batch-delay.ts";
@@ -103,7 +104,7 @@ interface Waiting {
 
 type Outcome =
   | { readonly type: "done"; readonly result: unknown }
-  | { readonly type: "rejected"; readonly error: ObjectStoreError };
+  | { readonly type: "rejected"; readonly error: ObjectStoreError | EncryptionError };
 
 export class ChangeQueue {
   readonly #options: ChangeQueueOptions;
@@ -240,7 +241,8 @@ async function attempt(
       await pending.check(rows, bucket, change.contents);
     return { type: "done", result };
   } catch (error) {
-    if (!(error instanceof ObjectStoreError)) throw error; // the transaction has failed, or there is a bug
+    // Otherwise the transaction has failed, or there is a bug.
+    if (!(error instanceof ObjectStoreError || error instanceof EncryptionError)) throw error;
     rows.undoTo(mark);
     emptied.length = locations;
     released.length = contents;

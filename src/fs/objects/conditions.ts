@@ -2,6 +2,7 @@
  * Conditional requests.
  * Source  RFC 9110, section 13.2.2 (precedence of preconditions); "Conditional requests" of the Amazon S3 User Guide.
  */
+import { comparedEtag } from "../encryption/object-encryption.ts";
 import type { ObjectRow } from "./object-row.ts";
 import { ObjectStoreError, type ReadConditions, type WriteConditions } from "./object-store.ts";
 import { byteCountOf } from "./stored-content.ts";
@@ -10,8 +11,11 @@ const ANY = "*";
 const matches = (etags: readonly string[], etag: string): boolean => etags.includes(ANY) || etags.includes(etag);
 
 /** Fails with CHECK_FAILED: `precondition-failed`, `not-modified`. */
-export function checkRead(conditions: ReadConditions, { etag, modifiedMs, versionId }: ObjectRow, key: string): void {
+export function checkRead(conditions: ReadConditions, row: ObjectRow, key: string): void {
   const { ifMatch, ifNoneMatch, ifModifiedSinceMs, ifUnmodifiedSinceMs } = conditions;
+  if ((ifMatch ?? ifNoneMatch ?? ifModifiedSinceMs ?? ifUnmodifiedSinceMs) === undefined) return;
+  const { modifiedMs, versionId } = row;
+  const etag = comparedEtag(conditions, row.etag, key);
   const details = { etag, modifiedMs, versionId };
   const isChanged = ifMatch === undefined ? isNewer(modifiedMs, ifUnmodifiedSinceMs) : !matches(ifMatch, etag);
   if (isChanged) throw new ObjectStoreError("precondition-failed", `Cannot read ${key}: it has changed`, details);
@@ -30,7 +34,11 @@ const isNewer = (ms: number, thanMs: number | undefined): boolean =>
 /** Fails with `precondition-failed`, and with `no-such-object` if there is nothing that could match. */
 export function checkWrite(conditions: WriteConditions, newest: ObjectRow | undefined, key: string): void {
   const { ifMatch, ifNoneMatch, ifUnmodifiedSinceMs, ifByteCount, ifModifiedAtMs } = conditions;
-  const object = newest?.isDeleteMarker === true ? undefined : newest;
+  if ((ifMatch ?? ifNoneMatch ?? ifUnmodifiedSinceMs ?? ifByteCount ?? ifModifiedAtMs) === undefined) return;
+  const object =
+    newest === undefined || newest.isDeleteMarker
+      ? undefined
+      : { ...newest, etag: comparedEtag(conditions, newest.etag, key) };
   if (ifNoneMatch !== undefined && object !== undefined) {
     throw new ObjectStoreError("precondition-failed", `Cannot write ${key}: it exists`, { etag: object.etag });
   }

@@ -37,6 +37,9 @@ export async function copy(
       if (lock !== undefined) requireObjectLock(to.bucket.settings, target.key);
       const row = await versions.get(work.rows, from, source.versionId);
       checkRead(source.conditions ?? {}, row, source.key);
+      if (replace !== undefined && replace.encryption !== row.attributes.encryption) {
+        throw new ObjectStoreError("precondition-failed", `Cannot copy ${source.key}: its encryption has changed`);
+      }
       const isSelf = source.bucket === target.bucket && source.key === target.key;
       const isReplaced = isSelf && row.versionId === null && to.bucket.settings.versioning !== "enabled";
       const newest = isReplaced ? (await versions.find(work.rows, to))?.newest : undefined;

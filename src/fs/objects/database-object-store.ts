@@ -15,6 +15,9 @@ import type { Random } from "../../ports/random.ts";
 import type { TaskRegistry } from "../../ports/task-registry.ts";
 import { BLOB_BYTES_MAX } from "../../storage/blobs/blob-format.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
+import { EncryptedContents, MANAGED } from "../encryption/encrypted-contents.ts";
+import { Keyring, type MasterKeys } from "../encryption/keyring.ts";
+import { MANAGED_MARK, ObjectEncryption } from "../encryption/object-encryption.ts";
 import { NameTree } from "../namespace/name-tree.ts";
 import { storedRows, TransactionRows } from "../namespace/transaction-rows.ts";
 import { append, TOKENS_MAX } from "./appends.ts";
@@ -86,6 +89,8 @@ export interface ObjectStoreOptions {
   readonly kernels: Kernels;
   readonly observer: Observer;
   readonly tasks?: TaskRegistry | undefined;
+  /** For SSE-S3. Default: the node has none. */
+  readonly masterKeys?: MasterKeys | undefined;
   /** This node's name in the usage counters (`bucket-counts.ts`). A duplicate name only causes contention. */
   readonly node: string;
   /** Fails if one of these writer sessions has ended, and prevents them from ending before the commit. */
@@ -142,7 +147,8 @@ export function openObjectStore(options: ObjectStoreOptions): OpenObjectStore {
 }
 
 class DatabaseObjectStore implements OpenObjectStore {
-  readonly contents: ContentStore;
+  readonly contents: EncryptedContents;
+  readonly encryption: ObjectEncryption;
   readonly snapshots: DatabaseSnapshots;
   readonly trash: DatabaseTrash;
   readonly #parts: StoreParts;
@@ -155,12 +161,15 @@ class DatabaseObjectStore implements OpenObjectStore {
   readonly #lifecycle: Lifecycle;
 
   constructor(options: ObjectStoreOptions) {
-    const { contents, clock, random, kernels, observer, tasks, node, requireSessions, tuning = {} } = options;
-    this.contents = contents;
+    const { masterKeys, clock, random, kernels, observer, tasks, node, requireSessions, tuning = {} } = options;
     const database = options.database.withValues(storedRows);
     const newId = idsOf(random);
     const names = new NameTree(NAMES, newId, (rows, root, id) => new InodeIndex(rows, root).removeFolder(id));
     const { blobBytes = BLOB_BYTES_MAX } = tuning;
+    const keyring = new Keyring({ database, clock, random, kernels, masterKeys });
+    const contents = new EncryptedContents({ contents: options.contents, keyring, kernels, random, blobBytes });
+    this.contents = contents;
+    this.encryption = new ObjectEncryption({ keyring, contents, kernels, random });
     const layouts = new Layouts(newId, new SharedBlobs(blobBytes), tuning);
     const removeGarbage = (): void => this.removeGarbage();
     const own = {
@@ -181,6 +190,8 @@ class DatabaseObjectStore implements OpenObjectStore {
     this.#parts = {
       database,
       contents,
+      encryption: this.encryption,
+      buckets: this.#buckets,
       clock,
       kernels,
       names,
@@ -374,10 +385,33 @@ class DatabaseObjectStore implements OpenObjectStore {
     });
   }
 
-  async put(object: NewObject): Promise<WriteResult> {
+  put(object: NewObject): Promise<WriteResult> {
+    const isPlain = object.encryption === undefined && object.conditions === undefined;
+    return isPlain ? this.#put(object) : this.#putSealed(object);
+  }
+
+  /** encryption/sealed-digests. A restore has no customer's key, and passes the digests as they were stored. */
+  async #putSealed(object: NewObject): Promise<WriteResult> {
+    const { encryption: mark, customerKey } = object;
+    const customer = customerKey && ({ type: "customer", key: customerKey } as const);
+    let sealed: NewObject;
+    try {
+      const seal = await this.encryption.sealOf(mark === MANAGED_MARK ? MANAGED : customer);
+      const conditions = await this.encryption.decoding(object.conditions);
+      sealed = { ...seal.seal(object), ...(conditions && { conditions }) };
+    } catch (error) {
+      this.contents.discard([object.content]);
+      throw error;
+    }
+    const result = await this.#put(sealed);
+    return mark === MANAGED_MARK ? { ...result, etag: object.etag } : result;
+  }
+
+  async #put(object: NewObject): Promise<WriteResult> {
     const { key, content, etag, checksum, conditions, headers, metadata, tags, acl, lock } = object;
     const { changes, versions, clock } = this.#parts;
-    const attributes = acl === undefined ? { headers, metadata, tags } : { headers, metadata, tags, acl };
+    const given = acl === undefined ? { headers, metadata, tags } : { headers, metadata, tags, acl };
+    const attributes = object.encryption === undefined ? given : { ...given, encryption: object.encryption };
     return await owning(this.contents, [content], async () => {
       checkKeyOf(object);
       return await changes.submit({
@@ -403,8 +437,10 @@ class DatabaseObjectStore implements OpenObjectStore {
     // The path in a snapshot is longer.
     checkKeyOf(outside === undefined || outside === "" ? name : { ...name, key: outside });
     const { reads, versions } = this.#parts;
-    const { versionId, conditions } = options;
-    return await reads.submit({
+    const { versionId } = options;
+    const decoding = this.encryption.decoding(options.conditions);
+    const conditions = decoding instanceof Promise ? await decoding : decoding;
+    const object = await reads.submit({
       objects: [name],
       run: (rows, loaded) => {
         // Most reads are of the newest version, which is already loaded.
@@ -416,6 +452,8 @@ class DatabaseObjectStore implements OpenObjectStore {
           .then((row) => this.#objectOf(rows, name, row, conditions));
       },
     });
+    if (object.info.encryption === undefined) return object;
+    return { ...object, info: await this.encryption.withEtag(object.info) };
   }
 
   #objectOf(
@@ -434,8 +472,9 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   async delete(name: ObjectName, options: Parameters<ObjectStore["delete"]>[1] = {}): Promise<DeleteResult> {
-    const { versionId, conditions, bypassGovernance } = options;
+    const { versionId, bypassGovernance } = options;
     checkKeyOf(name);
+    const conditions = options.conditions && (await this.encryption.decoding(options.conditions));
     const { changes, versions, clock } = this.#parts;
     return await changes.submit({
       objects: [name],
@@ -456,8 +495,10 @@ class DatabaseObjectStore implements OpenObjectStore {
     });
   }
 
-  copy(source: CopySource, target: ObjectName, options: CopyOptions): Promise<WriteResult> {
-    return copy(this.#parts, source, target, options);
+  async copy(source: CopySource, target: ObjectName, options: CopyOptions): Promise<WriteResult> {
+    const { encryption } = this;
+    const [from, to] = [await encryption.decoded(source), await encryption.decoded(options)];
+    return await encryption.withEtag(await copy(this.#parts, from, target, to));
   }
 
   async setAttributes(
@@ -498,12 +539,14 @@ class DatabaseObjectStore implements OpenObjectStore {
     });
   }
 
-  list(request: ListRequest): Promise<ObjectPage> {
-    return this.#listing(request, (rows, bucket) => listObjects(this.#parts.names, rows, bucket, request));
+  async list(request: ListRequest): Promise<ObjectPage> {
+    const page = await this.#listing(request, (rows, bucket) => listObjects(this.#parts.names, rows, bucket, request));
+    return { ...page, objects: await this.encryption.withEtags(page.objects) };
   }
 
-  listVersions(request: Parameters<ObjectStore["listVersions"]>[0]): Promise<VersionPage> {
-    return this.#listing(request, (rows, bucket) => listVersions(this.#parts.names, rows, bucket, request));
+  async listVersions(request: Parameters<ObjectStore["listVersions"]>[0]): Promise<VersionPage> {
+    const page = await this.#listing(request, (rows, bucket) => listVersions(this.#parts.names, rows, bucket, request));
+    return { ...page, versions: await this.encryption.withEtags(page.versions) };
   }
 
   /** Reads the bucket and the folders of the prefix and of the continuation point in one call. */

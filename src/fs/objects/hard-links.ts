@@ -33,11 +33,13 @@ const indexOf = ({ rows }: QueuedChange, { bucket }: Target): InodeIndex =>
 export function withInodeOf(other: ObjectRow, row: ObjectRow): ObjectRow {
   const { checksum: _, partSizes: __, partChecksums: ___, uploadId: ____, ...rest } = other;
   const { content, etag, modifiedMs, posix, checksum, partSizes, partChecksums } = row;
+  const { encryption } = row.attributes;
   return {
     ...rest,
     ...(checksum !== undefined && { checksum }),
     ...(partSizes !== undefined && { partSizes }),
     ...(partChecksums !== undefined && { partChecksums }),
+    attributes: encryption === undefined ? other.attributes : { ...other.attributes, encryption },
     content,
     etag,
     modifiedMs,

@@ -10,6 +10,7 @@
  *     ["fs", "i", bucket, inode]             the names of a renamed or linked inode (`inode-index.ts`)
  *     ["fs", "j", name]                      the POSIX attributes of a bucket's root directory
  *     ["fs", "k", bucket, path]              the quota of a folder (`folder-quotas.ts`)
+ *     ["fs", "keys"]                         the data keys of server-side encryption (`encryption/keyring.ts`)
  *     ["fs", "n", folder, name]              the newest version of an object, or a folder (`name-tree.ts`)
  *     ["fs", "n", folder, name, 1, n]        an older version, newest first
  *     ["fs", "n", folder, name, 2, token]    the result of an append that may be retried
@@ -72,6 +73,8 @@ export const quotasOf = (bucket: string, from = ""): RowSpan => ({
   from: quotaKey(bucket, from),
   to: [...QUOTAS, bucket, LAST],
 });
+
+export const KEYRING: Tuple = [SPACE, "keys"];
 
 /** Lists of blobs. */
 export const LAYOUTS: Tuple = [SPACE, "l"];

@@ -55,6 +55,7 @@ interface Head {
   readonly m?: Readonly<Record<string, string>>;
   readonly g?: Readonly<Record<string, string>>;
   readonly a?: string;
+  readonly en?: string;
   readonly x?: readonly ExtentNumbers[];
   /** Id and rows of the layout, the bytes of the whole content, and those in the layout's holes. */
   readonly l?: readonly [string, number, number, ...number[]];
@@ -83,6 +84,7 @@ export function encodeObject(row: ObjectRow): Uint8Array {
   if (isFilled(attributes.metadata)) head.m = attributes.metadata;
   if (isFilled(attributes.tags)) head.g = attributes.tags;
   if (attributes.acl !== undefined) head.a = attributes.acl;
+  if (attributes.encryption !== undefined) head.en = attributes.encryption;
   if (content.type === "blobs") {
     head.x = content.extents.map(numbersOf);
     if (content.layout !== undefined) {
@@ -154,8 +156,9 @@ export type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
 
 const NONE: Readonly<Record<string, string>> = Object.freeze({});
 
-function attributesIn({ h: headers = NONE, m: metadata = NONE, g: tags = NONE, a: acl }: Head): ObjectAttributes {
-  return acl === undefined ? { headers, metadata, tags } : { headers, metadata, tags, acl };
+function attributesIn({ h: headers = NONE, m: metadata = NONE, g: tags = NONE, a: acl, en }: Head): ObjectAttributes {
+  const attributes = acl === undefined ? { headers, metadata, tags } : { headers, metadata, tags, acl };
+  return en === undefined ? attributes : { ...attributes, encryption: en };
 }
 
 export function infoOf(key: string, row: ObjectRow): ObjectInfo {
@@ -166,6 +169,7 @@ export function infoOf(key: string, row: ObjectRow): ObjectInfo {
   if (acl !== undefined) info.acl = acl;
   if (row.lock !== undefined) info.lock = row.lock;
   if (checksum !== undefined) info.checksum = checksum;
+  if (attributes.encryption !== undefined) info.encryption = attributes.encryption;
   if (partSizes !== undefined) info.partSizes = partSizes;
   return info;
 }

@@ -8,7 +8,9 @@
  * that is truncated, or has a wrong digest, never becomes an object.
  */
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
-import type { Content, ContentStore } from "../contents/content-store.ts";
+import type { Content } from "../contents/content-store.ts";
+import type { EncryptedContents, EncryptionKey } from "../encryption/encrypted-contents.ts";
+import type { EtagDecoder, ObjectEncryption } from "../encryption/object-encryption.ts";
 import type { PosixFields } from "./posix-fields.ts";
 import type { BucketLock, Retention, VersionLock } from "./retention.ts";
 
@@ -102,6 +104,8 @@ export interface BucketInfo {
 export interface BucketSettings {
   readonly versioning: "never" | "enabled" | "suspended";
   readonly tags: Readonly<Record<string, string>>;
+  /** Default encryption: writers use SSE-S3 unless their client names a key. */
+  readonly isEncrypted?: boolean;
   readonly quota?: QuotaLimits;
   /** How long deleted objects can be restored. Absent: no trash. A versioned bucket does not need it. */
   readonly trashDays?: number;
@@ -197,6 +201,8 @@ export interface ObjectAttributes {
   readonly tags: Readonly<Record<string, string>>;
   /** A document of the protocol, such as a canned ACL. */
   readonly acl?: string;
+  /** The kind of key that encrypts the object (`encryption/object-encryption.ts`). Absent: it is not encrypted. */
+  readonly encryption?: string;
 }
 
 export type ChecksumAlgorithm = "crc32" | "crc32c" | "crc64nvme" | "sha1" | "sha256";
@@ -230,14 +236,14 @@ export interface StoredObject {
 }
 
 /** All given conditions must be true. ETags are without quotes; `*` matches any object. */
-export interface ReadConditions {
+export interface ReadConditions extends EtagDecoder {
   readonly ifMatch?: readonly string[];
   readonly ifNoneMatch?: readonly string[];
   readonly ifModifiedSinceMs?: number;
   readonly ifUnmodifiedSinceMs?: number;
 }
 
-export interface WriteConditions {
+export interface WriteConditions extends EtagDecoder {
   readonly ifMatch?: string;
   /** Only `*`: there must be no object. */
   readonly ifNoneMatch?: "*";
@@ -253,6 +259,8 @@ export interface NewObject extends ObjectName, ObjectAttributes {
   /** Only for a restore. */
   readonly posix?: PosixFields | undefined;
   readonly content: Content;
+  /** With SSE-C: encrypts the checksum. It is not stored. */
+  readonly customerKey?: Uint8Array;
   readonly etag: string;
   readonly checksum?: Checksum;
   readonly conditions?: WriteConditions;
@@ -313,10 +321,14 @@ export interface UploadInfo {
   readonly startedMs: number;
   readonly owner: string;
   readonly checksum?: Pick<Checksum, "algorithm" | "type">;
+  /** As in `ObjectAttributes`. Not in listings of uploads. */
+  readonly encryption?: string;
 }
 
 export interface UploadName extends ObjectName {
   readonly uploadId: string;
+  /** The key of an upload with SSE-C. Its parts need it, and so do its checksums. */
+  readonly customerKey?: Uint8Array | undefined;
 }
 
 export interface PartInfo {
@@ -343,7 +355,8 @@ export interface ChosenPart {
  * `putPart` the content is abandoned by the store.
  */
 export interface ObjectStore {
-  readonly contents: ContentStore;
+  readonly contents: EncryptedContents;
+  readonly encryption: ObjectEncryption;
   readonly snapshots: SnapshotStore;
   readonly trash: TrashStore;
 
@@ -360,6 +373,7 @@ export interface ObjectStore {
 
   /** Makes the object visible, in one transaction. */
   put(object: NewObject): Promise<WriteResult>;
+  /** The checksums of an encrypted object stay encrypted until `encryption.unlock`. */
   get(
     name: ObjectName,
     options?: { readonly versionId?: string | null; readonly conditions?: ReadConditions },
@@ -397,19 +411,24 @@ export interface ObjectStore {
       readonly content: Content;
       readonly etag: string;
       readonly checksum?: Checksum;
+      /** The key that the content was written with. */
+      readonly encryption?: EncryptionKey | undefined;
     },
-  ): Promise<void>;
+  ): Promise<PartInfo>;
   /** Copies a range of an existing object as a part of an upload. */
   copyPart(
-    source: CopySource & { readonly range?: { readonly from: number; readonly to: number } },
+    source: CopySource & {
+      readonly range?: { readonly from: number; readonly to: number };
+      readonly customerKey?: Uint8Array | undefined;
+    },
     upload: UploadName & { readonly partNumber: number },
-  ): Promise<PartInfo>;
+  ): Promise<PartInfo & Pick<UploadInfo, "encryption">>;
   /** Idempotent: a retry after success returns the same result, as long as the object has not been replaced. */
   completeUpload(
     upload: UploadName,
     parts: readonly ChosenPart[],
     options?: { readonly conditions?: WriteConditions; readonly checksum?: Checksum },
-  ): Promise<WriteResult & { readonly checksum?: Checksum }>;
+  ): Promise<WriteResult & Pick<ObjectInfo, "checksum" | "encryption">>;
   abortUpload(upload: UploadName): Promise<void>;
   listUploads(request: {
     readonly bucket: string;
@@ -469,6 +488,7 @@ export interface LockOptions {
 export interface CopyOptions {
   /** The lock of the source is never copied. */
   readonly lock?: VersionLock | undefined;
+  /** The copy shares the bytes, so `encryption` must be that of the source. */
   readonly replace?: ObjectAttributes;
   readonly conditions?: WriteConditions;
   /** The checksum of the copy, if its algorithm differs from the source's. The protocol computes it. */

@@ -20,6 +20,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { checkEncrypted } from "../encryption/object-encryption.ts";
 import type { NameTree, TreeLocation } from "../namespace/name-tree.ts";
 import type { RowReader } from "../namespace/transaction-rows.ts";
 import { retainRow, SnapshotRows, snapshotsWith } from "../namespace/tree-snapshots.ts";
@@ -217,6 +218,7 @@ export class ObjectVersions {
 
   /** Gives other bytes to a newest version that no snapshot contains. The caller has moved the references. */
   async overwrite(work: QueuedChange, target: Target, found: FoundObject, row: ObjectRow): Promise<void> {
+    checkEncrypted(row.attributes.encryption, row.content, target.key);
     const checked = await this.#checkedChange(target, found.newest, row);
     const left = await leaveToSnapshots(work.rows, found.newest); // a lineage only grows
     await countChange(work.rows, countedBucket(target.bucket), this.#node, left);
@@ -227,6 +229,7 @@ export class ObjectVersions {
 
   /** Extends the content of the newest version. Returns whether other rows may reference the old content. */
   async grow(work: QueuedChange, target: Target, found: FoundObject, row: ObjectRow): Promise<boolean> {
+    checkEncrypted(row.attributes.encryption, row.content, target.key);
     const grown = await this.#grow(work, target, found, row);
     for (const other of await this.links.others(work, { target, found })) {
       const { newest } = other.found;
@@ -306,6 +309,7 @@ export class ObjectVersions {
     isDeleteMarker: boolean,
   ): Promise<ObjectRow> {
     const { rows } = work;
+    checkEncrypted(version.attributes.encryption, version.content, target.key);
     const { inheritsBlobs = false } = version;
     const { settings, snapshotNumber: since } = target.bucket;
     const number = (newest?.number ?? 0) + 1;

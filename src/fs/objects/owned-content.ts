@@ -1,6 +1,7 @@
 /** Contents that were written and that no row references yet. */
 import { AlthingError } from "../../base/errors.ts";
 import type { Content, ContentStore } from "../contents/content-store.ts";
+import type { EncryptedContents, EncryptionKey } from "../encryption/encrypted-contents.ts";
 
 export const isInBlobs = ({ type }: Content): boolean => type === "blobs";
 
@@ -28,10 +29,14 @@ export function discardOrAudit(store: ContentStore, contents: readonly Content[]
 }
 
 /** Converts a content to blobs, so that it can become part of a larger one. */
-export async function asBlobs(store: ContentStore, content: Content): Promise<Extract<Content, { type: "blobs" }>> {
+export async function asBlobs(
+  store: EncryptedContents,
+  content: Content,
+  encryption?: EncryptionKey,
+): Promise<Extract<Content, { type: "blobs" }>> {
   if (content.type === "blobs") return content;
   if (content.bytes.length === 0) return { type: "blobs", byteCount: 0, extents: [] };
-  const writer = store.write({ inline: false });
+  const writer = store.write({ inline: false, encryption });
   await writer.write(content.bytes);
   const written = await writer.finish();
   if (written.type === "blobs") return written;

@@ -52,7 +52,7 @@ async function uploadOf(sizes: readonly number[]): Promise<UploadName> {
   return upload;
 }
 
-const putPart = (upload: UploadName, partNumber: number, bytes: number): Promise<void> =>
+const putPart = (upload: UploadName, partNumber: number, bytes: number): Promise<unknown> =>
   store.putPart(upload, { partNumber, etag: "e", content: world.contents.store(utf8(body(bytes)), false) });
 
 /** Each call stores 40 bytes. */

@@ -26,6 +26,7 @@
  */
 import type { Database } from "../../database/database.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
+import { EncryptionError } from "../encryption/encryption-error.ts";
 import { nameOf, TransactionRows } from "../namespace/transaction-rows.ts";
 import { BatchDelay } from "./batch-delay.ts";
 import { isRequestError, type Needs } from "./change-queue.ts";
@@ -212,7 +213,7 @@ class Lane {
             const result = waiting.read.run(rows, loaded);
             waiting.resolve(result instanceof Promise ? await result : result);
           } catch (error) {
-            if (!(error instanceof ObjectStoreError)) throw error;
+            if (!(error instanceof ObjectStoreError || error instanceof EncryptionError)) throw error;
             waiting.reject(error);
           }
           waiting.isSettled = true;

@@ -130,7 +130,7 @@ test("multipart/parts-counted: parts count in the quota of their bucket until th
     ...world.nameOf("a"),
     uploadId: await world.until(store.startUpload(world.nameOf("a"), NO_ATTRIBUTES)),
   };
-  const put = (partNumber: number, bytes: number): Promise<void> =>
+  const put = (partNumber: number, bytes: number): Promise<unknown> =>
     world.until(store.putPart(upload, { partNumber, content: contents.store(new Uint8Array(bytes)), etag: "e" }));
   await put(1, 15);
   await put(1, 12); // replaces it

@@ -43,8 +43,8 @@ export type StoredContent =
       readonly extents: readonly Extent[];
     };
 
-/** The compact form of an extent in a row: session, first blob, bytes, and the bytes to skip if there are any. */
-export type ExtentNumbers = readonly number[];
+/** The compact form of an extent in a row: session, first blob, bytes, and optionally `skip` and `cipher`. */
+export type ExtentNumbers = readonly [number, number, number, number?, string?];
 
 /** With more extents an object's row would exceed 8 KiB. */
 const EXTENTS_MAX = 200;
@@ -55,11 +55,15 @@ const ROW_EXTENTS = 2_000;
 /** Capacity of the layout cache, in extents. A large object is read in many small ranges. */
 const CACHED_EXTENTS_MAX = 200_000;
 
-export const numbersOf = ({ session, first, byteCount, skip = 0 }: Extent): ExtentNumbers =>
-  skip === 0 ? [session, first, byteCount] : [session, first, byteCount, skip];
+export function numbersOf({ session, first, byteCount, skip = 0, cipher }: Extent): ExtentNumbers {
+  if (cipher !== undefined) return [session, first, byteCount, skip, cipher];
+  return skip === 0 ? [session, first, byteCount] : [session, first, byteCount, skip];
+}
 
-export const extentOf = ([session = 0, first = 0, byteCount = 0, skip = 0]: ExtentNumbers): Extent =>
-  skip === 0 ? { session, first, byteCount } : { session, first, byteCount, skip };
+export function extentOf([session, first, byteCount, skip = 0, cipher]: ExtentNumbers): Extent {
+  const extent = skip === 0 ? { session, first, byteCount } : { session, first, byteCount, skip };
+  return cipher === undefined ? extent : { ...extent, cipher };
+}
 
 export const byteCountOf = (content: StoredContent): number =>
   content.type === "inline" ? content.bytes.length : content.byteCount;
@@ -245,7 +249,7 @@ export function cutExtents(
 ): readonly Extent[] {
   const cut: Extent[] = [];
   let at = 0;
-  for (const { session, first, skip = 0, byteCount } of extents) {
+  for (const { session, first, skip = 0, byteCount, cipher } of extents) {
     const begin = Math.max(from - at, 0);
     const end = Math.min(to - at, byteCount);
     at += byteCount;
@@ -256,7 +260,8 @@ export function cutExtents(
     }
     const inBlobs = skip + begin;
     const before = Math.floor(inBlobs / blobBytes);
-    cut.push(extentOf([session, first + before, end - begin, inBlobs % blobBytes]));
+    const extent = extentOf([session, first + before, end - begin, inBlobs % blobBytes]);
+    cut.push(cipher === undefined ? extent : { ...extent, cipher });
   }
   return cut;
 }

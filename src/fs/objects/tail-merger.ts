@@ -14,6 +14,8 @@
 import { AlthingError } from "../../base/errors.ts";
 import { bytesIn, isHole } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
+import { MANAGED } from "../encryption/encrypted-contents.ts";
+import { isEncrypted } from "../encryption/extent-cipher.ts";
 import type { ObjectName } from "./object-store.ts";
 import { targetIn } from "./object-versions.ts";
 import { owning } from "./owned-content.ts";
@@ -59,7 +61,7 @@ export class TailMerger {
 
   async #write(old: Blobs): Promise<Blobs> {
     const { contents } = this.#parts;
-    const writer = contents.write({ inline: false });
+    const writer = contents.write({ inline: false, encryption: old.extents.some(isEncrypted) ? MANAGED : undefined });
     try {
       for await (const bytes of contents.read(old, 0, old.byteCount)) await writer.write(bytes);
       return (await writer.finish()) as Blobs; // not inline

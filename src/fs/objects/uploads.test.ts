@@ -32,7 +32,7 @@ class Upload extends ObjectWorld {
     this.upload = { ...this.upload, uploadId };
   }
 
-  part(partNumber: number, text: string, checksum?: Checksum): Promise<void> {
+  part(partNumber: number, text: string, checksum?: Checksum): Promise<unknown> {
     const content = this.contents.store(utf8(text), false);
     return this.store.putPart(this.upload, {
       partNumber,

@@ -21,7 +21,8 @@
 import { toBase64 } from "../../base/base64.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { bytesIn } from "../contents/content-blobs.ts";
-import type { Content } from "../contents/content-store.ts";
+import { reencrypt } from "../encryption/encrypted-writes.ts";
+import { type DigestSeal, isCustomerMark } from "../encryption/object-encryption.ts";
 import { NameTree } from "../namespace/name-tree.ts";
 import type { RowReader } from "../namespace/transaction-rows.ts";
 import { listTree } from "../namespace/tree-list.ts";
@@ -40,6 +41,7 @@ import {
   type Checksum,
   type ChosenPart,
   type ObjectAttributes,
+  type ObjectInfo,
   type ObjectName,
   type ObjectStore,
   ObjectStoreError,
@@ -75,12 +77,13 @@ type PendingRow = Pick<UploadInfo, "owner" | "checksum">;
 /** The bucket id and the path of the file that an upload will become. */
 export const keyOfUpload = (bytes: Uint8Array): Pick<UploadRow, "bucket" | "key"> => decodeUpload(bytes);
 
-const infoOf = (uploadId: string, { key, startedMs, owner, checksum }: UploadRow): UploadInfo => ({
+const infoOf = (uploadId: string, { key, startedMs, owner, checksum, attributes }: UploadRow): UploadInfo => ({
   key,
   uploadId,
   startedMs,
   owner,
   ...(checksum !== undefined && { checksum }),
+  ...(attributes.encryption !== undefined && { encryption: attributes.encryption }),
 });
 
 /** Ids start with the time, so that the uploads of a key are listed in the order in which they started. */
@@ -125,11 +128,11 @@ export class Uploads {
     });
   }
 
-  async putPart(upload: UploadName, { content, ...part }: Named): Promise<void> {
+  async putPart(upload: UploadName, { content, ...part }: Named): Promise<PartInfo> {
     const blobs = await asBlobs(this.#parts.contents, content);
-    await owning(this.#parts.contents, [blobs], async () => {
+    return await owning(this.#parts.contents, [blobs], async () => {
       checkPartNumber(part.partNumber);
-      await this.#put(upload, { ...part, content: blobs, isShared: false });
+      return await this.#put(upload, { ...part, content: blobs, isShared: false });
     });
   }
 
@@ -138,7 +141,9 @@ export class Uploads {
     part: Named & { readonly content: { readonly type: "blobs" }; readonly isShared: boolean },
     before: (work: QueuedChange) => Promise<void> = () => Promise.resolve(),
   ): Promise<PartInfo> {
-    const { partNumber, content, etag, checksum, isShared } = part;
+    const { partNumber, content, isShared } = part;
+    const seal = await this.#parts.encryption.sealOf(part.encryption);
+    const { etag, checksum } = seal.seal(part, upload.uploadId);
     const key = partKey(upload.uploadId, partNumber);
     return await this.#parts.changes.submit({
       objects: [],
@@ -147,7 +152,10 @@ export class Uploads {
       ...(!isShared && { contents: [content] }),
       run: async (work) => {
         await before(work);
-        await this.#find(work.rows, upload); // multipart/late-part
+        const { attributes } = await this.#find(work.rows, upload); // multipart/late-part
+        if (!this.#parts.encryption.matches(attributes.encryption, part.encryption)) {
+          throw new ObjectStoreError("invalid-part", "Cannot store the part: it is not encrypted as its upload is");
+        }
         const stored = await work.rows.get(key);
         const old = stored === undefined ? undefined : decodePart(partNumber, stored);
         if (old !== undefined) await this.#parts.versions.layouts.blobs.drop(work, old.extents, old.isShared);
@@ -160,7 +168,10 @@ export class Uploads {
           ...(checksum !== undefined && { checksum }),
         };
         work.rows.put(key, encodePart({ ...info, extents: content.extents, isShared }));
-        return info;
+        return {
+          ...seal.open(info),
+          ...(attributes.encryption !== undefined && { encryption: attributes.encryption }),
+        };
       },
     });
   }
@@ -174,8 +185,9 @@ export class Uploads {
     source: Parameters<ObjectStore["copyPart"]>[0],
     upload: Parameters<ObjectStore["copyPart"]>[1],
   ): Promise<PartInfo> {
+    const decoded = await this.#parts.encryption.decoded(source);
     for (;;) {
-      const part = await this.#tryCopyPart(source, upload);
+      const part = await this.#tryCopyPart(decoded, upload);
       if (part !== "blobs-replaced") return part;
     }
   }
@@ -184,7 +196,7 @@ export class Uploads {
     { range, ...source }: Parameters<ObjectStore["copyPart"]>[0],
     upload: Parameters<ObjectStore["copyPart"]>[1],
   ): Promise<PartInfo | "blobs-replaced"> {
-    const { reads, versions, contents, blobBytes, newId, kernels } = this.#parts;
+    const { reads, versions, contents, blobBytes, newId, kernels, encryption } = this.#parts;
     const { partNumber } = upload;
     checkPartNumber(partNumber);
     const { row, content, header } = await reads.submit({
@@ -206,14 +218,18 @@ export class Uploads {
       const why = `bytes ${from} to ${to} are not in the source, which has ${size}`;
       throw new ObjectStoreError("invalid-part", `Cannot copy a part: ${why}`);
     }
+    const { customerKey } = source;
+    encryption.keyOf(row.attributes.encryption, customerKey, source.key);
+    const key = encryption.keyOf(header.attributes.encryption, upload.customerKey, `the upload of ${upload.key}`);
+    if (content.type === "inline" || !encryption.matches(row.attributes.encryption, key)) {
+      const keys = { source: customerKey, target: key };
+      const copy = await reencrypt({ contents, kernels }, { content, from, to }, keys, header.checksum?.algorithm);
+      return await this.putPart(upload, { ...copy, partNumber, encryption: key });
+    }
     const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]); // the bytes were not read
     const checksum =
-      header.checksum === undefined ? undefined : await this.#sum(content, { from, to }, header.checksum);
-    const part = { partNumber, etag, ...(checksum !== undefined && { checksum }) };
-    if (content.type === "inline") {
-      const copy = await asBlobs(contents, { type: "inline", bytes: content.bytes.slice(from, to) });
-      return await owning(contents, [copy], () => this.#put(upload, { ...part, content: copy, isShared: false }));
-    }
+      header.checksum && (await this.#sum(contents.read(content, from, to, customerKey), header.checksum));
+    const part = { partNumber, etag, encryption: key, ...(checksum !== undefined && { checksum }) };
     const extents = cutExtents(content.extents, { from, to }, blobBytes);
     const shared = { type: "blobs" as const, byteCount: to - from, extents };
     let areReplaced = false;
@@ -234,23 +250,19 @@ export class Uploads {
   }
 
   /** The checksum of the whole object needs the checksums of all parts. */
-  async #sum(
-    content: Content,
-    { from, to }: { readonly from: number; readonly to: number },
-    { algorithm }: Pick<Checksum, "algorithm">,
-  ): Promise<Checksum> {
-    const { kernels, contents } = this.#parts;
-    const sum = startSum(kernels, algorithm);
-    for await (const bytes of contents.read(content, from, to)) sum.update(bytes);
+  async #sum(parts: AsyncIterable<Uint8Array>, { algorithm }: Pick<Checksum, "algorithm">): Promise<Checksum> {
+    const sum = startSum(this.#parts.kernels, algorithm);
+    for await (const bytes of parts) sum.update(bytes);
     return { algorithm, type: "full-object", value: toBase64(sum.digest()) };
   }
 
   async complete(
     upload: UploadName,
     chosen: readonly ChosenPart[],
-    { conditions, checksum: declared }: NonNullable<Parameters<ObjectStore["completeUpload"]>[2]> = {},
+    { conditions: given, checksum: declared }: NonNullable<Parameters<ObjectStore["completeUpload"]>[2]> = {},
   ): ReturnType<ObjectStore["completeUpload"]> {
-    const { changes, versions, clock, kernels } = this.#parts;
+    const { changes, versions, clock, kernels, encryption } = this.#parts;
+    const conditions = await encryption.decoding(given);
     return await changes.alone({
       objects: [upload],
       keys: [uploadKey(upload.uploadId)],
@@ -260,27 +272,31 @@ export class Uploads {
         if (stored === undefined) {
           const found = await versions.find(work.rows, target); // multipart/atomic-completion
           if (found?.newest.uploadId !== upload.uploadId) throw noSuchUpload(upload);
-          return { ...resultOf(target.bucket, found.newest), ...checksumIn(found.newest) };
+          const known = await this.#sealOf(found.newest.attributes.encryption, upload, false);
+          return known.open({ ...resultOf(target.bucket, found.newest), ...checksumIn(found.newest) });
         }
         const header = await this.#find(work.rows, upload);
+        const { encryption: mark } = header.attributes;
+        const hasSums =
+          (header.checksum ?? declared ?? chosen.find((part) => part.checksum !== undefined)) !== undefined;
+        const seal = await this.#sealOf(mark, upload, hasSums);
         const all = new Map<number, StoredPart>();
         for await (const [key, value] of work.rows.scan(partsOf(upload.uploadId))) {
           const number = key.at(-1) as number; // `partKey` ends in it
-          all.set(number, decodePart(number, value));
+          all.set(number, seal.open(decodePart(number, value)));
         }
         const parts = this.#chosenParts(chosen, all);
         const checksum = this.#checkedSum(header, parts, declared);
         const extents = parts.flatMap((part) => part.extents);
         await this.#count(work, upload, -bytesIn(extents));
         const version: NewVersion = {
-          etag: etagOfParts(kernels, parts),
-          ...(checksum !== undefined && { checksum }),
+          ...seal.seal({ etag: etagOfParts(kernels, parts), ...(checksum !== undefined && { checksum }) }),
           attributes: header.attributes,
           lock: header.lock,
           content: { type: "blobs", byteCount: bytesIn(extents), extents },
           partSizes: parts.map(({ byteCount }) => byteCount),
           ...(checksum !== undefined && {
-            partChecksums: parts.map((part) => `${checksum.algorithm}:${part.checksum?.value ?? ""}`),
+            partChecksums: parts.map((part) => `${checksum.algorithm}:${seal.sealText(part.checksum?.value ?? "")}`),
           }),
           isShared: parts.some(({ isShared }) => isShared),
           modifiedMs: clock.wallMs(),
@@ -289,9 +305,16 @@ export class Uploads {
         const row = await versions.add(work, target, version, conditions);
         for (const { partNumber } of parts) all.delete(partNumber);
         await this.#end(work, upload.uploadId, header, { bucket: upload.bucket, unused: [...all.keys()] });
-        return { ...resultOf(target.bucket, row), ...checksumIn(row) };
+        return seal.open({ ...resultOf(target.bucket, row), ...checksumIn(row) });
       },
     });
+  }
+
+  /** As in S3, an upload with SSE-C can be listed and completed without its key, unless checksums are needed. */
+  async #sealOf(mark: string | undefined, { key, customerKey }: UploadName, hasSums: boolean): Promise<DigestSeal> {
+    const { encryption } = this.#parts;
+    const isKeyless = isCustomerMark(mark) && customerKey === undefined && !hasSums;
+    return await encryption.sealOf(isKeyless ? undefined : encryption.keyOf(mark, customerKey, `the upload of ${key}`));
   }
 
   #chosenParts(chosen: readonly ChosenPart[], all: ReadonlyMap<number, StoredPart>): readonly StoredPart[] {
@@ -407,13 +430,14 @@ export class Uploads {
   ): ReturnType<ObjectStore["listParts"]> {
     return await this.#parts.database.snapshot(async (reader) => {
       const header = await this.#find(reader, upload);
+      const seal = await this.#sealOf(header.attributes.encryption, upload, false);
       const parts: PartInfo[] = [];
       let isTruncated = false;
       for await (const [key, value] of reader.scan({ ...partsOf(upload.uploadId, after), limit: limit + 1 })) {
         if (parts.length >= limit) isTruncated = true;
         else {
           const { extents: _, isShared: __, ...info } = decodePart(key.at(-1) as number, value); // `partKey` ends in it
-          parts.push(info);
+          parts.push(seal.open(info));
         }
       }
       return { upload: infoOf(upload.uploadId, header), acl: header.attributes.acl, parts, isTruncated };
@@ -435,8 +459,13 @@ const noSuchUpload = ({ key, uploadId }: UploadName): ObjectStoreError =>
     `Cannot find the upload ${uploadId} of ${key}: it was completed, aborted or never begun`,
   );
 
-const checksumIn = ({ checksum }: ObjectRow): { readonly checksum?: Checksum } =>
-  checksum === undefined ? {} : { checksum };
+const checksumIn = ({
+  checksum,
+  attributes: { encryption },
+}: ObjectRow): Pick<ObjectInfo, "checksum" | "encryption"> => ({
+  ...(checksum !== undefined && { checksum }),
+  ...(encryption !== undefined && { encryption }),
+});
 
 function checkPartNumber(number: number): void {
   if (Number.isInteger(number) && number >= 1 && number <= PARTS_MAX) return;

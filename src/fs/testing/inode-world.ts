@@ -13,8 +13,11 @@ export class InodeWorld extends ObjectWorld {
   readonly inodes: InodeStore;
   readonly paths: InodePaths;
 
-  constructor(tuning: NonNullable<ObjectStoreOptions["tuning"]> = { blobBytes: 8, extentsMax: 3, joinMin: 3 }) {
-    super({ tuning });
+  constructor(
+    tuning: NonNullable<ObjectStoreOptions["tuning"]> = { blobBytes: 8, extentsMax: 3, joinMin: 3 },
+    masterKeys?: ObjectStoreOptions["masterKeys"],
+  ) {
+    super({ tuning, masterKeys });
     this.inodes = this.inodesOf(this.store, tuning);
     this.paths = new InodePaths(this.inodes, "photos");
   }

@@ -116,7 +116,7 @@ export class RandomRequests {
       parts.set(partNumber, { partNumber, etag });
     }
     const chosen = [...parts.values()].filter(() => below(5) > 0).sort((a, b) => a.partNumber - b.partNumber);
-    const late = async (): Promise<void> =>
+    const late = async (): Promise<unknown> =>
       store.putPart(upload, { partNumber: 9, content: await write(store, true), etag: "late" });
     const end = below(4) === 0 ? store.abortUpload(upload) : store.completeUpload(upload, chosen);
     await Promise.allSettled([end, below(2) === 0 ? late() : undefined]);

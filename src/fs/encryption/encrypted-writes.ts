@@ -1,0 +1,133 @@
+/** Which key a write uses when its client names none, and copies between objects with different keys. */
+import { toBase64 } from "../../base/base64.ts";
+import { hexOf } from "../../base/bytes.ts";
+import { hasCode } from "../../base/errors.ts";
+import type { Kernels } from "../../ports/kernels.ts";
+import type { Content } from "../contents/content-store.ts";
+import type { BucketRow } from "../objects/bucket-table.ts";
+import type { ObjectRow } from "../objects/object-row.ts";
+import type {
+  ChecksumAlgorithm,
+  CopyOptions,
+  NewObject,
+  ObjectName,
+  ObjectStore,
+  StoredObject,
+  UploadName,
+  WriteResult,
+} from "../objects/object-store.ts";
+import { startSum } from "../objects/part-checksums.ts";
+import { type EncryptedContents, type EncryptionKey, MANAGED } from "./encrypted-contents.ts";
+import { needsCustomerKey } from "./encryption-error.ts";
+import { isCustomerMark } from "./object-encryption.ts";
+
+/**
+ * The key for bytes that the file API writes to a path: they are encrypted if the bucket has default encryption, or if
+ * the file is encrypted. Fails with REQUEST_INVALID for a change of a file that has a customer's key.
+ */
+export async function keyForPath(
+  store: Pick<ObjectStore, "bucket" | "get" | "encryption">,
+  name: ObjectName,
+  write: "replace" | "change",
+): Promise<EncryptionKey | undefined> {
+  const byDefault = (await store.bucket(name.bucket)).settings.isEncrypted === true ? MANAGED : undefined;
+  // Without a key file the lookup would only cost time: encryption/marked-means-encrypted rejects a change.
+  if (byDefault !== undefined || !store.encryption.keyring.hasKeyFile) return byDefault;
+  const found = await store.get(name).catch((error: unknown) => {
+    if (hasCode(error, "NOT_FOUND")) return undefined;
+    throw error;
+  });
+  const mark = found?.info.encryption;
+  return write === "replace" && isCustomerMark(mark) ? undefined : store.encryption.keyOf(mark, undefined, name.key);
+}
+
+/** The key for the parts of an upload. Fails as `ObjectEncryption.keyOf` and `listParts` do. */
+export async function keyForUpload(store: ObjectStore, upload: UploadName): Promise<EncryptionKey | undefined> {
+  const { encryption } = (await store.listParts(upload, { limit: 0 })).upload;
+  return store.encryption.keyOf(encryption, upload.customerKey, `the upload of ${upload.key}`);
+}
+
+/** As `keyForPath` with `change`, for rows that were read already. */
+export function keyForRow(
+  { settings }: BucketRow,
+  row: ObjectRow | undefined,
+  path: string,
+): EncryptionKey | undefined {
+  const mark = row?.attributes.encryption;
+  if (isCustomerMark(mark)) throw needsCustomerKey(path);
+  return mark !== undefined || settings.isEncrypted === true ? MANAGED : undefined;
+}
+
+export interface CopyKeys {
+  /** The customer's key of the source. The caller has verified it. */
+  readonly source: Uint8Array | undefined;
+  readonly target: EncryptionKey | undefined;
+}
+
+/** Writes a range of a content again, with another key. Returns it with its plain digests. */
+export async function reencrypt(
+  { contents, kernels }: { readonly contents: EncryptedContents; readonly kernels: Kernels },
+  source: { readonly content: Content; readonly from: number; readonly to: number },
+  keys: CopyKeys,
+  algorithm: ChecksumAlgorithm | undefined,
+): Promise<Pick<NewObject, "content" | "etag" | "checksum">> {
+  const writer = contents.write({ encryption: keys.target });
+  const md5 = kernels.md5();
+  const sum = algorithm === undefined ? undefined : startSum(kernels, algorithm);
+  try {
+    for await (const bytes of contents.read(source.content, source.from, source.to, keys.source)) {
+      md5.update(bytes);
+      sum?.update(bytes);
+      await writer.write(bytes);
+    }
+    const written = { content: await writer.finish(), etag: hexOf(md5.digest()) };
+    if (algorithm === undefined || sum === undefined) return written;
+    return { ...written, checksum: { algorithm, type: "full-object", value: toBase64(sum.digest()) } };
+  } catch (error) {
+    writer.abandon();
+    throw error;
+  }
+}
+
+/** Copies an object whose bytes cannot be shared, because the copy has another key. */
+export async function copyReencrypted(
+  { store, kernels }: { readonly store: ObjectStore; readonly kernels: Kernels },
+  { info, content }: StoredObject,
+  target: Omit<NewObject, "content" | "etag">,
+  keys: CopyKeys,
+  algorithm: ChecksumAlgorithm | undefined = info.checksum?.algorithm,
+): Promise<WriteResult & Pick<NewObject, "checksum">> {
+  const range = { content, from: 0, to: info.byteCount };
+  const written = await reencrypt({ contents: store.contents, kernels }, range, keys, algorithm);
+  const result = await store.put({ ...target, ...written, ...withKey(store, keys.target) });
+  return { ...result, ...(written.checksum && { checksum: written.checksum }) };
+}
+
+/** A copy for the file API. It keeps the encryption of its source, and gains it if its path requires that. */
+export async function copyFile(
+  parts: { readonly store: ObjectStore; readonly kernels: Kernels },
+  source: ObjectName,
+  target: ObjectName,
+  options: Pick<CopyOptions, "conditions">,
+): Promise<WriteResult> {
+  const { store } = parts;
+  if ((await keyForPath(store, target, "replace")) === undefined) return await store.copy(source, target, options);
+  const found = await store.get(source);
+  const { headers, metadata, tags, encryption } = found.info;
+  const attributes = { headers, metadata, tags };
+  if (encryption !== undefined) {
+    const exact = { ...source, conditions: { ifMatch: [found.info.etag] } };
+    return await store.copy(exact, target, { ...options, replace: { ...attributes, encryption } });
+  }
+  const keys = { source: undefined, target: MANAGED };
+  return await copyReencrypted(parts, found, { ...target, ...attributes, ...options }, keys);
+}
+
+/** The fields of a `NewObject` whose content was written with this key. */
+export function withKey(
+  { encryption }: Pick<ObjectStore, "encryption">,
+  key: EncryptionKey | undefined,
+): { readonly encryption?: string; readonly customerKey?: Uint8Array } {
+  if (key === undefined) return {};
+  return { encryption: encryption.markOf(key), ...(key.type === "customer" && { customerKey: key.key }) };
+}

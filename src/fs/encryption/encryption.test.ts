@@ -1,0 +1,267 @@
+/** Encryption in the object store and the file API, with blobs of four bytes. */
+import { describe, expect, test } from "vitest";
+import { concatBytes, fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
+import { Prng } from "../../base/prng.ts";
+import { collected } from "../../database/testing/memory-database.ts";
+import { nodeKernels } from "../../host/node-kernels.ts";
+import type { Content } from "../contents/content-store.ts";
+import { StoredFiles } from "../files/stored-files.ts";
+import { digestOf } from "../files/upload.ts";
+import type { ObjectStore } from "../objects/object-store.ts";
+import { cutExtents, extentOf, numbersOf } from "../objects/stored-content.ts";
+import { InodeWorld } from "../testing/inode-world.ts";
+import { ObjectWorld } from "../testing/object-world.ts";
+import { type EncryptionKey, MANAGED } from "./encrypted-contents.ts";
+import { withKey } from "./encrypted-writes.ts";
+import { isEncrypted } from "./extent-cipher.ts";
+import { masterKeyId } from "./keyring.ts";
+
+const [A, B, CUSTOMER] = [1, 2, 3].map((byte) => new Uint8Array(32).fill(byte)) as [Uint8Array, Uint8Array, Uint8Array];
+const idOf = (key: Uint8Array): string => masterKeyId(nodeKernels, key);
+const TEXT = "Übergrößen, and forty more bytes of text";
+
+class World extends ObjectWorld {
+  readonly files = new StoredFiles(this.store, nodeKernels);
+
+  static async with(keys: readonly Uint8Array[]): Promise<World> {
+    const world = new World({ masterKeys: () => Promise.resolve(keys) });
+    await world.bucket();
+    return world;
+  }
+
+  /** Another node, which has these master keys. */
+  node(...keys: readonly Uint8Array[]): ObjectStore {
+    return this.open({
+      contents: this.contents,
+      masterKeys: keys.length > 0 ? () => Promise.resolve(keys) : undefined,
+    });
+  }
+
+  async content(bytes: Uint8Array, encryption: EncryptionKey): Promise<Content & { readonly type: "blobs" }> {
+    const writer = this.store.contents.write({ encryption });
+    for (let at = 0; at < bytes.length; at += 7) await this.until(writer.write(bytes.subarray(at, at + 7)));
+    const content = await this.until(writer.finish());
+    return content.type === "blobs" ? content : expect.unreachable("encryption/never-inline");
+  }
+
+  async putEncrypted(key: string, encryption: EncryptionKey = MANAGED): Promise<void> {
+    const content = await this.content(utf8(TEXT), encryption);
+    const object = { ...this.nameOf(key), headers: {}, metadata: {}, tags: {}, content, etag: "digest" };
+    await this.until(this.store.put({ ...object, ...withKey(this.store, encryption) }));
+  }
+
+  write(type: "file" | "append", key: string, text: string, store: ObjectStore = this.store): Promise<unknown> {
+    const target = { type, path: `photos/${key}`, token: text };
+    return this.until(new StoredFiles(store, nodeKernels).write(target, utf8(text), digestOf(nodeKernels, utf8(text))));
+  }
+
+  async read(key: string, store: ObjectStore = this.store): Promise<string> {
+    const { bytes } = await this.until(new StoredFiles(store, nodeKernels).open({ path: `photos/${key}` }));
+    return fromUtf8(concatBytes(await this.until(collected(bytes))));
+  }
+
+  /** Whether the object is marked, and whether each of its extents is encrypted. */
+  async state(key: string): Promise<readonly [boolean, readonly boolean[]]> {
+    const { info, content } = await this.until(this.store.get(this.nameOf(key)));
+    return [info.encryption !== undefined, content.type === "inline" ? [] : content.extents.map(isEncrypted)];
+  }
+}
+
+describe("EncryptedContents", () => {
+  test("reads every range of spliced pieces of encrypted and plain contents", async () => {
+    const world = await World.with([A]);
+    const prng = new Prng(1);
+    const random = (): Uint8Array => Uint8Array.from({ length: 70 }, () => prng.below(256));
+    const [first, second, third] = [random(), random(), random()];
+    const sources = [
+      [first, await world.content(first, MANAGED)],
+      [second, await world.content(second, { type: "customer", key: CUSTOMER })],
+      [third, world.contents.store(third)],
+    ] as const;
+    for (let round = 0; round < 50; round++) {
+      const pieces = Array.from({ length: 5 }, () => {
+        const [bytes, content] = sources[prng.below(3)] ?? expect.unreachable();
+        const from = prng.below(69);
+        const to = from + 1 + prng.below(70 - from);
+        const extents = content.type === "blobs" ? cutExtents(content.extents, { from, to }, 4) : [];
+        return { bytes: bytes.subarray(from, to), extents: extents.map(numbersOf).map(extentOf) };
+      });
+      const all = concatBytes(pieces.map(({ bytes }) => bytes));
+      const content = { type: "blobs", byteCount: all.length, extents: pieces.flatMap((it) => it.extents) } as const;
+      const from = prng.below(all.length);
+      const to = from + prng.below(all.length - from + 1);
+      const parts = await world.until(collected(world.store.contents.read(content, from, to, CUSTOMER)));
+      expect(hexOf(concatBytes(parts))).toBe(hexOf(all.subarray(from, to)));
+    }
+  });
+
+  test("encryption/fresh-keystream: no block of the ciphertexts of zeros occurs twice", async () => {
+    const world = await World.with([A]);
+    const blocks: string[] = [];
+    for (const key of [MANAGED, MANAGED, ...Array(2).fill({ type: "customer", key: CUSTOMER })] as EncryptionKey[]) {
+      const stored = hexOf(world.contents.bytesOf(await world.content(new Uint8Array(160), key)));
+      blocks.push(...(stored.match(/.{32}/g) ?? []));
+    }
+    expect(new Set([...blocks, "0".repeat(32)]).size).toBe(41);
+  });
+
+  test("encryption/no-ciphertext-out: without the customer's key the file API fails, and changes nothing", async () => {
+    const world = await World.with([A]);
+    await world.putEncrypted("c", { type: "customer", key: CUSTOMER });
+    const { content } = await world.until(world.store.get(world.nameOf("c")));
+    await expect(world.until(collected(world.store.contents.read(content, 0, 5)))).rejects.toThrow("SSE-C");
+    await expect(world.read("c")).rejects.toThrow("SSE-C");
+    for (const node of [world.store, world.node()])
+      await expect(world.write("append", "c", "more text", node)).rejects.toThrow("SSE-C");
+    expect(await world.state("c")).toEqual([true, [true]]);
+  });
+});
+
+describe("the file API", () => {
+  test("encrypts what it writes into an encrypted file, also when the tail is merged", async () => {
+    const world = await World.with([A]);
+    await world.putEncrypted("log");
+    const lines = Array.from({ length: 12 }, (_, i) => `${i}ä`);
+    for (const line of lines) await world.write("append", "log", line);
+    await world.cluster.link.clock.advance(1_000);
+    expect(await world.read("log")).toBe(TEXT + lines.join(""));
+    const [isMarked, extents] = await world.state("log");
+    expect([isMarked, extents.includes(false), extents.length < 12]).toEqual([true, false, true]);
+    await world.write("file", "log", "ab");
+    expect([await world.read("log"), await world.state("log")]).toEqual(["ab", [true, [true]]]);
+  });
+
+  test("encrypts writes, appends, copies and uploads in a bucket with default encryption", async () => {
+    const world = await World.with([A]);
+    await world.write("file", "old", "ab");
+    await world.until(world.store.changeBucket("photos", (settings) => ({ ...settings, isEncrypted: true })));
+    await world.write("file", "new", "ab");
+    await world.write("append", "appended", "ab");
+    await world.until(world.files.call("copy", { from: "photos/old", to: "photos/copy" }));
+    const path = "photos/parts";
+    const { upload } = await world.until(world.files.call("start-upload", { path }));
+    const md5 = digestOf(nodeKernels, utf8("ab"));
+    const { etag } = await world.until(world.files.write({ type: "part", path, upload, part: 1 }, utf8("ab"), md5));
+    await world.until(world.files.call("complete-upload", { path, upload, parts: [{ part: 1, etag }] }));
+    for (const key of ["new", "appended", "copy", "parts"])
+      expect([key, await world.read(key), await world.state(key)]).toEqual([key, "ab", [true, [true]]]);
+    await world.write("append", "old", "cd");
+    expect([await world.read("old"), await world.state("old")]).toEqual(["abcd", [false, [true, true]]]);
+  });
+
+  test("encryption/marked-means-encrypted: a node without a key file cannot append plaintext", async () => {
+    const world = await World.with([A]);
+    await world.putEncrypted("log");
+    await expect(world.write("append", "log", "plain text", world.node())).rejects.toThrow("it is encrypted");
+    expect(await world.read("log")).toBe(TEXT);
+  });
+});
+
+describe("inodes", () => {
+  /** Records every blob that is written, also those that are discarded. */
+  async function inEncryptedWorld(
+    test: (world: InodeWorld, written: readonly string[]) => Promise<void>,
+  ): Promise<void> {
+    const world = new InodeWorld({ blobBytes: 64, extentsMax: 3, joinMin: 3 }, () => Promise.resolve([A]));
+    const written: string[] = [];
+    const store = world.contents.store.bind(world.contents);
+    world.contents.store = (bytes, inline) => {
+      written.push(fromUtf8(bytes));
+      return store(bytes, inline);
+    };
+    await world.bucket();
+    await world.until(test(world, written), 3_600_000);
+  }
+  const setDefault = ({ store }: InodeWorld, isEncrypted: boolean): Promise<void> =>
+    store.changeBucket("photos", (settings) => ({ ...settings, isEncrypted }));
+
+  test.each([true, false])("random writes, truncations and compaction store no plaintext (default: %s)", (byDefault) =>
+    inEncryptedWorld(async (world, written) => {
+      const { paths, store } = world;
+      await setDefault(world, true);
+      await paths.create("f");
+      await paths.link("f", "g");
+      await setDefault(world, byDefault);
+      const prng = new Prng(7);
+      let expected = "";
+      for (let step = 0; step < 60; step++) {
+        const offset = step % 20 === 0 ? 0 : prng.below(step < 5 ? 30 : 400);
+        if (step % 10 === 0) {
+          await paths.truncate("f", offset);
+          expected = expected.slice(0, offset).padEnd(offset, "\0");
+        }
+        const text = `SECRET${step}`.repeat(1 + prng.below(step % 3 === 0 ? 12 : 1));
+        await paths.write(step % 2 === 0 ? "f" : "g", [offset, text]);
+        expected = expected.slice(0, offset).padEnd(offset, "\0") + text + expected.slice(offset + text.length);
+        expect(await paths.read("f", 3, 300)).toBe(expected.slice(3, 300));
+      }
+      const before = written.length;
+      await world.quiet();
+      expect(written.length, "the compaction has copied").toBeGreaterThan(before);
+      expect([await paths.read("f"), await paths.read("g")]).toEqual([expected, expected]);
+      expect(written.filter((blob) => blob.includes("SECRET"))).toEqual([]);
+      expect((await store.get(world.nameOf("g"))).info.encryption).toBe("managed");
+    }),
+  );
+
+  test("a plain file that is saved again in a bucket with default encryption becomes encrypted", () =>
+    inEncryptedWorld(async (world, written) => {
+      await world.put("f", "old");
+      await world.paths.link("f", "g");
+      await setDefault(world, true);
+      await world.paths.truncate("f", 0);
+      await world.paths.write("f", [0, "SECRET"]);
+      for (const key of ["f", "g"]) expect((await world.store.get(world.nameOf(key))).info.encryption).toBe("managed");
+      expect([await world.paths.read("g"), written.includes("SECRET")]).toEqual(["SECRET", false]);
+    }));
+
+  test("a file with a customer's key can be neither read nor changed, and fails no other request of its batch", () =>
+    inEncryptedWorld(async (world) => {
+      const key = { type: "customer", key: CUSTOMER } as const;
+      const writer = world.store.contents.write({ encryption: key });
+      await writer.write(utf8(TEXT));
+      await world.put("c", "", { content: await writer.finish(), ...withKey(world.store, key) });
+      await expect(world.paths.read("c")).rejects.toThrow("SSE-C");
+      await expect(world.paths.write("c", [0, "x"])).rejects.toThrow("SSE-C");
+      await expect(world.paths.truncate("c", 1)).rejects.toThrow("SSE-C");
+      const append = world.store.append(world.nameOf("c"), world.contents.store(utf8("plain"), false));
+      const outcomes = await Promise.allSettled([world.put("a", "1"), append, world.put("b", "2")]);
+      expect(outcomes.map(({ status }) => status)).toEqual(["fulfilled", "rejected", "fulfilled"]);
+    }));
+});
+
+describe("Keyring", () => {
+  test("keyring/keys-stay: a rotation rewrites no blob, and then only the new master key is needed", async () => {
+    const keys = [A];
+    const world = await World.with(keys);
+    await world.putEncrypted("before");
+    const blobs = new Map(world.contents.blobs);
+    keys.push(B);
+    const { keyring } = world.store.encryption;
+    expect(await world.until(keyring.rotate(idOf(B)))).toMatchObject({ masterKey: idOf(B), dataKeys: 2 });
+    expect(await world.until(keyring.rotate(idOf(B)))).toMatchObject({ dataKeys: 2 });
+    expect(world.contents.blobs).toEqual(blobs);
+    await world.putEncrypted("after");
+    const restarted = world.node(B);
+    expect([await world.read("before", restarted), await world.read("after", restarted)]).toEqual([TEXT, TEXT]);
+    await expect(world.read("before", world.node(A))).rejects.toThrow(`needs the master key ${idOf(B)}`);
+  });
+
+  test("a node with another key or none names the key, and can still list and delete", async () => {
+    const world = await World.with([A]);
+    await world.putEncrypted("a");
+    const [other, none] = [world.node(B), world.node()];
+    await expect(world.read("a", other)).rejects.toThrow(new RegExp(`key ${idOf(A)}, and .* has only ${idOf(B)}`));
+    await expect(world.read("a", none)).rejects.toThrow("has no master key file");
+    await expect(world.write("append", "a", "more", other)).rejects.toMatchObject({ code: "CONFIG_INVALID" });
+    expect(other.encryption.keyring.failures).toBeGreaterThan(0);
+    const etagAt = async (store: ObjectStore): Promise<unknown> =>
+      (await world.until(store.list({ bucket: "photos", limit: 9 }))).objects[0]?.etag;
+    expect(await etagAt(world.node(A))).toBe("digest");
+    expect(await etagAt(none)).toMatch(/^~/); // encryption/sealed-digests
+    const conditional = none.delete(world.nameOf("a"), { conditions: { ifMatch: "digest" } });
+    await expect(world.until(conditional)).rejects.toThrow("lacks the master key");
+    await world.until(none.delete(world.nameOf("a")));
+    expect(world.contents.blobs.size).toBe(0);
+  });
+});
