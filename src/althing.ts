@@ -122,6 +122,8 @@ export interface NodeOptions extends WaitOptions {
   readonly publicKeyFile?: string;
   /** The CAs whose client certificates identify users. Default: `ca.crt`. */
   readonly clientCaFile?: string;
+  /** The master keys of server-side encryption: the same on every node, and outside `dir`. Default: none. */
+  readonly masterKeyFile?: string;
   /** Accepts clients without TLS from other machines too. Default false. */
   readonly insecure?: boolean;
   /**
@@ -189,6 +191,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     listen: options.listen ?? "127.0.0.1:0",
     listensForPeers: options.listen !== false || cluster !== undefined,
     ...{ insecure, certsDir, publicCertFile, publicKeyFile, clientCaFile },
+    masterKeyFile: options.masterKeyFile,
     domains: options.domains,
     trustedProxies: options.trustedProxies,
     guestAccess: options.guestAccess,

@@ -278,7 +278,7 @@ function Versions({ path, name }: { readonly path: string; readonly name: string
           </td>
         </tr>
       )}
-      {value?.versions.map(({ version, byteCount, modifiedMs, isLatest, isDeleteMarker, lock }) => (
+      {value?.versions.map(({ version, byteCount, modifiedMs, isLatest, isDeleteMarker, lock, encryption }) => (
         <tr key={version} class="detail">
           <td>
             {isDeleteMarker ? (
@@ -289,6 +289,7 @@ function Versions({ path, name }: { readonly path: string; readonly name: string
               </DownloadLink>
             )}
             {isLatest && <span class="badge">latest</span>}
+            {encryption !== undefined && <span class="badge">{encryption}</span>}
             {lock?.retention !== undefined && (
               <span class="badge">{`${lock.retention.mode} until ${formatTime(lock.retention.untilMs)}`}</span>
             )}

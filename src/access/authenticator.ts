@@ -38,9 +38,10 @@ import {
 import { matchesVerifier, mockVerifier } from "./scram-verifier.ts";
 import { hasExpired, type SqlAttributes } from "./sql-roles.ts";
 import type { StoredUsers } from "./stored-users.ts";
+import { TemporaryKeys } from "./temporary-keys.ts";
 import { principalIn, type TokenSigner } from "./token-signer.ts";
 import { PASSWORD_MAX } from "./user-rows.ts";
-import type { Users } from "./users.ts";
+import type { AccessKey, Users } from "./users.ts";
 
 export interface AuthenticatorOptions {
   readonly access: Authorizer;
@@ -111,6 +112,7 @@ export class Authenticator {
   readonly access: Authorizer;
   readonly users: Users | undefined;
   readonly guestAccess: GuestAccess;
+  readonly temporaryKeys: TemporaryKeys;
   /**
    * `NODE_ID-RANDOM` while this process listens on the public port. It is no secret. A token with this audience is
    * useless to a process that listens there later (ADR 114).
@@ -129,6 +131,9 @@ export class Authenticator {
     this.users = options.users;
     this.guestAccess = options.guestAccess;
     this.#options = options;
+    const { access, signer, ports } = options;
+    const verify = (token: string): Principal | undefined => this.#ofToken(token);
+    this.temporaryKeys = new TemporaryKeys({ access, signer, random: ports.random, verify });
   }
 
   get admitsGuests(): boolean {
@@ -268,15 +273,22 @@ export class Authenticator {
    * is no such key; the caller may catch up and retry, and calls `unknownKey` in the end. Fails as `LoginGuard` does.
    */
   signedBy(id: string, origin: Origin, verify: (secret: string) => void): Principal | undefined {
-    const { users, logins } = this.#options;
+    const { users } = this.#options;
     const key = users?.accessKey(id);
     const record = key && users?.record(key.user);
     if (key === undefined || record === undefined) return undefined;
+    this.checkSignature(key, origin, verify);
+    return userPrincipal(key.user, { type: "access-key", id, serial: record.serial }, origin.address);
+  }
+
+  /** Calls `verify`, and records the attempt. Fails as it and `LoginGuard` do. */
+  checkSignature(key: AccessKey, origin: Origin, verify: (secret: string) => void): void {
+    const { logins } = this.#options;
     const attempt: LoginAttempt = {
       protocol: origin.protocol,
       address: origin.address,
       method: "access-key",
-      name: id,
+      name: key.id,
     };
     try {
       verify(key.secret);
@@ -285,7 +297,6 @@ export class Authenticator {
       throw error;
     }
     logins?.succeeded(attempt, key.user);
-    return userPrincipal(key.user, { type: "access-key", id, serial: record.serial }, origin.address);
   }
 
   unknownKey(id: string, origin: Origin): void {

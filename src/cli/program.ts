@@ -14,6 +14,7 @@ import { defineCert, defineInit } from "./grammar/certs.ts";
 import { defineDoctor, defineMember, defineStatus } from "./grammar/cluster.ts";
 import { common, oneShot } from "./grammar/command.ts";
 import { defineDebug, defineSession } from "./grammar/diagnostics.ts";
+import { defineEncryption } from "./grammar/encryption.ts";
 import { defineFs } from "./grammar/files.ts";
 import { defineJob } from "./grammar/job.ts";
 import { defineDb, defineTablet, defineTx } from "./grammar/keyspace.ts";
@@ -120,6 +121,7 @@ export function createProgram(): Command {
   defineCert(program);
   defineTablet(program);
   defineScrub(program);
+  defineEncryption(program);
   defineTx(program);
   defineSession(program);
   defineDebug(program);

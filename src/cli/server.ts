@@ -46,6 +46,7 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
     trustedProxies: settings.trustedProxies,
     guestAccess: settings.guestAccess,
     adminTokenFile: settings.adminTokenFile,
+    masterKeyFile: settings.masterKeyFile,
     jobSlots: settings.jobSlots,
     jobConfinement: settings.jobSlots === 0 ? undefined : confinement,
     observer: log,

@@ -74,6 +74,7 @@ const serverFields = {
   publicCertFile: optional(isPath),
   publicKeyFile: optional(isPath),
   clientCaFile: optional(isPath),
+  masterKeyFile: optional(isPath),
   domains: optional(isListOf(isDomain)),
   trustedProxies: optional(isListOf(isNetwork)),
   autoCompaction: optional(hasFields({ mode: isOneOf(["off", "revision", "periodic"]), keep: isIntegerFrom(0) })),

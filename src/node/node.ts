@@ -19,6 +19,7 @@ import { Coordination } from "../coordination/coordination.ts";
 import { Store, type StoreQuery, type StoreQueryResult } from "../coordination/store/store.ts";
 import type { StoreResult } from "../coordination/store/store-result.ts";
 import { timeBounds } from "../coordination/timestamps/clock-quorum.ts";
+import type { MasterKeys } from "../fs/encryption/keyring.ts";
 import type { GroupHandle, GroupStatus } from "../group/handle.ts";
 import { noMajorityText } from "../group/members/majority.ts";
 import { PeerCalls } from "../group/peers/node-calls.ts";
@@ -135,7 +136,11 @@ export class AlthingNode {
     hostPorts: Ports,
     engines: EngineOpener,
     config: NodeConfig,
-    tuning: KeyspaceTuning & { readonly files?: FilesTuning; readonly packageVersion?: string } = {},
+    tuning: KeyspaceTuning & {
+      readonly files?: FilesTuning;
+      readonly packageVersion?: string;
+      readonly masterKeys?: MasterKeys | undefined;
+    } = {},
   ): Promise<AlthingNode> {
     const tasks = new TaskRegistry();
     const ports = { ...hostPorts, tasks };
@@ -214,6 +219,7 @@ export class AlthingNode {
       files = scope.own(
         await NodeFiles.open({
           ...shared,
+          masterKeys: tuning.masterKeys,
           timeBounds: () => timeBounds(group, ports.clock),
           replicationReport: () => replication?.report(),
         }),

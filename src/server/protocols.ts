@@ -17,6 +17,7 @@ import { NodeRandom } from "../host/node-random.ts";
 import { JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { ClusterAudit } from "../node/cluster-audit.ts";
 import type { JobRuns } from "../node/jobs/job-runs.ts";
+import type { MasterKeyRotation } from "../node/master-key-rotation.ts";
 import type { Replication } from "../node/replication/replication.ts";
 import type { TabletScrub } from "../node/scrub/tablet-scrub.ts";
 import type { ClusterVersion } from "../node/version/cluster-version.ts";
@@ -25,6 +26,7 @@ import { JsonApi, type KeyspaceSource } from "../protocols/api/api.ts";
 import { auditRoutes } from "../protocols/api/audit-routes.ts";
 import { ClientCalls } from "../protocols/api/client-calls.ts";
 import { ClusterSessions } from "../protocols/api/cluster-sessions.ts";
+import { encryptionRoutes } from "../protocols/api/encryption-routes.ts";
 import { FILES_PATH, FileContents } from "../protocols/api/file-contents.ts";
 import { FileGuard } from "../protocols/api/file-guard.ts";
 import { InodeContents } from "../protocols/api/inode-contents.ts";
@@ -72,6 +74,7 @@ export interface DataServices {
   readonly backups: NodeBackups;
   readonly clusterVersion: ClusterVersion;
   readonly scrub: TabletScrub;
+  readonly masterKeys: MasterKeyRotation;
   readonly objects: ObjectStore;
   readonly inodes: NodeInodes;
   /** The intermediate output of jobs, for the tasks that run on this node. */
@@ -182,6 +185,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...(inodes === undefined || files === undefined ? [] : inodeRoutes(inodes, files.guard)),
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
       ...(scrub === undefined ? [] : scrubRoutes(scrub)),
+      ...(services.masterKeys === undefined ? [] : encryptionRoutes(services.masterKeys)),
       ...(settings === undefined ? [] : settingRoutes(settings)),
       ...(replication === undefined ? [] : replicationRoutes(replication)),
       ...(clusterVersion === undefined ? [] : upgradeRoutes(clusterVersion)),

@@ -31,6 +31,7 @@ import { ChildStatementParser } from "../host/statement-parser.ts";
 import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
 import { rangesOverlap } from "../keyspace/key-range.ts";
 import { ClusterAudit } from "../node/cluster-audit.ts";
+import { MasterKeyRotation } from "../node/master-key-rotation.ts";
 import { AlthingNode } from "../node/node.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
 import { TABLET_ENGINE_DIRECTORY } from "../node/tablets/tablet-engine.ts";
@@ -55,7 +56,9 @@ import { activityCalls } from "./activity-calls.ts";
 import { backupMetrics } from "./backup-metrics.ts";
 import { certificateMetrics, openCertificates } from "./certificates.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
+import { openMasterKeyFile } from "./config/master-key-file.ts";
 import { diskMetrics } from "./disk-metrics.ts";
+import { encryptionMetrics } from "./encryption-metrics.ts";
 import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import { workloadReader } from "./monitoring/workload.ts";
@@ -111,6 +114,8 @@ export interface ServerOptions extends CertificateFiles {
   readonly guestAccess?: GuestAccess | undefined;
   /** Default: `admin.token` in `dir`, which is created if it is missing. Without `dir` there is no such token. */
   readonly adminTokenFile?: string | undefined;
+  /** The master keys of server-side encryption. It must be outside `dir`. Default: none. */
+  readonly masterKeyFile?: string | undefined;
   /** Concurrent job tasks alongside this node, which the owner of the server starts. Default: none. */
   readonly jobSlots?: number;
   /** As in `ProtocolServerOptions`. */
@@ -203,6 +208,10 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const guestAccess = guestAccessOf(options);
   const blobDirs = blobDirsOf(options);
   const givenToken = options.adminTokenFile === undefined ? undefined : await readAdminToken(options.adminTokenFile);
+  const masterKeys = await openMasterKeyFile(
+    options.masterKeyFile,
+    options.dir === undefined ? [] : [options.dir, ...blobDirs],
+  );
   const isNew = options.dir !== undefined && !existsSync(join(options.dir, TABLET_ENGINE_DIRECTORY));
   if (isNew && options.administrator !== undefined && options.node.initialMembers !== undefined) {
     firstPassword(options.administrator); // fails before a cluster forms that no user could log in to
@@ -219,7 +228,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const network = options.listensForPeers === false ? withoutListening(opened.network) : opened.network;
   const ports = { ...opened, network: options.dev?.around(network) ?? network };
   const directories = options.dir === undefined ? undefined : await blobDirectories(options.dir, blobDirs);
-  const tuning = { packageVersion: options.version, files: { directories } };
+  const tuning = { packageVersion: options.version, files: { directories }, masterKeys };
   const node = scope.own(await AlthingNode.open(ports, engines, options.node, tuning));
   certificates.onReload = (reason) => {
     const event = { category: "admin", action: "certificates.reload", user: undefined, address: undefined } as const;
@@ -298,6 +307,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     metrics.addSource(() => runMetrics(keyspace.runCounts));
     metrics.addSource(() => gcMetrics(keyspace.gcHorizon));
     metrics.addSource(() => scrubMetrics(keyspace.scrub.known, keyspace.rebuiltReplicas));
+    metrics.addSource(() => encryptionMetrics(data.objects.encryption.keyring));
     metrics.addSource(() => readMetrics(keyspace.readCounts));
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
@@ -402,6 +412,12 @@ function dataServices(
     settings: node.coordination.settings,
     replication,
     scrub: keyspace.scrub,
+    masterKeys: new MasterKeyRotation({
+      keyring: files.objects.encryption.keyring,
+      calls: keyspace.calls,
+      self,
+      nodes,
+    }),
     objects: files.objects,
     inodes: files.inodes,
     backups: scope.own(

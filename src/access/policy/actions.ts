@@ -9,7 +9,7 @@ import type { ActionOn } from "../principal.ts";
 type BucketAction =
   | `s3:${"Get" | "Put"}Bucket${"Acl" | "CORS" | "Policy" | "Tagging" | "Versioning"}`
   | `s3:${"Get" | "Put"}Bucket${"ObjectLockConfiguration" | "OwnershipControls" | "PublicAccessBlock"}`
-  | `s3:${"Get" | "Put"}LifecycleConfiguration`
+  | `s3:${"Get" | "Put"}${"Lifecycle" | "Encryption"}Configuration`
   | `s3:GetBucket${"Location" | "PolicyStatus"}`
   | `s3:ListBucket${"" | "Versions" | "MultipartUploads"}`
   | `s3:DeleteBucket${"" | "Policy"}`
@@ -66,6 +66,8 @@ export const s3Actions: Readonly<Record<S3Action, ActionRule>> = {
   "s3:PutBucketTagging": manage,
   "s3:GetLifecycleConfiguration": manage,
   "s3:PutLifecycleConfiguration": manage,
+  "s3:GetEncryptionConfiguration": manage,
+  "s3:PutEncryptionConfiguration": manage,
   "s3:GetBucketObjectLockConfiguration": { on: "bucket", permission: "list" },
   "s3:PutBucketObjectLockConfiguration": manage,
   "s3:GetBucketOwnershipControls": manage,

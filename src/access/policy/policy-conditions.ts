@@ -16,6 +16,7 @@ export type KeyName =
   | `s3:object-lock-${"mode" | "retain-until-date" | "remaining-retention-days" | "legal-hold"}`
   | `s3:x-amz-grant-${"read" | "write" | "read-acp" | "write-acp" | "full-control"}`
   | `aws:${"sourceip" | "securetransport" | "currenttime" | "referer" | "useragent" | "username"}`
+  | `s3:x-amz-server-side-encryption${"" | "-customer-algorithm"}`
   | `s3:${"prefix" | "delimiter" | "max-keys" | "versionid"}`
   | `s3:x-amz-${"acl" | "copy-source" | "metadata-directive" | "storage-class" | "content-sha256"}`;
 
@@ -52,6 +53,8 @@ export const conditionKeys: Readonly<Record<KeyName, readonly ValueType[]>> = {
   "s3:x-amz-metadata-directive": ["string"],
   "s3:x-amz-storage-class": ["string"],
   "s3:x-amz-content-sha256": ["string"],
+  "s3:x-amz-server-side-encryption": ["string"],
+  "s3:x-amz-server-side-encryption-customer-algorithm": ["string"],
 };
 
 /** Whether the value of a request matches one of the policy's values. */

@@ -105,8 +105,11 @@ const RESOURCE_PREFIX = "arn:aws:s3:::";
 
 const malformed = (reason: string): MalformedPolicy => new MalformedPolicy(reason);
 
-/** Fails with MalformedPolicy, which names the reason. */
-export function parsePolicy(text: string, bucket: string): BucketPolicy {
+/**
+ * Fails with MalformedPolicy, which names the reason. Without `bucket` it is the session policy of temporary
+ * credentials, which has no principals, and may name any bucket.
+ */
+export function parsePolicy(text: string, bucket: string | undefined): BucketPolicy {
   const parsed = v.safeParse(schema, parseJson(text));
   if (!parsed.success) {
     const [issue] = parsed.issues;
@@ -170,14 +173,19 @@ function parseJson(text: string): unknown {
 }
 
 /** policy/enforceable-only. Returns whether the statement applies to a request. */
-function compileStatement(statement: Statement, bucket: string): (request: PolicyRequest) => boolean {
-  const { Effect, Principal, NotPrincipal, Action, NotAction, Resource, NotResource } = statement;
+function compileStatement(statement: Statement, bucket: string | undefined): (request: PolicyRequest) => boolean {
+  const { Effect, NotPrincipal, Action, NotAction, Resource, NotResource } = statement;
+  if (bucket === undefined && (statement.Principal ?? NotPrincipal) !== undefined)
+    throw malformed("A session policy has no Principal");
+  const Principal = bucket === undefined ? ["*"] : statement.Principal;
   const users = oneOf("Principal", Principal, NotPrincipal).map(userOf);
   const paths = oneOf("Resource", Resource, NotResource).map((resource) => pathOf(resource, bucket));
   const kinds =
-    Action === undefined || Resource === undefined
-      ? undefined
-      : paths.map((path) => (path === bucket ? "bucket" : "object"));
+    bucket === undefined
+      ? ["service", "bucket", "object"]
+      : Action === undefined || Resource === undefined
+        ? undefined
+        : paths.map((path) => (path === bucket ? "bucket" : "object"));
   const actions = new Set(oneOf("Action", Action, NotAction).flatMap((pattern) => actionsOf(pattern, kinds)));
   const pathsFor = withVariables(paths);
   const conditions = conditionsOf(statement).map((condition) => compileCondition(...condition));
@@ -212,9 +220,10 @@ function userOf(principal: string): string {
   throw malformed(`Invalid principal in policy: ${principal}. Use *, a user name, or arn:aws:iam:::user/NAME`);
 }
 
-function pathOf(resource: string, bucket: string): string {
+function pathOf(resource: string, bucket: string | undefined): string {
+  if (bucket === undefined && resource === "*") return resource;
   const path = resource.startsWith(RESOURCE_PREFIX) ? resource.slice(RESOURCE_PREFIX.length) : "";
-  if (path === bucket || path.startsWith(`${bucket}/`)) return path;
+  if (bucket === undefined ? path !== "" : path === bucket || path.startsWith(`${bucket}/`)) return path;
   throw malformed(`Policy has invalid resource: ${resource}`);
 }
 

@@ -59,6 +59,7 @@ interface NodeFlags extends GlobalOptions {
   readonly guestAccess?: string;
   readonly adminTokenFile?: string;
   readonly adminPasswordFile?: string;
+  readonly masterKeyFile?: string;
   readonly jobSlots?: number;
   readonly jobConfinement?: string;
   readonly shutdownDelayMs?: number;
@@ -185,7 +186,16 @@ async function serve(
 
 /** A node without job slots runs no user code. An acceptor has no data, and runs no jobs either. */
 async function openJobs(
-  { node: { id, limits }, dir, blobDirs, jobSlots: slots, adminTokenFile, administrator, certificates }: NodeSettings,
+  {
+    node: { id, limits },
+    dir,
+    blobDirs,
+    jobSlots: slots,
+    adminTokenFile,
+    masterKeyFile,
+    administrator,
+    certificates,
+  }: NodeSettings,
   { server, log: observer, confinement }: RunningServer,
 ): Promise<JobHost | undefined> {
   const { keyspace, access } = server.node;
@@ -200,9 +210,15 @@ async function openJobs(
   const { certsDir, publicKeyFile } = certificates;
   // The key separately, because it may be a link to another directory.
   const keys = certsDir === undefined ? localAuthorityDirectories() : [certsDir, path.join(certsDir, KEY_FILE)];
-  const hidden = [dir, ...blobDirs, ...keys, publicKeyFile, adminTokenFile, administrator?.passwordFile].filter(
-    (one) => one !== undefined,
-  );
+  const hidden = [
+    dir,
+    ...blobDirs,
+    ...keys,
+    publicKeyFile,
+    adminTokenFile,
+    masterKeyFile,
+    administrator?.passwordFile,
+  ].filter((one) => one !== undefined);
   const reserveBytes = JOB_RESERVES * limits.diskReserveBytes;
   return new JobHost({
     ...{ node: id, slots, hidden, ...directories, reserveBytes },

@@ -59,6 +59,7 @@ export function defineNode(program: Command): void {
       "--guest-access <level>",
       "what clients without credentials may do: none, data or all (default: data on loopback, else none)",
     )
+    .option("--master-key-file <file>", "the master keys of server-side encryption, outside the data directory")
     .option("--admin-password-file <file>", "a file with the password of the administrator that a new cluster creates")
     .option("--admin-token-file <file>", "the administrator's token (default: admin.token in the data directory)")
     .option(

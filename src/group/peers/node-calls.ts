@@ -43,6 +43,7 @@ export const CallService = {
   terms: 21,
   audit: 30,
   survey: 36,
+  masterKeys: 37,
   backups: 40,
   versions: 60,
   scrub: 50,

@@ -14,6 +14,7 @@ import { BlobIds } from "../../fs/contents/blob-ids.ts";
 import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
+import type { MasterKeys } from "../../fs/encryption/keyring.ts";
 import { openInodeStore } from "../../fs/inodes/database-inode-store.ts";
 import type { RestoredBuckets } from "../../fs/objects/bucket-restore.ts";
 import {
@@ -66,6 +67,7 @@ export interface NodeFilesOptions {
   readonly members: () => readonly Member[];
   readonly timeBounds: ObjectStoreOptions["timeBounds"];
   readonly calls: PeerCalls;
+  readonly masterKeys?: MasterKeys | undefined;
   readonly database: Database;
   readonly tuning: FilesTuning;
   /** Surveys the cluster. Undefined: the node is still starting. */
@@ -153,6 +155,7 @@ export class NodeFiles implements BlobExport {
       ...ports,
       database,
       contents,
+      masterKeys: options.masterKeys,
       node: String(self),
       requireSessions: requireSession,
       timeBounds: options.timeBounds,

@@ -2,6 +2,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Authenticator, Origin } from "../../access/authenticator.ts";
 import type { Principal } from "../../access/principal.ts";
+import type { KeySession } from "../../access/temporary-keys.ts";
 import type { Users } from "../../access/users.ts";
 import { S3Error } from "./s3-error.ts";
 
@@ -33,6 +34,26 @@ export function principalOfKey(
   if (principal !== undefined) return principal;
   if (attempt.isLast) authenticator.unknownKey(id, { protocol: attempt.protocol, address: attempt.address });
   throw new S3Error("InvalidAccessKeyId");
+}
+
+/** As `principalOfKey`, for temporary credentials. Also fails with InvalidToken and ExpiredToken. */
+export function sessionOfKey(
+  authenticator: Authenticator,
+  { id, token }: { readonly id: string; readonly token: string },
+  attempt: Attempt,
+  verify: (secret: string) => void,
+): KeySession {
+  const session = authenticator.temporaryKeys.open(id, token, attempt.address);
+  // temporary-key/ends-with-issuer
+  if (session !== undefined && authenticator.access.isAuthenticated(session.principal)) {
+    authenticator.checkSignature({ id, secret: session.secret, user: session.principal.user }, attempt, verify);
+    return session;
+  }
+  if (!attempt.isLast) throw new S3Error("InvalidAccessKeyId"); // this node may not know the issuer yet
+  authenticator.unknownKey(id, { protocol: attempt.protocol, address: attempt.address });
+  throw session === undefined
+    ? new S3Error("InvalidToken", "This cluster did not issue the session token for this access key")
+    : new S3Error("ExpiredToken", "The temporary credentials have expired or were revoked; request new ones");
 }
 
 /** Joins the values of repeated headers with commas, as signatures require. */

@@ -52,19 +52,26 @@ export interface SignatureClaim {
   readonly signature: string;
   /** The digest of the body in hexadecimal digits, `UNSIGNED-PAYLOAD`, or a word that begins with `STREAMING-`. */
   readonly payload: string;
+  /** Default: `s3`. */
+  readonly service?: "sts" | undefined;
 }
 
-export const scopeOf = ({ day, region }: Pick<SignatureClaim, "day" | "region">): string =>
-  `${day}/${region}/s3/aws4_request`;
+export const scopeOf = ({ day, region, service }: Omit<Scope, "accessKeyId">): string =>
+  `${day}/${region}/${service ?? "s3"}/aws4_request`;
 
-/** Undefined: the request is anonymous. Fails if the claim is malformed, expired, or omits a required header. */
-export function readClaim(request: SignedRequest, nowMs: number): SignatureClaim | undefined {
+/**
+ * Undefined: the request is anonymous. Fails if the claim is malformed, expired, or omits a required header.
+ * `stsPayload`: the request is for STS, whose clients do not send the digest of the body, and this is that digest.
+ */
+export function readClaim(request: SignedRequest, nowMs: number, stsPayload?: string): SignatureClaim | undefined {
   const { authorization } = request.headers;
   const query = splitQuery(request.query);
   const claim =
     authorization !== undefined
-      ? headerClaim(authorization, request)
-      : query.has("X-Amz-Algorithm") || query.has("X-Amz-Signature")
+      ? stsPayload === undefined
+        ? headerClaim(authorization, request)
+        : parseHeader(authorization, request, stsPayload)
+      : stsPayload === undefined && (query.has("X-Amz-Algorithm") || query.has("X-Amz-Signature"))
         ? queryClaim(query, nowMs)
         : undefined;
   if (claim === undefined) return undefined;
@@ -87,7 +94,7 @@ export function readClaim(request: SignedRequest, nowMs: number): SignatureClaim
   return claim;
 }
 
-type Scope = Pick<SignatureClaim, "accessKeyId" | "day" | "region">;
+type Scope = Pick<SignatureClaim, "accessKeyId" | "day" | "region" | "service">;
 
 interface Derived {
   readonly secret: string;
@@ -145,21 +152,33 @@ export class SignatureVerifier {
   }
 
   /** Signs a string with the key of the claim's day and region. Returns hexadecimal digits. */
-  sign({ accessKeyId, day, region }: Omit<SignatureClaim, "signature">, secret: string, text: string): string {
+  sign({ accessKeyId, day, region, service }: Omit<SignatureClaim, "signature">, secret: string, text: string): string {
     let last = this.#last;
-    if (last?.accessKeyId !== accessKeyId || last.day !== day || last.region !== region || last.secret !== secret) {
-      last = { accessKeyId, day, region, secret, key: this.#keyOf({ accessKeyId, day, region }, secret) };
+    if (
+      last?.accessKeyId !== accessKeyId ||
+      last.day !== day ||
+      last.region !== region ||
+      last.secret !== secret ||
+      last.service !== service
+    ) {
+      const scope = { accessKeyId, day, region, service };
+      last = { ...scope, secret, key: this.#keyOf(scope, secret) };
       this.#last = last;
     }
     return hexOf(this.#kernels.hmacSha256(last.key, Buffer.from(text)));
   }
 
-  #keyOf({ accessKeyId, day, region }: Scope, secret: string): Uint8Array {
-    const name = `${accessKeyId}/${day}/${region}`;
+  #keyOf(scope: Scope, secret: string): Uint8Array {
+    const name = `${scope.accessKeyId}/${scopeOf(scope)}`;
     let derived = this.#derived.get(name);
     if (derived?.secret !== secret) {
       const mac = (key: Uint8Array, part: string): Uint8Array => this.#kernels.hmacSha256(key, utf8(part));
-      derived = { secret, key: [day, region, "s3", "aws4_request"].reduce(mac, utf8(`AWS4${secret}`)) };
+      derived = {
+        secret,
+        key: scopeOf(scope)
+          .split("/")
+          .reduce(mac, utf8(`AWS4${secret}`)),
+      };
       this.#derived.set(name, derived);
       const [oldest] = this.#derived.keys();
       if (this.#derived.size > DERIVED_MAX && oldest !== undefined) this.#derived.delete(oldest);
@@ -241,7 +260,7 @@ function headerClaim(authorization: string, request: SignedRequest): SignatureCl
 const SIGNATURE_DIGITS = 64;
 const isSignature = (text: string): boolean => /^[0-9a-f]{64}$/.test(text);
 
-function parseHeader(authorization: string, { headers }: SignedRequest): SignatureClaim {
+function parseHeader(authorization: string, { headers }: SignedRequest, stsPayload?: string): SignatureClaim {
   const malformed = (what: string): S3Error =>
     new S3Error("AuthorizationHeaderMalformed", `The authorization header is malformed; ${what}`);
   if (!authorization.startsWith(`${ALGORITHM} `)) {
@@ -257,7 +276,7 @@ function parseHeader(authorization: string, { headers }: SignedRequest): Signatu
       }),
   );
   const time = headers["x-amz-date"];
-  const payload = headers["x-amz-content-sha256"];
+  const payload = stsPayload ?? headers["x-amz-content-sha256"];
   if (time === undefined) throw new S3Error("AccessDenied", "A signed request needs the header x-amz-date");
   if (payload === undefined)
     throw new S3Error("InvalidRequest", "Missing required header for this request: x-amz-content-sha256");
@@ -266,6 +285,7 @@ function parseHeader(authorization: string, { headers }: SignedRequest): Signatu
     time,
     payload,
     malformed,
+    stsPayload === undefined ? "s3" : "sts",
   );
 }
 
@@ -314,11 +334,12 @@ function claimOf(
   time: string,
   payload: string,
   malformed: (what: string) => S3Error,
+  service: "s3" | "sts" = "s3",
 ): SignatureClaim {
   const { credential, headers, signature } = fields;
-  const [, accessKeyId = "", day = "", region = ""] =
-    /^(.+)\/(\d{8})\/([^/]*)\/s3\/aws4_request$/.exec(credential ?? "") ?? [];
-  if (accessKeyId === "") throw malformed("the credential must be KEY/YYYYMMDD/REGION/s3/aws4_request");
+  const [, accessKeyId = "", day = "", region = "", named] =
+    /^(.+)\/(\d{8})\/([^/]*)\/(s3|sts)\/aws4_request$/.exec(credential ?? "") ?? [];
+  if (named !== service) throw malformed(`the credential must be KEY/YYYYMMDD/REGION/${service}/aws4_request`);
   if (!isSignature(signature ?? "")) throw malformed("the signature must have 64 hexadecimal digits");
   if (Number.isNaN(timeMsOf(time))) throw malformed("the date must be like 20130524T000000Z");
   if (!time.startsWith(day)) throw malformed("the credential must have the day of the request");
@@ -327,7 +348,8 @@ function claimOf(
     throw malformed("the signed headers must be in lower case and separated by semicolons");
   }
   if (signedHeaders.some((name) => name in Object.prototype)) throw malformed("a signed header has a reserved name");
-  return { accessKeyId, day, region, time, signedHeaders, signature: signature ?? "", payload };
+  const claim = { accessKeyId, day, region, time, signedHeaders, signature: signature ?? "", payload };
+  return service === "s3" ? claim : { ...claim, service };
 }
 
 /** Caches the last parsed time, which all requests within one second share. */

@@ -7,6 +7,7 @@
 import type { Authorizer } from "../../access/authorizer.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Store } from "../../coordination/store/store.ts";
+import { isCustomerMark } from "../../fs/encryption/object-encryption.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { ObjectVersion } from "../../fs/objects/object-store.ts";
 import type { SqlServer } from "../../sql/contract/sql-session.ts";
@@ -30,6 +31,7 @@ export interface ConsoleRoutesOptions {
 export interface VersionRow
   extends Pick<ObjectVersion, "byteCount" | "modifiedMs" | "etag" | "isLatest" | "isDeleteMarker"> {
   readonly version: string | null;
+  readonly encryption?: "SSE-S3" | "SSE-C" | undefined;
   /** Omitted without the permission to read it. */
   readonly lock?: ObjectVersion["lock"];
 }
@@ -68,8 +70,9 @@ function versionsRoute(guard: FileGuard): ApiRoute {
       const versions = page.versions
         .filter((one) => one.key === key)
         .map(
-          ({ versionId, byteCount, modifiedMs, etag, isLatest, isDeleteMarker, lock }): VersionRow => ({
+          ({ versionId, byteCount, modifiedMs, etag, isLatest, isDeleteMarker, lock, encryption }): VersionRow => ({
             ...{ version: versionId, byteCount, modifiedMs, etag, isLatest, isDeleteMarker },
+            encryption: encryption === undefined ? undefined : isCustomerMark(encryption) ? "SSE-C" : "SSE-S3",
             ...(showsLocks && { lock }),
           }),
         );

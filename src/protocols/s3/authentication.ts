@@ -2,7 +2,7 @@
 import type { Authenticator, Client } from "../../access/authenticator.ts";
 import { ANONYMOUS, atAddress } from "../../access/principal.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import { type Attempt, principalOfKey } from "../aws/key-authentication.ts";
+import { type Attempt, principalOfKey, sessionOfKey } from "../aws/key-authentication.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { formClaim, readClaim, SignatureVerifier, type SignedRequest } from "../aws/signature.ts";
 import type { ChunkSigner } from "./chunked-body.ts";
@@ -15,6 +15,8 @@ export interface Sender {
   /** The signer of the body's chunks, if they are signed. */
   readonly signer: ChunkSigner | undefined;
 }
+
+const TOKEN = "x-amz-security-token";
 
 export class Authentication {
   readonly #authenticator: Authenticator;
@@ -29,7 +31,7 @@ export class Authentication {
   senderOf(
     request: SignedRequest & Pick<Client, "address" | "isForwarded">,
     target: { readonly query: ReadonlyMap<string, string>; readonly bucketInHost: string | undefined },
-    { nowMs, isLast }: { readonly nowMs: number; readonly isLast: boolean },
+    { nowMs, isLast, stsPayload }: { readonly nowMs: number; readonly isLast: boolean; readonly stsPayload?: string },
   ): Sender {
     const { users, access } = this.#authenticator;
     if (users?.isEmpty === true) {
@@ -45,10 +47,11 @@ export class Authentication {
     });
     // The preflight of a presigned URL has a signature that is for another method.
     if (request.method === "OPTIONS") return anonymous();
-    const claim = readClaim(request, nowMs);
+    const claim = readClaim(request, nowMs, stsPayload);
+    const token = request.headers[TOKEN] ?? target.query.get("X-Amz-Security-Token") ?? target.query.get(TOKEN);
     if (claim !== undefined) {
       let signer: ChunkSigner | undefined;
-      const caller = this.#callerOf(claim.accessKeyId, attempt, (secret) => {
+      const caller = this.#callerOf(claim.accessKeyId, token, attempt, (secret) => {
         this.#verifier.verify(request, claim, secret);
         signer = { verifier: this.#verifier, claim, secret };
       });
@@ -58,26 +61,32 @@ export class Authentication {
     if (old === undefined) return anonymous();
     const signed = { ...request, headers: withAllHoistedHeaders(request.headers, target.query) };
     const verify = (secret: string): void => verifyV2Url(signed, target, { signature: old.signature, secret });
-    return { caller: this.#callerOf(old.accessKeyId, attempt, verify), signer: undefined };
+    return { caller: this.#callerOf(old.accessKeyId, token, attempt, verify), signer: undefined };
   }
 
   /** A form is signed in its fields. `sender`: the caller of the HTTP request itself. */
   callerOfForm(sender: S3Caller, fields: ReadonlyMap<string, string>, isLast: boolean): S3Caller {
     if (sender.type !== "anonymous") return sender;
     const attempt: Attempt = { protocol: "s3", address: sender.principal.address, isLast };
-    const policy = fields.get("policy") ?? "";
+    const [policy, token] = [fields.get("policy") ?? "", fields.get(TOKEN)];
     const [oldId, oldSignature] = [fields.get("awsaccesskeyid"), fields.get("signature")];
     if (oldId !== undefined && oldSignature !== undefined) {
       if (policy === "") throw new S3Error("InvalidArgument", "A signed form needs a policy");
-      return this.#callerOf(oldId, attempt, (secret) => verifyV2Text(policy, oldSignature, secret));
+      return this.#callerOf(oldId, token, attempt, (secret) => verifyV2Text(policy, oldSignature, secret));
     }
     if (oldId !== undefined) throw new S3Error("InvalidArgument", "A form with AWSAccessKeyId needs a signature");
     const claim = formClaim(fields);
     if (claim === undefined) return sender;
-    return this.#callerOf(claim.accessKeyId, attempt, (secret) => this.#verifier.verifyText(policy, claim, secret));
+    return this.#callerOf(claim.accessKeyId, token, attempt, (secret) =>
+      this.#verifier.verifyText(policy, claim, secret),
+    );
   }
 
-  #callerOf(id: string, attempt: Attempt, verify: (secret: string) => void): S3Caller {
-    return s3CallerOf(this.#authenticator.access, principalOfKey(this.#authenticator, id, attempt, verify));
+  #callerOf(id: string, token: string | undefined, attempt: Attempt, verify: (secret: string) => void): S3Caller {
+    const { access } = this.#authenticator;
+    if (token === undefined || token === "")
+      return s3CallerOf(access, principalOfKey(this.#authenticator, id, attempt, verify));
+    const { principal, policy } = sessionOfKey(this.#authenticator, { id, token }, attempt, verify);
+    return { ...s3CallerOf(access, principal), session: { policy } };
   }
 }

@@ -133,13 +133,12 @@ describe("buckets", () => {
     const Bucket = await newBucket();
     for (const command of [
       new s3.GetBucketWebsiteCommand({ Bucket }),
-      new s3.GetBucketEncryptionCommand({ Bucket }),
       new s3.GetBucketNotificationConfigurationCommand({ Bucket }),
       new s3.GetBucketReplicationCommand({ Bucket }),
     ]) {
       await expect(client.send(command as s3.GetBucketWebsiteCommand)).rejects.toEqual(refused(501, "NotImplemented"));
     }
-    const encrypted = { Bucket, Key: "a", Body: "x", ServerSideEncryption: "AES256" } as const;
+    const encrypted = { Bucket, Key: "a", Body: "x", ServerSideEncryption: "aws:kms" } as const;
     await expect(client.send(new s3.PutObjectCommand(encrypted))).rejects.toEqual(refused(501, "NotImplemented"));
   });
 });

@@ -3,6 +3,7 @@
  * itself with new metadata, and `s3cmd sync` copies between buckets on the server.
  * Source  "CopyObject" and "UploadPartCopy" of the Amazon S3 API reference.
  */
+import { copyReencrypted } from "../../fs/encryption/encrypted-writes.ts";
 import type {
   BucketSettings,
   Checksum,
@@ -17,6 +18,7 @@ import { field, quoted, xmlDocument, xmlTime } from "../aws/xml-writer.ts";
 import { attributesOf } from "./attributes.ts";
 import { checksumField, namedAlgorithm, startDigest, typeText } from "./checksums.ts";
 import { readConditions, writeConditions } from "./conditions.ts";
+import { customerKeyOf, encryptionHeaders, markHeaders, namesKey, requestedKey } from "./encryption.ts";
 import { expirationOf } from "./lifecycle.ts";
 import { lockOfHeaders } from "./lock-operations.ts";
 import { partNumberOf, uploadOf } from "./multipart-operations.ts";
@@ -57,7 +59,9 @@ export async function copyObject(
   const source = copySourceOf(headers);
   const replaces = directive(headers, "x-amz-metadata-directive");
   const replacesTags = directive(headers, "x-amz-tagging-directive");
-  if (source.bucket === bucket && source.key === key && source.versionId === undefined && !replaces && !replacesTags) {
+  const keys = { source: customerKeyOf(request, "source"), target: requestedKey(request, settings) };
+  const isChange = replaces || replacesTags || namesKey(headers) || keys.source !== undefined;
+  if (source.bucket === bucket && source.key === key && source.versionId === undefined && !isChange) {
     throw new S3Error(
       "InvalidRequest",
       "This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata",
@@ -71,7 +75,9 @@ export async function copyObject(
   const { found, result, checksum } = await withSource(
     context.store,
     { ...source, conditions },
-    async (found, exact) => {
+    async (locked, exact) => {
+      const { encryption } = context.store;
+      const found = await encryption.unlock(locked, keys.source);
       if (found.info.byteCount > PUT_BYTES_MAX) {
         throw new S3Error(
           "InvalidRequest",
@@ -84,9 +90,21 @@ export async function copyObject(
         tags: replacesTags ? given.tags : found.info.tags,
         ...(given.acl === undefined ? {} : { acl: given.acl }), // S3 never copies it
       };
+      const mark = found.info.encryption;
+      if (!encryption.matches(mark, keys.target)) {
+        const target = { bucket, key, lock, ...replace, ...writeConditions(headers) };
+        const written = await copyReencrypted(context, found, target, keys, algorithm);
+        return { found, result: written, checksum: written.checksum };
+      }
       const hasChecksum = found.info.checksum?.algorithm === algorithm && found.info.checksum?.type === "full-object";
-      const checksum = algorithm === undefined || hasChecksum ? undefined : await checksumOf(context, found, algorithm);
-      const options = { replace, lock, ...writeConditions(headers), ...(checksum === undefined ? {} : { checksum }) };
+      const checksum =
+        algorithm === undefined || hasChecksum ? undefined : await checksumOf(context, found, algorithm, keys.source);
+      const options = {
+        replace: mark === undefined ? replace : { ...replace, encryption: mark },
+        lock,
+        ...writeConditions(headers),
+        ...(checksum && { checksum: { ...checksum, value: found.seal.sealText(checksum.value) } }),
+      };
       const result = await context.store.copy(exact, { bucket, key }, options);
       return { found, result, checksum: checksum ?? found.info.checksum };
     },
@@ -104,6 +122,7 @@ export async function copyObject(
       "x-amz-version-id": versionText(result.versionId),
       "x-amz-expiration": expirationOf({ ...found.info, key, tags, modifiedMs: result.modifiedMs }, settings),
       "x-amz-copy-source-version-id": found.info.versionId ?? undefined,
+      ...encryptionHeaders(keys.target !== undefined, headers),
     },
   );
 }
@@ -154,9 +173,10 @@ async function checksumOf(
   { store, kernels }: S3Context,
   { info, content }: StoredObject,
   algorithm: Checksum["algorithm"],
+  customerKey: Uint8Array | undefined,
 ): Promise<Checksum> {
   const checksum = startDigest(kernels, algorithm);
-  for await (const part of store.contents.read(content, 0, info.byteCount)) checksum.update(part);
+  for await (const part of store.contents.read(content, 0, info.byteCount, customerKey)) checksum.update(part);
   return { algorithm, value: Buffer.from(checksum.digest()).toString("base64"), type: "full-object" };
 }
 
@@ -167,7 +187,15 @@ export async function uploadPartCopy({ store }: S3Context, request: S3Request): 
   const range = sourceRange(headers["x-amz-copy-source-range"]);
   const upload = { ...uploadOf(request), partNumber: partNumberOf(request) };
   const part = await store
-    .copyPart({ ...source, conditions, ...(range === undefined ? {} : { range }) }, upload)
+    .copyPart(
+      {
+        ...source,
+        conditions,
+        customerKey: customerKeyOf(request, "source"),
+        ...(range === undefined ? {} : { range }),
+      },
+      upload,
+    )
     .catch((error: unknown) => {
       const isOutside = error instanceof ObjectStoreError && error.reason === "invalid-part";
       if (isOutside) throw new S3Error("InvalidRange", error.message);
@@ -180,6 +208,7 @@ export async function uploadPartCopy({ store }: S3Context, request: S3Request): 
       field("LastModified", xmlTime(part.modifiedMs)),
       checksumField(part.checksum),
     ),
+    markHeaders(part.encryption, headers),
   );
 }
 

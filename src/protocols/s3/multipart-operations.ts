@@ -32,6 +32,7 @@ import {
   typeText,
 } from "./checksums.ts";
 import { bareEtag, requiredTime, writeConditions } from "./conditions.ts";
+import { customerKeyOf, encryptionHeaders, markHeaders, requestedKey } from "./encryption.ts";
 import { expirationOf } from "./lifecycle.ts";
 import { lockOfHeaders } from "./lock-operations.ts";
 import { PARTS_MAX, PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
@@ -43,6 +44,7 @@ import {
   type S3Context,
   type S3Request,
   type S3Response,
+  UPLOAD_ID_MAX,
   versionText,
   xmlResponse,
 } from "./s3-request.ts";
@@ -50,17 +52,15 @@ import {
 /** Enough for 10,000 parts, each with an ETag, a checksum and line breaks. */
 const COMPLETION_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Our upload ids are shorter. A very long one would not fit into a database key. */
-const UPLOAD_ID_MAX = 128;
-
 const checksumFields = Object.values(checksumNames).map((name) => `Checksum${name}`);
 /** Some clients send back whole entries of ListParts. The ETag already identifies the part. */
 const partFields = ["PartNumber", "ETag", "Size", "LastModified", ...checksumFields];
 
-export function uploadOf({ bucket, key, query }: S3Request): UploadName {
+export function uploadOf(request: S3Request): UploadName {
+  const { bucket, key, query } = request;
   const uploadId = query.get("uploadId") ?? "";
   if (uploadId.length > UPLOAD_ID_MAX) throw new S3Error("NoSuchUpload");
-  return { bucket, key, uploadId };
+  return { bucket, key, uploadId, customerKey: customerKeyOf(request) };
 }
 
 export function partNumberOf({ query }: S3Request): number {
@@ -70,13 +70,21 @@ export function partNumberOf({ query }: S3Request): number {
   return number;
 }
 
-export async function createMultipartUpload({ store }: S3Context, request: S3Request): Promise<S3Response> {
+export async function createMultipartUpload(
+  { store }: S3Context,
+  request: S3Request,
+  settings?: BucketSettings,
+): Promise<S3Response> {
   const { bucket, key, caller, headers } = request;
   const checksum = uploadChecksum(headers);
+  const encryption = requestedKey(request, settings);
+  await store.encryption.sealOf(encryption); // fails now if the node lacks the master key
+  const mark = encryption && { encryption: store.encryption.markOf(encryption) };
   const uploadId = await store.startUpload(
     { bucket, key },
     {
       ...attributesOf(request),
+      ...mark,
       lock: lockOfHeaders(request),
       owner: nameOf(caller),
       ...(checksum === undefined ? {} : { checksum }),
@@ -89,12 +97,11 @@ export async function createMultipartUpload({ store }: S3Context, request: S3Req
       field("Key", key),
       field("UploadId", uploadId),
     ),
-    checksum === undefined
-      ? {}
-      : {
-          "x-amz-checksum-algorithm": checksumNames[checksum.algorithm],
-          "x-amz-checksum-type": typeText(checksum.type),
-        },
+    {
+      "x-amz-checksum-algorithm": checksum && checksumNames[checksum.algorithm],
+      "x-amz-checksum-type": checksum && typeText(checksum.type),
+      ...encryptionHeaders(encryption !== undefined, headers),
+    },
   );
 }
 
@@ -133,12 +140,20 @@ export async function uploadPart(parts: S3Context, request: S3Request): Promise<
       `Checksum Type mismatch occurred, expected checksum Type: ${algorithm}, actual checksum Type: ${clientChecksum}`,
     );
   }
-  const { content, received } = await storeBody(parts, request, { bytesMax: PUT_BYTES_MAX, algorithm, inline: false });
-  const { checksum, md5: etag } = received;
-  await parts.store.putPart(upload, { partNumber, content, etag, ...(checksum === undefined ? {} : { checksum }) });
+  const encryption = parts.store.encryption.keyOf(info.encryption, upload.customerKey, `the upload of ${upload.key}`);
+  const options = { bytesMax: PUT_BYTES_MAX, algorithm, inline: false, encryption };
+  const { content, received } = await storeBody(parts, request, options);
+  const { checksum, md5 } = received;
+  const part = { partNumber, content, etag: md5, encryption, ...(checksum === undefined ? {} : { checksum }) };
+  const { etag } = await parts.store.putPart(upload, part);
   return {
     status: 200,
-    headers: { etag: `"${etag}"`, ...checksumHeaders(checksum), "x-amz-checksum-type": undefined },
+    headers: {
+      etag: `"${etag}"`,
+      ...checksumHeaders(checksum),
+      "x-amz-checksum-type": undefined,
+      ...encryptionHeaders(encryption !== undefined, request.headers),
+    },
   };
 }
 
@@ -187,7 +202,11 @@ export async function completeMultipartUpload(
       checksumField(result.checksum),
       field("ChecksumType", result.checksum === undefined ? undefined : typeText(result.checksum.type)),
     ),
-    { "x-amz-version-id": versionText(result.versionId), "x-amz-expiration": expiration },
+    {
+      "x-amz-version-id": versionText(result.versionId),
+      "x-amz-expiration": expiration,
+      ...markHeaders(result.encryption, headers),
+    },
   );
 }
 

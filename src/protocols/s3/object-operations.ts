@@ -1,13 +1,18 @@
 /** Objects: writing, reading, deleting, and their tags. Copies are in `copy-operations.ts`. */
 import type { Content } from "../../fs/contents/content-store.ts";
+import type { WriteOptions } from "../../fs/encryption/encrypted-contents.ts";
+import { withKey } from "../../fs/encryption/encrypted-writes.ts";
+import { isEncrypted } from "../../fs/encryption/extent-cipher.ts";
+import type { DigestSeal } from "../../fs/encryption/object-encryption.ts";
 import type { Mutable } from "../../fs/objects/object-row.ts";
-import type { BucketSettings, Checksum, NewObject, ObjectInfo } from "../../fs/objects/object-store.ts";
+import type { BucketSettings, Checksum, NewObject, ObjectInfo, StoredObject } from "../../fs/objects/object-store.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
 import { attributesOf, objectHeaders } from "./attributes.ts";
 import { declaredLength, type ReceivedBody, type ReceiveOptions, receiveBody, receiveText } from "./body.ts";
 import { checksumField, checksumHeaders, typeText } from "./checksums.ts";
 import { type ByteRange, rangeOf, readConditions, writeConditions } from "./conditions.ts";
+import { customerKeyOf, encryptionHeaders, requestedKey } from "./encryption.ts";
 import { httpDate } from "./http-date.ts";
 import { expirationOf } from "./lifecycle.ts";
 import { bypassesGovernance, lockHeaders, lockOfHeaders } from "./lock-operations.ts";
@@ -33,10 +38,10 @@ const XML_BYTES_MAX = 64 * 1024;
 export async function storeBody(
   { store, kernels }: S3Context,
   request: Pick<S3Request, "headers" | "body" | "signer">,
-  options: ReceiveOptions & { readonly inline?: boolean },
+  options: ReceiveOptions & WriteOptions,
 ): Promise<{ readonly content: Content; readonly received: ReceivedBody }> {
   declaredLength(request, options.bytesMax); // fails before the write starts
-  const writer = store.contents.write({ inline: options.inline !== false });
+  const writer = store.contents.write({ inline: options.inline !== false, encryption: options.encryption });
   try {
     const received = await receiveBody(kernels, request, options, (part) => writer.write(part));
     return { content: await writer.finish(), received };
@@ -55,14 +60,15 @@ export async function putObject(
   const { headers: stored, metadata, tags, acl } = attributesOf(request);
   const { conditions } = writeConditions(headers);
   const lock = lockOfHeaders(request);
-  const { content, received } = await storeBody(context, request, { bytesMax: PUT_BYTES_MAX });
+  const encryption = requestedKey(request, settings);
+  const { content, received } = await storeBody(context, request, { bytesMax: PUT_BYTES_MAX, encryption });
   const { checksum, byteCount } = received;
   const object: Mutable<NewObject> = { bucket, key, content, etag: received.md5, headers: stored, metadata, tags };
   if (acl !== undefined) object.acl = acl;
   if (lock !== undefined) object.lock = lock;
   if (conditions !== undefined) object.conditions = conditions;
   if (checksum !== undefined) object.checksum = checksum;
-  const result = await context.store.put(object);
+  const result = await context.store.put(encryption ? { ...object, ...withKey(context.store, encryption) } : object);
   return {
     status: 200,
     headers: {
@@ -70,6 +76,7 @@ export async function putObject(
       "x-amz-version-id": versionText(result.versionId),
       "x-amz-expiration": expirationOf({ key, tags, byteCount, modifiedMs: result.modifiedMs }, settings),
       ...checksumHeaders(checksum),
+      ...encryptionHeaders(encryption !== undefined, headers),
     },
   };
 }
@@ -83,7 +90,12 @@ export async function getObject(
   const { bucket, key, query, headers, method } = request;
   const conditions = readConditions(headers);
   const options = query.size === 0 ? { conditions } : { ...versionOf(query), conditions };
-  const { info, content } = await store.get({ bucket, key }, options);
+  const customerKey = customerKeyOf(request);
+  const found = await store.get({ bucket, key }, options);
+  const isPlain = customerKey === undefined && isUnencrypted(found);
+  const { info, content, seal } = isPlain
+    ? { ...found, seal: undefined }
+    : await store.encryption.unlock(found, customerKey);
   const part = numberIn(query, "partNumber", { min: 1, max: PARTS_MAX });
   if (part !== undefined && headers["range"] !== undefined) {
     throw new S3Error("InvalidRequest", "Cannot specify both Range header and partNumber query parameter");
@@ -91,9 +103,10 @@ export async function getObject(
   const range = part === undefined ? rangeOf(headers, info) : partRange(info, part);
   const { from, to } = range ?? { from: 0, to: info.byteCount };
   const isFullObject = to - from === info.byteCount;
-  const listed = isFullObject && part === undefined ? info : withChecksumOf(info, { part, isFullObject });
+  const listed = isFullObject && part === undefined ? info : withChecksumOf(info, { part, isFullObject, seal });
   const status = range === undefined ? 200 : 206;
   const out = objectHeaders(listed, request);
+  if (info.encryption !== undefined) Object.assign(out, encryptionHeaders(true, headers));
   out["content-security-policy"] = SANDBOX;
   out["x-content-type-options"] = "nosniff";
   if (info.lock !== undefined) Object.assign(out, await lockHeaders(context, request, info.lock, settings));
@@ -106,8 +119,12 @@ export async function getObject(
   if (content.type === "inline")
     return { status, headers: out, body: isFullObject ? content.bytes : content.bytes.subarray(from, to) };
   const sent = (part: Uint8Array): void => store.contents.recycle?.(part);
-  return { status, headers: out, body: { byteCount: to - from, parts: store.contents.read(content, from, to), sent } };
+  const parts = store.contents.read(content, from, to, customerKey);
+  return { status, headers: out, body: { byteCount: to - from, parts, sent } };
 }
+
+const isUnencrypted = ({ info, content }: StoredObject): boolean =>
+  info.encryption === undefined && (content.type === "inline" || !content.extents.some(isEncrypted));
 
 /**
  * An object has the same origin as the console and the HTTP API, which require no password. In a sandbox its scripts
@@ -119,18 +136,24 @@ const SANDBOX = "sandbox allow-scripts allow-forms allow-popups allow-downloads"
 /** The checksum of the whole object does not apply to a range. A part has its own. */
 function withChecksumOf(
   info: ObjectInfo,
-  { part, isFullObject }: { readonly part: number | undefined; readonly isFullObject: boolean },
+  { part, isFullObject, seal }: { part: number | undefined; isFullObject: boolean; seal: DigestSeal | undefined },
 ): ObjectInfo {
   const { checksum: objectChecksum, ...rest } = info;
   const checksum =
-    (part === undefined ? undefined : partChecksum(info, part)) ?? (isFullObject ? objectChecksum : undefined);
+    (part === undefined ? undefined : partChecksum(info, part, seal)) ?? (isFullObject ? objectChecksum : undefined);
   return checksum === undefined ? rest : { ...rest, checksum };
 }
 
 /** Undefined also for a copy that has a checksum of another algorithm than the upload of its source. */
-function partChecksum({ checksum, partChecksums }: ObjectInfo, part: number): Checksum | undefined {
+function partChecksum(
+  { checksum, partChecksums }: ObjectInfo,
+  part: number,
+  seal: DigestSeal | undefined,
+): Checksum | undefined {
   const [algorithm, value = ""] = partChecksums?.[part - 1]?.split(":") ?? [];
-  return checksum !== undefined && algorithm === checksum.algorithm ? { ...checksum, value } : undefined;
+  return checksum !== undefined && algorithm === checksum.algorithm
+    ? { ...checksum, value: seal?.openText(value) ?? value }
+    : undefined;
 }
 
 /** An object that was not uploaded in parts has a single part. */
@@ -169,7 +192,8 @@ export async function getObjectAttributes({ store }: S3Context, request: S3Reque
   if ([...requested].some((name) => !known.includes(name))) {
     throw new S3Error("InvalidArgument", `x-amz-object-attributes may have ${known.join(", ")}`);
   }
-  const { info } = await store.get({ bucket, key }, { ...versionOf(query), conditions: readConditions(headers) });
+  const found = await store.get({ bucket, key }, { ...versionOf(query), conditions: readConditions(headers) });
+  const { info, seal } = await store.encryption.unlock(found, customerKeyOf(request));
   const { checksum, partSizes } = info;
   return xmlResponse(
     xmlDocument("GetObjectAttributesResponse", [
@@ -177,7 +201,7 @@ export async function getObjectAttributes({ store }: S3Context, request: S3Reque
       ...(requested.has("Checksum") && checksum !== undefined
         ? [element("Checksum", checksumField(checksum), field("ChecksumType", typeText(checksum.type)))]
         : []),
-      ...(requested.has("ObjectParts") && partSizes !== undefined ? [partsXml(info, partSizes, headers)] : []),
+      ...(requested.has("ObjectParts") && partSizes !== undefined ? [partsXml(info, partSizes, headers, seal)] : []),
       ...(requested.has("StorageClass") ? [field("StorageClass", "STANDARD")] : []),
       ...(requested.has("ObjectSize") ? [field("ObjectSize", info.byteCount)] : []),
     ]),
@@ -186,7 +210,7 @@ export async function getObjectAttributes({ store }: S3Context, request: S3Reque
 }
 
 /** One page of parts, selected by headers. */
-function partsXml(info: ObjectInfo, sizes: readonly number[], headers: S3Request["headers"]): Xml {
+function partsXml(info: ObjectInfo, sizes: readonly number[], headers: S3Request["headers"], seal: DigestSeal): Xml {
   const numberOf = (name: string, fallback: number): number =>
     numberIn(new Map([[name, headers[name] ?? ""]]), name, { min: 0, max: 2 ** 31 - 1 }) ?? fallback;
   const after = numberOf("x-amz-part-number-marker", 0);
@@ -204,7 +228,7 @@ function partsXml(info: ObjectInfo, sizes: readonly number[], headers: S3Request
         "Part",
         field("PartNumber", after + i + 1),
         field("Size", size),
-        checksumField(partChecksum(info, after + i + 1)),
+        checksumField(partChecksum(info, after + i + 1, seal)),
       ),
     ),
   );

@@ -12,6 +12,7 @@ import { S3Error } from "../aws/s3-error.ts";
 import * as access from "./access-operations.ts";
 import * as buckets from "./bucket-operations.ts";
 import { copyObject, uploadPartCopy } from "./copy-operations.ts";
+import { deleteBucketEncryption, getBucketEncryption, putBucketEncryption } from "./encryption.ts";
 import { listMultipartUploads, listObjects, listObjectsV2, listObjectVersions } from "./list-operations.ts";
 import * as locks from "./lock-operations.ts";
 import {
@@ -66,6 +67,9 @@ export const operations: readonly S3Operation[] = [
   bucket("GET ?policy", "GetBucketPolicy", "s3:GetBucketPolicy", buckets.getBucketPolicy),
   bucket("PUT ?policy", "PutBucketPolicy", "s3:PutBucketPolicy", buckets.putBucketPolicy),
   bucket("DELETE ?policy", "DeleteBucketPolicy", "s3:DeleteBucketPolicy", buckets.deleteBucketPolicy),
+  bucket("GET ?encryption", "GetBucketEncryption", "s3:GetEncryptionConfiguration", getBucketEncryption),
+  bucket("PUT ?encryption", "PutBucketEncryption", "s3:PutEncryptionConfiguration", putBucketEncryption),
+  bucket("DELETE ?encryption", "DeleteBucketEncryption", "s3:PutEncryptionConfiguration", deleteBucketEncryption),
   bucket("GET ?cors", "GetBucketCors", "s3:GetBucketCORS", buckets.getBucketCors),
   bucket("PUT ?cors", "PutBucketCors", "s3:PutBucketCORS", buckets.putBucketCors),
   bucket("DELETE ?cors", "DeleteBucketCors", "s3:PutBucketCORS", buckets.deleteBucketCors),
@@ -172,7 +176,6 @@ export const operations: readonly S3Operation[] = [
 /** Query parameters of unsupported features, and the features' names. They are rejected with NotImplemented. */
 export const unsupportedFeatures: Readonly<Record<string, string>> = {
   website: "website hosting",
-  encryption: "server-side encryption",
   notification: "notifications",
   select: "S3 Select",
   replication: "replication",

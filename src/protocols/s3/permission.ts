@@ -6,6 +6,8 @@
  * s3-access/deny-overrides. A `Deny` in the policy overrides a user permission. Administrators are exempt, so that they
  *     can fix a wrong policy.
  * s3-access/narrowed-tokens. Neither a policy nor an ACL allows what a narrowed token excludes.
+ * s3-access/session-policy. Temporary credentials with a session policy may do only what it allows too, even an
+ *     administrator's.
  * s3-access/deny-in-snapshots. A `Deny` for a file, a listed prefix or the source of a copy also applies in snapshots,
  *     which have other paths.
  * s3-access/used-values-only. A condition sees only values that the action uses. Adding `?prefix=` to a download
@@ -66,6 +68,7 @@ export function isAllowed(
 ): boolean | Promise<boolean> {
   const { caller } = context;
   const { principal, access: authorizer } = caller;
+  if (!isWithinSession(context, access, settings)) return false;
   if (authorizer.isAdministrator(principal)) return true;
   const { bucket, key, versionId, listing } = access;
   const action = versionId === undefined ? access.action : (s3Actions[access.action].version ?? access.action);
@@ -101,6 +104,18 @@ export function isAllowed(
     return decide(undefined);
   // The objects below a prefix may have any tags, so a `Deny` may apply to one of them.
   return access.isPrefix !== true && infoOf(store, access).then((info) => decide(info?.tags));
+}
+
+/** s3-access/session-policy */
+export function isWithinSession(context: RequestContext, access: Access, settings?: BucketSettings): boolean {
+  const text = context.caller.session?.policy;
+  if (text === undefined) return true;
+  const verdictOn = (one: Access): Verdict =>
+    evaluate(policyOf(text, undefined), context, one, { tags: undefined, ignoresPublic: false });
+  const action = access.versionId === undefined ? access.action : (s3Actions[access.action].version ?? access.action);
+  const isNullVersion = action !== access.action && settings?.versioning === "never"; // s3-access/null-version
+  if (isNullVersion && verdictOn({ ...access, versionId: undefined }) === "deny") return false;
+  return verdictOn({ ...access, action }) === "allow";
 }
 
 type Tags = ObjectInfo["tags"] | undefined;
@@ -206,6 +221,8 @@ function conditionContextOf(context: RequestContext, { listing, versionId }: Acc
       case "s3:x-amz-metadata-directive":
       case "s3:x-amz-storage-class":
       case "s3:x-amz-content-sha256":
+      case "s3:x-amz-server-side-encryption":
+      case "s3:x-amz-server-side-encryption-customer-algorithm":
         return headers[key.slice("s3:".length)];
     }
   };
@@ -235,8 +252,8 @@ const POLICIES_MAX = 200;
 /** Caches parsed policies by bucket and text, because parsing takes longer than a request should. */
 const policies = new Map<string, BucketPolicy>();
 
-function policyOf(text: string, bucket: string): BucketPolicy {
-  const name = `${bucket}/${text}`;
+function policyOf(text: string, bucket: string | undefined): BucketPolicy {
+  const name = `${bucket ?? ""}/${text}`;
   let policy = policies.get(name);
   if (policy === undefined) {
     policy = parsePolicy(text, bucket);

@@ -3,11 +3,13 @@
  * itself.
  * Source  "POST Object" and "Browser-based uploads using POST" of the Amazon S3 API reference.
  */
+import { withKey } from "../../fs/encryption/encrypted-writes.ts";
 import type { BucketSettings } from "../../fs/objects/object-store.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { field, plainDocument } from "../aws/xml-writer.ts";
 import { attributesOf } from "./attributes.ts";
 import { checksumHeaders } from "./checksums.ts";
+import { encryptionHeaders, requestedKey } from "./encryption.ts";
 import { expirationOf } from "./lifecycle.ts";
 import { lockOfHeaders } from "./lock-operations.ts";
 import { PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
@@ -87,9 +89,18 @@ export async function postObject(
     body: file,
     signer: undefined,
   };
-  const { content, received } = await storeBody(context, body, { bytesMax, bytesMin: size?.min ?? 0 });
+  const encryption = requestedKey(request, settings);
+  const { content, received } = await storeBody(context, body, { bytesMax, bytesMin: size?.min ?? 0, encryption });
   const { checksum, byteCount, md5: etag } = received;
-  const result = await context.store.put({ bucket, key, content, etag, ...attributes, ...(checksum && { checksum }) });
+  const result = await context.store.put({
+    bucket,
+    key,
+    content,
+    etag,
+    ...attributes,
+    ...withKey(context.store, encryption),
+    ...(checksum && { checksum }),
+  });
   return successResponse(request, fields, {
     etag: `"${result.etag}"`,
     "x-amz-version-id": versionText(result.versionId),
@@ -98,6 +109,7 @@ export async function postObject(
       settings,
     ),
     ...checksumHeaders(checksum),
+    ...encryptionHeaders(encryption !== undefined, request.headers),
   });
 }
 

@@ -66,6 +66,8 @@ export async function declaredValues(
 const auditedActions: ReadonlyMap<string, string> = new Map([
   ["PutBucketPolicy", "bucket.put-policy"],
   ["DeleteBucketPolicy", "bucket.delete-policy"],
+  ["PutBucketEncryption", "bucket.put-encryption"],
+  ["DeleteBucketEncryption", "bucket.delete-encryption"],
   ["PutBucketAcl", "bucket.put-acl"],
   ["PutObjectAcl", "object.put-acl"],
   ["PutPublicAccessBlock", "bucket.put-public-access-block"],

@@ -13,6 +13,7 @@ import { S3Error } from "../aws/s3-error.ts";
 import { grantHeaders } from "./acl.ts";
 import { METADATA_PREFIX, responseOverrides } from "./attributes.ts";
 import { checksumAlgorithms } from "./checksums.ts";
+import { checkEncryptionHeader } from "./encryption.ts";
 import { HOLD_HEADER, MODE_HEADER, UNTIL_HEADER } from "./lock-operations.ts";
 import { operations, type S3Operation, unsupportedFeatures } from "./operations.ts";
 import { creations } from "./request-access.ts";
@@ -135,8 +136,8 @@ const writeHeaders: ReadonlyMap<string, true | readonly string[]> = new Map<stri
 export function checkHeaders(operation: S3Operation, headers: S3Request["headers"]): void {
   const reads = isRead(operation);
   for (const name in headers) {
-    const isAccepted = reads ? !name.startsWith("x-amz-server-side-") : acceptsOnWrite(operation, name, headers[name]);
-    if (isAccepted) continue;
+    if (headers[name] !== undefined && checkEncryptionHeader(operation.name, name)) continue;
+    if (reads || acceptsOnWrite(operation, name, headers[name])) continue;
     throw new S3Error("NotImplemented", `${operation.name} does not support the header ${name}; nothing was changed`);
   }
 }

@@ -135,7 +135,8 @@ export class S3Http {
     } catch (error) {
       if (error instanceof AssertionError) throw error;
       const message = messageOf(error);
-      this.#options.observer.observe({ type: "response-aborted", level: "warn", path: url.slice(0, 256), message });
+      const path = pathOf(url).slice(0, 256); // the query may have a customer's key or a session token
+      this.#options.observer.observe({ type: "response-aborted", level: "warn", path, message });
       response.destroy(); // s3-http/abort-on-failure
     }
   }

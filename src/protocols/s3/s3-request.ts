@@ -16,6 +16,8 @@ export interface S3Caller {
   readonly type: "guest" | "anonymous" | "user";
   readonly principal: Principal;
   readonly access: Authorizer;
+  /** Only for temporary credentials. `policy` is the text of their session policy. */
+  readonly session?: { readonly policy: string | undefined };
 }
 
 export function s3CallerOf(access: Authorizer, principal: Principal): S3Caller {
@@ -98,6 +100,9 @@ export function headerBytes(text: string): string {
 export function xmlResponse(body: string, headers: Readonly<Record<string, string | undefined>> = {}): S3Response {
   return { status: 200, headers: { "content-type": "application/xml", ...headers }, body };
 }
+
+/** Our upload ids are shorter. A very long one would not fit into a database key. */
+export const UPLOAD_ID_MAX = 128;
 
 export const noContent: S3Response = { status: 204 };
 

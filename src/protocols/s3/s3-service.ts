@@ -40,17 +40,19 @@ import { listBuckets } from "./bucket-operations.ts";
 import { copySourceOf } from "./copy-operations.ts";
 import { corsHeaders, readCors } from "./cors.ts";
 import { type DeleteRules, deleteObjects } from "./delete-operation.ts";
+import { inheritsEncryption, withUploadEncryption } from "./encryption.ts";
 import { isMissing, s3Failure } from "./failure.ts";
 import { FormBody } from "./form-body.ts";
 import { bypassesGovernance } from "./lock-operations.ts";
 import { operationOf, type S3Operation } from "./operations.ts";
-import { type Access, isAllowed, testsDeclaredValues } from "./permission.ts";
+import { type Access, isAllowed, isWithinSession, testsDeclaredValues } from "./permission.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
 import { accessesOf, audited, creations, declaredValues } from "./request-access.ts";
 import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
 import { revocableRequest, revocableResponse } from "./revocable-bodies.ts";
 import { addressOf, type Domains, hostedStyleHint } from "./s3-address.ts";
 import { type ByteSource, type S3Caller, type S3Context, type S3Request, type S3Response } from "./s3-request.ts";
+import { isStsRequest, serveSts } from "./sts.ts";
 
 export interface S3ServiceOptions extends Omit<S3Context, "hasUser"> {
   readonly authenticator: Authenticator;
@@ -80,6 +82,7 @@ export class S3Service {
 
   /** Never fails, except by a failed assertion. */
   async handle(raw: RawRequest): Promise<S3Response | S3Error> {
+    if (isStsRequest(raw, this.#options.domains)) return await serveSts(this.#options, this.#authentication, raw);
     let cors = NO_HEADERS;
     try {
       const known = whenCaughtUp(this.#options.authenticator.users, (isLast) => this.#authenticate(raw, isLast));
@@ -185,15 +188,22 @@ export class S3Service {
     checkFeatures(request.query);
     const operation = operationOf(request);
     checkRequest(operation, request);
-    if (operation.name === "ListBuckets") return listBuckets(this.#options, request);
+    if (operation.name === "ListBuckets") {
+      const { action } = operation;
+      if (!isWithinSession(request, { action, bucket: "", key: "" })) throw denied(request.caller, action);
+      return listBuckets(this.#options, request);
+    }
     const bucket = operation.name === "CreateBucket" ? undefined : await this.#options.store.bucket(request.bucket);
     checkOwner(bucket, request.headers["x-amz-expected-bucket-owner"]);
     const settings = bucket?.settings;
     if (operation.name === "DeleteObjects") return this.#deleteObjects(request, operation, settings);
     if (operation.name === "PostObject") return this.#postObject(request, operation, bucket);
     if (testsDeclaredValues(request.bucket, settings)) request = await this.#withDeclaredValues(request, operation);
+    const judged = inheritsEncryption(operation.name, settings)
+      ? await withUploadEncryption(this.#options, request)
+      : request;
     for (const access of accessesOf(operation, request, settings)) {
-      const authorizing = this.#authorize(request, access, settings);
+      const authorizing = this.#authorize(judged, access, settings);
       if (authorizing !== undefined)
         await authorizing.catch((error: unknown) => this.#explainDenial(request, access, settings, error));
     }
@@ -334,7 +344,8 @@ function denied(caller: S3Caller, action: S3Action): S3Error {
   access.record(principal, { category: "access", action, outcome: "denied" });
   if (caller.type !== "user") return new S3Error("AccessDenied");
   const name = principal.user;
-  const next = `'althing user show ${name}' prints the user's permissions; the bucket policy may deny more`;
+  const policies = caller.session === undefined ? "the bucket policy" : "the bucket policy, role or session policy";
+  const next = `'althing user show ${name}' prints the user's permissions; ${policies} may deny more`;
   return new S3Error("AccessDenied", `User ${name} may not ${s3Actions[action].permission} here (${action}): ${next}`);
 }
 

@@ -205,7 +205,7 @@ class Connection {
       if (sending !== undefined) await sending;
     } catch (error) {
       if (error instanceof AssertionError) throw error;
-      const path = url.slice(0, 256);
+      const path = url.replace(/\?.*/, "").slice(0, 256); // the query may have a key or a token
       this.#options.observer.observe({ type: "response-aborted", level: "warn", path, message: messageOf(error) });
       socket.destroy(); // s3-http/abort-on-failure
     }

@@ -20,6 +20,7 @@ const signedParameters: ReadonlySet<string> = new Set([
   "analytics",
   "cors",
   "delete",
+  "encryption",
   "inventory",
   "legal-hold",
   "lifecycle",

@@ -32,7 +32,8 @@ export class S3Rig {
 
   static async open({ hasUsers = true, ...options }: S3RigOptions = {}): Promise<S3Rig> {
     const contents = new MemoryContents({ inlineMax: INLINE_BYTES_MAX, blobBytes: 8 * 1024 * 1024 });
-    const world = new ObjectWorld({ contents, tuning: {} }); // the sizes of real nodes
+    const masterKeys = () => Promise.resolve([new Uint8Array(32).fill(7)]);
+    const world = new ObjectWorld({ contents, masterKeys, tuning: {} }); // the sizes of real nodes
     const { users, authenticator } = memoryAccess();
     const events: ObservedEvent[] = [];
     const server = await openTestServer({
@@ -133,6 +134,7 @@ export interface RawCall {
   readonly body?: string | Uint8Array;
   /** Signs the request, before `tamper` changes it. */
   readonly key?: AccessKey;
+  readonly service?: "s3" | "sts";
   /** The signature goes into the query. */
   readonly isPresigned?: boolean;
   readonly atMs?: number;
@@ -160,7 +162,8 @@ export async function rawCall(endpoint: string, call: RawCall): Promise<RawRespo
   let url = path;
   if (key !== undefined) {
     const signer = new SignatureV4({
-      service: "s3",
+      service: call.service ?? "s3",
+      applyChecksum: call.service !== "sts" || method !== "POST",
       region: "us-east-1",
       sha256: Sha256 as never,
       credentials: { accessKeyId: key.id, secretAccessKey: key.secret },

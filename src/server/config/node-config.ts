@@ -102,6 +102,8 @@ export interface NodeConfigFile {
   readonly guestAccess?: GuestAccess;
   /** A file with the administrator's token. Default: `admin.token` in the data directory, which the node creates. */
   readonly adminTokenFile?: string;
+  /** The master keys of server-side encryption: the same on every node, and outside the data directory. */
+  readonly masterKeyFile?: string;
   /** Concurrent job tasks on this node. Default: 1 if only this machine can reach the node, else 0. */
   readonly jobSlots?: number;
   /** `off`: tasks run without a sandbox, and only administrators may submit jobs. Default `auto`. */
@@ -134,6 +136,7 @@ export interface NodeSettings {
   readonly trustedProxies: readonly string[];
   readonly guestAccess?: GuestAccess | undefined;
   readonly adminTokenFile?: string | undefined;
+  readonly masterKeyFile?: string | undefined;
   readonly jobSlots: number;
   readonly jobConfinement: "auto" | "off";
   readonly shutdownDelayMs: number;
@@ -220,6 +223,7 @@ const pathKeys = [
   "dir",
   "adminTokenFile",
   "adminPasswordFile",
+  "masterKeyFile",
   "certsDir",
   "publicCertFile",
   "publicKeyFile",
@@ -265,6 +269,7 @@ const variables: Readonly<
   ALTHING_GUEST_ACCESS: { key: "guestAccess", read: String },
   ALTHING_ADMIN_TOKEN_FILE: { key: "adminTokenFile", read: String },
   ALTHING_ADMIN_PASSWORD_FILE: { key: "adminPasswordFile", read: String },
+  ALTHING_MASTER_KEY_FILE: { key: "masterKeyFile", read: String },
   ALTHING_SHUTDOWN_DELAY_MS: { key: "shutdownDelayMs", read: readNumber },
   ALTHING_SHUTDOWN_GRACE_MS: { key: "shutdownGraceMs", read: readNumber },
   ALTHING_JOB_SLOTS: { key: "jobSlots", read: readNumber },
@@ -389,6 +394,7 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     trustedProxies: merged.trustedProxies ?? [],
     guestAccess: merged.guestAccess,
     adminTokenFile: paths.adminTokenFile,
+    masterKeyFile: paths.masterKeyFile,
     jobSlots: jobSlotsOf(merged, listen),
     jobConfinement: merged.jobConfinement ?? "auto",
     // No load balancer probes a node on loopback.

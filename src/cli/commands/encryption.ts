@@ -1,0 +1,143 @@
+/** `althing encryption add-key | status | rotate | retire-keys`. */
+
+import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
+import { chown, open, realpath, rename, stat } from "node:fs/promises";
+import path from "node:path";
+import * as v from "valibot";
+import { KEY_BYTES, masterKeyId } from "../../fs/encryption/keyring.ts";
+import { nodeKernels } from "../../host/node-kernels.ts";
+import { hasErrno, systemErrorText } from "../../host/system-error.ts";
+import { keyOnLine, readMasterKeyLines } from "../../server/config/master-key-file.ts";
+import { apiClient } from "../api-client.ts";
+import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
+import type { ExitName } from "../exit-codes.ts";
+import { CliFailure } from "../failure.ts";
+import { hint } from "../invocation.ts";
+
+const statusResponse = v.looseObject({
+  masterKey: v.nullable(v.string()),
+  rotatedMs: v.nullable(v.number()),
+  dataKeys: v.number(),
+  nodes: v.array(v.looseObject({ node: v.number(), keys: v.array(v.string()), error: v.nullable(v.string()) })),
+});
+type Status = v.InferOutput<typeof statusResponse>;
+
+const columns = ["NODE", "STATE", "KEYS IN ITS FILE"].map((title) => ({ title }));
+
+export async function addKey({ output }: CommandContext, file: string, _: GlobalOptions): Promise<ExitName> {
+  const lines = existsSync(file) ? await readMasterKeyLines(file) : [];
+  const isFirst = idsOn(file, lines).every((id) => id === undefined);
+  const key = randomBytes(KEY_BYTES);
+  const id = masterKeyId(nodeKernels, key);
+  await replaceFile(file, [...lines, `${key.toString("hex")} # key ${id}, added ${new Date().toISOString()}`]);
+  output.record({ file, key: id });
+  output.line(`added the master key ${id} to ${file}`);
+  output.note("Keep a copy of this file in a safe place: without it, encrypted objects and their backups are lost");
+  const then = isFirst ? "start them with --master-key-file" : `run ${hint("encryption rotate")}`;
+  output.note(`Next: copy it to every node, and ${then}`);
+  return "success";
+}
+
+export async function status(context: CommandContext, options: ClientOptions): Promise<ExitName> {
+  return show(context, await (await apiClient(context, options)).get("encryption", statusResponse));
+}
+
+export async function rotate(
+  context: CommandContext,
+  options: ClientOptions & { readonly force?: boolean },
+): Promise<ExitName> {
+  const client = await apiClient(context, options);
+  const before = await client.get("encryption", statusResponse);
+  const request = { force: options.force === true };
+  const after = await client.post("encryption/rotate", request, statusResponse, { idempotent: true });
+  show(context, after);
+  context.output.note(
+    after.masterKey === before.masterKey
+      ? `The newest key is the master key already; nothing was changed. ${hint("encryption add-key FILE")} adds one`
+      : `Next: take a full backup. Then ${hint("encryption retire-keys FILE")} removes the old keys`,
+  );
+  return "success";
+}
+
+export async function retireKeys(context: CommandContext, file: string, options: ClientOptions): Promise<ExitName> {
+  const lines = await readMasterKeyLines(file);
+  const ids = idsOn(file, lines);
+  const { masterKey } = await (await apiClient(context, options)).get("encryption", statusResponse);
+  const at = masterKey === null ? -1 : ids.indexOf(masterKey);
+  if (at < 0) {
+    const why = masterKey === null ? "the cluster has no master key yet" : `it lacks the master key ${masterKey}`;
+    throw new CliFailure("usage", `Cannot retire keys in ${file}: ${why}; nothing was changed`);
+  }
+  const retired = ids.slice(0, at).filter((id) => id !== undefined);
+  if (retired.length > 0)
+    await replaceFile(
+      file,
+      lines.filter((_, i) => i >= at || ids[i] === undefined),
+    );
+  context.output.record({ file, retired });
+  context.output.line(
+    retired.length === 0 ? `${file} has no older key` : `removed from ${file}: ${retired.join(", ")}`,
+  );
+  if (retired.length > 0)
+    context.output.note("Next: copy it to every node. Restoring a cluster from an older backup needs the old key");
+  return "success";
+}
+
+function show({ output }: CommandContext, current: Status): ExitName {
+  const { masterKey, rotatedMs, dataKeys, nodes } = current;
+  output.record(current);
+  const since = `${new Date(rotatedMs ?? 0).toISOString().slice(0, 19)}Z`;
+  output.line(
+    masterKey === null
+      ? "no master key is in use: nothing was encrypted with SSE-S3 yet"
+      : `master key ${masterKey} since ${since}; data keys: ${dataKeys}`,
+  );
+  // The first node that encrypts chooses its newest key.
+  const needed = masterKey === null ? nodes.flatMap(({ keys }) => keys.slice(-1)) : [masterKey];
+  const problems = nodes.map(({ keys, error }) => {
+    const missing = needed.find((id) => !keys.includes(id));
+    return error ?? (missing === undefined ? undefined : `lacks ${missing}`);
+  });
+  output.table(
+    columns,
+    nodes.map(({ node, keys }, i) => [
+      String(node),
+      problems[i] ?? (keys.length > 0 ? "ok" : "no key file"),
+      keys.join(" "),
+    ]),
+  );
+  if (problems.every((problem) => problem === undefined)) return "success";
+  output.note("Next: give every node the same --master-key-file. A node reads a changed file without a restart");
+  return "unhealthy";
+}
+
+function idsOn(file: string, lines: readonly string[]): readonly (string | undefined)[] {
+  return lines.map((line, i) => {
+    const key = keyOnLine(file, line, i);
+    return key && masterKeyId(nodeKernels, key);
+  });
+}
+
+/** Atomic and durable, because a torn file would lose a key. Keeps the owner and mode, for the node. */
+async function replaceFile(name: string, lines: readonly string[]): Promise<void> {
+  try {
+    const old = existsSync(name) ? await stat(name) : undefined;
+    const file = old === undefined ? name : await realpath(name);
+    const temporary = `${file}.${randomBytes(4).toString("hex")}.tmp`;
+    {
+      await using handle = await open(temporary, "wx", 0o600);
+      await handle.writeFile(`${lines.join("\n")}\n`);
+      if (old !== undefined) await handle.chmod(old.mode);
+      await handle.sync();
+    }
+    if (old !== undefined) await chown(temporary, old.uid, old.gid);
+    await rename(temporary, file);
+    if (process.platform === "win32") return;
+    await using directory = await open(path.dirname(file));
+    await directory.sync();
+  } catch (error) {
+    if (!hasErrno(error)) throw error;
+    throw new CliFailure("usage", `Cannot write the master key file ${name}: ${systemErrorText(error)}`);
+  }
+}

@@ -1,0 +1,59 @@
+/**
+ * The file with the master keys of server-side encryption: one key of 64 hexadecimal digits on each line, the newest
+ * last. `#` starts a comment. A node reads it again whenever it needs a master key, so a new key needs no restart.
+ *
+ * master-key/outside-data. The file is not in the data directory. Otherwise a copy of that would have the key.
+ */
+import { readFile, realpath, stat } from "node:fs/promises";
+import path from "node:path";
+import { AlthingError } from "../../base/errors.ts";
+import type { MasterKeys } from "../../fs/encryption/keyring.ts";
+import { hasErrno, systemErrorText } from "../../host/system-error.ts";
+
+const OTHERS = 0o007;
+
+const keyFileError = (file: string, reason: string, next: string, cause?: unknown): AlthingError =>
+  new AlthingError("CONFIG_INVALID", `Cannot use the master key file ${file}: ${reason}`, { details: { next }, cause });
+
+/** The key on a line. Undefined: it has only a comment. Fails with CONFIG_INVALID. */
+export function keyOnLine(file: string, line: string, index: number): Uint8Array | undefined {
+  const text = line.replace(/#.*/, "").trim();
+  if (text === "") return undefined;
+  if (/^[0-9a-f]{64}$/i.test(text)) return Buffer.from(text, "hex");
+  throw keyFileError(file, `line ${index + 1} is not 64 hexadecimal digits`, "restore the file from a copy");
+}
+
+/** Fails with CONFIG_INVALID. */
+export async function readMasterKeyLines(file: string): Promise<readonly string[]> {
+  try {
+    if (process.platform !== "win32" && ((await stat(file)).mode & OTHERS) !== 0)
+      throw keyFileError(file, "it is accessible to other users", `chmod 600 ${file}`);
+    return (await readFile(file, "utf8")).trimEnd().split("\n");
+  } catch (error) {
+    if (!hasErrno(error)) throw error;
+    const next = "copy it from another node, or create the first one with `althing encryption add-key`";
+    throw keyFileError(file, systemErrorText(error), next, error);
+  }
+}
+
+/** Checks the file, and returns its reader. Undefined: there is no file. Fails with CONFIG_INVALID. */
+export async function openMasterKeyFile(
+  name: string | undefined,
+  dataDirectories: readonly string[],
+): Promise<MasterKeys | undefined> {
+  if (name === undefined) return undefined;
+  const file = path.resolve(name);
+  const read: MasterKeys = async () => {
+    const keys = (await readMasterKeyLines(file)).flatMap((line, i) => keyOnLine(file, line, i) ?? []);
+    if (keys.length > 0) return keys;
+    throw keyFileError(file, "it has no key", `althing encryption add-key ${file}`);
+  };
+  await read();
+  for (const directory of dataDirectories) {
+    const data = await realpath(directory).catch(() => undefined);
+    if (data === undefined || !(await realpath(file)).startsWith(path.join(data, path.sep))) continue;
+    // master-key/outside-data
+    throw keyFileError(file, "it is in the data directory, beside what it protects", "move it to another disk");
+  }
+  return read;
+}
