@@ -7,6 +7,7 @@ import { backupMutants } from "./backups.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
 import { confinementMutants } from "./confinement.ts";
 import { diskMutants } from "./disks.ts";
+import { encryptionMutants } from "./encryption.ts";
 import { fileApiMutants } from "./file-api.ts";
 import { fileSessionMutants } from "./file-sessions.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
@@ -79,6 +80,7 @@ export const mutants: readonly Mutant[] = [
   ...fileSpaceMutants,
   ...diskMutants,
   ...inodeMutants,
+  ...encryptionMutants,
   ...fileSnapshotMutants,
   ...backupMutants,
   ...accessMutants,
