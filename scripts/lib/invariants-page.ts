@@ -124,6 +124,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "host/tls": ["src/host/tls/node-certificates.test.ts"],
   "host/tls/tls-acceptor.ts": ["src/protocols/client-tls.test.ts", "src/host/network/peer-tls.test.ts"],
   "server/client-drain.ts": ["test/e2e/cluster/rolling-restart.test.ts"],
+  "server/config/master-key-file.ts": ["src/server/encryption-at-rest.test.ts"],
   "server/first-administrator.ts": ["src/server/first-administrator.test.ts"],
   "host/network/unauthenticated-connections.ts": ["src/host/network/peer-tls.test.ts"],
   "group/peers/peers.ts": ["src/group/peers/peers.test.ts", ...scenarios("lost-disk-wiped-disk-is-a-stranger")],
