@@ -154,7 +154,8 @@ describe.each(Object.entries<Mode>(modes).slice(0, 3))("with the mode %s", (labe
       await client.send(new s3.UploadPartCommand({ ...upload, PartNumber: i + 1, Body, ChecksumSHA1: sums[i] }));
     const { Parts } = await client.send(new s3.ListPartsCommand(upload));
     // A delayed duplicate keeps the ETag valid.
-    await client.send(new s3.UploadPartCommand({ ...upload, PartNumber: 2, Body: bodies[1], ChecksumSHA1: sums[1] }));
+    const again = { PartNumber: 2, Body: bodies[1] ?? "", ChecksumSHA1: sums[1] };
+    await client.send(new s3.UploadPartCommand({ ...upload, ...again }));
     expect(Parts?.map(({ ChecksumSHA1 }) => ChecksumSHA1)).toEqual(sums);
     const complete = () =>
       client.send(new s3.CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts } }));
