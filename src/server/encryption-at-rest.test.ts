@@ -43,11 +43,11 @@ let node: Server;
 const events: unknown[] = [];
 const at = (...names: readonly string[]): string => path.join(folder, ...names);
 
-function openNode(dir: string, cluster: string, keys: string | undefined): Promise<Server> {
+function openNode(dir: string, cluster: string, keys: string): Promise<Server> {
   const member = { id: 1, name: "node-1", address: "127.0.0.1:0", clientUrls: [] };
   return openServer({
     node: { ...nodeDefaults, ...member, cluster, peerListen: member.address, initialMembers: [member] },
-    ...{ dir: at(dir), masterKeyFile: keys && at(keys), listen: "127.0.0.1:0", insecure: false, guestAccess: "all" },
+    ...{ dir: at(dir), masterKeyFile: at(keys), listen: "127.0.0.1:0", insecure: false, guestAccess: "all" },
     ...{ observer: { observe: (event) => events.push(event) }, version: "0", processMetrics: false },
     trustedProxies: ["127.0.0.1"],
   });
