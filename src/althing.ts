@@ -88,6 +88,8 @@ export type StartOptions = NodeOptions &
 
 /** `signal` and `timeoutMs` apply to the `start` call only. */
 export interface NodeOptions extends WaitOptions {
+  /** Further directories for the contents of files, each on a disk of its own. They must exist. Default: none. */
+  readonly blobDirs?: readonly string[];
   /**
    * `host:port` of the public port. Default `127.0.0.1:0`, a free port. With `false` the node has no public port, and
    * without `cluster` it then opens no TCP port at all.
@@ -120,6 +122,8 @@ export interface NodeOptions extends WaitOptions {
   readonly publicKeyFile?: string;
   /** The CAs whose client certificates identify users. Default: `ca.crt`. */
   readonly clientCaFile?: string;
+  /** The master keys of server-side encryption: the same on every node, and outside `dir`. Default: none. */
+  readonly masterKeyFile?: string;
   /** Accepts clients without TLS from other machines too. Default false. */
   readonly insecure?: boolean;
   /**
@@ -183,9 +187,11 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
   const server = {
     node,
     dir: options.dir,
+    blobDirs: options.blobDirs,
     listen: options.listen ?? "127.0.0.1:0",
     listensForPeers: options.listen !== false || cluster !== undefined,
     ...{ insecure, certsDir, publicCertFile, publicKeyFile, clientCaFile },
+    masterKeyFile: options.masterKeyFile,
     domains: options.domains,
     trustedProxies: options.trustedProxies,
     guestAccess: options.guestAccess,

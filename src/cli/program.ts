@@ -14,10 +14,12 @@ import { defineCert, defineInit } from "./grammar/certs.ts";
 import { defineDoctor, defineMember, defineStatus } from "./grammar/cluster.ts";
 import { common, oneShot } from "./grammar/command.ts";
 import { defineDebug, defineSession } from "./grammar/diagnostics.ts";
+import { defineEncryption } from "./grammar/encryption.ts";
 import { defineFs } from "./grammar/files.ts";
 import { defineJob } from "./grammar/job.ts";
 import { defineDb, defineTablet, defineTx } from "./grammar/keyspace.ts";
 import { defineKv } from "./grammar/kv.ts";
+import { defineMount } from "./grammar/mount.ts";
 import { defineRing } from "./grammar/ring.ts";
 import { defineDemo, defineDev, defineNode } from "./grammar/run.ts";
 import { defineSaga } from "./grammar/saga.ts";
@@ -120,6 +122,7 @@ export function createProgram(): Command {
   defineCert(program);
   defineTablet(program);
   defineScrub(program);
+  defineEncryption(program);
   defineTx(program);
   defineSession(program);
   defineDebug(program);
@@ -134,6 +137,7 @@ export function createProgram(): Command {
   defineRecover(program);
   program.commandsGroup("Use a cluster:");
   defineFs(program);
+  defineMount(program);
   defineDb(program);
   defineKv(program);
   defineSql(program);
