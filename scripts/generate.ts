@@ -1,10 +1,10 @@
 /** `npm run generate [NAME…]`: writes the generated files. Tests in `test/repository` fail if one is out of date. */
 import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { apiPage, apiPagePath } from "./lib/api-page.ts";
 import { errorsPage, errorsPagePath } from "./lib/errors-page.ts";
 import { formatsPath, refreshedFormats } from "./lib/formats.ts";
-import { kernelCode, kernelCodePath } from "./lib/kernel-code.ts";
+import { kernelCode, kernelCodePath, kernels } from "./lib/kernel-code.ts";
 import { root } from "./lib/repository.ts";
 import { s3Page, s3PagePath } from "./lib/s3-page.ts";
 import { sqlPage, sqlPagePath } from "./lib/sql-page.ts";
@@ -13,7 +13,7 @@ const generators = new Map<string, readonly [path: string, content: () => string
   ["api", [apiPagePath, apiPage]],
   ["errors", [errorsPagePath, errorsPage]],
   ["formats", [formatsPath, refreshedFormats]],
-  ["kernel", [kernelCodePath, kernelCode]],
+  ...kernels.map((kernel) => [basename(kernel), [kernelCodePath(kernel), () => kernelCode(kernel)]] as const),
   ["s3", [s3PagePath, s3Page]],
   ["sql", [sqlPagePath, sqlPage]],
 ]);

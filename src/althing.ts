@@ -48,6 +48,7 @@ export type { EmbeddedNode } from "./embedded/embedded-node.ts";
 export type { KeyspaceServices } from "./embedded/keyspace-services.ts";
 export type { PgConfig } from "./embedded/pg-socket.ts";
 export type { CoordinationServices } from "./embedded/services.ts";
+export type { ErasureLayout } from "./fs/erasure/shard-layout.ts";
 export type { FileData } from "./fs/files/file-data.ts";
 export type { FileHandle, FileStats } from "./fs/files/file-handle.ts";
 export type { OpenFlags } from "./fs/files/file-opener.ts";

@@ -43,6 +43,7 @@ export type { LockOptions, Reader, ScanOptions } from "./database/database-trans
 export type { KeyChange, KeyWatch } from "./database/key-watch.ts";
 export type { TransactionOptions } from "./database/transaction-runner.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
+export type { ErasureLayout } from "./fs/erasure/shard-layout.ts";
 export type { FileData } from "./fs/files/file-data.ts";
 export type { FileHandle, FileStats } from "./fs/files/file-handle.ts";
 export type { OpenFlags } from "./fs/files/file-opener.ts";

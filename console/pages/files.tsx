@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { layoutText } from "../../src/fs/erasure/shard-layout.ts";
 import type { BucketEntry, FileInfo, ObjectLock } from "../../src/fs/files/file-service.ts";
 import type { VersionRow } from "../../src/protocols/console/console-routes.ts";
 import { Alert, ConfirmButton, Pager, ProgressBar } from "../components/basics.tsx";
@@ -71,6 +72,7 @@ function Buckets(): JSX.Element {
               <tr>
                 <th>Name</th>
                 <th>Created</th>
+                <th>Storage</th>
                 <th />
               </tr>
             </thead>
@@ -82,6 +84,7 @@ function Buckets(): JSX.Element {
                     <a href={hrefOf("files", `${bucket.name}/`)}>{bucket.name}</a>
                   </th>
                   <td>{formatTime(bucket.createdMs)}</td>
+                  <td>{bucket.erasure === undefined ? "replicated" : `erasure-coded ${layoutText(bucket.erasure)}`}</td>
                   <td class="number">
                     <ConfirmButton
                       label="Delete"

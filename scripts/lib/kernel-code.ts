@@ -1,17 +1,21 @@
-/** Generates an importable module with the WebAssembly code for jobs, so that no file lookup is needed at run time. */
+/** Generates importable modules with the WebAssembly code of the kernels, so that no file lookup is needed at run time. */
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { compile } from "watr";
 import { toBase64 } from "../../src/base/base64.ts";
 import { root } from "./repository.ts";
 
-export const kernelCodePath = "src/mapreduce/kernel/keys-code.ts";
+/** The paths without an extension. */
+export const kernels = ["src/mapreduce/kernel/keys", "src/fs/erasure/galois"] as const;
 
-export function kernelCode(): string {
-  const code = toBase64(compile(readFileSync(join(root, "src/mapreduce/kernel/keys.wat"), "utf8")));
+export const kernelCodePath = (kernel: string): string => `${kernel}-code.ts`;
+
+export function kernelCode(kernel: string): string {
+  const name = basename(kernel);
+  const code = toBase64(compile(readFileSync(join(root, `${kernel}.wat`), "utf8")));
   return [
-    "/** Written by scripts/generate.ts from keys.wat; a test compares the two. */",
-    "export const keysCode: string =",
+    `/** Written by scripts/generate.ts from ${name}.wat; a test compares the two. */`,
+    `export const ${name}Code: string =`,
     `  "${code}";`,
     "",
   ].join("\n");

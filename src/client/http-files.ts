@@ -73,6 +73,7 @@ const callKinds: Readonly<Record<FileCallName, "read" | "idempotent" | "once">> 
   snapshots: "read",
   "make-snapshot": "once",
   "remove-snapshot": "once",
+  erasure: "idempotent",
   "trash-days": "idempotent",
   "object-lock": "idempotent",
   trash: "read",

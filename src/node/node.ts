@@ -210,7 +210,8 @@ export class AlthingNode {
       scope.own(new VoterController({ ports, timings: config.timings, directory, meta: group }));
       const alarmed = (alarm: number): readonly number[] => membersWithAlarm(store, alarm);
       const parts = { runtime, engines, directory, settings, timestamps, oracle, meta: group, alarmed, ...tuning };
-      const opened = scope.own(await Keyspace.open(parts));
+      const whyNeeded = async (node: NodeId): Promise<string | undefined> => await files?.whyNeeded(node);
+      const opened = scope.own(await Keyspace.open({ ...parts, whyNeeded }));
       keyspace = opened;
       for (const kind of opened.alarms) coordination.alarms.add(kind);
       const { calls, database } = opened;

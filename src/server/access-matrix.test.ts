@@ -239,6 +239,7 @@ const rows: Readonly<Record<string, Row>> = {
       ...each(["reader", file], "stat list usage quota quotas snapshots trash locate uploads"),
       link: ["reader", { ...file, ttlMs: 1_000 }],
       "trash-days": ["reader", bucket],
+      erasure: ["reader", bucket],
       "object-lock": ["reader", bucket],
       ...each(["writer", file], "restore empty-trash start-upload"),
       ...each(["writer", upload], "parts abort-upload"),

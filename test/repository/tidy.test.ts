@@ -4,7 +4,7 @@
  */
 import { describe, expect, it, test } from "vitest";
 import { errorsPage, errorsPagePath } from "../../scripts/lib/errors-page.ts";
-import { kernelCode, kernelCodePath } from "../../scripts/lib/kernel-code.ts";
+import { kernelCode, kernelCodePath, kernels } from "../../scripts/lib/kernel-code.ts";
 import { s3Page, s3PagePath } from "../../scripts/lib/s3-page.ts";
 import { sqlPage, sqlPagePath } from "../../scripts/lib/sql-page.ts";
 import { errors } from "../../src/base/errors.ts";
@@ -237,8 +237,8 @@ describe("deadModules()", () => {
   });
 });
 
-test("the code of the kernel is what its source makes it", () => {
-  expect(repository.get(kernelCodePath), "run: npm run generate").toBe(kernelCode());
+test.each(kernels)("the code of the kernel %s is what its source makes it", (kernel) => {
+  expect(repository.get(kernelCodePath(kernel)), "run: npm run generate").toBe(kernelCode(kernel));
 });
 
 test("docs/reference/sql.md is what the list of features makes it", () => {

@@ -75,7 +75,7 @@ export const s3Actions: Readonly<Record<S3Action, ActionRule>> = {
   "s3:GetBucketPublicAccessBlock": manage,
   "s3:PutBucketPublicAccessBlock": manage,
   "s3:DeleteBucket": manage,
-  /** Quotas, snapshots and the trash, which S3 does not have. */
+  /** Quotas, snapshots, erasure coding and the trash, which S3 does not have. */
   "s3:ManageBucket": manage,
 
   "s3:GetObject": { on: "object", permission: "read", acl: ["object", "READ"], version: "s3:GetObjectVersion" },

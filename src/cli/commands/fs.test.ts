@@ -192,6 +192,13 @@ test("object-lock enables the lock only when told to, and a locked file cannot b
   expect(await ok("cat", "vault/a")).toBe("1");
 });
 
+test("erasure rejects a layout with the reason, and changes nothing", async () => {
+  expect(await run("erasure", "box", "four")).toMatchObject({ code: 2, stderr: expect.stringContaining("like 4+2") });
+  expect((await run("erasure", "box", "13+2")).stderr).toContain("a layout has 2 to 12 data shards");
+  expect((await run("erasure", "box", "4+2")).stderr).toContain("nothing was changed; add nodes");
+  expect(await ok("erasure", "box")).toBe("box: replicated\n");
+});
+
 test("errors say what to do next, and have their exit codes", async () => {
   expect(await run("cat", "box/none")).toMatchObject({ code: 4, stderr: expect.stringContaining("fs ls BUCKET") });
   expect(await run("cat", "none/none")).toMatchObject({ code: 4, stderr: expect.stringContaining("fs mkdir BUCKET") });

@@ -10,6 +10,7 @@ import { destinationPath, folderPath, nameOf } from "../files/destination.ts";
 import { showBytes, showTime } from "../parse.ts";
 import { readValue } from "../stdin.ts";
 import { type Column, renderTable } from "../table.ts";
+import { describeLayout } from "./fs-erasure.ts";
 
 export interface RecursiveOptions extends ClientOptions {
   readonly recursive?: boolean;
@@ -202,22 +203,27 @@ export async function doctor(context: CommandContext, options: ClientOptions): P
     const report = await files.health({ signal });
     output.record({ ...report });
     const titles = ["NODE", "SIZE", "TO FREE", "MISSING", "DAMAGED", "LOST"];
+    const hasShards = report.erasure.length > 0 || report.nodes.some(({ state }) => (state?.shards ?? 0) > 0);
+    if (hasShards) titles.push("SHARDS", "CONVERTING");
     const rows = report.nodes.map(({ node, state }) =>
       state === undefined
-        ? [String(node), "unreachable", "", "", "", ""]
+        ? [String(node), "unreachable", ...titles.slice(2).map(() => "")]
         : [
             String(node),
             showBytes(state.bytes),
             showBytes(state.orphanBytes + state.garbageBytes),
             ...[state.missing, state.damaged, state.lost].map(String),
+            ...(hasShards ? [state.shards, state.converting].map(String) : []),
           ],
     );
     output.table(
       titles.map((title) => ({ title, align: "right" })),
       rows,
     );
+    for (const policy of report.erasure) output.line(describeLayout(policy.bucket, policy));
     for (const problem of report.problems) output.line(problem);
-    output.line(report.healthy ? "Every file is fully replicated" : "The nodes repair missing replicas automatically");
+    const healthy = hasShards ? "Every file has all its copies or shards" : "Every file is fully replicated";
+    output.line(report.healthy ? healthy : "The nodes repair missing replicas automatically");
     return report.healthy ? "success" : "unhealthy";
   });
 }

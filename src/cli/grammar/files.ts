@@ -80,6 +80,10 @@ export function defineFs(program: Command): void {
   trashCommand("empty", "permanently delete files in the trash")
     .argument("<path>", "a bucket, a folder/, or a name prefix")
     .action(oneShot(async () => (await import("../commands/fs-history.ts")).emptyTrash));
+  command("erasure", "show or set the erasure coding of a bucket; existing files are converted in the background")
+    .argument("<bucket>")
+    .argument("[layout]", "data and parity shards, for example 4+2; none returns to copies")
+    .action(oneShot(async () => (await import("../commands/fs-erasure.ts")).erasure));
   const session = group(fs, "session", "show and end the sessions of mounts and file handles");
   const sessionCommand = (name: string, description: string): Command =>
     clientCommand(session.command(name)).description(description);

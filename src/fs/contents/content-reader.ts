@@ -1,5 +1,6 @@
 /**
- * Reads contents: from this node's disk if it has the blob, else from the owners of its slot, else from any node.
+ * Reads contents: from this node's disk if it has the blob, else from the owners of its slot, else from its shards
+ * (`erasure/shard-reader.ts`), else from any node.
  *
  * blob-read/intact-or-error. A reader gets the bytes that were written, or an error. Each node verifies checksums on
  *     read, so the reader falls back from a damaged replica to the next one.
@@ -9,6 +10,7 @@ import { AlthingError, type ErrorCode, hasCode } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { type BlobId, blobIdText } from "../../storage/blobs/blob-id.ts";
+import type { ShardReader } from "../erasure/shard-reader.ts";
 import { type BlobNodes, type BlobPlacement, READ_BYTES_MAX, slotOfBlob } from "./blob-nodes.ts";
 import { type BlobPart, isHole, partsOf } from "./content-blobs.ts";
 import type { Content } from "./content-store.ts";
@@ -23,6 +25,7 @@ export interface ContentReaderOptions {
   readonly blobBytes: number;
   /** blob-read/read-repair. */
   readonly addHint: (node: NodeId, id: BlobId) => void;
+  readonly shards?: Pick<ShardReader, "read" | "isLikelyCoded"> | undefined;
 }
 
 const READ_AHEAD = 2;
@@ -72,13 +75,29 @@ export class ContentReader {
   }
 
   /** `except` is known to have no intact replica. Fails with NOT_FOUND, DATA_CORRUPT, UNREACHABLE, CLOSED. */
-  async readPart({ id, from, to }: BlobPart, except?: NodeId): Promise<Uint8Array> {
-    const { clock, nodes, placement, addHint } = this.#options;
+  async readPart(part: BlobPart, except?: NodeId): Promise<Uint8Array> {
+    try {
+      return await this.#readAnywhere(part, except);
+    } catch (error) {
+      if (this.#options.shards === undefined || !hasCode(error, "NOT_FOUND")) throw error;
+      return await this.#readAnywhere(part, except); // it may have changed between copies and shards during the search
+    }
+  }
+
+  async #readAnywhere({ id, from, to }: BlobPart, except: NodeId | undefined): Promise<Uint8Array> {
+    const { clock, nodes, placement, addHint, shards } = this.#options;
     const owners = placement.owners(slotOfBlob(id));
-    const order = new Set([nodes.self, ...owners, ...placement.allNodes]);
+    const coded = shards === undefined ? [] : [shards];
+    const first = shards?.isLikelyCoded(id) === true ? coded : [];
+    const order = new Set([...first, nodes.self, ...owners, ...coded, ...placement.allNodes]);
     if (except !== undefined) order.delete(except);
     const needRepair: NodeId[] = [];
-    const call = async (node: NodeId): Promise<Uint8Array> => {
+    const call = async (node: NodeId | (typeof coded)[number]): Promise<Uint8Array> => {
+      if (typeof node === "object") {
+        const bytes = await node.read({ id, from, to });
+        needRepair.length = 0; // a blob with shards needs no copies
+        return bytes;
+      }
       try {
         return await nodes.read(node, id, from, to);
       } catch (error) {

@@ -10,6 +10,7 @@
  *     { type: "blobs", byteCount: 20971520, extents: [{ session: 7, first: 40, byteCount: 20971520 }] }
  */
 
+import type { ErasureLayout } from "../erasure/shard-layout.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
 
 /** A part of a content, from `from` up to `to`, and the nodes that should have it by the slot table. */
@@ -41,7 +42,18 @@ export interface Extent {
 /** `bucket` is the name of the bucket whose quota counts the content until it is deleted. */
 export type ReleasedContent = Content & { readonly bucket?: string | undefined };
 
+/** What buckets tell erasure coding. Otherwise it is invisible above the `ContentStore`. */
+export interface ErasureControl {
+  /** Undefined: the cluster can place the layout. */
+  whyRejected(layout: ErasureLayout): string | undefined;
+  policyChanged(): void;
+  /** Call after a commit that has changed the objects of a bucket, or copied some. */
+  bucketChanged(bucket: string): void;
+}
+
 export interface ContentStore {
+  /** Undefined: the store has no nodes for shards. */
+  readonly erasure?: ErasureControl | undefined;
   /** Starts a new content. `inline: false`: even a small one becomes a blob, to be part of a larger content. */
   write(options?: { readonly inline?: boolean }): ContentWriter;
   /**

@@ -126,7 +126,7 @@ function open(bodies: BodyBuffers, uploadBytesMax = 1_000_000): ReplicatedConten
       requestAudit: () => undefined,
     },
     putLocal: (blob) => nodes.put(nodes.self, blob, new AbortController().signal),
-    report: async () => ({ healthy: true, nodes: [], problems: [] }),
+    report: async () => ({ healthy: true, nodes: [], erasure: [], problems: [] }),
     bodies,
     uploadBytesMax,
     holds: () => holds(),

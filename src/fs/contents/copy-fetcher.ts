@@ -36,6 +36,8 @@ export class CopyFetcher {
   readonly #failed: BlobId[] = [];
   readonly #task: BackgroundTask;
   #working = 0;
+  /** The number of replicas fetched since the start. */
+  fetchedCount = 0;
 
   constructor(options: CopyFetcherOptions) {
     this.#options = options;
@@ -75,6 +77,7 @@ export class CopyFetcher {
         if (part.length < READ_BYTES_MAX) break;
       }
       await put({ id, slot: slotOfBlob(id), parts, replaces: true });
+      this.fetchedCount++;
       observer.observe({ type: "blob-copied", blob: blobIdText(id) });
       return "fetched";
     } catch (error) {

@@ -15,16 +15,16 @@ import { Deferred } from "../../base/deferred.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 
-export interface HedgedOptions<T> {
+export interface HedgedOptions<T, Node = NodeId> {
   readonly clock: Pick<Clock, "timer">;
   /** The nodes, in the order in which they are tried. */
-  readonly nodes: readonly NodeId[];
+  readonly nodes: readonly Node[];
   /** This many nodes are tried concurrently; the others only if those fail or are slow. */
   readonly concurrency: number;
   readonly needed: number;
   /** After this long without a result, one more node is tried. */
   readonly hedgeMs: number;
-  readonly call: (node: NodeId) => Promise<T>;
+  readonly call: (node: Node) => Promise<T>;
 }
 
 /** Too few nodes have succeeded. `reasons` are the errors, in arrival order. */
@@ -38,7 +38,7 @@ export class TooFewNodes extends Error {
 }
 
 /** The results of the first `needed` nodes. Fails with `TooFewNodes`. */
-export function hedgedCall<T>(options: HedgedOptions<T>): Promise<readonly T[]> {
+export function hedgedCall<T, Node = NodeId>(options: HedgedOptions<T, Node>): Promise<readonly T[]> {
   const { clock, nodes, concurrency, needed, hedgeMs, call } = options;
   const results: T[] = [];
   const reasons: unknown[] = [];

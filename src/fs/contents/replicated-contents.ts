@@ -15,7 +15,7 @@ import { type BlobNodes, type BlobPlacement, READ_BYTES_MAX } from "./blob-nodes
 import type { BodyBuffers } from "./body-buffers.ts";
 import { BodyMemory } from "./body-memory.ts";
 import { blobRun, isHole, slotRanges } from "./content-blobs.ts";
-import { ContentReader } from "./content-reader.ts";
+import { ContentReader, type ContentReaderOptions } from "./content-reader.ts";
 import type { Content, ContentStore, ContentWriter, Extent, LocatedRange, ReleasedContent } from "./content-store.ts";
 import { BlobContentWriter, inlineLimit } from "./content-writer.ts";
 import { CopyFetcher } from "./copy-fetcher.ts";
@@ -36,6 +36,8 @@ export interface ReplicatedContentsOptions {
   /** Puts a blob on this node's disk. */
   readonly putLocal: (blob: NewBlob) => Promise<void>;
   readonly recycle?: (part: Uint8Array) => void;
+  readonly erasure?: ContentStore["erasure"];
+  readonly shards?: ContentReaderOptions["shards"];
   /** The size of blobs. It belongs to the format of metadata, so only tests change it. Default 8 MiB. */
   readonly blobBytes?: number;
   /** Default 128 MiB. */
@@ -47,6 +49,7 @@ const UPLOAD_BYTES_MAX: number = 128 * 1024 * 1024;
 
 export class ReplicatedContents implements ContentStore {
   readonly openReads: OpenReads = new OpenReads();
+  readonly erasure: ContentStore["erasure"];
   readonly fetcher: CopyFetcher;
   readonly releases: Releases;
   readonly #options: ReplicatedContentsOptions;
@@ -59,6 +62,7 @@ export class ReplicatedContents implements ContentStore {
   constructor(options: ReplicatedContentsOptions) {
     this.#options = options;
     const { ports, nodes, placement, putLocal: put, blobBytes = BLOB_BYTES_MAX } = options;
+    this.erasure = options.erasure;
     this.#blobBytes = blobBytes;
     this.#memory = new BodyMemory(options.bodies, options.uploadBytesMax ?? UPLOAD_BYTES_MAX);
     const { clock, observer, tasks } = ports;
@@ -66,7 +70,16 @@ export class ReplicatedContents implements ContentStore {
     const addHint: HintedHandoff["add"] = (node, id) => handoff.add(node, id);
     this.#handoff = handoff;
     this.#copies = new CopyWriter({ clock, nodes, placement, addHint });
-    const reader = new ContentReader({ clock, nodes, placement, openReads: this.openReads, addHint, blobBytes });
+    const { openReads } = this;
+    const reader = new ContentReader({
+      clock,
+      nodes,
+      placement,
+      openReads,
+      addHint,
+      blobBytes,
+      shards: options.shards,
+    });
     this.#reader = reader;
     this.releases = new Releases({ clock, observer, tasks, nodes, placement, blobBytes, holds: options.holds });
     const readPart: ContentReader["readPart"] = (part, except) => reader.readPart(part, except);

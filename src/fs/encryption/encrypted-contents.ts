@@ -53,6 +53,10 @@ export class EncryptedContents implements ContentStore {
     this.#inner = options.contents;
   }
 
+  get erasure(): ContentStore["erasure"] {
+    return this.#inner.erasure;
+  }
+
   /** With `encryption` the writer also fails as `Keyring.current` does. */
   write(options: WriteOptions = {}): ContentWriter {
     const { encryption } = options;

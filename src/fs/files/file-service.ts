@@ -6,6 +6,7 @@
  * A path is `bucket/key`, as in `photos/2024/cat.jpg`.
  */
 
+import type { ErasureLayout } from "../erasure/shard-layout.ts";
 import type { DefaultRetention } from "../objects/retention.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
 
@@ -78,6 +79,8 @@ export interface ObjectLock {
 export interface BucketEntry {
   readonly name: string;
   readonly createdMs: number;
+  /** Absent: its files are replicated. */
+  readonly erasure?: ErasureLayout;
 }
 
 export interface UploadEntry {
@@ -139,6 +142,11 @@ export interface FileCalls {
   readonly snapshots: Call<{ readonly path: string }, { readonly snapshots: readonly SnapshotEntry[] }>;
   readonly "make-snapshot": Call<{ readonly path: string; readonly name: string }, object>;
   readonly "remove-snapshot": Call<{ readonly path: string; readonly name: string }, object>;
+  /** The erasure coding of a bucket; null: its files are replicated. With `layout` it also sets this. */
+  readonly erasure: Call<
+    { readonly bucket: string; readonly layout?: ErasureLayout | null },
+    { readonly layout: ErasureLayout | null }
+  >;
   /** For how many days deleted files can be restored; null: no trash. With `days` it also sets this. */
   readonly "trash-days": Call<
     { readonly bucket: string; readonly days?: number | null },

@@ -10,6 +10,7 @@ import type { Clock } from "../../ports/clock.ts";
 import { Deadline, type WaitOptions, waitOptionNames, withDeadline } from "../../ports/deadline.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Random } from "../../ports/random.ts";
+import type { ErasureLayout } from "../erasure/shard-layout.ts";
 import { comparePaths } from "../namespace/name-order.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
 import { type FileData, partsOf } from "./file-data.ts";
@@ -146,6 +147,19 @@ export class Files {
 
   async removeSnapshot(path: string, name: string, options?: WaitOptions): Promise<void> {
     await this.#call("remove-snapshot", { path, name }, options);
+  }
+
+  /** Null: the files of the bucket are replicated. */
+  async erasureCoding(bucket: string, options?: WaitOptions): Promise<ErasureLayout | null> {
+    return (await this.#call("erasure", { bucket }, options)).layout;
+  }
+
+  /**
+   * Sets how the large files of a bucket are stored; null: as copies. Existing files are converted in the background.
+   * Fails with CONFLICT if the cluster has too few nodes or zones for the layout.
+   */
+  async setErasureCoding(bucket: string, layout: ErasureLayout | null, options?: WaitOptions): Promise<void> {
+    await this.#call("erasure", { bucket, layout }, options);
   }
 
   /** The number of days for which deleted files of a bucket can be restored. Null: the bucket has no trash. */

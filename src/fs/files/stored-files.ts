@@ -21,6 +21,7 @@ import {
   type ReadConditions,
   type WriteConditions,
 } from "../objects/object-store.ts";
+import { erasureOf } from "./bucket-erasure.ts";
 import { bucketAndPrefix, fileName } from "./file-path.ts";
 import type {
   FileAttributes,
@@ -175,7 +176,9 @@ function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number): Ha
   return {
     buckets: async () => {
       const buckets = await store.listBuckets();
-      return { buckets: buckets.map(({ name, createdMs }) => ({ name, createdMs })) };
+      return {
+        buckets: buckets.map(({ name, createdMs, erasure }) => ({ name, createdMs, ...(erasure && { erasure }) })),
+      };
     },
     "create-bucket": ({ bucket }) => store.createBucket(bucket, { owner: "" }).then(() => ({})),
     "remove-bucket": ({ bucket }) => store.deleteBucket(bucket).then(() => ({})),
@@ -259,6 +262,7 @@ function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number): Ha
       await store.snapshots.remove(bucket, key, name);
       return {};
     },
+    erasure: ({ bucket, layout }) => erasureOf(store, bucket, layout),
     "trash-days": ({ bucket, days }) => trashDaysOf(store, bucket, days),
     "object-lock": async ({ bucket, defaultRetention }) => {
       if (defaultRetention !== undefined) {

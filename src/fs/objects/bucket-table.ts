@@ -62,7 +62,8 @@ export function decodeBucket(bytes: Uint8Array): BucketRow {
   return row;
 }
 
-const infoOfBucket = (name: string, { createdMs, owner }: BucketRow): BucketInfo => ({ name, createdMs, owner });
+const infoOfBucket = (name: string, { createdMs, owner, settings: { erasure } }: BucketRow): BucketInfo =>
+  erasure === undefined ? { name, createdMs, owner } : { name, createdMs, owner, erasure };
 
 /** Fails with NOT_FOUND. */
 export async function bucketIn(reader: RowReader | TransactionRows, name: string): Promise<BucketRow> {

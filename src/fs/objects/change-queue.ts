@@ -82,7 +82,7 @@ export interface ChangeQueueOptions {
   readonly load: (rows: TransactionRows, needs: readonly Needs[]) => Promise<void>;
   /** Fails if one of these sessions has ended, and prevents them from ending before the commit. */
   readonly requireSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
-  readonly contents: Pick<ContentStore, "release" | "requestAudit">;
+  readonly contents: Pick<ContentStore, "release" | "requestAudit" | "erasure">;
   readonly pending: Pick<PendingSpace, "check" | "watch">;
   readonly removeGarbage: () => void;
   readonly batchMax?: number;
@@ -193,6 +193,10 @@ export class ChangeQueue {
         pending.watch();
       }
       if (work?.hasGarbage === true) removeGarbage();
+      for (const { bucket, objects } of changes) {
+        if (bucket !== undefined) contents.erasure?.bucketChanged(bucket);
+        for (const object of objects) contents.erasure?.bucketChanged(object.bucket);
+      }
     } catch (error) {
       if (work !== undefined && work.released.length > 0 && mayHaveCommitted(error)) contents.requestAudit();
       if (batch.length === 1 || !isRequestError(error)) {

@@ -11,6 +11,7 @@ import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import type { Content } from "../contents/content-store.ts";
 import type { EncryptedContents, EncryptionKey } from "../encryption/encrypted-contents.ts";
 import type { EtagDecoder, ObjectEncryption } from "../encryption/object-encryption.ts";
+import type { ErasureLayout } from "../erasure/shard-layout.ts";
 import type { PosixFields } from "./posix-fields.ts";
 import type { BucketLock, Retention, VersionLock } from "./retention.ts";
 
@@ -99,6 +100,8 @@ export interface BucketInfo {
   readonly createdMs: number;
   /** A user name; empty if the bucket was created without credentials. */
   readonly owner: string;
+  /** In the list of buckets: as in `BucketSettings`. */
+  readonly erasure?: ErasureLayout;
 }
 
 export interface BucketSettings {
@@ -109,6 +112,8 @@ export interface BucketSettings {
   readonly quota?: QuotaLimits;
   /** How long deleted objects can be restored. Absent: no trash. A versioned bucket does not need it. */
   readonly trashDays?: number;
+  /** Large blobs are erasure-coded in this layout. Absent: they are replicated. */
+  readonly erasure?: ErasureLayout;
   readonly lifecycle: readonly LifecycleRule[];
   /** Absent: versions cannot be locked. */
   readonly objectLock?: BucketLock;

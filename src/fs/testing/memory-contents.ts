@@ -63,7 +63,7 @@ export class MemoryContents implements ContentStore {
   }
 
   async health(): Promise<FilesReport> {
-    return { healthy: true, nodes: [], problems: [] };
+    return { healthy: true, nodes: [], erasure: [], problems: [] };
   }
 
   store(bytes: Uint8Array, inline = true): Content {

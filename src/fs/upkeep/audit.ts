@@ -26,6 +26,7 @@ import { settledIn } from "../contents/blob-ids.ts";
 import { type SessionProgress, slotOfBlob } from "../contents/blob-nodes.ts";
 import { blobCount } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
+import { blobOfPiece } from "../erasure/shard-ids.ts";
 import { ReferenceFilter } from "./reference-filter.ts";
 
 export interface AuditOptions {
@@ -45,6 +46,19 @@ export interface AuditOptions {
   /** Default `LIST_MAX`. */
   readonly listMax?: number | undefined;
   readonly signal: AbortSignal;
+  /** Undefined: there are neither erasure coding policies nor shards. */
+  readonly shards?: ShardAudit | undefined;
+}
+
+/** The part of an audit that `erasure/shard-upkeep.ts` does. */
+export interface ShardAudit {
+  hasShard(blob: BlobId): boolean;
+  /** Whether the blob should have shards instead of copies. */
+  isCoded(blob: BlobId): boolean;
+  /** Call it for each stored copy or shard of a referenced blob. False: it is an ordinary copy. */
+  claims(piece: BlobId): boolean;
+  /** Reports the pieces of coded blobs that this node has to repair. `hasMore`: as in `AuditResult`. */
+  finish(noteMissing: (piece: BlobId) => void): Promise<{ readonly hasMore: boolean }>;
 }
 
 export interface AuditResult {
@@ -76,7 +90,7 @@ const FILTER_BLOBS_MIN = 25_000;
 
 /** Read-only. Fails with CONFLICT if the slot table changes concurrently, and as `references` does. */
 export async function audit(options: AuditOptions): Promise<AuditResult> {
-  const { store, references, liveSessions, mustHave, listMax = LIST_MAX } = options;
+  const { store, references, liveSessions, mustHave, shards, listMax = LIST_MAX } = options;
   const version = options.version();
   const pace = pacer(options);
   // On a slow disk the last blobs of a dead writer would land after the audit, and stay for a day
@@ -94,16 +108,20 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
   const missing: BlobId[] = [];
   let missingCount = 0;
   let named = 0;
+  const noteMissing = (id: BlobId): void => {
+    if (missingCount++ < listMax) missing.push(id);
+  };
   const note = async (extent: Extent): Promise<void> => {
     const count = blobCount(extent, options.blobBytes);
     for (let i = 0; i < count; i++) {
       const id = { session: extent.session, counter: extent.first + i };
       named++;
       const isLocal = store?.find(id) !== undefined;
-      if (isLocal || mustHave(slotOfBlob(id))) {
+      const isLacking = !isLocal && mustHave(slotOfBlob(id));
+      if (isLocal || isLacking || shards?.hasShard(id) === true) {
         filter.add(id); // even if it is missing: it may arrive during the audit
         assert(filter.has(id), "blob-audit/no-false-negatives: a referenced blob is never classified as an orphan", id);
-        if (!isLocal && missingCount++ < listMax) missing.push(id);
+        if (isLacking && shards?.isCoded(id) !== true) noteMissing(id);
       }
       if (i % STEP === STEP - 1) await pace(STEP);
     }
@@ -116,19 +134,21 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
   let hasMore = false;
   for (let part = 0; store !== undefined && part < INDEX_PARTS; part++) {
     const blobs = store.blobsOf(part);
-    for (const { id, slot, bodyBytes } of blobs) {
+    for (const { id: piece, slot, bodyBytes } of blobs) {
+      const id = blobOfPiece(piece);
       if (filter.has(id)) {
-        if (mustHave(slot)) continue;
+        if (shards?.claims(piece) === true || mustHave(slot)) continue;
         if (surplus.length < listMax) surplus.push(id);
         else hasMore = true;
       } else if ((before.has(id.session) && !live.has(id.session)) || settled.get(id.session)?.(id.counter) === true) {
-        if (orphans.length < listMax) orphans.push(id);
+        if (orphans.length < listMax) orphans.push(piece);
         else hasMore = true;
         orphanBytes += bodyBytes;
       } else if (live.has(id.session) && settled.get(id.session) === undefined) undecided.add(id.session);
     }
     await pace(PART + blobs.length);
   }
+  if ((await shards?.finish(noteMissing))?.hasMore === true) hasMore = true;
   if (options.version() !== version) {
     // blob-audit/no-partial-sweep
     throw new AlthingError("CONFLICT", "Cannot finish the audit: the membership changed; it will restart");
@@ -147,7 +167,7 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
 }
 
 /** Yields to the event loop after every `STEP` blobs. */
-function pacer({ clock, signal }: AuditOptions): (blobs: number) => Promise<void> {
+export function pacer({ clock, signal }: Pick<AuditOptions, "clock" | "signal">): (blobs: number) => Promise<void> {
   let left = STEP;
   return async (blobs) => {
     left -= blobs;

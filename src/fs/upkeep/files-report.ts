@@ -2,11 +2,12 @@
  * The replication report for operators: whether all files are fully replicated, and whether a node may leave.
  *
  * blob-upkeep/safe-removal. A node may leave only if it has no blobs, or if it owns no slot and every owner has audited
- *     its disk under the current slot table and lacks nothing.
+ *     its disk under the current slot table and lacks nothing. This includes the owners of shards.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { BLOB_SLOTS, type BlobPlacement } from "../contents/blob-nodes.ts";
+import type { ErasurePolicies } from "../erasure/erasure-policies.ts";
 import type { FilesReport, NodeCopies, UpkeepNodes } from "./upkeep-nodes.ts";
 
 export interface FilesReporterOptions {
@@ -14,6 +15,7 @@ export interface FilesReporterOptions {
   readonly placement: BlobPlacement & { readonly version: number };
   /** 0: there are no files with blobs. */
   readonly sessionCount: () => Promise<number>;
+  readonly erasure?: Pick<ErasurePolicies, "report" | "shardNodes" | "whyNeeded">;
 }
 
 export class FilesReporter {
@@ -28,18 +30,24 @@ export class FilesReporter {
     const hasFiles = placement.version > 0 && (await this.#options.sessionCount()) > 0;
     const nodes = await this.#statesOf(placement.allNodes);
     const problems = hasFiles ? nodes.flatMap((one) => problemsOf(one, placement.version)) : [];
-    return { healthy: problems.length === 0, nodes, problems };
+    const erasure = placement.version === 0 ? [] : ((await this.#options.erasure?.report()) ?? []);
+    for (const { bucket, problem } of erasure)
+      if (problem !== undefined) problems.push(`bucket ${bucket}: ${problem}; add nodes, or change its policy`);
+    return { healthy: problems.length === 0, nodes, erasure, problems };
   }
 
   /** blob-upkeep/safe-removal. Fails with MEMBERSHIP_REJECTED. */
   async checkRemovable(leaving: NodeId): Promise<void> {
-    const { placement, sessionCount } = this.#options;
+    const { placement, sessionCount, erasure } = this.#options;
     if (placement.version === 0 || (await sessionCount()) === 0) return;
     const rejection = (why: string): AlthingError =>
       new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${leaving}: ${why}`);
+    const need = await erasure?.whyNeeded(leaving); // erasure/placeable
+    if (need !== undefined) throw rejection(`${need}; first add a node, or change the bucket's policy`);
     const [own] = await this.#statesOf([leaving]);
     if (own?.state?.blobs === 0) return;
     const owners = new Set(Array.from({ length: BLOB_SLOTS }, (_, slot) => placement.owners(slot)).flat());
+    for (const node of (await erasure?.shardNodes()) ?? []) owners.add(node);
     if (owners.has(leaving)) {
       throw rejection(
         `it has parts of files; run \`althing member drain ${leaving.toString(16)}\` once, and try again until they have moved`,

@@ -2,6 +2,7 @@
 import type { NodeId } from "../../base/ids.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { SessionProgress } from "../contents/blob-nodes.ts";
+import type { ErasureLayout } from "../erasure/shard-layout.ts";
 
 export interface UpkeepNodes {
   /** blob-upkeep/surplus. Fails if the node does not respond. */
@@ -13,7 +14,11 @@ export interface UpkeepNodes {
 
 /** The replicas of one node. In a healthy cluster `damaged`, `missing`, `lost`, `orphanBytes` and `surplus` are 0. */
 export interface UpkeepState {
+  /** Copies and shards. The counts of problems below include shards too. */
   readonly blobs: number;
+  readonly shards: number;
+  /** Shards to build, and copies or shards to delete, while blobs change their form or move. No redundancy is lacking. */
+  readonly converting: number;
   readonly bytes: number;
   /** Replicas with wrong checksums that have not been replaced yet. */
   readonly damaged: number;
@@ -38,7 +43,10 @@ export interface UpkeepState {
 
 /** The replicas of one node by slot, for the replication report. */
 export interface SlotCopies extends Pick<UpkeepState, "auditedVersion" | "damaged" | "lost"> {
-  /** The blobs that the node has, and those that its last audit found missing. Slots with neither are omitted. */
+  /**
+   * The blobs that the node has, and those that its last audit found missing. Slots with neither are omitted.
+   * Shards have their own slots (`erasure/shard-ids.ts`), and a damaged one counts as missing.
+   */
   readonly slots: ReadonlyMap<number, { readonly held: number; readonly missing: number }>;
 }
 
@@ -48,10 +56,18 @@ export interface NodeCopies {
   readonly state: UpkeepState | undefined;
 }
 
+export interface PolicyReport extends ErasureLayout {
+  readonly bucket: string;
+  /** Why the cluster can no longer place the layout. */
+  readonly problem?: string;
+}
+
 export interface FilesReport {
   /** True: every blob has all its replicas, according to the last audits, and all nodes respond. */
   readonly healthy: boolean;
   readonly nodes: readonly NodeCopies[];
+  /** The erasure-coded buckets. */
+  readonly erasure: readonly PolicyReport[];
   /** The problems and their consequences. */
   readonly problems: readonly string[];
 }

@@ -1,7 +1,8 @@
 /**
  * Keeps this node's replicas complete, intact and free of garbage, for as long as the node runs.
  * Owns    when an audit runs, and what is done about its result.
- * Leaves  detection to `audit.ts` and `scrubber.ts`; fetching replicas to `contents/copy-fetcher.ts`.
+ * Leaves  detection to `audit.ts` and `scrubber.ts`; fetching replicas to `contents/copy-fetcher.ts`;
+ *         erasure-coded blobs to `erasure/shard-upkeep.ts`.
  *
  * blob-upkeep/audit-triggers. An audit runs after startup, and whenever its result could differ: the slot table has
  *     changed (a node has joined, left, died, was drained, or has another weight), a connection was lost (a node that
@@ -49,7 +50,9 @@ import {
 } from "../contents/blob-nodes.ts";
 import type { Extent } from "../contents/content-store.ts";
 import type { CopyFetcher } from "../contents/copy-fetcher.ts";
-import { type AuditResult, audit } from "./audit.ts";
+import { blobOfPiece, slotOfPiece } from "../erasure/shard-ids.ts";
+import type { ShardUpkeep } from "../erasure/shard-upkeep.ts";
+import { type AuditResult, audit, LIST_MAX } from "./audit.ts";
 import type { SlotCopies, UpkeepNodes, UpkeepState } from "./upkeep-nodes.ts";
 
 export interface UpkeepOptions {
@@ -76,6 +79,7 @@ export interface UpkeepOptions {
   /** blob-upkeep/not-while-held. Call it after the audit. */
   readonly holds: () => Promise<readonly string[]>;
   readonly blobBytes: number;
+  readonly shards?: ShardUpkeep;
   readonly tuning?: UpkeepTuning;
 }
 
@@ -93,6 +97,8 @@ const CHECK_MS = 60_000;
 const FIRST_VERSION = 1;
 /** How often the slot table is polled within `checkMs`. Draining a node waits for the audit that follows. */
 const POLLS = 12;
+/** How often a node checks within `checkMs` while buckets are erasure-coded. Encoding a blob takes several checks. */
+const ERASURE_CHECKS = 10;
 /** A fraction of `checkMs`: a reader that got its extents just before the deletion has a second to register. */
 const READER_SHARE = 1 / 60;
 const AUDIT_EVERY_MS: number = 24 * 60 * 60_000;
@@ -106,7 +112,7 @@ export class Upkeep {
   readonly #repairTask: BackgroundTask;
   readonly #metricsTask: BackgroundTask;
   /** blob-upkeep/surplus: replicas that are about to be deleted. */
-  readonly #leaving = new Set<string>();
+  readonly #leaving: Set<string>;
   readonly #missing = new Map<string, BlobId>();
   /** Blobs of which no node had a replica. If the next audit still finds references to them, they are lost. */
   #notFound = new Set<string>();
@@ -135,7 +141,8 @@ export class Upkeep {
 
   constructor(options: UpkeepOptions) {
     this.#options = options;
-    const { ports, placement, tuning: { checkMs = CHECK_MS } = {} } = options;
+    const { ports, placement, shards, tuning: { checkMs = CHECK_MS } = {} } = options;
+    this.#leaving = shards?.pieces.leaving ?? new Set();
     const jittered = (ms: number): number => ms * (0.5 + ports.random.unit() / 2); // nodes do not audit in lockstep
     let checkedVersion = placement.version;
     this.#repairTask = new BackgroundTask(ports, {
@@ -143,10 +150,11 @@ export class Upkeep {
       step: async (): Promise<StepResult> => {
         checkedVersion = placement.version;
         await this.#check();
-        return "idle";
+        const isOver = (): boolean => this.#repairTask.signal.aborted || placement.version !== checkedVersion;
+        return (await shards?.convert(checkMs / 2, isOver)) === true ? "busy" : "idle";
       },
-      intervalMs: () => jittered(checkMs),
-      backlog: () => this.#missing.size + this.#surplus.surplus.length,
+      intervalMs: () => jittered(shards?.isActive === true ? checkMs / ERASURE_CHECKS : checkMs),
+      backlog: () => this.#missing.size + this.#surplus.surplus.length + (shards?.converting ?? 0),
     });
     this.#metricsTask = new BackgroundTask(ports, {
       name: "blob-metrics",
@@ -165,9 +173,15 @@ export class Upkeep {
     this.#metricsTask.stop();
   }
 
+  /** Checks for work now. */
+  wake(): void {
+    this.#repairTask.wake();
+  }
+
   /** blob-upkeep/disk-change */
   noteDiskChange(): void {
     this.#diskChanges.count++;
+    this.#options.shards?.pieces.noteStoredTags();
     this.#audited = undefined;
     this.#repairTask.wake();
   }
@@ -186,8 +200,12 @@ export class Upkeep {
   async state(): Promise<UpkeepState> {
     const { clock } = this.#options.ports;
     const stats = (await this.#options.store())?.stats;
+    const { shards } = this.#options;
+    await shards?.pieces.open();
     return {
       blobs: stats?.blobs ?? 0,
+      shards: shards?.pieces.shardCount ?? 0,
+      converting: shards?.converting ?? 0,
       bytes: stats?.liveBytes ?? 0,
       damaged: stats?.damaged ?? 0,
       missing: this.#missing.size,
@@ -196,7 +214,7 @@ export class Upkeep {
       orphanBytes: Math.max(this.#orphanBytes, this.#options.releasedBytes()),
       garbageBytes: stats === undefined ? 0 : stats.bytes - stats.liveBytes,
       surplus: this.#surplus.surplus.length,
-      auditedVersion: this.#audited?.version ?? 0,
+      auditedVersion: this.#auditedVersion,
       auditedMsAgo: this.#audited === undefined ? -1 : Math.round(clock.monotonicMs() - this.#audited.atMs),
     };
   }
@@ -204,15 +222,22 @@ export class Upkeep {
   async slotCopies(): Promise<SlotCopies> {
     const store = await this.#options.store();
     const slots = new Map([...(store?.slotCounts ?? [])].map(([slot, held]) => [slot, { held, missing: 0 }]));
-    for (const id of this.#missing.values()) {
-      if (store?.find(id) !== undefined) continue; // it is damaged, or has arrived since the audit
-      const slot = slotOfBlob(id);
+    const damagedShards = (store?.damagedBlobs ?? []).filter((id) => slotOfPiece(id) >= BLOB_SLOTS);
+    // The others are damaged, or have arrived since the audit
+    const absent = [...this.#missing.values()].filter((id) => store?.find(id) === undefined);
+    for (const [at, id] of [...damagedShards, ...absent].entries()) {
+      const slot = slotOfPiece(id);
       const count = slots.get(slot) ?? { held: 0, missing: 0 };
       count.missing++;
+      if (at < damagedShards.length) count.held--;
       slots.set(slot, count);
     }
-    const auditedVersion = this.#options.fetcher.hasBacklog ? 0 : (this.#audited?.version ?? 0); // survey/known-gaps
+    const auditedVersion = this.#options.fetcher.hasBacklog ? 0 : this.#auditedVersion; // survey/known-gaps
     return { slots, auditedVersion, damaged: store?.stats.damaged ?? 0, lost: this.#lost };
+  }
+
+  get #auditedVersion(): number {
+    return this.#options.shards?.isAuditCurrent === false ? 0 : (this.#audited?.version ?? 0);
   }
 
   /** Updates the metrics. It needs no database, so they also follow the disk between audits and without a leader. */
@@ -224,13 +249,14 @@ export class Upkeep {
     const { placement, sessionCount, losses, ports, store } = this.#options;
     const { version } = placement;
     if (version === 0) return;
+    const policies = (await this.#options.shards?.situation()) ?? "";
     const sessions = await sessionCount();
     if (sessions === 0) return;
     this.#options.removeGarbage();
     const reported = await this.#progressOf(this.#undecided);
     // blob-upkeep/undecided-session
     if ([...reported.values()].some((progress) => progress !== undefined)) this.#hasMore = true;
-    const situation = `${version} ${sessions} ${losses()}`;
+    const situation = `${version} ${sessions} ${losses()}${policies}`;
     const nowMs = ports.clock.monotonicMs();
     if (this.#isDue(situation, nowMs)) {
       const changes = this.#diskChanges.count;
@@ -283,7 +309,11 @@ export class Upkeep {
     const { ports, nodes, placement, store, references, liveSessions, blobBytes } = this.#options;
     const slots = Array.from({ length: BLOB_SLOTS }, (_, slot) => placement.owners(slot).includes(nodes.self));
     let live: ReadonlyMap<number, number> = new Map();
+    const { signal } = this.#repairTask;
     const changes = this.#diskChanges.count;
+    const planned = placement.version;
+    const shards = await this.#options.shards?.beginAudit(this.#options.tuning?.listMax ?? LIST_MAX, signal);
+    if (placement.version !== planned) return true;
     const result = await audit({
       clock: ports.clock,
       store: await store(),
@@ -297,7 +327,8 @@ export class Upkeep {
       seed: ports.random.below(2 ** 32),
       blobBytes,
       listMax: this.#options.tuning?.listMax,
-      signal: this.#repairTask.signal,
+      signal,
+      shards,
     });
     if (changes !== this.#diskChanges.count) return true; // blob-upkeep/disk-change
     const { missing, named, isTruncated, orphans, orphanBytes } = result;
@@ -334,7 +365,7 @@ export class Upkeep {
     const work = async (): Promise<void> => {
       for (const id of next) {
         if (this.#repairTask.signal.aborted || placement.version !== version) return;
-        const result = await fetcher.fetch(id);
+        const result = await (this.#options.shards?.build(id) ?? fetcher.fetch(id));
         const text = blobIdText(id);
         if (result === "fetched" || result === "not-found") this.#missing.delete(text);
         if (result === "not-found") this.#notFound.add(text);
@@ -356,7 +387,7 @@ export class Upkeep {
       const some = orphans.slice(from, from + BLOBS_PER_REQUEST);
       const busy = new Set<number>();
       for (const node of placement.allNodes) {
-        for (const index of await orEmpty(nodes.beingRead(node, some))) busy.add(index);
+        for (const index of await orEmpty(nodes.beingRead(node, some.map(blobOfPiece)))) busy.add(index);
       }
       await opened.delete(some.filter((_, index) => !busy.has(index)));
       for (const id of some) leftBytes += opened.find(id)?.bodyBytes ?? 0;

@@ -89,6 +89,11 @@ export class MetricsObserver implements Observer {
         this.set("filesDamaged", number(event["damaged"]));
         this.set("filesOrphanBytes", number(event["orphanBytes"]));
         this.set("filesGarbageBytes", number(event["garbageBytes"]));
+        this.set("filesShards", number(event["shards"]));
+        this.set("filesConverting", number(event["converting"]));
+        break;
+      case "shards-decoded":
+        this.#count("filesDecodedBytes", number(event["bytes"]), {});
         break;
       case "inode-call": {
         const call = label(event["call"]);

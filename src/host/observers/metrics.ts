@@ -69,6 +69,11 @@ export const counters = {
     help: "Time spent in event-loop iterations over 20 ms, by their main cause.",
     labels: ["cause"],
   },
+  filesDecodedBytes: {
+    name: "althing_files_decoded_bytes_total",
+    help: "Bytes that degraded reads have reconstructed from parity shards.",
+    labels: [],
+  },
   inodeCalls: {
     name: "althing_inode_calls_total",
     help: "Requests of mounts and file handles, by call and outcome: ok, rejected (such as ENOENT), or failed.",
@@ -221,6 +226,16 @@ export const gauges = {
   filesOrphanBytes: {
     name: "althing_files_orphan_bytes",
     help: "Bytes that no file needs any more and that are not deleted yet, usually because of a reader or a backup.",
+    labels: [],
+  },
+  filesShards: {
+    name: "althing_files_shards",
+    help: "Shards of erasure-coded blobs on this node.",
+    labels: [],
+  },
+  filesConverting: {
+    name: "althing_files_converting_parts",
+    help: "Shards that this node has to build, and copies or shards that it has to delete, to follow the erasure coding policies.",
     labels: [],
   },
   fileSessions: {

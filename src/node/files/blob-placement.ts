@@ -6,18 +6,25 @@ import { type NodeId, nodeId } from "../../base/ids.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import { storedSetting } from "../../coordination/replicated-settings.ts";
-import { BLOB_SLOTS, type BlobPlacement } from "../../fs/contents/blob-nodes.ts";
+import { BLOB_SLOTS } from "../../fs/contents/blob-nodes.ts";
+import { tagOf } from "../../fs/erasure/shard-ids.ts";
+import { type ErasureLayout, shardCount } from "../../fs/erasure/shard-layout.ts";
+import type { ShardPlacement } from "../../fs/erasure/shard-nodes.ts";
 import type { SlotTable } from "../../ring/slot-table.ts";
-import { nodeRecord } from "../tablets/node-records.ts";
+import { isDead } from "../replication/node-liveness.ts";
+import { eligibleNodes, nodeRecord } from "../tablets/node-records.ts";
 import { SLOTS_NAME, slotTable } from "../tablets/placement.ts";
+import { ShardTable } from "./shard-placement.ts";
 
 const NO_NODES: readonly NodeId[] = [];
 
-export class SlotPlacement implements BlobPlacement {
+export class SlotPlacement implements ShardPlacement {
   readonly #directory: Pick<Directory, "get">;
   readonly #members: () => readonly Member[];
   #table: SlotTable | undefined;
   #version = 0;
+  /** By the first tag of the layout, each with what it was computed from. */
+  readonly #shardTables = new Map<number, { readonly input: string; readonly table: ShardTable }>();
 
   constructor(directory: Pick<Directory, "get">, members: () => readonly Member[]) {
     this.#directory = directory;
@@ -52,6 +59,34 @@ export class SlotPlacement implements BlobPlacement {
     });
     for (const owner of owners) order.delete(owner);
     return [...order];
+  }
+
+  shardOwners(slot: number, layout: ErasureLayout): readonly NodeId[] {
+    return this.#shardTable(layout).owners(slot);
+  }
+
+  shardNodes(layout: ErasureLayout): readonly NodeId[] {
+    return this.#shardTable(layout).nodes;
+  }
+
+  get eligible(): ShardPlacement["eligible"] {
+    return eligibleNodes(this.#directory, this.#members()).map(({ id, zone = "" }) => ({
+      id: toNodeId(id),
+      zone,
+      isDead: isDead(this.#directory, toNodeId(id)),
+    }));
+  }
+
+  #shardTable(layout: ErasureLayout): ShardTable {
+    const { version } = this;
+    const holders = this.#table?.nodes ?? [];
+    const eligible = holders.length < shardCount(layout) ? eligibleNodes(this.#directory, this.#members()) : [];
+    const input = `${version} ${eligible.map(({ id }) => id).join()}`;
+    const known = this.#shardTables.get(tagOf(layout, 0));
+    if (known?.input === input) return known.table;
+    const table = new ShardTable(layout, holders, eligible);
+    this.#shardTables.set(tagOf(layout, 0), { input, table });
+    return table;
   }
 
   get allNodes(): readonly NodeId[] {

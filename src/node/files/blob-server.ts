@@ -11,6 +11,7 @@ import { BytesError, EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { BlobNodes } from "../../fs/contents/blob-nodes.ts";
 import { PagedBody } from "../../fs/contents/body-buffers.ts";
+import type { ShardNodes } from "../../fs/erasure/shard-nodes.ts";
 import type { UpkeepNodes } from "../../fs/upkeep/upkeep-nodes.ts";
 import { ignoreOperatingError } from "../../group/ignore-operating-error.ts";
 import { CallService, type PeerCalls } from "../../group/peers/node-calls.ts";
@@ -22,6 +23,7 @@ import {
   decodeBlobHeader,
   decodeRequest,
   encodeIndexes,
+  encodePieces,
   encodeProgress,
   encodeState,
   ReadStatus,
@@ -33,7 +35,7 @@ export interface BlobServerOptions {
   readonly calls: PeerCalls;
   readonly local: LocalBlobs;
   /** Executes requests on this node. */
-  readonly nodes: BlobNodes & UpkeepNodes;
+  readonly nodes: BlobNodes & UpkeepNodes & ShardNodes;
   readonly fail: (error: unknown) => void;
 }
 
@@ -73,6 +75,11 @@ async function respond({ nodes, local }: BlobServerOptions, request: BlobRequest
       return encodeState(await nodes.state(self));
     case "progress":
       return encodeProgress(await nodes.progress(self));
+    case "pieces":
+      return encodePieces(await nodes.pieces(self, request.ids));
+    case "recheck":
+      await nodes.recheck(self);
+      return EMPTY_BYTES;
     case "fetch":
       await nodes.fetch(self, request.ids);
       return EMPTY_BYTES;

@@ -5,6 +5,7 @@
  */
 import { ByteReader, BytesError, ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { BLOBS_PER_REQUEST, type BlobRun, READ_BYTES_MAX, type SessionProgress } from "../../fs/contents/blob-nodes.ts";
+import type { NodePieces, Piece } from "../../fs/erasure/shard-nodes.ts";
 import type { UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
 import { BLOB_BYTES_MAX, blockCount } from "../../storage/blobs/blob-format.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
@@ -25,6 +26,8 @@ export type BlobRequest =
   | { readonly type: "being-read"; readonly ids: readonly BlobId[] }
   | { readonly type: "fetch"; readonly ids: readonly BlobId[] }
   | { readonly type: "keeps"; readonly version: number; readonly ids: readonly BlobId[] }
+  | { readonly type: "pieces"; readonly ids: readonly BlobId[] }
+  | { readonly type: "recheck" }
   | { readonly type: "state" }
   | { readonly type: "progress" };
 
@@ -37,6 +40,8 @@ const codes = {
   keeps: 6,
   state: 7,
   progress: 8,
+  pieces: 9,
+  recheck: 10,
 } as const satisfies Record<BlobRequest["type"], number>;
 
 export function encodeRequest(request: BlobRequest): Uint8Array {
@@ -56,9 +61,11 @@ export function encodeRequest(request: BlobRequest): Uint8Array {
       return writeIds(out.varint(request.version), request.ids).finish();
     case "being-read":
     case "fetch":
+    case "pieces":
       return writeIds(out, request.ids).finish();
     case "state":
     case "progress":
+    case "recheck":
       return out.finish();
   }
 }
@@ -93,6 +100,10 @@ export function decodeRequest(bytes: Uint8Array): BlobRequest {
       return { type: "state" };
     case codes.progress:
       return { type: "progress" };
+    case codes.pieces:
+      return { type: "pieces", ids: readList(input, () => readId(input)) };
+    case codes.recheck:
+      return { type: "recheck" };
     default:
       throw new BytesError(`an unknown request about blobs: ${code}`);
   }
@@ -137,6 +148,28 @@ export function encodeIndexes(indexes: readonly number[]): Uint8Array {
 export function decodeIndexes(bytes: Uint8Array): readonly number[] {
   const input = new ByteReader(bytes);
   return readList(input, () => input.varint());
+}
+
+const pieceStates = ["kept", "leaving", "damaged"] as const;
+
+export function encodePieces({ version, pieces }: NodePieces): Uint8Array {
+  const out = new ByteWriter(64).varint(version).varint(pieces.length);
+  for (const some of pieces) {
+    out.varint(some.length);
+    for (const { tag, bytes, state } of some) out.varint(tag).varint(bytes).u8(pieceStates.indexOf(state));
+  }
+  return out.finish();
+}
+
+/** Throws `BytesError`. */
+export function decodePieces(bytes: Uint8Array): NodePieces {
+  const input = new ByteReader(bytes);
+  const read = (): Piece => ({
+    tag: input.varint(),
+    bytes: input.varint(),
+    state: pieceStates[input.u8()] ?? "damaged",
+  });
+  return { version: input.varint(), pieces: readList(input, () => readList(input, read)) };
 }
 
 function writeHeader(out: ByteWriter, { id, slot, replaces, bodyBytes }: BlobHeader): ByteWriter {

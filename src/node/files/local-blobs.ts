@@ -20,6 +20,7 @@ import { Semaphore } from "../../base/semaphore.ts";
 import type { BlobRun } from "../../fs/contents/blob-nodes.ts";
 import { BodyBuffers } from "../../fs/contents/body-buffers.ts";
 import { runOf } from "../../fs/contents/content-blobs.ts";
+import { blobOfPiece } from "../../fs/erasure/shard-ids.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { BLOBS_DIRECTORY } from "../../storage/blobs/blob-files.ts";
@@ -139,7 +140,7 @@ export class LocalBlobs {
     await this.#checkingDisk(async () => {
       const store = await this.#opened();
       // local-blobs/stays-released: checked synchronously with the put, for which a later deletion waits.
-      if (!this.#isReleased(blob.id)) return await store.put(blob);
+      if (!this.#isReleased(blobOfPiece(blob.id))) return await store.put(blob);
       throw new AlthingError("NOT_FOUND", `Cannot store blob ${blobIdText(blob.id)}: it was deleted meanwhile`);
     });
   }

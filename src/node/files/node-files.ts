@@ -44,12 +44,14 @@ import { clusterCapacity } from "./cluster-capacity.ts";
 import type { BlobDirectories } from "./disks/blob-disk.ts";
 import type { DiskOwner } from "./disks/disk-identity.ts";
 import { LocalBlobs, type LocalBlobsOptions } from "./local-blobs.ts";
+import { type ErasureTuning, type NodeErasure, nodeErasure } from "./node-erasure.ts";
 import { PeerBlobs } from "./peer-blobs.ts";
 
 /** Settings that a node's configuration does not have. */
 export interface FilesTuning extends ObjectStoreTuning {
   readonly store?: LocalBlobsOptions["tuning"];
   readonly upkeep?: UpkeepTuning;
+  readonly erasure?: ErasureTuning;
   /** Default: blobs are stored only in the data directory. */
   readonly directories?: BlobDirectories | undefined;
   /** How often further disks are checked. Default 1 s. */
@@ -84,6 +86,7 @@ export class NodeFiles implements BlobExport {
   readonly local: LocalBlobs;
   readonly placement: SlotPlacement;
   readonly #upkeep: Upkeep;
+  readonly #erasure: NodeErasure;
   readonly #reporter: FilesReporter;
   readonly #scope: Scope;
 
@@ -119,7 +122,7 @@ export class NodeFiles implements BlobExport {
     const placement = new SlotPlacement(directory, members);
     this.placement = placement;
     const isConnected = (node: NodeId): boolean => peers.isConnected(node);
-    const nodes = new PeerBlobs({
+    const nodes: PeerBlobs = new PeerBlobs({
       self,
       local,
       calls,
@@ -129,10 +132,15 @@ export class NodeFiles implements BlobExport {
         upkeep,
         fetch: (ids) => contents.fetcher.add(ids),
         progress: () => blobIds.progress(),
+        pieces: async (ids) => ({ version: placement.version, pieces: await erasure.upkeep.pieces.piecesOf(ids) }),
+        deleteShards: (runs) => erasure.upkeep.pieces.deleteShards(runs),
       }),
     });
+    const parts = { ports, database, local, nodes, placement, blobBytes };
+    const erasure = nodeErasure({ ...tuning.erasure, ...parts, contents: (): ReplicatedContents => contents });
+    this.#erasure = erasure;
     const countSessions = (): Promise<number> => sessionCount(database);
-    const reporter = new FilesReporter({ nodes, placement, sessionCount: countSessions });
+    const reporter = new FilesReporter({ nodes, placement, sessionCount: countSessions, erasure: erasure.policies });
     this.#reporter = reporter;
     const blobIds = new BlobIds({ db: database, clock: ports.clock, random: ports.random, node: self });
     const holds = new Holds(database, ports);
@@ -147,6 +155,8 @@ export class NodeFiles implements BlobExport {
       report: () => reporter.report(),
       holds: holdIds,
       ids: blobIds,
+      erasure: erasure.policies,
+      shards: erasure.reader,
       putLocal: (blob) => nodes.put(self, blob, new AbortController().signal),
     });
     scope.own(contents);
@@ -176,6 +186,7 @@ export class NodeFiles implements BlobExport {
       losses: () => calls.losses,
       store,
       fetcher: contents.fetcher,
+      shards: erasure.upkeep,
       references: () => references(database, ports.clock),
       liveSessions: () => liveSessions(database, (node) => placement.allNodes.some((id) => id === node)),
       sessionCount: countSessions,
@@ -216,6 +227,11 @@ export class NodeFiles implements BlobExport {
   /** Fails with MEMBERSHIP_REJECTED while files would lose replicas with the node. */
   checkRemovable(node: NodeId): Promise<void> {
     return this.#reporter.checkRemovable(node);
+  }
+
+  /** Undefined: no erasure-coded bucket needs the node, so it may be drained. */
+  whyNeeded(node: NodeId): Promise<string | undefined> {
+    return this.placement.version === 0 ? Promise.resolve(undefined) : this.#erasure.policies.whyNeeded(node);
   }
 
   async close(): Promise<void> {

@@ -13,6 +13,7 @@ import type { NodeId } from "../../base/ids.ts";
 import { Semaphore } from "../../base/semaphore.ts";
 import type { BlobNodes, BlobRun, SessionProgress } from "../../fs/contents/blob-nodes.ts";
 import type { OpenReads } from "../../fs/contents/open-reads.ts";
+import type { NodePieces, ShardNodes } from "../../fs/erasure/shard-nodes.ts";
 import type { Upkeep } from "../../fs/upkeep/upkeep.ts";
 import type { UpkeepNodes, UpkeepState } from "../../fs/upkeep/upkeep-nodes.ts";
 import { CallService, type PeerCalls } from "../../group/peers/node-calls.ts";
@@ -25,6 +26,7 @@ import {
   type BlobHeader,
   type BlobRequest,
   decodeIndexes,
+  decodePieces,
   decodeProgress,
   decodeState,
   encodeBlobHeader,
@@ -44,7 +46,9 @@ export interface PeerBlobsOptions {
 
 export interface LocalServices {
   readonly openReads: OpenReads;
-  readonly upkeep: Pick<Upkeep, "keeps" | "state">;
+  readonly upkeep: Pick<Upkeep, "keeps" | "state" | "wake">;
+  pieces(ids: readonly BlobId[]): Promise<NodePieces>;
+  deleteShards(runs: readonly BlobRun[]): Promise<void>;
   fetch(ids: readonly BlobId[]): void;
   progress(): readonly SessionProgress[];
 }
@@ -54,7 +58,7 @@ export const CALL_BODY_BYTES_MAX: number = 64 * 1024;
 /** peer-blobs/bounded-streams */
 const STREAMS_MAX = 12;
 
-export class PeerBlobs implements BlobNodes, UpkeepNodes {
+export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
   readonly self: NodeId;
   readonly #options: PeerBlobsOptions;
   readonly #streamSlots = new Map<NodeId, Semaphore>();
@@ -83,8 +87,19 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes {
   }
 
   async delete(node: NodeId, runs: readonly BlobRun[]): Promise<void> {
-    if (node === this.self) return await this.#options.local.delete(runs);
-    await this.#call(node, { type: "delete", runs });
+    if (node !== this.self) return void (await this.#call(node, { type: "delete", runs }));
+    await this.#options.local.delete(runs);
+    await this.#options.services().deleteShards(runs);
+  }
+
+  async pieces(node: NodeId, ids: readonly BlobId[]): Promise<NodePieces> {
+    if (node === this.self) return await this.#options.services().pieces(ids);
+    return decodePieces(await this.#call(node, { type: "pieces", ids }));
+  }
+
+  async recheck(node: NodeId): Promise<void> {
+    if (node === this.self) return this.#options.services().upkeep.wake();
+    await this.#call(node, { type: "recheck" });
   }
 
   async beingRead(node: NodeId, ids: readonly BlobId[]): Promise<readonly number[]> {

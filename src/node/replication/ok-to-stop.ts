@@ -4,12 +4,13 @@
  *
  * ok-to-stop/quorums-remain. Nodes may be stopped only if the meta group, every tablet and every blob of which they
  *     have a copy retains a quorum of copies without them. A node that is down already takes nothing away. One that
- *     is shutting down counts as stopped with them.
+ *     is shutting down counts as stopped with them. An erasure-coded blob must retain k shards.
  */
 import type { NodeId } from "../../base/ids.ts";
 import type { Configuration } from "../../consensus/contract/configuration.ts";
 import { majority } from "../../consensus/quorum/quorum.ts";
 import { hasQuorum } from "../../group/members/majority.ts";
+import { shardGaps } from "./stripe-survey.ts";
 import { copiesWanted, type Survey, type SurveyedNode, type SurveyedTablet, votersOf } from "./survey.ts";
 
 export interface MetaVoters {
@@ -54,5 +55,14 @@ export function reasonsNotToStop(survey: Survey, meta: MetaVoters, nodes: readon
     const copies = needed === 1 ? "no copy" : `fewer than ${needed} copies`;
     reasons.push(`${Math.ceil(blobsAtRisk)} of the blobs of files would have ${copies}`);
   }
+
+  let stripesAtRisk = 0;
+  for (const stripes of survey.stripes) {
+    if (!stripes.held.some((byNode) => stopping.some((node) => byNode.has(node)))) continue;
+    // Counts do not show whether the gaps are in the same blobs, so that is assumed.
+    stripesAtRisk += shardGaps(stripes, stays).toSorted((a, b) => b - a)[stripes.layout.parityShards] ?? 0;
+  }
+  if (stripesAtRisk > 0)
+    reasons.push(`${stripesAtRisk} of the erasure-coded blobs would have too few shards to be read`);
   return reasons;
 }

@@ -2,6 +2,7 @@
 import type { NodeId } from "../../base/ids.ts";
 import type { DiskStatus } from "../files/disks/disk-status.ts";
 import { isNearlyFull } from "./placement-model.ts";
+import { shardGaps } from "./stripe-survey.ts";
 import { copiesWanted, isAvailable, type Survey, type SurveyedNode, type SurveyedTablet } from "./survey.ts";
 
 /** Something that is unavailable is not counted as under-replicated too. */
@@ -99,6 +100,11 @@ function blobCounts(survey: Survey): ReplicationCounts {
     total += blobs;
     unavailable += absent;
     lacking += blobs - absent - Math.min(blobs - absent, counts[wanted - 1] ?? 0);
+  }
+  for (const stripes of survey.stripes) {
+    total += stripes.blobs;
+    if (stripes.absent > stripes.layout.parityShards) unavailable += stripes.blobs;
+    else lacking += Math.max(...shardGaps(stripes, () => true));
   }
   return {
     total: Math.ceil(total) + survey.lostBlobs,

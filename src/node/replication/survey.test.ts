@@ -38,7 +38,11 @@ function judge(changes: Readonly<Record<number, Partial<NodeReport> | null>>) {
       ? []
       : [[id, decodeNodeReport(encodeNodeReport({ ...usual, ...changes[id] }))] as const];
   });
-  const placement = { version: TABLE_VERSION, owners: () => [1, 2, 3].map(nodeId) };
+  const placement = {
+    version: TABLE_VERSION,
+    owners: () => [1, 2, 3].map(nodeId),
+    shardOwners: () => [3, 4, 5].map(nodeId),
+  };
   const input = { factor: 3, directory: new MapDirectory(), members, descriptors, placement, inconsistent: [] };
   const survey = combineReports({ ...input, reports: new Map(reports) });
   const meta = { configuration: { members, outgoing: [] }, isReachable: (id: number) => changes[id] !== null };
@@ -100,5 +104,48 @@ describe("blobs", () => {
 
   test("ok-to-stop/quorums-remain: no other owner may stop while a wiped one has no blobs", () => {
     expect(judge({ 3: blobs(0, 0, 0) }).stop(1)).toEqual(["10 of the blobs of files would have fewer than 2 copies"]);
+  });
+});
+
+describe("erasure-coded blobs", () => {
+  /** Nodes 3 to 5 own the shards of 2+1, whose tags are 1 to 3. */
+  const shard = (node: number, held: number, missing = 0, auditedVersion = TABLE_VERSION): Partial<NodeReport> => ({
+    blobs: { auditedVersion, damaged: 0, lost: 0, slots: new Map([[6 + 1_024 * (node - 2), { held, missing }]]) },
+  });
+  const whole = {
+    1: { ...blobs(0), ...leading("current") },
+    2: blobs(0),
+    3: shard(3, 8),
+    4: shard(4, 8),
+    5: shard(5, 8),
+  };
+  const tooFew = (count: number): string => `${count} of the erasure-coded blobs would have too few shards to be read`;
+
+  test("ok-to-stop/quorums-remain: m of the nodes of a blob may stop", () => {
+    const { blobs: counts, stop } = judge(whole);
+    expect(counts).toEqual({ total: 8, underReplicated: 0, unavailable: 0 });
+    expect([stop(4), stop(1, 4), stop(4, 5)]).toEqual([[], [], [tooFew(8)]]);
+  });
+
+  test("survey/settled-shards: a shard that is not built yet is no gap", () => {
+    const { blobs: counts, stop } = judge({ ...whole, 5: shard(5, 2) });
+    expect([counts.underReplicated, stop(4)]).toEqual([0, []]);
+  });
+
+  test.each([
+    ["is down", null, 8],
+    ["has found missing shards", shard(5, 5, 3), 3],
+    ["has not audited its disk", shard(5, 6, 0, 0), 2],
+  ])("survey/settled-shards: while an owner %s, no other may stop", (_, report, count) => {
+    const { blobs: counts, stop } = judge({ ...whole, 5: report });
+    expect([counts, stop(4)]).toEqual([{ total: 8, underReplicated: count, unavailable: 0 }, [tooFew(count)]]);
+  });
+
+  test("with fewer than k shards they are unavailable", () => {
+    expect(judge({ ...whole, 4: null, 5: shard(5, 0, 8) }).blobs).toEqual({
+      total: 8,
+      underReplicated: 0,
+      unavailable: 8,
+    });
   });
 });

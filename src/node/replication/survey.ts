@@ -18,10 +18,12 @@ import type { Member } from "../../consensus/contract/configuration.ts";
 import { majority } from "../../consensus/quorum/quorum.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import { BLOB_SLOTS } from "../../fs/contents/blob-nodes.ts";
+import type { ShardPlacement } from "../../fs/erasure/shard-nodes.ts";
 import type { TabletDescriptor } from "../../keyspace/tablet-descriptor.ts";
 import { type NodeRecord, nodeRecord } from "../tablets/node-records.ts";
 import { downRecord } from "./node-liveness.ts";
 import type { LeaderReport, NodeReport } from "./node-report.ts";
+import { type SurveyedStripes, surveyStripes } from "./stripe-survey.ts";
 
 export interface SurveyedNode extends NodeRecord {
   readonly id: NodeId;
@@ -61,7 +63,8 @@ export interface Survey {
   readonly inconsistent: readonly GroupId[];
   /** The slots that have blobs. */
   readonly slots: readonly SurveyedSlot[];
-  /** The size of one copy of all blobs. */
+  readonly stripes: readonly SurveyedStripes[];
+  /** The size of one copy of all blobs. Shards count with their size divided by `factor`. */
   readonly blobBytes: number;
   /** Every live node has audited its disk under the current slot table. */
   readonly areBlobsAudited: boolean;
@@ -74,7 +77,7 @@ export interface SurveyInput extends Pick<Survey, "factor" | "inconsistent"> {
   readonly directory: Pick<Directory, "get">;
   readonly members: readonly Member[];
   readonly descriptors: readonly TabletDescriptor[];
-  readonly placement: { readonly version: number; owners(slot: number): readonly NodeId[] };
+  readonly placement: Pick<ShardPlacement, "version" | "owners" | "shardOwners">;
   /** Of the nodes that have responded. */
   readonly reports: ReadonlyMap<NodeId, NodeReport>;
 }
@@ -113,6 +116,8 @@ export function combineReports(input: SurveyInput): Survey {
   });
   const blobs = [...reports.values()].map((report) => report.blobs);
   const slots = surveySlots({ ...input, reports });
+  const stripes = surveyStripes(placement, new Map([...reports].map(([node, report]) => [node, report.blobs])));
+  const shards = sum(stripes.map((one) => one.blobs * one.held.length));
   const held = sum(blobs.map((one) => sum([...one.slots.values()].map((count) => count.held))));
   const meanBytes = sum([...reports.values()].map(({ blobBytes }) => blobBytes)) / Math.max(1, held);
   return {
@@ -121,7 +126,8 @@ export function combineReports(input: SurveyInput): Survey {
     tablets: surveyTablets({ ...input, reports }),
     inconsistent: input.inconsistent,
     slots,
-    blobBytes: meanBytes * sum(slots.map((slot) => slot.blobs)),
+    stripes,
+    blobBytes: meanBytes * (sum(slots.map((slot) => slot.blobs)) + shards / factor),
     areBlobsAudited: blobs.every(({ auditedVersion }) => auditedVersion === placement.version),
     damagedBlobs: sum(blobs.map(({ damaged }) => damaged)),
     lostBlobs: Math.max(0, ...blobs.map(({ lost }) => lost)), // every owner reports the same blob

@@ -51,6 +51,8 @@ export interface AdminServiceOptions {
   readonly nodes: () => readonly Member[];
   readonly calls: TabletCallClient;
   readonly clock: Clock;
+  /** Another reason against draining a node: the erasure coding of files. */
+  readonly whyNeeded?: ((node: NodeId) => Promise<string | undefined>) | undefined;
 }
 
 const CALL_MS = 1_000;
@@ -177,7 +179,8 @@ export class AdminService implements KeyspaceAdmin {
   // Nodes
 
   async drain(node: NodeId, drained: boolean, { force = false }: DrainOptions = {}): Promise<void> {
-    const { directory, nodes } = this.#options;
+    const { directory, nodes, whyNeeded } = this.#options;
+    const need = drained && !force ? await whyNeeded?.(node) : undefined;
     const eligible = eligibleNodes(directory, nodes()).map(({ id, zone }) => ({ id: nodeId(Number(id)), zone }));
     const before = eligible.filter(({ id }) => !isDead(directory, id));
     const after = before.filter(({ id }) => id !== node);
@@ -193,6 +196,7 @@ export class AdminService implements KeyspaceAdmin {
       }
       const reliance = this.#relianceOn(node);
       if (reliance !== undefined) throw conflict(`Cannot drain node ${node}: ${reliance}`);
+      if (need !== undefined) throw conflict(`Cannot drain node ${node}: ${need}; ${next}, or use --force`);
       if (zonesOf(after) < zonesOf(before)) {
         const zones = `the copies would be in ${zonesOf(after)} instead of ${zonesOf(before)} zones`;
         throw conflict(

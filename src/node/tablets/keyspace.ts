@@ -42,7 +42,7 @@ import type { NodeRuntime } from "../node-runtime.ts";
 import { ReplicaChecker } from "../scrub/replica-checker.ts";
 import { scrubSegments } from "../scrub/segment-scrubber.ts";
 import { TabletScrub } from "../scrub/tablet-scrub.ts";
-import { AdminService } from "./admin-service.ts";
+import { AdminService, type AdminServiceOptions } from "./admin-service.ts";
 import { FollowerSnapshots } from "./follower-snapshots.ts";
 import { FreshReadClient } from "./fresh-read-client.ts";
 import { FRESH_READ_BYTES, FreshReadServer } from "./fresh-read-server.ts";
@@ -96,6 +96,7 @@ export interface KeyspaceOptions extends KeyspaceTuning {
   readonly meta: MetaGroup;
   /** The members that have raised one of `RowAlarm`, as far as this node knows. */
   readonly alarmed: (alarm: number) => readonly number[];
+  readonly whyNeeded?: AdminServiceOptions["whyNeeded"];
 }
 
 /** For metrics. */
@@ -297,7 +298,8 @@ export class Keyspace {
       }),
     );
     scope.defer(directory.onChange(() => this.#refreshMap()));
-    const admin = new AdminService({ directory, map, nodes: shared.nodes, calls: tabletCalls, clock });
+    const { whyNeeded } = options;
+    const admin = new AdminService({ directory, map, nodes: shared.nodes, calls: tabletCalls, clock, whyNeeded });
     this.admin = admin;
     this.checkRemovable = (member) => admin.checkRemovable(member);
     this.database = openDatabase(this.service, ports);

@@ -43,7 +43,7 @@ export function nodeRecordUpdate(directory: Directory, node: NodeId, record: Nod
 }
 
 /** The members that may hold tablets: their data directory is known, and they are neither acceptors nor drained. */
-export function eligibleNodes(directory: Directory, members: readonly Member[]): readonly NodeSpec[] {
+export function eligibleNodes(directory: Pick<Directory, "get">, members: readonly Member[]): readonly NodeSpec[] {
   return members.flatMap(({ id, incarnation, acceptor }) => {
     const { zone, weight, drained } = nodeRecord(directory, id);
     if (incarnation === 0 || acceptor === true || drained) return [];

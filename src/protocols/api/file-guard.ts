@@ -64,6 +64,7 @@ export const accessesOf: Accesses = {
   snapshots: ({ path }) => [["s3:ListBucket", path]],
   "make-snapshot": ({ path }) => [["s3:ManageBucket", path]],
   "remove-snapshot": ({ path }) => [["s3:ManageBucket", path]],
+  erasure: ({ bucket, layout }) => [[layout === undefined ? "s3:ListBucket" : "s3:ManageBucket", bucket]],
   "trash-days": ({ bucket, days }) => [[days === undefined ? "s3:ListBucket" : "s3:ManageBucket", bucket]],
   "object-lock": ({ bucket, defaultRetention }) =>
     defaultRetention === undefined

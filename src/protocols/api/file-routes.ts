@@ -39,6 +39,10 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
   snapshots: fields(path),
   "make-snapshot": fields({ ...path, name: text }),
   "remove-snapshot": fields({ ...path, name: text }),
+  erasure: fields({
+    ...bucket,
+    layout: v.exactOptional(v.nullable(fields({ dataShards: integer(0), parityShards: integer(0) }))),
+  }),
   "trash-days": fields({ ...bucket, days: limit }),
   "object-lock": fields({
     ...bucket,
