@@ -57,6 +57,7 @@ const slow: readonly string[] = [
   "src/database/remote/response-limits.test.ts",
   "src/embedded/node-thread.test.ts",
   "src/fs/contents/contents.test.ts",
+  "src/fs/erasure/shard-reader.test.ts",
   "src/fs/encryption/encryption.test.ts",
   "src/fs/inodes/{file-contents,inode-model,inode-restore,inodes-as-objects}.test.ts",
   "src/fs/namespace/name-tree.test.ts",
@@ -124,7 +125,7 @@ const slow: readonly string[] = [
  * layers above consensus are the same for both engines, and the simulator runs both under faults every time.
  */
 const long: readonly string[] = [
-  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,engine-churn,kubernetes,resize,unread-responses,upgrade}.test.ts",
+  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,engine-churn,erasure,kubernetes,resize,unread-responses,upgrade}.test.ts",
 ];
 
 /** Names with which a test file registers tests only where a system package is installed. */

@@ -8,6 +8,7 @@ import { catalogLeaseMutants } from "./catalog-leases.ts";
 import { confinementMutants } from "./confinement.ts";
 import { diskMutants } from "./disks.ts";
 import { encryptionMutants } from "./encryption.ts";
+import { erasureMutants } from "./erasure.ts";
 import { fileApiMutants } from "./file-api.ts";
 import { fileSessionMutants } from "./file-sessions.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
@@ -95,6 +96,7 @@ export const mutants: readonly Mutant[] = [
   ...monitoringMutants,
   ...confinementMutants,
   ...filesMutants,
+  ...erasureMutants,
   ...fileApiMutants,
   ...fileSessionMutants,
   ...mountMutants,

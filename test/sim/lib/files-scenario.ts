@@ -21,6 +21,7 @@ import { jsonValues } from "../../../src/database/value-codec.ts";
 import { partsOf } from "../../../src/fs/contents/content-blobs.ts";
 import type { Content } from "../../../src/fs/contents/content-store.ts";
 import { sessionCount } from "../../../src/fs/contents/sessions.ts";
+import type { MasterKeys } from "../../../src/fs/encryption/keyring.ts";
 import type { ObjectStore } from "../../../src/fs/objects/object-store.ts";
 import { references } from "../../../src/fs/objects/references.ts";
 import type { FilesTuning, NodeFiles } from "../../../src/node/files/node-files.ts";
@@ -482,6 +483,7 @@ export async function startNode(
   nodes: number,
   { consensus }: FilesRunOptions,
   tuning: FilesTuning = { blobBytes: BLOB_BYTES, upkeep: { checkMs: 1_500, restShare: 1 } },
+  masterKeys?: MasterKeys,
 ): Promise<FilesNode> {
   const address = (member: number): string => `node-${member}:7401`;
   const config = {
@@ -501,7 +503,7 @@ export async function startNode(
     walSegmentBytes: 64 * 1024,
     limits: { ...defaultLimits, diskReserveBytes: 256 * 1024, dirtyBytesMax: 64 * 1024, logBytesKept: 32 * 1024 },
   };
-  const node = await AlthingNode.open(ports, memoryEngineOpener(ports), config, { files: tuning });
+  const node = await AlthingNode.open(ports, memoryEngineOpener(ports), config, { files: tuning, masterKeys });
   const { files, keyspace } = node;
   assert(files !== undefined && keyspace !== undefined, "a node with files");
   return {

@@ -1,0 +1,230 @@
+/**
+ * Erasure coding on whole nodes. `lib/erasure-cluster.ts` checks all the time that no blob has less redundancy than
+ * promised. ALTHING_LONG=1 kills each node at each of its disk writes, and runs more seeds (ALTHING_FILES_SEED,
+ * ALTHING_FILES_SEEDS).
+ */
+import { expect, test } from "vitest";
+import { assert } from "../../src/base/assert.ts";
+import { nodeId } from "../../src/base/ids.ts";
+import { Prng } from "../../src/base/prng.ts";
+import { isEncrypted } from "../../src/fs/encryption/extent-cipher.ts";
+import { erasureOf } from "../../src/fs/files/bucket-erasure.ts";
+import { InodePaths } from "../../src/fs/testing/inode-paths.ts";
+import { RandomRequests } from "../../src/fs/testing/random-requests.ts";
+import { drawFaults, type Fault, type FaultKind } from "../../src/sim/faults/faults.ts";
+import { BLOB_BYTES, BUCKET, ErasureCluster } from "./lib/erasure-cluster.ts";
+
+const isLong = process.env["ALTHING_LONG"] === "1";
+const firstSeed = Number(process.env["ALTHING_FILES_SEED"] ?? 1);
+const seeds = Number(process.env["ALTHING_FILES_SEEDS"] ?? (isLong ? 100 : 1));
+
+const small = { dataShards: 2, parityShards: 1 };
+const wide = { dataShards: 2, parityShards: 2 };
+/** The last blob of the first file is too small to be encoded. */
+const SIZES = [BLOB_BYTES + 100, 2 * BLOB_BYTES - 1];
+/** The files are stored and settled by then. */
+const BEGIN_MS = 4_000;
+
+/** Kills each node at each of its writes from `atMs` on. By default it takes two writes of one node. */
+async function killAtEach(
+  nodes: readonly number[],
+  atMs: number,
+  run: (kill: Fault) => Promise<boolean>,
+): Promise<void> {
+  for (const node of isLong ? nodes : nodes.slice(0, 1)) {
+    let deaths = 0;
+    for (let step = isLong ? 0 : 3; isLong || step < 12; step += isLong ? 1 : 7) {
+      const [write, when] = [1 + (step >> 1), step % 2 === 0 ? "before" : "after"] as const;
+      const mode = step % 3 === 0 ? "process" : "power";
+      if (!(await run({ type: "kill-at-write", atMs, node, write, when, mode, downMs: 300 }))) break;
+      deaths++;
+    }
+    expect(deaths, `node ${node} died`).toBeGreaterThan(1);
+  }
+}
+
+async function prepare(cluster: ErasureCluster, layout: typeof small | null): Promise<void> {
+  const { client } = cluster;
+  const beginMs = client.nowMs + BEGIN_MS;
+  await cluster.createBucket();
+  await cluster.setPolicy(layout);
+  await cluster.store(SIZES);
+  await cluster.settled(layout);
+  assert(client.nowMs < beginMs, "the files settle before the faults");
+  await client.sleep(beginMs - client.nowMs);
+}
+
+test("erasure/delete-after-complete: a node that dies at any write of an encoding costs no redundancy", async () => {
+  await killAtEach([1, 2, 3, 4], BEGIN_MS, async (kill) => {
+    const run = { seed: 1, nodes: 4, durationMs: BEGIN_MS + 2_000, faults: [kill], layouts: [wide] };
+    let hasDied = false;
+    await ErasureCluster.run(run, async (cluster) => {
+      await prepare(cluster, null);
+      cluster.promised = 2;
+      await cluster.setPolicy(wide);
+      await cluster.readAll();
+      await cluster.settled(wide);
+      hasDied = cluster.restarts() === 1;
+      await cluster.readAll(kill.type === "kill-at-write" ? kill.node : 1);
+    });
+    return hasDied;
+  });
+});
+
+test("erasure/honest-gaps: a node that dies at any write of a repair completes it, and no report is green before", async () => {
+  const loss: Fault = { type: "lost-directory", atMs: BEGIN_MS + 100, node: 4, directory: "blobs", downMs: 200 };
+  await killAtEach([4], BEGIN_MS + 301, async (kill) => {
+    const run = { seed: 1, nodes: 4, durationMs: BEGIN_MS + 2_500, faults: [loss, kill], layouts: [wide] };
+    let hasDied = false;
+    await ErasureCluster.run(run, async (cluster) => {
+      const { client } = cluster;
+      await prepare(cluster, wide);
+      cluster.promised = 1;
+      while (cluster.restarts() === 0) await client.sleep(5);
+      assert(cluster.survives === 1, "the shards of one node are lost");
+      await cluster.readAll(2);
+      await cluster.until(
+        "the shards are rebuilt",
+        async ({ files, node }) => {
+          const { healthy } = await files.contents.health();
+          const report = await node.replication?.report();
+          const reasons = await node.replication?.reasonsNotToStop([nodeId(2), nodeId(3)]);
+          if (cluster.survives === 2) return undefined;
+          const isGreen = healthy || report?.blobs.underReplicated === 0 || !reasons?.join().includes("too few shards");
+          assert(!isGreen, "no report is green while shards are missing", { healthy, reasons, ...report?.blobs });
+          return "not yet";
+        },
+        1,
+      );
+      hasDied = cluster.restarts() === 2;
+      cluster.promised = 2;
+      await cluster.healed();
+      await cluster.settled(wide);
+      await cluster.readAll(4);
+    });
+    return hasDied;
+  });
+});
+
+test("erasure/placeable, erasure/copies-if-unplaceable: a drain that a layout cannot afford needs force", async () => {
+  await ErasureCluster.run({ seed: 2, nodes: 4, durationMs: 1_000, faults: [], layouts: [wide] }, async (cluster) => {
+    await prepare(cluster, wide);
+    cluster.promised = 2;
+    const failures: string[] = [];
+    await cluster.until("requests are rejected", async ({ objects, admin, files }) => {
+      const note = (error: unknown): void => void failures.push(String(error));
+      await erasureOf(objects, BUCKET, { dataShards: 4, parityShards: 2 }).catch(note);
+      await erasureOf(objects, BUCKET, { dataShards: 1, parityShards: 2 }).catch(note);
+      await admin.drain(nodeId(4), true).catch(note);
+      await files.checkRemovable(nodeId(4)).catch(note);
+      await admin.drain(nodeId(4), true, { force: true });
+    });
+    const needed = "the bucket coded is erasure-coded, and without this node 2+2 needs 4 nodes, and 3 can hold shards";
+    const reasons = ["4+2 needs 6 nodes, and 4 can hold shards", "a layout has 2 to 12 data shards", needed, needed];
+    expect(failures).toEqual(reasons.map((reason): unknown => expect.stringContaining(reason)));
+    await cluster.until("the files become copies", async ({ files }) => {
+      const { problems, nodes } = await files.contents.health();
+      const isDone = nodes.every(({ state }) => state?.shards === 0);
+      return isDone && problems.join().includes("its files are stored as copies") ? undefined : problems.join();
+    });
+    await cluster.until("the node may leave", ({ files }) => files.checkRemovable(nodeId(4)));
+    await cluster.readAll();
+  });
+});
+
+test("an encrypted file with holes and slices is encoded, and the shards of overwritten blobs are deleted", async () => {
+  await ErasureCluster.run({ seed: 3, nodes: 3, durationMs: 1_000, faults: [], layouts: [small] }, async (cluster) => {
+    await cluster.createBucket();
+    await cluster.setPolicy(small);
+    await cluster.until("a file is created", async ({ files, objects }) => {
+      await objects.changeBucket(BUCKET, (settings) => ({ ...settings, isEncrypted: true }));
+      await new InodePaths(files.inodes.store, BUCKET).create("größe");
+    });
+    let text = "";
+    const writes = [
+      [BLOB_BYTES, 3 * BLOB_BYTES], // after a hole
+      [BLOB_BYTES + 2_500, 100],
+      [6 * BLOB_BYTES, 5_000],
+      [0, 7 * BLOB_BYTES],
+    ] as const;
+    for (const [offset, length] of writes) {
+      const data = Array.from({ length }, (_, at) => String.fromCharCode(33 + ((at + length) % 89))).join("");
+      text = text.padEnd(offset, "\0").slice(0, offset) + data + text.slice(offset + length);
+      await cluster.until("a range is written", async ({ files }) => {
+        await new InodePaths(files.inodes.store, BUCKET).write("größe", [offset, data]);
+      });
+      await cluster.settled(small);
+      await cluster.until("the file is read from shards", async ({ files, objects }) => {
+        const { content } = await objects.get({ bucket: BUCKET, key: "größe" });
+        if (content.type !== "blobs" || !content.extents.some(isEncrypted)) return "not encrypted";
+        if ((await files.state()).shards === 0) return "no shards";
+        return (await new InodePaths(files.inodes.store, BUCKET).read("größe")) === text ? undefined : "other bytes";
+      });
+    }
+  });
+});
+
+const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "severance", "reset", "kill-at-write", "slow-disk"];
+
+test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
+  "blobs follow policies and members under faults, and their space returns, seed %i",
+  async (seed) => {
+    const prng = new Prng(seed);
+    const [nodes, durationMs] = [5, 8_000];
+    const plan = { meanGapMs: 1_500, electionMs: 1_000, directories: [], rotPrefix: "blobs/", swarm: false };
+    const drawn = drawFaults(prng, { ...plan, nodes, durationMs, kinds });
+    // In odd seeds a disk is damaged, which costs one copy or shard.
+    const rot: Fault = {
+      type: "rot",
+      atMs: durationMs - 1,
+      node: prng.between(1, nodes),
+      prefix: "blobs/",
+      downMs: 100,
+    };
+    const faults = seed % 2 === 1 ? [...drawn, rot] : drawn;
+    const requests = new RandomRequests({
+      bucket: "mixed",
+      below: (bound) => prng.below(bound),
+      write: async ({ contents }, inline) => {
+        const writer = contents.write({ inline });
+        await writer.write(new Uint8Array(1 + prng.below(3 * BLOB_BYTES)));
+        return await writer.finish();
+      },
+    });
+    await ErasureCluster.run({ seed, nodes, durationMs, faults, layouts: [small, wide] }, async (cluster) => {
+      const { client } = cluster;
+      await cluster.createBucket();
+      await cluster.createBucket("mixed");
+      await cluster.until("settings are changed", ({ objects }) =>
+        objects.changeBucket("mixed", (old) => ({
+          ...old,
+          ...(seed % 3 === 0 ? { versioning: "enabled" } : { trashDays: 1 }),
+        })),
+      );
+      await cluster.store(SIZES);
+      await client.sleep(20);
+      cluster.promised = faults.includes(rot) ? 0 : 1;
+      const moved = nodeId(prng.between(1, nodes));
+      const setPolicies = async (layout: typeof small | null): Promise<void> => {
+        for (const bucket of [BUCKET, "mixed"]) await cluster.setPolicy(layout, bucket);
+      };
+      const last = prng.pick([small, wide]);
+      for (const layout of [prng.pick([small, wide]), prng.pick([small, wide, null]), last]) {
+        await setPolicies(layout);
+        await cluster.until("a node is drained or returns", ({ admin }) => admin.drain(moved, layout === last));
+        for (let count = 0; count < 5; count++) {
+          await client.call(client.anyNode(), ({ objects }) => requests.send(objects), { timeoutMs: 30_000 });
+          await client.sleep(prng.below(500));
+        }
+        await cluster.readAll();
+      }
+      await cluster.healed();
+      await cluster.until("the drained node may leave", ({ files }) => files.checkRemovable(moved));
+      await cluster.settled(last);
+      await cluster.readAll();
+      await cluster.removeFiles();
+      await cluster.until("everything is deleted", ({ objects }) => requests.removeAll(objects));
+      await cluster.settled(last);
+    });
+  },
+);
