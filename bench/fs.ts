@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { atExit } from "../test/e2e/lib/at-exit.ts";
 import { fuse } from "../test/e2e/lib/faults/machine.ts";
+import { type ErasureResult, measureErasure, renderErasure } from "./lib/erasure-bench.ts";
 import {
   type Ceilings,
   type FsResult,
@@ -38,7 +39,7 @@ const FILL_CONNECTIONS = 256;
 const FILL_REQUESTS = 100_000;
 const SAMPLE_MS = 100;
 
-const parts = ["small", "large", "names", "stream", "mount"] as const;
+const parts = ["small", "large", "names", "stream", "mount", "erasure"] as const;
 type Part = (typeof parts)[number];
 
 interface Options {
@@ -77,6 +78,9 @@ export async function benchFs(args: readonly string[]): Promise<void> {
   const generator = new S3Generator();
   const systems: S3System[] = [];
   try {
+    // It has its own cluster, and runs first so that the others do not take CPU time from it.
+    const erasure = options.parts.includes("erasure") ? await runErasure(generator, options, folder) : undefined;
+    if (erasure !== undefined && options.parts.length === 1) return void process.stdout.write(renderErasure(erasure));
     const own = await startAlthing(subfolder(folder, "althing"), { profiles: options.profiles });
     systems.push(own);
     const version = seaweedVersion();
@@ -100,6 +104,7 @@ export async function benchFs(args: readonly string[]): Promise<void> {
     const common = {
       date,
       hardware: hardware(folder),
+      erasure,
       rounds: options.rounds,
       lostTerms: lostTerms(before, own.terms()),
       repeated: generator.repeated.get(own.endpoints) ?? 0,
@@ -173,6 +178,11 @@ async function runRounds(
     }
   }
   return ceilings;
+}
+
+function runErasure(generator: S3Generator, { rounds, isQuick }: Options, folder: string): Promise<ErasureResult> {
+  const sizes = isQuick ? { objects: 2, objectBytes: LARGE_BYTES / 4 } : { objects: 4, objectBytes: LARGE_BYTES };
+  return measureErasure(generator, { folder: subfolder(folder, "erasure"), rounds, ...sizes, say });
 }
 
 /** Megabytes in a second of CPU time, for the ETag and the signature of a large PUT. */

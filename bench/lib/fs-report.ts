@@ -1,4 +1,5 @@
 /** The result of `npm run bench fs`, as data and as a page. */
+import { type ErasureResult, renderErasure } from "./erasure-bench.ts";
 import type { Hardware } from "./hardware.ts";
 import { median } from "./stats.ts";
 
@@ -67,6 +68,7 @@ export interface FsResult extends Ceilings {
   readonly rounds: number;
   /** Althing first. */
   readonly systems: readonly SystemResult[];
+  readonly erasure: ErasureResult | undefined;
   readonly names: NamesResult | undefined;
   readonly stream: StreamResult | undefined;
   /** In the order of `systems`. Empty: not measured. */
@@ -130,6 +132,7 @@ export function renderFsReport(result: FsResult): string {
     const what = `memory of the largest node before, while ${(bytes / 1e9).toFixed(1)} GB are written, and while they are read`;
     lines.push(`| ${what} | ${idle}, ${put}, ${get} MiB | flat |`);
   }
+  if (result.erasure !== undefined) lines.push("", renderErasure(result.erasure).trimEnd());
   lines.push(
     "",
     `Groups that lost their leader meanwhile: ${result.lostTerms}; requests to Althing that had to be retried: ${result.repeated}; target: none.`,
