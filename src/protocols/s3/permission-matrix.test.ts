@@ -100,6 +100,8 @@ const s3Cases: readonly Case[] = [
   ...same("write", "PutObjectTagging", "DeleteObjectTagging", "AbortMultipartUpload"),
   ...same("delete", "DeleteObject"),
   { ...op("DeleteBucket", { DeleteBucket: "manage" }), status: 409 },
+  op("GetBucketEncryption", { GetEncryptionConfiguration: "manage" }),
+  ...["Put", "Delete"].map((verb) => op(`${verb}BucketEncryption`, { PutEncryptionConfiguration: "manage" })),
   op("GetBucketCors", { GetBucketCORS: "manage" }),
   op("PutBucketCors", { PutBucketCORS: "manage" }),
   op("DeleteBucketCors", { PutBucketCORS: "manage" }),

@@ -4,6 +4,7 @@
  */
 import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { keyForUpload } from "../../fs/encryption/encrypted-writes.ts";
 import { type RawCall, type RawResponse, rawCall, S3Rig } from "../testing/s3-rig.ts";
 import {
   SAMPLE_KEY,
@@ -135,8 +136,11 @@ describe("each header and parameter of an operation", () => {
   /** Attributes of an upload, and pages of parts, become visible only in a completed upload. */
   async function completeUploads({ bucket }: SampleBucket): Promise<void> {
     for (const { key, uploadId } of (await rig.store.listUploads({ bucket, limit: 9 })).uploads) {
-      const content = { type: "inline", bytes: Buffer.from("x") } as const;
-      await rig.store.putPart({ bucket, key, uploadId }, { partNumber: 1, content, etag: "e" });
+      const encryption = await keyForUpload(rig.store, { bucket, key, uploadId });
+      const writer = rig.store.contents.write({ encryption });
+      await writer.write(Buffer.from("x"));
+      const content = await writer.finish();
+      await rig.store.putPart({ bucket, key, uploadId }, { partNumber: 1, content, etag: "e", encryption });
       await rig.store.completeUpload({ bucket, key, uploadId }, [{ partNumber: 1, etag: "e" }]);
     }
   }

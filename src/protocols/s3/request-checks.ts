@@ -71,6 +71,11 @@ function checkParameter(operation: S3Operation, name: string, { query, caller }:
   if (name === "partNumber" || name === "uploadId") {
     throw new S3Error("InvalidArgument", "A part is sent with PUT, and needs both partNumber and uploadId");
   }
+  if (name === "encryption" && operation.name === "PutObject")
+    throw new S3Error(
+      "NotImplemented",
+      "UpdateObjectEncryption is not supported; nothing was changed. Copy the object",
+    );
   if (subresources.has(name)) throw new S3Error("MethodNotAllowed");
   // A sub-resource has no value. Anonymous reads come from web pages, which also use `?1712345678`.
   if (isRead(operation) && (value !== "" || readParameters.has(name) || caller.type === "anonymous")) return;

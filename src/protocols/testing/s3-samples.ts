@@ -35,6 +35,7 @@ export async function sampleBucket(
     ...settings,
     versioning: versioning === "never" ? versioning : "enabled",
     tags: { a: "1" },
+    isEncrypted: true,
     lifecycle: [{ id: "old", isEnabled: true, prefix: "logs/", tags: {}, expireAfterDays: 1 }],
     documents: {
       cors: CORS,
@@ -113,6 +114,19 @@ export function sampleRequests({ bucket, uploadId }: SampleBucket): Readonly<Rec
     GetBucketPolicy: onBucket("GET", "policy"),
     PutBucketPolicy: onBucket("PUT", "policy", samplePolicy(bucket).replace("nobody", "other")),
     DeleteBucketPolicy: onBucket("DELETE", "policy"),
+    GetBucketEncryption: onBucket("GET", "encryption"),
+    PutBucketEncryption: onBucket(
+      "PUT",
+      "encryption",
+      nested(
+        "ServerSideEncryptionConfiguration",
+        "Rule",
+        "ApplyServerSideEncryptionByDefault",
+        "SSEAlgorithm",
+        "AES256",
+      ),
+    ),
+    DeleteBucketEncryption: onBucket("DELETE", "encryption"),
     GetBucketCors: onBucket("GET", "cors"),
     PutBucketCors: onBucket("PUT", "cors", CORS.replace("GET", "PUT")),
     DeleteBucketCors: onBucket("DELETE", "cors"),
