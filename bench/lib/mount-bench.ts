@@ -3,8 +3,9 @@ import { spawnSync } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { open, statfs } from "node:fs/promises";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { root } from "../../scripts/lib/repository.ts";
+import { Semaphore } from "../../src/base/semaphore.ts";
 import { builtCommand } from "../../test/e2e/lib/althing-spec.ts";
 import { atExit } from "../../test/e2e/lib/at-exit.ts";
 import { Mounted } from "../../test/e2e/lib/mount/mounted.ts";
@@ -31,9 +32,10 @@ interface BenchMount {
 }
 
 const BLOCK_BYTES = 2 ** 20;
-const FILES_PER_DIRECTORY = 100;
+const FILES_PER_ARCHIVE = 100;
+const UNPACK_MS_MAX = 150_000;
+const VERIFIERS = 16;
 const STAT_MS = 2_000;
-const LIMIT_MS = 1_800_000;
 const FUSE_SUPER_MAGIC = 0x65735546;
 
 /** One result for each system. Each writes through one mount. A second one, with empty caches, reads and verifies. */
@@ -43,7 +45,7 @@ export async function measureMounts(
   options: MountOptions,
 ): Promise<readonly MountResult[]> {
   const { folder, bucket, fileBytes, smallFiles, say } = options;
-  const archive = await makeArchive(folder, smallFiles);
+  let archives = await makeArchives(folder, smallFiles);
   const mounts: BenchMount[] = [];
   try {
     const contestants = [];
@@ -72,14 +74,15 @@ export async function measureMounts(
     }
     const results: MountResult[] = [];
     for (const { name, writer, reader, rates } of contestants) {
-      const tar = (mode: string, { path }: BenchMount): Promise<string> =>
-        runTool("tar", ["-C", path, mode, archive], { limitMs: LIMIT_MS });
-      const filesPerSecond = (smallFiles / (await timed(() => tar("-xf", writer)))) * 1_000;
-      say(`${name}: mount: unpacked ${filesPerSecond.toFixed(0)} files/s`);
-      await tar("-df", reader); // compares contents, modes and times
-      const statsPerSecond = await statRate(join(reader.path, "small/0/0"));
+      const { done, ms } = await unpack(archives, writer);
+      archives = done; // the peer unpacks the same files
+      const unpacked = done.length * FILES_PER_ARCHIVE;
+      const filesPerSecond = (unpacked / ms) * 1_000;
+      say(`${name}: mount: unpacked ${unpacked} files, ${filesPerSecond.toFixed(0)} files/s`);
+      await verify(done, reader);
+      const statsPerSecond = await statRate(join(reader.path, "small-0/0"));
       const peakBytes = Math.max(peakMemory(writer), peakMemory(reader));
-      results.push({ ...rates, fileBytes, smallFiles, filesPerSecond, statsPerSecond, peakBytes });
+      results.push({ ...rates, fileBytes, smallFiles: unpacked, filesPerSecond, statsPerSecond, peakBytes });
     }
     return results;
   } finally {
@@ -114,15 +117,42 @@ async function mountSeaweed({ filer }: SeaweedSystem, path: string): Promise<Ben
   return { path, pid: process.pid, close };
 }
 
-/** Files of 1 to 4 KiB. */
-async function makeArchive(folder: string, count: number): Promise<string> {
-  for (let i = 0; i < count; i++) {
-    const directory = join(folder, "small", String(Math.floor(i / FILES_PER_DIRECTORY)));
-    mkdirSync(directory, { recursive: true });
-    writeFileSync(join(directory, String(i)), randomBytes(1024 + ((i * 977) % 3072)));
+/** Each archive has one directory with files of 1 to 4 KiB. */
+async function makeArchives(folder: string, fileCount: number): Promise<readonly string[]> {
+  const archives: string[] = [];
+  for (let first = 0; first < fileCount; first += FILES_PER_ARCHIVE) {
+    const name = `small-${archives.length}`;
+    mkdirSync(join(folder, name));
+    for (let i = first; i < first + FILES_PER_ARCHIVE; i++) {
+      writeFileSync(join(folder, name, String(i)), randomBytes(1024 + ((i * 977) % 3072)));
+    }
+    archives.push(join(folder, `${name}.tar`));
+    await runTool("tar", ["-C", folder, "-cf", join(folder, `${name}.tar`), name]);
   }
-  await runTool("tar", ["-C", folder, "-cf", join(folder, "small.tar"), "small"]);
-  return join(folder, "small.tar");
+  return archives;
+}
+
+/** One archive after another, until all are done or the time is up. */
+async function unpack(
+  archives: readonly string[],
+  { path }: BenchMount,
+): Promise<{ readonly done: readonly string[]; readonly ms: number }> {
+  const done: string[] = [];
+  let ms = 0;
+  for (const archive of archives) {
+    ms += await timed(() => runTool("tar", ["-C", path, "-xf", archive]));
+    done.push(archive);
+    if (ms > UNPACK_MS_MAX) break;
+  }
+  return { done, ms };
+}
+
+/** Compares only the contents, because SeaweedFS does not keep the times that `tar` sets. */
+async function verify(archives: readonly string[], { path }: BenchMount): Promise<void> {
+  const slots = new Semaphore(VERIFIERS);
+  const sources = archives.map((archive) => archive.slice(0, -".tar".length));
+  const compare = (source: string): Promise<string> => runTool("diff", ["-rq", source, join(path, basename(source))]);
+  await Promise.all(sources.map((source) => slots.run(() => compare(source))));
 }
 
 /** Each block starts with a digest of its offset. */

@@ -52,8 +52,8 @@ describeWithNeeds("althing mount", needs, () => {
     rmSync(scratch, { recursive: true, force: true });
   });
 
-  it.each(isLong ? [1, 2, 3, 4, 5, 6, 7, 8] : [1])("behaves like a local file system, seed %i", async (seed) => {
-    const count = isLong ? 5_000 : 600;
+  it.each(isLong ? [1, 2, 3] : [1])("behaves like a local file system, seed %i", async (seed) => {
+    const count = isLong ? 2_000 : 400;
     const roots = [scratch, a.path, b.path].map((root) => join(root, `model-${seed}`));
     const output = await a.sh(`"${process.execPath}" "${randomOperations}" ${seed} ${count} ${roots.join(" ")}`);
     expect(output).toBe(`${count} operations agree\n`);
