@@ -2,8 +2,9 @@
 import { spawnSync } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { open, statfs } from "node:fs/promises";
+import { open, statfs, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
+import { inspect } from "node:util";
 import { root } from "../../scripts/lib/repository.ts";
 import { Semaphore } from "../../src/base/semaphore.ts";
 import { builtCommand } from "../../test/e2e/lib/althing-spec.ts";
@@ -28,6 +29,7 @@ export interface MountOptions {
 interface BenchMount {
   readonly path: string;
   readonly pid: number;
+  messages(): string;
   close(): void;
 }
 
@@ -85,6 +87,9 @@ export async function measureMounts(
       results.push({ ...rates, fileBytes, smallFiles: unpacked, filesPerSecond, statsPerSecond, peakBytes });
     }
     return results;
+  } catch (cause) {
+    const messages = mounts.map((mount) => `${mount.path}:\n${mount.messages()}`).join("\n");
+    throw new Error(`Cannot measure the mounts: ${inspect(cause)}\n${messages}`, { cause });
   } finally {
     for (const mount of mounts) mount.close();
   }
@@ -93,7 +98,7 @@ export async function measureMounts(
 async function mountAlthing({ endpoints }: S3System, bucket: string, path: string): Promise<BenchMount> {
   const program = existsSync(builtCommand(root)) ? builtCommand(root) : undefined;
   const mounted = await Mounted.start(bucket, path, ["--endpoints", endpoints.join(",")], program);
-  return { path, pid: mounted.cli.child.pid ?? 0, close: () => mounted.destroy() };
+  return { path, pid: mounted.cli.child.pid ?? 0, messages: mounted.cli.stderr, close: () => mounted.destroy() };
 }
 
 async function mountSeaweed({ filer }: SeaweedSystem, path: string): Promise<BenchMount> {
@@ -114,7 +119,19 @@ async function mountSeaweed({ filer }: SeaweedSystem, path: string): Promise<Ben
     60_000,
     async () => (await statfs(path)).type === FUSE_SUPER_MAGIC || undefined,
   );
-  return { path, pid: process.pid, close };
+  // The first write makes the master create volumes, and can fail meanwhile.
+  const write = (): Promise<void> => writeFile(join(path, "first"), randomBytes(BLOCK_BYTES), { flush: true });
+  await until(
+    "a write to SeaweedFS",
+    60_000,
+    () =>
+      write().then(
+        () => true,
+        () => undefined,
+      ),
+    500,
+  );
+  return { path, pid: process.pid, messages: () => process.logTail(8), close };
 }
 
 /** Each archive has one directory with files of 1 to 4 KiB. */
