@@ -74,6 +74,9 @@ export class Attributes {
       await this.#changeData(inode, handle, (session, file) =>
         session.change("setattr", { file, modified: now, ...change, size }),
       );
+    } else if (inode.isDeleted && inode.attributes.type !== "file") {
+      // A removed directory or FIFO that is still open exists only here.
+      inode.attributes = { ...inode.attributes, ...change, changed: now };
     } else if (this.#files.fileOf(inode)?.writes.defer(change) !== true) {
       await this.#cache.change(inode, (file) => this.#cluster.change("setattr", { file, ...change }));
     }

@@ -121,18 +121,20 @@ describeWithNeeds("althing mount", needs, () => {
     expect(await a.python(script, { B: b.path })).toBe("EAGAIN None\n(5, 10)\nEINTR\nNone\n");
   });
 
-  it("keeps an unlinked file while it is open", async () => {
+  it("keeps an unlinked file or a removed directory while it is open", async () => {
     const script = `
       os.mkdir("gone")
       fd = os.open("gone/file", os.O_CREAT | os.O_RDWR)
       os.write(fd, b"before ")
       os.unlink("gone/file")
+      directory = os.open("gone", os.O_RDONLY)
       os.rmdir("gone")
+      os.fchmod(directory, 0o710)
       os.write(fd, b"after")
       os.fsync(fd)
       os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
-      print(os.pread(fd, 99, 0), os.fstat(fd).st_nlink)`;
-    expect(await a.python(script)).toBe("b'before after' 0\n");
+      print(os.pread(fd, 99, 0), os.fstat(fd).st_nlink, oct(os.fstat(directory).st_mode))`;
+    expect(await a.python(script)).toBe("b'before after' 0 0o40710\n");
   });
 
   it("has extended attributes, holes, mappings and special files, and rejects names that are not UTF-8", async () => {
