@@ -63,8 +63,8 @@ export const objectMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/fs/objects/shared-blobs.ts",
-        find: "isShared ? await this.#dropShared(work.rows, extents) : extents;",
-        replace: "isShared && extents.length === 0 ? await this.#dropShared(work.rows, extents) : extents;",
+        find: "isShared ? await this.#dropShared(",
+        replace: "isShared && extents.length === 0 ? await this.#dropShared(",
       },
     ],
     why: "deleting an object takes the bytes of its copies",
