@@ -1,28 +1,10 @@
 /** What `stat` reports for the rows of a file or a directory. */
-import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { ObjectRow } from "../objects/object-row.ts";
-import {
-  decodePosix,
-  encodePosix,
-  inodeOf,
-  type PosixFields,
-  type StoredPosix,
-  timeOf,
-} from "../objects/posix-fields.ts";
-import type { Source } from "../objects/snapshots.ts";
+import { type PosixFields, timeOf } from "../objects/posix-fields.ts";
 import { byteCountOf, storedBytesOf } from "../objects/stored-content.ts";
 import type { Inode } from "./inode-finder.ts";
 import { decodedBytes } from "./inode-requests.ts";
 import type { Found, InodeAttributes } from "./inode-service.ts";
-
-/** The root directory has no marker, because the empty key is not an object. */
-export const encodeRoot = (fields: PosixFields): Uint8Array => utf8(JSON.stringify(encodePosix(fields)));
-export const decodeRoot = (stored: Uint8Array | undefined): PosixFields | undefined =>
-  stored === undefined ? undefined : decodePosix(JSON.parse(fromUtf8(stored)) as StoredPosix); // written above
-
-/** A snapshot has its own numbers, so that a client can cache its files beside the live ones. */
-export const numberIn = ({ snapshot }: Source, inode: string): string =>
-  snapshot === undefined ? inode : inodeOf(`${inode}@${snapshot.number}`);
 
 function common(
   { mode, uid, gid, accessed, modified, changed, xattrs }: PosixFields,

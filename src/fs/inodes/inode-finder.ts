@@ -6,6 +6,7 @@
  * inode/found-by-number. A reference finds its inode or fails with ESTALE. It never finds another inode that has the
  *     same path now.
  */
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import type { TreeLocation } from "../namespace/name-tree.ts";
 import type { RowReader, TransactionRows } from "../namespace/transaction-rows.ts";
 import { listTree } from "../namespace/tree-list.ts";
@@ -15,10 +16,17 @@ import { InodeIndex, type Place, placeOf } from "../objects/inode-index.ts";
 import { rootDirectoryKey } from "../objects/object-keys.ts";
 import { decodeObject, type ObjectRow } from "../objects/object-row.ts";
 import { rowsOf } from "../objects/object-versions.ts";
-import { entryAt, inodeOf, inodeOfFile, type PosixFields } from "../objects/posix-fields.ts";
+import {
+  decodePosix,
+  encodePosix,
+  entryAt,
+  inodeOf,
+  inodeOfFile,
+  type PosixFields,
+  type StoredPosix,
+} from "../objects/posix-fields.ts";
 import { foldersOfSnapshots, pathInBucket, type Source, snapshotAt } from "../objects/snapshots.ts";
 import type { StoreParts } from "../objects/store-parts.ts";
-import { decodeRoot, numberIn } from "./inode-attributes.ts";
 import { errnoError, type InodeRef } from "./inode-service.ts";
 
 interface AnyInode {
@@ -48,6 +56,15 @@ export type Inode = FileInode | DirectoryInode;
 const CANDIDATES_MAX = 8;
 
 export const keyOfDirectory = (path: string): string => (path === "" ? "" : `${path}/`);
+
+/** The root directory has no marker, because the empty key is not an object. */
+export const encodeRoot = (fields: PosixFields): Uint8Array => utf8(JSON.stringify(encodePosix(fields)));
+const decodeRoot = (stored: Uint8Array | undefined): PosixFields | undefined =>
+  stored === undefined ? undefined : decodePosix(JSON.parse(fromUtf8(stored)) as StoredPosix); // written above
+
+/** A snapshot has its own numbers, so that a client can cache its files beside the live ones. */
+export const numberIn = ({ snapshot }: Source, inode: string): string =>
+  snapshot === undefined ? inode : inodeOf(`${inode}@${snapshot.number}`);
 
 /** The key to which permissions apply. */
 export const keyOf = (inode: Inode): string =>

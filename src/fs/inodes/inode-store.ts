@@ -16,8 +16,8 @@ export interface ChangeGuard {
   keys(request: Sequenced): readonly Tuple[];
   /**
    * Calls `change`, or returns the response of an earlier attempt. Responses are JSON. If it fails with an errno,
-   * SESSION_EXPIRED, ACCESS_DENIED or REQUEST_INVALID, its writes are undone and the rest of the batch commits. A request
-   * may be run again after `change` has failed, so a failure must be passed on and not be stored.
+   * SESSION_EXPIRED, ACCESS_DENIED or REQUEST_INVALID, its writes are undone and the rest of the batch commits. A
+   * request may be run again after `change` has failed, so a failure must be passed on and not be stored.
    */
   run<R>(work: QueuedChange, request: Sequenced, change: () => Promise<R>): Promise<R>;
 }

@@ -66,7 +66,10 @@ it("a copied part may begin, end or lie in a hole", () =>
         ),
       );
       for (const path of ["d/link", "d/größe"]) await paths.unlink(path);
-      await store.completeUpload(upload, parts);
+      await store.completeUpload(
+        upload,
+        parts.map(({ partNumber, etag }) => ({ partNumber, etag })),
+      );
       expect(await paths.read("joined")).toBe(ranges.map(({ from, to }) => TEXT.slice(from, to)).join(""));
       await expectAllFreed(world);
     },

@@ -7,8 +7,8 @@
  *
  * slices/references. Each extent holds one reference to each of its blobs. The pieces of a cut extent get theirs before
  *     it drops its own, so a blob is released with its last visible byte.
- * slices/bounded-write. A row or page has at most `pageExtents` entries, and a write unpacks only the pages that contain
- *     one of its boundaries. So its cost grows with the logarithm of the number of extents.
+ * slices/bounded-write. A row or page has at most `pageExtents` entries, and a write unpacks only the pages that
+ *     contain one of its boundaries. So its cost grows with the logarithm of the number of extents.
  */
 import { assert } from "../../base/assert.ts";
 import { bytesIn, holeOf, isHole } from "../contents/content-blobs.ts";

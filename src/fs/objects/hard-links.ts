@@ -11,16 +11,35 @@
  */
 import type { Clock } from "../../ports/clock.ts";
 import type { TreeLocation } from "../namespace/name-tree.ts";
+import type { RowReader } from "../namespace/transaction-rows.ts";
+import type { BucketRow } from "./bucket-table.ts";
 import type { QueuedChange } from "./change-queue.ts";
 import { InodeIndex, isSamePlace, type Place, placeOf } from "./inode-index.ts";
+import type { LockTarget } from "./object-lock.ts";
 import type { ObjectRow } from "./object-row.ts";
-import type { FoundObject, NewVersion, ObjectVersions, Target } from "./object-versions.ts";
 import { timeOf } from "./posix-fields.ts";
+import type { Layouts } from "./stored-content.ts";
+
+type Target = LockTarget & { readonly bucket: BucketRow; readonly key: string };
+type Restored = Pick<ObjectRow, "content" | "modifiedMs" | "isShared" | "posix">;
 
 /** A name of an inode. */
 export interface Link {
   readonly target: Target;
-  readonly found: FoundObject;
+  readonly found: { readonly location: TreeLocation; readonly newest: ObjectRow };
+}
+
+/** The part of `ObjectVersions` that links use. */
+interface Versions {
+  readonly layouts: Layouts;
+  find(reader: RowReader, target: Target): Promise<Link["found"] | undefined>;
+  change(
+    work: QueuedChange,
+    target: Target,
+    versionId: undefined,
+    change: (row: ObjectRow) => ObjectRow,
+    options: { readonly isSilent: boolean },
+  ): Promise<ObjectRow>;
 }
 
 export const indexedInode = (row: Pick<ObjectRow, "posix"> | undefined): string | undefined =>
@@ -47,10 +66,10 @@ export function withInodeOf(other: ObjectRow, row: ObjectRow): ObjectRow {
 }
 
 export class HardLinks {
-  readonly #versions: ObjectVersions;
+  readonly #versions: Versions;
   readonly #clock: Pick<Clock, "wallMs">;
 
-  constructor(versions: ObjectVersions, clock: Pick<Clock, "wallMs">) {
+  constructor(versions: Versions, clock: Pick<Clock, "wallMs">) {
     this.#versions = versions;
     this.#clock = clock;
   }
@@ -72,8 +91,8 @@ export class HardLinks {
     await this.#count(work, target, inode, places);
   }
 
-  /** bucket-restore/inodes. A further name of a restored inode shares the content of the first, and releases its own. */
-  async restored(work: QueuedChange, target: Target, version: NewVersion): Promise<NewVersion> {
+  /** bucket-restore/inodes. A further name of an inode shares the content of the first, and releases its own. */
+  async restored<V extends Restored>(work: QueuedChange, target: Target, version: V): Promise<V> {
     const inode = indexedInode(version);
     if (inode === undefined || version.posix?.links === undefined) return version;
     const [first] = await this.#at(work, target, inode, (await indexOf(work, target).places(inode)).slice(0, 1));

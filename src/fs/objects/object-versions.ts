@@ -465,8 +465,8 @@ export class ObjectVersions {
 }
 
 /**
- * What a lock protects. Tags and the ACL may change, as in S3, and so may the blobs that store the same bytes. The POSIX
- * attributes of a directory change with its entries.
+ * What a lock protects. Tags and the ACL may change, as in S3, and so may the blobs that store the same bytes. The
+ * POSIX attributes of a directory change with its entries.
  */
 function protectedPart(key: string, { etag, modifiedMs, content, attributes, posix }: ObjectRow): string {
   const own = key.endsWith("/") ? [] : [posix?.mode, posix?.uid, posix?.gid, posix?.modified, posix?.xattrs];

@@ -10,7 +10,6 @@
  */
 import type { InodeTime, InodeType } from "../inodes/inode-service.ts";
 import type { TreeLocation } from "../namespace/name-tree.ts";
-import type { ObjectRow } from "./object-row.ts";
 
 export interface PosixFields {
   /** Absent: it is derived. */
@@ -128,12 +127,20 @@ export function entryAt({ folders, key }: TreeLocation): Entry {
   return { directory, name };
 }
 
-export function inodeOfFile({ directory, name }: Entry, { posix, number, etag, modifiedMs }: ObjectRow): string {
+/** The fields of an `ObjectRow` that determine its inode number. */
+interface Version {
+  readonly posix?: PosixFields | undefined;
+  readonly number: number;
+  readonly etag: string;
+  readonly modifiedMs: number;
+}
+
+export function inodeOfFile({ directory, name }: Entry, { posix, number, etag, modifiedMs }: Version): string {
   return posix?.inode ?? inodeOf(`${directory}/${name}/${number} ${etag} ${modifiedMs} ${posix?.generation ?? 0}`);
 }
 
 /** inode/stable-number. The fields of a file with its number stored. */
-export const numbered = (location: TreeLocation, row: ObjectRow): PosixFields & { readonly inode: string } => ({
+export const numbered = (location: TreeLocation, row: Version): PosixFields & { readonly inode: string } => ({
   ...row.posix,
   inode: inodeOfFile(entryAt(location), row),
 });
