@@ -7,6 +7,7 @@ import { backupMutants } from "./backups.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
 import { confinementMutants } from "./confinement.ts";
 import { diskMutants } from "./disks.ts";
+import { encryptionMutants } from "./encryption.ts";
 import { fileApiMutants } from "./file-api.ts";
 import { fileSessionMutants } from "./file-sessions.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
@@ -23,6 +24,7 @@ import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { loopMutants } from "./loops.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
 import { monitoringMutants } from "./monitoring.ts";
+import { mountMutants } from "./mount.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node.ts";
 import { objectMutants } from "./objects.ts";
@@ -79,6 +81,7 @@ export const mutants: readonly Mutant[] = [
   ...fileSpaceMutants,
   ...diskMutants,
   ...inodeMutants,
+  ...encryptionMutants,
   ...fileSnapshotMutants,
   ...backupMutants,
   ...accessMutants,
@@ -94,6 +97,7 @@ export const mutants: readonly Mutant[] = [
   ...filesMutants,
   ...fileApiMutants,
   ...fileSessionMutants,
+  ...mountMutants,
   ...s3Mutants,
   ...sqlMutants,
   ...sqlObjectMutants,
