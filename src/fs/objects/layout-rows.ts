@@ -10,9 +10,9 @@ import type { Extent } from "../contents/content-store.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import type { QueuedChange } from "./change-queue.ts";
 
+import { type ExtentNumbers, extentOf, numbersOf } from "./extent-numbers.ts";
 import { addGarbage } from "./garbage-rows.ts";
 import { layoutKey } from "./object-keys.ts";
-import { type ExtentNumbers, extentOf, numbersOf } from "./stored-content.ts";
 
 export interface Layout {
   readonly id: string;

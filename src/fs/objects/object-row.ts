@@ -5,10 +5,11 @@
 import { ByteReader, ByteWriter, EMPTY_BYTES, fromUtf8, varintSize } from "../../base/bytes.ts";
 import { bytesIn } from "../contents/content-blobs.ts";
 import { beginFile, decodeFile, sinceOf } from "../namespace/tree-rows.ts";
+import { type ExtentNumbers, extentOf, numbersOf } from "./extent-numbers.ts";
 import type { Checksum, ObjectAttributes, ObjectInfo } from "./object-store.ts";
 import { decodePosix, encodePosix, type PosixFields, type StoredPosix } from "./posix-fields.ts";
 import type { VersionLock } from "./retention.ts";
-import { byteCountOf, type ExtentNumbers, extentOf, numbersOf, type StoredContent } from "./stored-content.ts";
+import { byteCountOf, type StoredContent } from "./stored-content.ts";
 
 export interface ObjectRow {
   /** 1 for the first version of an object, incremented for each further one. */

@@ -2,8 +2,8 @@
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { bytesIn } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
+import { type ExtentNumbers, extentOf, numbersOf } from "./extent-numbers.ts";
 import type { Checksum, PartInfo } from "./object-store.ts";
-import { type ExtentNumbers, extentOf, numbersOf } from "./stored-content.ts";
 
 interface PartRow {
   readonly etag: string;

@@ -14,6 +14,7 @@ import { holeOf, isHole } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import type { QueuedChange } from "./change-queue.ts";
+import { extentOf, numbersOf } from "./extent-numbers.ts";
 import {
   addUsers,
   decodeRow,
@@ -43,9 +44,6 @@ export type StoredContent =
       readonly extents: readonly Extent[];
     };
 
-/** The compact form of an extent in a row: session, first blob, bytes, and optionally `skip` and `cipher`. */
-export type ExtentNumbers = readonly [number, number, number, number?, string?];
-
 /** With more extents an object's row would exceed 8 KiB. */
 const EXTENTS_MAX = 200;
 /** The checksum of a part takes as much space as this many extents. */
@@ -54,16 +52,6 @@ const CHECKSUM_EXTENTS = 2;
 const ROW_EXTENTS = 2_000;
 /** Capacity of the layout cache, in extents. A large object is read in many small ranges. */
 const CACHED_EXTENTS_MAX = 200_000;
-
-export function numbersOf({ session, first, byteCount, skip = 0, cipher }: Extent): ExtentNumbers {
-  if (cipher !== undefined) return [session, first, byteCount, skip, cipher];
-  return skip === 0 ? [session, first, byteCount] : [session, first, byteCount, skip];
-}
-
-export function extentOf([session, first, byteCount, skip = 0, cipher]: ExtentNumbers): Extent {
-  const extent = skip === 0 ? { session, first, byteCount } : { session, first, byteCount, skip };
-  return cipher === undefined ? extent : { ...extent, cipher };
-}
 
 export const byteCountOf = (content: StoredContent): number =>
   content.type === "inline" ? content.bytes.length : content.byteCount;
