@@ -55,6 +55,8 @@ const guardOf = (sequence: number): ChangeGuard => ({
   },
 });
 
+const isFinal = (error: unknown): boolean => !(error instanceof AlthingError) || error.details["errno"] !== undefined;
+
 /** Retries through any node until the request succeeds or fails with an errno. */
 async function retried<R>(client: Client, request: (node: FilesNode) => Promise<R>): Promise<R> {
   for (const beganMs = client.nowMs; ; await client.sleep(50)) {
@@ -64,7 +66,7 @@ async function retried<R>(client: Client, request: (node: FilesNode) => Promise<
       return call.value;
     }
     const error = call.type === "error" ? call.error : undefined;
-    if (error !== undefined && (!(error instanceof AlthingError) || error.details["errno"] !== undefined)) throw error;
+    if (call.type === "error" && isFinal(error)) throw call.error;
     assert(client.nowMs - beganMs < WITHIN_MS, "a request succeeds soon after the faults", { error: String(error) });
   }
 }

@@ -54,7 +54,7 @@ describe.each(Object.entries(kinds))("the inodes of a bucket, %s", (kind, settin
       await purge(world);
       const rows = await checkBlobs(world);
       expect([world.contents.blobs.size, await objects.usage("photos")]).toEqual([0, { bytes: 0, objects: 0 }]);
-      expect([...rows].sort()).toEqual(["b", "c", "j"]); // the bucket, its counters and its root directory
+      expect([...rows].map(String).sort()).toEqual(["b", "c", "j"]); // the bucket, its counters and its root directory
     };
     await world.until(run(), 3_600_000);
     expect(model.counts.size).toBe(8);

@@ -50,7 +50,8 @@ export async function stat(view: InodeView, inode: Inode): Promise<Found> {
   const limit = COUNTED_ROWS_MAX + 1;
   const rows = await allRows(view.rows, { from, to: [...from, LAST], limit, pageRows: limit });
   const folders = rows.flatMap(([key, value]) => names.folderOfRow(key, value) ?? []);
-  const isPlain = folders.every(({ key, mayHide }) => !mayHide && isPosixName(String(key.at(-1)).slice(0, -1)));
+  // The key of a folder ends in its name.
+  const isPlain = folders.every(({ key, mayHide }) => !mayHide && isPosixName((key.at(-1) as string).slice(0, -1)));
   if (rows.length === limit || !isPlain) return found;
   return { ...found, attributes: { ...found.attributes, links: 2 + folders.length } };
 }

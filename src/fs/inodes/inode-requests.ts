@@ -69,7 +69,7 @@ export function checkBelow(value: number | undefined, bound: number, what: strin
 
 function checkTime(time: InodeTime | undefined): InodeTime | undefined {
   if (time === undefined) return undefined;
-  const [seconds, nanoseconds = -1] = time;
+  const [seconds, nanoseconds] = [time[0], time.at(1) ?? -1]; // a client may omit them
   check(Number.isSafeInteger(seconds), "time", "its seconds must be an integer");
   checkBelow(nanoseconds, 1e9, "number of nanoseconds");
   return [seconds, nanoseconds];

@@ -108,8 +108,8 @@ describe("attributes", () => {
       const file = await paths.create("d/f");
       const times = async (): Promise<readonly string[]> =>
         [await paths.stat("d"), await paths.stat(file)].flatMap(({ modified, changed }) => [
-          `${modified}`,
-          `${changed}`,
+          modified.join(),
+          changed.join(),
         ]);
       /** Which have changed, of the directory's mtime and ctime and the file's. */
       const after = async (change: () => Promise<unknown>): Promise<string> => {
