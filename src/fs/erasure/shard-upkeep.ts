@@ -183,9 +183,10 @@ export class ShardUpkeep {
 
   #plan(all: readonly PlannedBucket[], pace: (blobs: number) => Promise<void>): Promise<ErasurePlan> {
     const { placement, pieces, nodes, blobBytes, codedBytesMin } = this.#options;
+    // erasure/copies-if-unplaceable
     const buckets = all.map(({ layout, rows }) => ({
       rows,
-      layout: layout && placement.shardOwners(0, layout).length > 0 ? layout : undefined, // erasure/copies-if-unplaceable
+      layout: layout && placement.shardOwners(0, layout).length > 0 ? layout : undefined,
     }));
     const layouts = [
       ...new Map(buckets.flatMap(({ layout }) => (layout ? [[tagOf(layout, 0), layout]] : []))).values(),

@@ -54,7 +54,7 @@ async function* blobsOfBucket(reader: RowReader, bucket: string): AsyncGenerator
   }
 }
 
-/** The rows of all versions in a bucket, its trash, its open unlinked files and its snapshots; not of unfinished uploads. */
+/** The rows of all versions in a bucket, its trash, its open unlinked files and its snapshots; not of uploads. */
 async function* versionsIn(reader: RowReader, bucket: string): AsyncGenerator<Uint8Array, void, undefined> {
   const folders = [bucket, trashOf(bucket), keptOf(bucket)];
   for (let folder = folders.pop(); folder !== undefined; folder = folders.pop()) {

@@ -17,7 +17,7 @@ export interface UpkeepState {
   /** Copies and shards. The counts of problems below include shards too. */
   readonly blobs: number;
   readonly shards: number;
-  /** Shards to build, and copies or shards to delete, while blobs change their form or move. No redundancy is lacking. */
+  /** Shards to build, and pieces to delete, while blobs change their form or move. No redundancy is lacking. */
   readonly converting: number;
   readonly bytes: number;
   /** Replicas with wrong checksums that have not been replaced yet. */

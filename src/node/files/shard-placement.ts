@@ -24,8 +24,8 @@ export class ShardTable {
   readonly #owners = new Map<number, readonly NodeId[]>();
 
   /**
-   * `holders` are the nodes of the slot table. If they are too few, `eligible` ones that it omits are added: a dead node
-   * that no other can replace remains the owner of its shards, so that the others stay where they are.
+   * `holders` are the nodes of the slot table. If they are too few, `eligible` ones that it omits are added: a dead
+   * node that no other can replace remains the owner of its shards, so that the others stay where they are.
    */
   constructor(layout: ErasureLayout, holders: readonly NodeSpec[], eligible: readonly NodeSpec[]) {
     this.#count = shardCount(layout);
