@@ -11,8 +11,8 @@ import { decodeObjectValue } from "../objects/object-row.ts";
 import { inodeOfFile } from "../objects/posix-fields.ts";
 import { foldersOfSnapshots } from "../objects/snapshots.ts";
 import { byteCountOf } from "../objects/stored-content.ts";
-import { attributesOfFile, foundOf, numberIn } from "./inode-attributes.ts";
-import { type DirectoryInode, type FileInode, type Inode, keyOf, keyOfDirectory } from "./inode-finder.ts";
+import { attributesOfFile, foundOf } from "./inode-attributes.ts";
+import { type DirectoryInode, type FileInode, type Inode, keyOf, keyOfDirectory, numberIn } from "./inode-finder.ts";
 import { check, isPosixName, pathIn } from "./inode-requests.ts";
 import { errnoError, type Found, type InodeCalls } from "./inode-service.ts";
 import type { InodeView } from "./inode-work.ts";
@@ -50,7 +50,8 @@ export async function stat(view: InodeView, inode: Inode): Promise<Found> {
   const limit = COUNTED_ROWS_MAX + 1;
   const rows = await allRows(view.rows, { from, to: [...from, LAST], limit, pageRows: limit });
   const folders = rows.flatMap(([key, value]) => names.folderOfRow(key, value) ?? []);
-  const isPlain = folders.every(({ key, mayHide }) => !mayHide && isPosixName(String(key.at(-1)).slice(0, -1)));
+  // The key of a folder ends in its name.
+  const isPlain = folders.every(({ key, mayHide }) => !mayHide && isPosixName((key.at(-1) as string).slice(0, -1)));
   if (rows.length === limit || !isPlain) return found;
   return { ...found, attributes: { ...found.attributes, links: 2 + folders.length } };
 }
