@@ -211,6 +211,14 @@ export class InodeCache {
     inode.fetchedMs = inode.changedMs = startedMs;
   }
 
+  /** As `observe`, but a concurrent local change does not hide another client's (mount/foreign-change). */
+  revalidate(inode: Inode, found: Found, startedMs: number): void {
+    this.observe(inode, found, startedMs);
+    if (found.attributes.etag === inode.attributes.etag) return;
+    if (startedMs >= inode.changedMs) inode.attributes = { ...inode.attributes, size: found.attributes.size };
+    this.dropData(inode);
+  }
+
   /** Takes the attributes from the response to a change. */
   adopt(inode: Inode, found: Found): void {
     inode.path = found.path;
@@ -221,7 +229,7 @@ export class InodeCache {
   async refresh(inode: Inode): Promise<void> {
     const startedMs = performance.now();
     const found = await this.withRef(inode, (file) => this.#cluster.call("getattr", { file }));
-    this.observe(inode, found, startedMs);
+    this.revalidate(inode, found, startedMs);
   }
 
   isFresh(inode: Inode): boolean {

@@ -224,7 +224,7 @@ export class OpenFiles {
     if (!primes) return await this.#cache.refresh(inode);
     const startedMs = performance.now();
     const read = await this.#cache.withRef(inode, (file) => this.#options.cluster.read(file, 0, PRIME_BYTES));
-    this.#cache.observe(inode, read, startedMs);
+    this.#cache.revalidate(inode, read, startedMs);
     inode.wasRead = true;
     if (inode.attributes === read.attributes && inode.current === read.attributes) reads.prime(read.chunks);
   }

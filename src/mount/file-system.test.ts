@@ -1,0 +1,118 @@
+/** Requests of the kernel against a cluster whose responses the test holds back: races that a real mount rarely shows. */
+import { constants } from "node:fs";
+import { setImmediate as turn } from "node:timers/promises";
+import { describe, expect, it } from "vitest";
+import { Deferred } from "../base/deferred.ts";
+import { AlthingError } from "../base/errors.ts";
+import type { Found, InodeService } from "../fs/inodes/inode-service.ts";
+import { Cluster } from "./cluster.ts";
+import { FileSystem } from "./file-system.ts";
+import type { Reply, Request } from "./fuse/channel.ts";
+import { type Operation, opcodes, ROOT_ID, readU64, TRANSFER_BYTES_MAX } from "./fuse/protocol.ts";
+import { Statistics } from "./statistics.ts";
+
+/** The kernel's id of the first name that is looked up, and its first handle. */
+const [FILE, HANDLE] = [2, 1];
+const WRITE_LOCK = 1;
+/** Bits of `fuse_setattr_in.valid`. */
+const sets = { size: 8, modified: 32, handle: 64 };
+
+/** A message with 32-bit words at these offsets. */
+function message(length: number, words: Readonly<Record<number, number>>): Buffer {
+  const body = Buffer.alloc(length);
+  for (const [at, word] of Object.entries(words)) body.writeUInt32LE(word, Number(at));
+  return body;
+}
+
+class Rig {
+  /** The calls that the cluster has completed. */
+  readonly completed: string[] = [];
+  readonly stored = { size: 10, version: 0 };
+  invalidations = 0;
+  readonly #held = new Map<string, Deferred<void>>();
+  readonly #fileSystem: FileSystem;
+
+  constructor() {
+    const service = {
+      call: (name: string, request: { readonly name?: string }) => this.#respond(name, request.name),
+      write: () => this.#respond("write"),
+    } as unknown as InodeService;
+    const statistics = new Statistics();
+    this.#fileSystem = new FileSystem({
+      ...{ cacheMs: 60_000, inodesMax: 100, isSnapshot: false, statistics, warn: () => undefined },
+      cluster: new Cluster(service, { bucket: "b", client: "test" }, statistics),
+      kernel: {
+        invalidateAttributes: () => undefined,
+        invalidateData: () => Promise.resolve(void this.invalidations++),
+        invalidateName: () => Promise.resolve(),
+      },
+      root: this.#found(""),
+      defaults: { uid: 0, gid: 0, fileMode: 0o644, directoryMode: 0o755 },
+    });
+  }
+
+  static async withOpenFile(): Promise<Rig> {
+    const rig = new Rig();
+    await rig.send("lookup", Buffer.from("a\0"), ROOT_ID);
+    await rig.send("open", message(8, { 0: constants.O_RDWR }));
+    return rig;
+  }
+
+  /** Calls of this name wait for the result. */
+  hold(name: string): Deferred<void> {
+    const held = new Deferred<void>();
+    this.#held.set(name, held);
+    return held;
+  }
+
+  send(operation: Operation, body: Buffer, nodeId: number = FILE): Promise<Reply | undefined> & { request: Request } {
+    const request = { opcode: opcodes[operation], nodeId, uid: 0, gid: 0, pid: 1, body };
+    return Object.assign(Promise.resolve(this.#fileSystem.handle(request)), { request });
+  }
+
+  write(offset: number, length: number, flags = 0): Promise<unknown> {
+    return this.send("write", message(40 + length, { 0: HANDLE, 8: offset, 16: length, 32: flags }));
+  }
+
+  lock(operation: "setlk" | "setlkw" = "setlk"): ReturnType<Rig["send"]> {
+    return this.send(operation, message(48, { 0: HANDLE, 32: WRITE_LOCK }));
+  }
+
+  withHandle(operation: "fsync" | "flush"): Promise<unknown> {
+    return this.send(operation, message(24, { 0: HANDLE }));
+  }
+
+  async #respond(call: string, name = "a"): Promise<object> {
+    await this.#held.get(call)?.promise;
+    this.completed.push(call);
+    if (call === "open-session") return { session: "s", ttlMs: 600_000, heartbeatMs: 300_000 };
+    const previousEtag = String(this.stored.version);
+    if (call === "write" || call === "setattr") this.stored.version++;
+    return { ...this.#found(name), previousEtag };
+  }
+
+  #found(path: string): Found {
+    const { size, version } = this.stored;
+    const times = { accessed: [0, 0], modified: [0, 0], changed: [0, 0] } as const;
+    const identity = { inode: String(path.codePointAt(0) ?? 1), type: path === "" ? "directory" : "file" } as const;
+    return { path, attributes: { ...identity, ...times, size, storedBytes: size, links: 1, etag: String(version) } };
+  }
+}
+
+describe("the mount's file system", () => {
+  it("mount/lock-coherence: shows the last holder's writes while another process's write is in flight", async () => {
+    const rig = await Rig.withOpenFile();
+    const [validation, write] = [rig.hold("getattr"), rig.hold("write")];
+    Object.assign(rig.stored, { size: 500, version: 7 });
+    const locked = rig.lock();
+    await turn();
+    await rig.write(0, 1);
+    const synced = rig.withHandle("fsync");
+    validation.resolve();
+    await locked;
+    const [attributes = []] = (await rig.send("getattr", Buffer.alloc(16))) ?? [];
+    expect([rig.invalidations, readU64(Buffer.from(attributes), 24)]).toEqual([1, 500]);
+    write.resolve();
+    await synced;
+  });
+});
