@@ -115,4 +115,10 @@ describe("the mount's file system", () => {
     write.resolve();
     await synced;
   });
+
+  it("stores a write with O_DSYNC before it replies", async () => {
+    const rig = await Rig.withOpenFile();
+    await rig.write(0, 1, constants.O_DSYNC);
+    expect(rig.completed.at(-1)).toBe("write");
+  });
 });

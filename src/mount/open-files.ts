@@ -165,13 +165,16 @@ export class OpenFiles {
     const isMapped = (body.readUInt32LE(20) & WRITE_FROM_CACHE) !== 0;
     const appends = !isMapped && (body.readUInt32LE(32) & constants.O_APPEND) !== 0;
     if (offset + bytes.length > FILE_BYTES_MAX) throw new SyscallError("EFBIG");
-    const accept = (data: Uint8Array): Reply => {
+    // The kernel sends no fsync after an asynchronous direct write. O_SYNC includes this bit.
+    const syncs = !isMapped && (body.readUInt32LE(32) & constants.O_DSYNC) !== 0;
+    const accept = (data: Uint8Array): Reply | Promise<Reply> => {
       throwWriteError(handle);
       const { inode, writes } = handle.file;
       // The kernel has put the bytes into its cache at an outdated end of the file.
       if (appends && offset !== inode.current.size) this.#cache.dropData(inode);
       writes.write(appends ? "end" : offset, data);
-      return [numberReply(data.length)];
+      const reply = [numberReply(data.length)];
+      return syncs ? sync(handle).then(() => reply) : reply;
     };
     if (!this.writeMemory.isFull) return accept(bytes);
     return (async (copy) => {
@@ -182,13 +185,7 @@ export class OpenFiles {
 
   /** mount/close-to-open */
   async fsync(request: Request): Promise<Reply> {
-    const handle = this.handleOf(request);
-    await handle.file.drain();
-    try {
-      throwWriteError(handle);
-    } finally {
-      if (handle.writeError === "ENOSPC" || handle.writeError === "EDQUOT") handle.writeError = undefined;
-    }
+    await sync(this.handleOf(request));
     return [];
   }
 
@@ -276,6 +273,15 @@ export class OpenFiles {
       file.isKept = false;
       this.#cache.dropData(file.inode);
     }
+  }
+}
+
+async function sync(handle: Handle): Promise<void> {
+  await handle.file.drain();
+  try {
+    throwWriteError(handle);
+  } finally {
+    if (handle.writeError === "ENOSPC" || handle.writeError === "EDQUOT") handle.writeError = undefined;
   }
 }
 
