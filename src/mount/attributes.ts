@@ -166,7 +166,8 @@ export class Attributes {
       if (handle !== undefined) usable(handle); // mount/fenced
       return await send(session, file);
     };
-    await this.#cache.change(inode, fenced, { changesData: true });
+    const changed = this.#cache.change(inode, fenced, { changesData: true });
+    await (this.#files.fileOf(inode)?.track(changed) ?? changed);
   }
 
   async #xattrs(inode: Inode): Promise<ReadonlyMap<string, string>> {

@@ -130,7 +130,7 @@ export class FileLocks {
   async #unlock(file: OpenFile, lock: LockRange): Promise<void> {
     const key = keyOf(lock);
     if (!file.lockOwners.has(key)) return;
-    await file.drain(); // mount/lock-coherence
+    await file.settle(); // mount/lock-coherence
     await this.#cluster.change("unlock", { file: file.inode.ref, lock });
     if (lock.from === 0 && lock.to === undefined) file.lockOwners.delete(key);
   }

@@ -121,4 +121,34 @@ describe("the mount's file system", () => {
     await rig.write(0, 1, constants.O_DSYNC);
     expect(rig.completed.at(-1)).toBe("write");
   });
+
+  it("mount/lock-coherence: unlocks for a killed process after its write that waits for memory", async () => {
+    const rig = await Rig.withOpenFile();
+    await rig.lock();
+    await rig.send("lookup", Buffer.from("b\0"), ROOT_ID);
+    await rig.send("open", message(8, { 0: constants.O_RDWR }), FILE + 1);
+    const write = rig.hold("write");
+    const other = message(40 + TRANSFER_BYTES_MAX, { 0: HANDLE + 1, 16: TRANSFER_BYTES_MAX });
+    for (let i = 0; i < 41; i++) await rig.send("write", other, FILE + 1);
+    const requests = [rig.write(0, 1), rig.withHandle("flush")];
+    await turn();
+    expect(rig.completed).not.toContain("unlock");
+    write.resolve();
+    await Promise.all(requests);
+    expect(rig.completed).toContain("unlock");
+  });
+
+  it("mount/lock-coherence: unlocks for a killed process after its truncation", async () => {
+    const rig = await Rig.withOpenFile();
+    await rig.lock();
+    const truncation = rig.hold("setattr");
+    const requests = [
+      rig.send("setattr", message(88, { 0: sets.size | sets.handle, 8: HANDLE })),
+      rig.withHandle("flush"),
+    ];
+    await turn();
+    truncation.resolve();
+    await Promise.all(requests);
+    expect(rig.completed.slice(-2)).toEqual(["setattr", "unlock"]);
+  });
 });

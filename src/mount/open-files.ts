@@ -39,6 +39,9 @@ export class OpenFile implements OpenState {
   isKept = false;
   /** Handles that are open, or still being released. */
   users = 0;
+  /** The failure of a write-back that no application has been told of. */
+  unreportedError: ErrnoName | undefined;
+  readonly #changes = new Set<Promise<unknown>>();
 
   constructor(inode: Inode, writes: WriteBack) {
     this.inode = inode;
@@ -51,6 +54,18 @@ export class OpenFile implements OpenState {
 
   drain(): Promise<void> {
     return this.writes.drain();
+  }
+
+  /** Records a change of the data that is not buffered. It continues even if its process is killed (fuse/killable). */
+  track<T>(change: Promise<T>): Promise<T> {
+    this.#changes.add(change);
+    return change.finally(() => this.#changes.delete(change));
+  }
+
+  /** As `drain`, and first waits for the tracked changes. */
+  async settle(): Promise<void> {
+    if (this.#changes.size > 0) await Promise.allSettled(this.#changes);
+    await this.drain();
   }
 }
 
@@ -177,10 +192,11 @@ export class OpenFiles {
       return syncs ? sync(handle).then(() => reply) : reply;
     };
     if (!this.writeMemory.isFull) return accept(bytes);
-    return (async (copy) => {
+    const acceptLater = async (copy: Uint8Array): Promise<Reply> => {
       while (this.writeMemory.isFull) await this.writeMemory.relieve();
-      return accept(copy);
-    })(Buffer.from(bytes));
+      return await accept(copy);
+    };
+    return handle.file.track(acceptLater(Buffer.from(bytes)));
   }
 
   /** mount/close-to-open */
@@ -195,7 +211,7 @@ export class OpenFiles {
     file.handles.delete(handle);
     this.#handles.delete(handle.id);
     handle.reads.clear();
-    if (handle.isWritable) await file.drain(); // pages of a mapping arrive after `close`
+    if (handle.isWritable) await file.settle(); // pages of a mapping arrive after `close`
     await unlock?.();
     if (--file.users > 0) return;
     this.#files.delete(file.inode);
