@@ -151,4 +151,20 @@ describe("the mount's file system", () => {
     await Promise.all(requests);
     expect(rig.completed.slice(-2)).toEqual(["setattr", "unlock"]);
   });
+
+  it("mount/errors-reach-writers: does not replace a file by one whose writes were lost unnoticed", async () => {
+    const rig = await Rig.withOpenFile();
+    await rig.send("lookup", Buffer.from("b\0"), ROOT_ID);
+    const body = Buffer.concat([message(8, { 0: ROOT_ID }), Buffer.from("a\0b\0")]);
+    const write = rig.hold("write");
+    await rig.write(0, 1);
+    const renamed = rig.send("rename", body, ROOT_ID);
+    await turn();
+    write.reject(new AlthingError("QUOTA_EXCEEDED", "Cannot write: the quota is exhausted"));
+    await expect(renamed).rejects.toThrow("EDQUOT");
+    expect(rig.completed).not.toContain("rename");
+    await expect(rig.withHandle("fsync")).rejects.toThrow("EDQUOT");
+    await rig.send("rename", body, ROOT_ID);
+    expect(rig.completed).toContain("rename");
+  });
 });

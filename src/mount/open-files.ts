@@ -6,6 +6,7 @@
  *     error. `open` asks the cluster for the current version. So an `open` sees everything that was closed before it.
  * mount/errors-reach-writers. After a failed write-back, `write`, `fsync` and `close` fail on every handle that was
  *     open. Only a lack of space is forgotten, once `fsync` has reported it, so that a database can roll back.
+ *     Until one of them has failed, a rename of the file over another one fails too.
  * mount/fenced. When the session is lost, buffered writes are discarded, and the handles of files that were locked or
  *     unlinked fail with EIO. No later session sends a write that was accepted under a lost lock.
  */
@@ -263,7 +264,10 @@ export class OpenFiles {
       onFailure: (error) => {
         statistics.failedWriteBacks++;
         warn(`Cannot store the writes to ${inode.path} since its last fsync`, error);
-        for (const handle of this.#files.get(inode)?.handles ?? []) handle.writeError ??= errnoOf(error);
+        const file = this.#files.get(inode);
+        if (file === undefined) return;
+        file.unreportedError = errnoOf(error);
+        for (const handle of file.handles) handle.writeError ??= errnoOf(error);
       },
     };
   }
@@ -308,5 +312,7 @@ export function usable(handle: Handle): Handle {
 
 export function throwWriteError(handle: Handle): void {
   const { writeError } = usable(handle);
-  if (writeError !== undefined) throw new SyscallError(writeError);
+  if (writeError === undefined) return;
+  handle.file.unreportedError = undefined;
+  throw new SyscallError(writeError);
 }
