@@ -8,6 +8,7 @@
  *     of a handle (`flock`, and open file description locks) are released with the handle.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { hasCode } from "../base/errors.ts";
 import type { FileLock } from "../fs/inodes/inode-service.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Reply, Request } from "./fuse/channel.ts";
@@ -59,13 +60,12 @@ export class FileLocks {
     try {
       await this.#acquire(handle, { ...range, type, pid }, wait ? interrupt.signal : undefined);
     } catch (error) {
-      if (wait && interrupt.signal.aborted) throw new SyscallError("EINTR");
-      // After a timeout the lock may be held.
-      if (errnoOf(error) === "EIO" && !isConversion && !handle.isFenced) {
+      // After a timeout the lock may be held, even if a signal has arrived meanwhile.
+      if (errnoOf(error) === "EIO" && !hasCode(error, "ABORTED") && !isConversion && !handle.isFenced) {
         handle.file.lockOwners.set(keyOf(range), handle);
         void undo();
       }
-      throw error;
+      throw wait && interrupt.signal.aborted ? new SyscallError("EINTR") : error;
     }
     try {
       await this.#validate(handle.file);

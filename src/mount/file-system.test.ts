@@ -167,4 +167,16 @@ describe("the mount's file system", () => {
     await rig.send("rename", body, ROOT_ID);
     expect(rig.completed).toContain("rename");
   });
+
+  it("mount/locks-end-with-owner: releases a lock whose interrupted request has an unknown outcome", async () => {
+    const rig = await Rig.withOpenFile();
+    const lock = rig.hold("lock");
+    const locked = rig.lock("setlkw");
+    await turn();
+    locked.request.onInterrupt?.();
+    lock.reject(new AlthingError("OUTCOME_UNKNOWN", "Cannot lock: no response"));
+    await expect(locked).rejects.toThrow("EINTR");
+    await turn();
+    expect(rig.completed.at(-1)).toBe("unlock");
+  });
 });
