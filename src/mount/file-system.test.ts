@@ -4,7 +4,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
-import type { Found, InodeService } from "../fs/inodes/inode-service.ts";
+import { type Found, type InodeService, TIME_SECONDS_MAX } from "../fs/inodes/inode-service.ts";
 import { Cluster } from "./cluster.ts";
 import { FileSystem } from "./file-system.ts";
 import type { Reply, Request } from "./fuse/channel.ts";
@@ -178,5 +178,13 @@ describe("the mount's file system", () => {
     await expect(locked).rejects.toThrow("EINTR");
     await turn();
     expect(rig.completed.at(-1)).toBe("unlock");
+  });
+
+  it("clamps a time that the cluster would reject, together with the buffered writes", async () => {
+    const rig = await Rig.withOpenFile();
+    await rig.write(0, 1);
+    const [attributes = []] = (await rig.send("setattr", message(88, { 0: sets.modified, 44: 2 ** 30 }))) ?? [];
+    expect(readU64(Buffer.from(attributes), 48)).toBe(TIME_SECONDS_MAX);
+    await rig.withHandle("fsync");
   });
 });

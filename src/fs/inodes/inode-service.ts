@@ -46,6 +46,9 @@ export type InodeType = "file" | "directory" | "symlink" | "fifo" | "socket" | "
 /** Seconds since 1970, and nanoseconds. */
 export type InodeTime = readonly [seconds: number, nanoseconds: number];
 
+/** Before and after 1970: the range of `Date`. */
+export const TIME_SECONDS_MAX = 8.64e12;
+
 export interface InodeAttributes {
   /** A 64-bit number in decimal. It is the same through every node, and does not change with a rename or a write. */
   readonly inode: string;

@@ -5,7 +5,13 @@
 import { isUtf8 } from "node:buffer";
 import { constants } from "node:fs";
 import { NAME_BYTES_MAX } from "../../fs/inodes/inode-requests.ts";
-import type { FileLock, InodeAttributes, InodeTime, InodeType } from "../../fs/inodes/inode-service.ts";
+import {
+  type FileLock,
+  type InodeAttributes,
+  type InodeTime,
+  type InodeType,
+  TIME_SECONDS_MAX,
+} from "../../fs/inodes/inode-service.ts";
 import { SyscallError } from "./errno.ts";
 
 export const opcodes = {
@@ -130,11 +136,10 @@ function writeDuration(to: Buffer, secondsAt: number, nanosecondsAt: number, ms:
   to.writeUInt32LE(Math.floor(ms % 1000) * 1e6, nanosecondsAt);
 }
 
-/** Seconds are clamped to what a number holds exactly. */
+/** Seconds are clamped to what the cluster accepts, as local file systems do. */
 export function readTime(from: Buffer, secondsAt: number, nanosecondsAt: number): InodeTime {
   const seconds = Number(from.readBigInt64LE(secondsAt));
-  const limit = Number.MAX_SAFE_INTEGER;
-  return [Math.max(-limit, Math.min(limit, seconds)), from.readUInt32LE(nanosecondsAt)];
+  return [Math.max(-TIME_SECONDS_MAX, Math.min(TIME_SECONDS_MAX, seconds)), from.readUInt32LE(nanosecondsAt)];
 }
 
 /** fuse_attr_out */

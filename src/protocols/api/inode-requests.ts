@@ -8,6 +8,7 @@ import {
   type InodeWrite,
   LOCK_WAIT_MS_MAX,
   SESSION_SLOTS,
+  TIME_SECONDS_MAX,
   WRITE_BYTES_MAX,
   WRITE_RANGES_MAX,
 } from "../../fs/inodes/inode-service.ts";
@@ -39,8 +40,8 @@ const inSession = { ...inBucket, session: sessionId };
 const sequenced = { ...inSession, slot: integer(0, SESSION_SLOTS - 1), sequence: integer(0) };
 const file = fields({ path, inode });
 const entry = { parent: file, name: path };
-/** The seconds are in the range of `Date`. */
-const time = v.strictTuple([integer(-8.64e12, 8.64e12), integer(0, 999_999_999)], "must be [seconds, nanoseconds]");
+const seconds = integer(-TIME_SECONDS_MAX, TIME_SECONDS_MAX);
+const time = v.strictTuple([seconds, integer(0, 999_999_999)], "must be [seconds, nanoseconds]");
 const attributes = {
   mode: optional(integer(0, 0o7777)),
   uid: optional(uint32),
