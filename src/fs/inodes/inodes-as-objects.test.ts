@@ -89,6 +89,16 @@ it("appends reach every link, leave a hole alone, and are rejected for a symboli
     { blobBytes: 8, extentsMax: 64, joinMin: 3 },
   ));
 
+it("a link keeps what was appended to a small file, after the name that was appended to is deleted", () =>
+  inWorld(async (world, paths) => {
+    await paths.create("log");
+    await paths.link("log", "link");
+    await world.store.append(world.nameOf("log"), world.objectOf("log", "123456789").content);
+    await paths.unlink("log");
+    expect(await paths.read("link")).toBe("123456789");
+    await expectAllFreed(world);
+  }));
+
 it("a snapshot keeps holes and links through writes, compaction and deletion", () =>
   inWorld(async (world, paths) => {
     const { store } = world;

@@ -230,8 +230,10 @@ export class ObjectVersions {
   /** Extends the content of the newest version. Returns whether other rows may reference the old content. */
   async grow(work: QueuedChange, target: Target, found: FoundObject, row: ObjectRow): Promise<boolean> {
     checkEncrypted(row.attributes.encryption, row.content, target.key);
-    const grown = await this.#grow(work, target, found, row);
-    for (const other of await this.links.others(work, { target, found })) {
+    const others = await this.links.others(work, { target, found });
+    // shared-blob/flagged. The names of a file without extents in its row have had nothing to share so far.
+    const grown = await this.#grow(work, target, found, others.length > 0 ? { ...row, isShared: true } : row);
+    for (const other of others) {
       const { newest } = other.found;
       await this.layouts.share(work.rows, grown.content); // hard-link/same-inode
       await this.#grow(work, other.target, other.found, withInodeOf(newest, grown));
