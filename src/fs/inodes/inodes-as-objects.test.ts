@@ -99,6 +99,14 @@ it("a link keeps what was appended to a small file, after the name that was appe
     await expectAllFreed(world);
   }));
 
+it("a new link does not get the ACL of its source", () =>
+  inWorld(async ({ store }, paths) => {
+    await paths.create("public");
+    await store.setAttributes({ bucket: "photos", key: "public" }, { acl: "public-read" });
+    await paths.link("public", "link");
+    expect((await store.get({ bucket: "photos", key: "link" })).info.acl).toBeUndefined();
+  }));
+
 it("a snapshot keeps holes and links through writes, compaction and deletion", () =>
   inWorld(async (world, paths) => {
     const { store } = world;

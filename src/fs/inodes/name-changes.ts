@@ -98,7 +98,9 @@ export async function link(work: InodeWork, request: Request<"link">): Promise<F
   }
   const row = await versions.get(work.rows, target);
   const isShared = await shareVersion(versions, work.change, target, undefined, row);
-  await versions.add(work.change, { ...target, key: entry.path }, { ...newVersionOf(row), isShared, posix: row.posix });
+  const { acl: _, ...attributes } = row.attributes; // as for a copy, publishing a name needs a permission of its own
+  const version = { ...newVersionOf(row), attributes, isShared, posix: row.posix };
+  await versions.add(work.change, { ...target, key: entry.path }, version);
   await touchDirectory(work, entry.parent.path);
   return foundOf(existing(await work.fileAt(entry.path), entry.path));
 }
