@@ -178,6 +178,22 @@ describe("permissions", () => {
     await expect(anna.session.lock(kept, lock)).rejects.toMatchObject(DENIED);
   });
 
+  test("inode/all-names-writable: a link does not change a file that has left the prefix", async () => {
+    await put("anna/submitted");
+    const file = await ref("anna/submitted");
+    await anna.session.change("link", { ...(await entry("anna/back-door")), file });
+    const append = async (token: string): Promise<number> =>
+      (await node.fetch(anna.account, `files/box/anna/back-door?append=${token}`, { method: "PUT", body: "z" })).status;
+    expect(await append("a")).toBe(200);
+    await rename(root, "anna/submitted", "shared/approved");
+    const link = await ref("anna/back-door");
+    await expect(write(anna, link)).rejects.toMatchObject(DENIED);
+    await expect(anna.session.change("setattr", { file: link, mode: 0o4777 })).rejects.toMatchObject(DENIED);
+    expect(await append("b")).toBe(403);
+    expect(await (await node.fetch(node.root, "files/box/shared/approved")).text()).toBe("xz");
+    await anna.session.change("unlink", await entry("anna/back-door"));
+  });
+
   test("replay/own-session: nobody uses the session of another user, or in another bucket", async () => {
     await node.administer("files/create-bucket", { bucket: "other" });
     const [file, session] = [await ref("anna/a"), root.session.id];

@@ -12,6 +12,7 @@ import type { Content } from "../contents/content-store.ts";
 import type { EncryptionKey } from "../encryption/encrypted-contents.ts";
 import { copyFile, keyForPath, keyForUpload, withKey } from "../encryption/encrypted-writes.ts";
 import {
+  type AppendOptions,
   type NewObject,
   type ObjectAttributes,
   type ObjectInfo,
@@ -101,7 +102,11 @@ export class StoredFiles implements FileService {
   async receive(
     target: WriteTarget,
     chunks: AsyncIterable<Uint8Array>,
-    options: FileCallOptions & { readonly md5?: Uint8Array | undefined; readonly digest?: ChunkDigest } = {},
+    options: FileCallOptions &
+      Pick<AppendOptions, "authorizeLink"> & {
+        readonly md5?: Uint8Array | undefined;
+        readonly digest?: ChunkDigest;
+      } = {},
   ): Promise<Written> {
     const { md5, signal, digest = this.#kernels.md5() } = options;
     let found = EMPTY_BYTES;
@@ -111,7 +116,7 @@ export class StoredFiles implements FileService {
       const why = `what arrived has the MD5 ${hexOf(found)}, and ${hexOf(md5)} was declared; nothing was written`;
       throw new ObjectStoreError("wrong-checksum", `Cannot write ${target.path}: ${why}`);
     });
-    return await this.#publish(target, content, hexOf(found));
+    return await this.#publish(target, content, hexOf(found), options.authorizeLink);
   }
 
   async open({ path, from = 0, to, ifMatch, version, conditions: given = {} }: VersionRequest): Promise<OpenedFile> {
@@ -152,7 +157,12 @@ export class StoredFiles implements FileService {
   }
 
   /** files/visible-when-complete */
-  async #publish(target: WriteTarget, { content, encryption }: NewContent, etag: string): Promise<Written> {
+  async #publish(
+    target: WriteTarget,
+    { content, encryption }: NewContent,
+    etag: string,
+    authorizeLink?: AppendOptions["authorizeLink"],
+  ): Promise<Written> {
     const name = fileName("write", target.path);
     switch (target.type) {
       case "file": {
@@ -166,7 +176,7 @@ export class StoredFiles implements FileService {
         );
         return { etag };
       case "append":
-        return await this.#store.append(name, content, { token: target.token });
+        return await this.#store.append(name, content, { token: target.token, authorizeLink });
     }
   }
 }

@@ -2,6 +2,8 @@
  * Turns requests into transactions and snapshots of the object store, which batches them with those of S3.
  *
  * inode/authorized-first. A request is authorized for a name before it reveals whether the name exists.
+ * inode/all-names-writable. A change of a file needs the permission for each of its hard links. Otherwise a writer could
+ *     keep a link to a file, and change it after it has been moved out of the writer's reach.
  * inode/read-only-snapshots. Nothing in or below `.snapshot` can be changed.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
@@ -79,6 +81,15 @@ export class InodeWork extends InodeView {
     super(parts, change.rows, bucket, options);
     this.change = change;
     this.now = timeOf(parts.clock.wallMs());
+  }
+
+  /** inode/all-names-writable */
+  override async open(ref: InodeRef, ...actions: readonly InodeAction[]): Promise<Inode> {
+    const inode = await super.open(ref, ...actions);
+    if (inode.isDirectory || inode.target.snapshot !== undefined || !actions.includes("write")) return inode;
+    for (const { target } of await this.parts.versions.links.others(this.change, inode))
+      await this.authorize(target.key, ["write"]);
+    return inode;
   }
 }
 

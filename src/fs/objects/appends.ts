@@ -25,7 +25,7 @@ import { decodeFile, encodeFile } from "../namespace/tree-rows.ts";
 import { checkObjectKey } from "./bucket-names.ts";
 import type { QueuedChange } from "./change-queue.ts";
 import { numberedTokenKey, tokenKey } from "./object-keys.ts";
-import { type ObjectName, ObjectStoreError } from "./object-store.ts";
+import { type AppendOptions, type ObjectName, ObjectStoreError } from "./object-store.ts";
 import { type FoundObject, NO_ATTRIBUTES, type Target, targetIn } from "./object-versions.ts";
 import { asBlobs, discardOrAudit, isInBlobs } from "./owned-content.ts";
 import { etagOfParts } from "./part-checksums.ts";
@@ -59,16 +59,16 @@ export async function append(
   parts: StoreParts,
   name: ObjectName,
   added: Content,
-  { token, merger }: { readonly token: string | undefined; readonly merger: TailMerger },
+  { merger, ...options }: AppendOptions & { readonly merger: TailMerger },
 ): Promise<Appended> {
   let content = added;
   let head: Head | undefined;
   const unreferenced = (): readonly Content[] => (head === undefined ? [content] : [content, head.content]);
   try {
     checkObjectKey(name.key);
-    if (token !== undefined) checkToken(token);
+    if (options.token !== undefined) checkToken(options.token);
     for (;;) {
-      const tried = { content, head, token };
+      const tried = { ...options, content, head };
       const attempt: Attempt = await parts.changes.submit({
         objects: [name],
         contents: unreferenced(),
@@ -96,7 +96,7 @@ async function attemptIn(
   { versions, clock, kernels, newId, tokensMax }: StoreParts,
   work: QueuedChange,
   name: ObjectName,
-  { content, head, token }: { content: Content; head: Head | undefined; token: string | undefined },
+  { content, head, token, authorizeLink }: AppendOptions & { content: Content; head: Head | undefined },
 ): Promise<Attempt> {
   const { rows } = work;
   const target = await targetIn(rows, name);
@@ -114,6 +114,9 @@ async function attemptIn(
   if (old?.posix?.type !== undefined) {
     const why = `it is a ${old.posix.type}, not a regular file; nothing was appended`;
     throw new ObjectStoreError("precondition-failed", `Cannot append to ${name.key}: ${why}`);
+  }
+  if (found !== undefined && authorizeLink !== undefined) {
+    for (const other of await versions.links.others(work, { target, found })) await authorizeLink(other.target.key);
   }
   const before: StoredContent = old?.content ?? { type: "inline", bytes: EMPTY_BYTES };
   const joined = join(before, content, head);

@@ -49,6 +49,7 @@ import { listObjects, listVersions } from "./object-lists.ts";
 import { checkLockSettings, ObjectLocks, requireObjectLock, type TimeBounds } from "./object-lock.ts";
 import { decodeObject, infoOf, type ObjectRow } from "./object-row.ts";
 import {
+  type AppendOptions,
   type BucketInfo,
   type BucketSettings,
   type CopyOptions,
@@ -574,12 +575,8 @@ class DatabaseObjectStore implements OpenObjectStore {
     return rename(this.#parts, bucket, { from, to, ...options });
   }
 
-  append(
-    name: ObjectName,
-    content: Content,
-    { token }: { readonly token?: string } = {},
-  ): ReturnType<ObjectStore["append"]> {
-    return append(this.#parts, name, content, { token, merger: this.#merger });
+  append(name: ObjectName, content: Content, options: AppendOptions = {}): ReturnType<ObjectStore["append"]> {
+    return append(this.#parts, name, content, { ...options, merger: this.#merger });
   }
 
   changeFolderQuota(bucket: string, folder: string, change: (limits: QuotaLimits) => QuotaLimits): Promise<void> {

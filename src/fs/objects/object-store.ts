@@ -463,7 +463,7 @@ export interface ObjectStore {
   append(
     name: ObjectName,
     content: Content,
-    options?: { readonly token?: string },
+    options?: AppendOptions,
   ): Promise<{ readonly offset: number; readonly etag: string }>;
   /**
    * Sets the limits of a folder, whose name ends in `/`. Empty limits remove the quota. The first quota of a folder
@@ -483,6 +483,12 @@ export interface LockOptions {
   readonly versionId?: string | null;
   /** The caller has the permission to bypass governance retention, and has asked for it. */
   readonly bypassGovernance?: boolean;
+}
+
+export interface AppendOptions {
+  readonly token?: string;
+  /** inode/all-names-writable. Is called with the key of each other hard link, and fails with ACCESS_DENIED. */
+  readonly authorizeLink?: ((key: string) => Promise<void>) | undefined;
 }
 
 export interface CopyOptions {

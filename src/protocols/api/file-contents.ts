@@ -15,6 +15,7 @@ import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:
 import { EMPTY_BYTES, hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
+import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { OpenedFile, WriteTarget } from "../../fs/files/file-service.ts";
 import type { ChunkDigest, StoredFiles, VersionRequest } from "../../fs/files/stored-files.ts";
 import { ObjectStoreError } from "../../fs/objects/object-store.ts";
@@ -158,7 +159,13 @@ export class FileContents {
   /** file-http/backpressure */
   async #write(url: RequestUrl, request: IncomingMessage, response: ServerResponse, body: HttpBody): Promise<void> {
     const target = targetOf(url, request);
-    await this.#guard.checkTransfer(response, ["s3:PutObject", target.path]);
+    const principal = await this.#guard.checkTransfer(response, ["s3:PutObject", target.path]);
+    const authorizeLink = async (key: string): Promise<void> => {
+      const { bucket } = bucketAndPrefix("write", target.path);
+      if (await this.#guard.allows(request, principal, [["s3:PutObject", `${bucket}/${key}`]])) return;
+      const why = `it has a hard link that ${principal.user} may not write; nothing was appended`;
+      throw new AlthingError("ACCESS_DENIED", `Cannot append to ${target.path}: ${why}`);
+    };
     const md5Header = request.headers["content-md5"];
     const md5 = md5Header === undefined ? undefined : digestIn(String(md5Header));
     const byteCount = Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY);
@@ -173,7 +180,7 @@ export class FileContents {
       },
     };
     try {
-      const written = await this.#files.receive(target, chunksOf(body, target.path), { md5, digest });
+      const written = await this.#files.receive(target, chunksOf(body, target.path), { md5, digest, authorizeLink });
       respondJson(response, 200, `${JSON.stringify(written)}\n`);
     } finally {
       digests.abandon();

@@ -104,7 +104,7 @@ export class FileGuard {
   }
 
   /** For an upload or download, which is aborted if its permission is revoked. Fails as `check` and `authorize` do. */
-  async checkTransfer(response: ServerResponse, fileAccess: FileAccess): Promise<void> {
+  async checkTransfer(response: ServerResponse, fileAccess: FileAccess): Promise<Principal> {
     const [action, path] = fileAccess;
     const { permission } = s3Actions[action];
     const principal = await this.#http.authorize(
@@ -117,6 +117,7 @@ export class FileGuard {
     const { bucket: name, key: prefix } = bucketAndPrefix("use", path);
     const used: Requirement = [permission, { type: "bucket", name, prefix }];
     this.#http.abortOnRevocation(response, principal, [used]);
+    return principal;
   }
 
   /** file-guard/authorize-first. Fails with ACCESS_DENIED, and with NOT_FOUND if there is no such bucket. */
