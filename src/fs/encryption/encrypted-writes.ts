@@ -3,18 +3,20 @@ import { toBase64 } from "../../base/base64.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
+import { isHole } from "../contents/content-blobs.ts";
 import type { Content } from "../contents/content-store.ts";
 import type { BucketRow } from "../objects/bucket-table.ts";
 import type { ObjectRow } from "../objects/object-row.ts";
-import type {
-  ChecksumAlgorithm,
-  CopyOptions,
-  NewObject,
-  ObjectName,
-  ObjectStore,
-  StoredObject,
-  UploadName,
-  WriteResult,
+import {
+  type ChecksumAlgorithm,
+  type CopyOptions,
+  type NewObject,
+  type ObjectName,
+  type ObjectStore,
+  ObjectStoreError,
+  type StoredObject,
+  type UploadName,
+  type WriteResult,
 } from "../objects/object-store.ts";
 import { startSum } from "../objects/part-checksums.ts";
 import { type EncryptedContents, type EncryptionKey, MANAGED } from "./encrypted-contents.ts";
@@ -64,6 +66,21 @@ export interface CopyKeys {
   readonly target: EncryptionKey | undefined;
 }
 
+/** S3's limit for a copy. */
+const HOLE_BYTES_MAX = 5 * 2 ** 30;
+
+/** Before a copy reads its source: holes are free, so one request could otherwise write or digest terabytes. */
+export function checkHoles(content: Content, { from, to }: { readonly from: number; readonly to: number }): void {
+  let [at, holeBytes] = [0, 0];
+  for (const extent of content.type === "blobs" ? content.extents : []) {
+    if (isHole(extent)) holeBytes += Math.max(0, Math.min(to, at + extent.byteCount) - Math.max(from, at));
+    at += extent.byteCount;
+  }
+  if (holeBytes <= HOLE_BYTES_MAX) return;
+  const why = "this copy must read its source, which has more than 5 GiB of holes; nothing was changed";
+  throw new ObjectStoreError("object-too-large", `Cannot copy the file: ${why}; copy it in smaller parts`);
+}
+
 /** Writes a range of a content again, with another key. Returns it with its plain digests. */
 export async function reencrypt(
   { contents, kernels }: { readonly contents: EncryptedContents; readonly kernels: Kernels },
@@ -71,6 +88,7 @@ export async function reencrypt(
   keys: CopyKeys,
   algorithm: ChecksumAlgorithm | undefined,
 ): Promise<Pick<NewObject, "content" | "etag" | "checksum">> {
+  checkHoles(source.content, source);
   const writer = contents.write({ encryption: keys.target });
   const md5 = kernels.md5();
   const sum = algorithm === undefined ? undefined : startSum(kernels, algorithm);

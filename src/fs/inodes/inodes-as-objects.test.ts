@@ -73,6 +73,30 @@ it("a copied part may begin, end or lie in a hole", () =>
     { blobBytes: 8, extentsMax: 3, partBytesMin: 5 },
   ));
 
+it("multipart/bounded-extents: a copied part shares few extents, and does not read terabytes of holes", () =>
+  inWorld(
+    async (world, paths) => {
+      const { store } = world;
+      const start = async (key: string, more = {}) => {
+        const options = { headers: {}, metadata: {}, tags: {}, owner: "ada", ...more };
+        return { ...world.nameOf(key), uploadId: await store.startUpload(world.nameOf(key), options), partNumber: 1 };
+      };
+      const file = await paths.create("sparse");
+      await paths.write(file, ...Array.from({ length: 50 }, (_, i) => [2 * i + 1, "x"] as const));
+      const upload = await start("copy");
+      await store.completeUpload(upload, [await store.copyPart(world.nameOf("sparse"), upload)]);
+      expect(await paths.read("copy")).toBe("\0x".repeat(50));
+      expect((await store.get(world.nameOf("copy"))).content).toMatchObject({ extents: [{ byteCount: 100 }] });
+
+      await paths.truncate(file, 2 ** 42);
+      const summed = await start("summed", { checksum: { algorithm: "crc32", type: "composite" } });
+      expect(await outcomeOf(store.copyPart(world.nameOf("sparse"), summed))).toBe("REQUEST_TOO_LARGE");
+      await store.abortUpload(summed);
+      await expectAllFreed(world);
+    },
+    { blobBytes: 8 },
+  ));
+
 it("appends reach every link, leave a hole alone, and are rejected for a symbolic link", () =>
   inWorld(
     async (world, paths) => {

@@ -13,6 +13,8 @@
  * multipart/copied-part. A part that is copied from an object references the blobs that the object has when the part is
  *     stored. Before that they may have been merged with others, or the object may have been deleted and put again with
  *     the same bytes.
+ * multipart/bounded-extents. A part of a fragmented file gets new blobs. Otherwise its extents might not fit into its
+ *     row, nor those of 10,000 such parts into the memory of the completion.
  * multipart/stepwise-removal. The rows of parts are removed in steps after the upload's own row, because there may be
  *     10,000. By then they no longer count as references.
  * multipart/parts-counted. Parts count in the bytes of their bucket, and so in its quota, until they become an object
@@ -21,7 +23,7 @@
 import { toBase64 } from "../../base/base64.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { bytesIn } from "../contents/content-blobs.ts";
-import { reencrypt } from "../encryption/encrypted-writes.ts";
+import { checkHoles, reencrypt } from "../encryption/encrypted-writes.ts";
 import { type DigestSeal, isCustomerMark } from "../encryption/object-encryption.ts";
 import { NameTree } from "../namespace/name-tree.ts";
 import type { RowReader } from "../namespace/transaction-rows.ts";
@@ -60,6 +62,9 @@ import { cutExtents } from "./stored-content.ts";
 
 const PARTS_MAX = 10_000;
 const OBJECT_BYTES_MAX = 5 * 1024 ** 4;
+
+/** multipart/bounded-extents. A part shares this many, and one more for each minimum size of a part. */
+const SHARED_EXTENTS_MAX = 64;
 
 interface UploadRow extends Omit<UploadInfo, "uploadId" | "key"> {
   /** The bucket's id. */
@@ -196,7 +201,7 @@ export class Uploads {
     { range, ...source }: Parameters<ObjectStore["copyPart"]>[0],
     upload: Parameters<ObjectStore["copyPart"]>[1],
   ): Promise<PartInfo | "blobs-replaced"> {
-    const { reads, versions, contents, blobBytes, newId, kernels, encryption } = this.#parts;
+    const { reads, versions, contents, blobBytes, partBytesMin, newId, kernels, encryption } = this.#parts;
     const { partNumber } = upload;
     checkPartNumber(partNumber);
     const { row, content, header } = await reads.submit({
@@ -221,16 +226,18 @@ export class Uploads {
     const { customerKey } = source;
     encryption.keyOf(row.attributes.encryption, customerKey, source.key);
     const key = encryption.keyOf(header.attributes.encryption, upload.customerKey, `the upload of ${upload.key}`);
-    if (content.type === "inline" || !encryption.matches(row.attributes.encryption, key)) {
+    const extents = content.type === "inline" ? [] : cutExtents(content.extents, { from, to }, blobBytes);
+    const isFragmented = extents.length > SHARED_EXTENTS_MAX + (to - from) / partBytesMin;
+    if (content.type === "inline" || isFragmented || !encryption.matches(row.attributes.encryption, key)) {
       const keys = { source: customerKey, target: key };
       const copy = await reencrypt({ contents, kernels }, { content, from, to }, keys, header.checksum?.algorithm);
       return await this.putPart(upload, { ...copy, partNumber, encryption: key });
     }
+    if (header.checksum !== undefined) checkHoles(content, { from, to });
     const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]); // the bytes were not read
     const checksum =
       header.checksum && (await this.#sum(contents.read(content, from, to, customerKey), header.checksum));
     const part = { partNumber, etag, encryption: key, ...(checksum !== undefined && { checksum }) };
-    const extents = cutExtents(content.extents, { from, to }, blobBytes);
     const shared = { type: "blobs" as const, byteCount: to - from, extents };
     let areReplaced = false;
     const copied = this.#put(upload, { ...part, content: shared, isShared: true }, async (work) => {
