@@ -2,8 +2,8 @@
  * Turns requests into transactions and snapshots of the object store, which batches them with those of S3.
  *
  * inode/authorized-first. A request is authorized for a name before it reveals whether the name exists.
- * inode/all-names-writable. A change of a file needs the permission for each of its hard links. Otherwise a writer could
- *     keep a link to a file, and change it after it has been moved out of the writer's reach.
+ * inode/all-names-writable. A change of a file needs the permission for each of its hard links. Otherwise a writer
+ *     could keep a link to a file, and change it after it has been moved out of the writer's reach.
  * inode/read-only-snapshots. Nothing in or below `.snapshot` can be changed.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
