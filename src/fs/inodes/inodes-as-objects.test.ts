@@ -76,6 +76,30 @@ it("a copied part may begin, end or lie in a hole", () =>
     { blobBytes: 8, extentsMax: 3, partBytesMin: 5 },
   ));
 
+it("multipart/bounded-extents: a copied part shares few extents, and does not read terabytes of holes", () =>
+  inWorld(
+    async (world, paths) => {
+      const { store } = world;
+      const start = async (key: string, more = {}) => {
+        const options = { headers: {}, metadata: {}, tags: {}, owner: "ada", ...more };
+        return { ...world.nameOf(key), uploadId: await store.startUpload(world.nameOf(key), options), partNumber: 1 };
+      };
+      const file = await paths.create("sparse");
+      await paths.write(file, ...Array.from({ length: 50 }, (_, i) => [2 * i + 1, "x"] as const));
+      const upload = await start("copy");
+      await store.completeUpload(upload, [await store.copyPart(world.nameOf("sparse"), upload)]);
+      expect(await paths.read("copy")).toBe("\0x".repeat(50));
+      expect((await store.get(world.nameOf("copy"))).content).toMatchObject({ extents: [{ byteCount: 100 }] });
+
+      await paths.truncate(file, 2 ** 42);
+      const summed = await start("summed", { checksum: { algorithm: "crc32", type: "composite" } });
+      expect(await outcomeOf(store.copyPart(world.nameOf("sparse"), summed))).toBe("REQUEST_TOO_LARGE");
+      await store.abortUpload(summed);
+      await expectAllFreed(world);
+    },
+    { blobBytes: 8 },
+  ));
+
 it("appends reach every link, leave a hole alone, and are rejected for a symbolic link", () =>
   inWorld(
     async (world, paths) => {
@@ -91,6 +115,24 @@ it("appends reach every link, leave a hole alone, and are rejected for a symboli
     },
     { blobBytes: 8, extentsMax: 64, joinMin: 3 },
   ));
+
+it("a link keeps what was appended to a small file, after the name that was appended to is deleted", () =>
+  inWorld(async (world, paths) => {
+    await paths.create("log");
+    await paths.link("log", "link");
+    await world.store.append(world.nameOf("log"), world.objectOf("log", "123456789").content);
+    await paths.unlink("log");
+    expect(await paths.read("link")).toBe("123456789");
+    await expectAllFreed(world);
+  }));
+
+it("a new link does not get the ACL of its source", () =>
+  inWorld(async ({ store }, paths) => {
+    await paths.create("public");
+    await store.setAttributes({ bucket: "photos", key: "public" }, { acl: "public-read" });
+    await paths.link("public", "link");
+    expect((await store.get({ bucket: "photos", key: "link" })).info.acl).toBeUndefined();
+  }));
 
 it("a snapshot keeps holes and links through writes, compaction and deletion", () =>
   inWorld(async (world, paths) => {
