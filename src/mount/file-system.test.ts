@@ -34,7 +34,8 @@ class Rig {
 
   constructor() {
     const service = {
-      call: (name: string, request: { readonly name?: string }) => this.#respond(name, request.name),
+      call: (name: string, request: { readonly name?: string; readonly forWriting?: boolean }) =>
+        this.#respond(request.forWriting === true ? "getattr for writing" : name, request.name),
       write: () => this.#respond("write"),
     } as unknown as InodeService;
     const statistics = new Statistics();
@@ -114,6 +115,15 @@ describe("the mount's file system", () => {
     expect([rig.invalidations, readU64(Buffer.from(attributes), 24)]).toEqual([1, 500]);
     write.resolve();
     await synced;
+  });
+
+  it("mount/denied-at-open: a user who may only read cannot open a file for writing", async () => {
+    const rig = await Rig.withOpenFile();
+    const check = rig.hold("getattr for writing");
+    const opened = rig.send("open", message(8, { 0: constants.O_WRONLY | constants.O_APPEND }));
+    await turn();
+    check.reject(new AlthingError("ACCESS_DENIED", "Cannot write: rita lacks the permission"));
+    await expect(opened).rejects.toMatchObject({ code: "ACCESS_DENIED" });
   });
 
   it("stores a write with O_DSYNC before it replies", async () => {

@@ -226,9 +226,9 @@ export class InodeCache {
     inode.fetchedMs = inode.changedMs = performance.now();
   }
 
-  async refresh(inode: Inode): Promise<void> {
+  async refresh(inode: Inode, options: { readonly forWriting?: boolean } = {}): Promise<void> {
     const startedMs = performance.now();
-    const found = await this.withRef(inode, (file) => this.#cluster.call("getattr", { file }));
+    const found = await this.withRef(inode, (file) => this.#cluster.call("getattr", { file, ...options }));
     this.revalidate(inode, found, startedMs);
   }
 

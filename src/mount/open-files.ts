@@ -7,6 +7,8 @@
  * mount/errors-reach-writers. After a failed write-back, `write`, `fsync` and `close` fail on every handle that was
  *     open. Only a lack of space is forgotten, once `fsync` has reported it, so that a database can roll back.
  *     Until one of them has failed, a rename of the file over another one fails too.
+ * mount/denied-at-open. `open` for writing fails if the user may not write the file. Writes are buffered, and many
+ *     programs, such as shells, ignore the result of `close`.
  * mount/fenced. When the session is lost, buffered writes are discarded, and the handles of files that were locked or
  *     unlinked fail with EIO. No later session sends a write that was accepted under a lost lock.
  */
@@ -235,7 +237,7 @@ export class OpenFiles {
   async #validate({ file: { inode }, isWritable, reads }: Handle): Promise<void> {
     // After a first read, the kernel probably has the pages.
     const primes = !isWritable && !inode.wasRead && inode.attributes.size > 0 && inode.attributes.size <= PRIME_BYTES;
-    if (!primes) return await this.#cache.refresh(inode);
+    if (!primes) return await this.#cache.refresh(inode, { forWriting: isWritable }); // mount/denied-at-open
     const startedMs = performance.now();
     const read = await this.#cache.withRef(inode, (file) => this.#options.cluster.read(file, 0, PRIME_BYTES));
     this.#cache.revalidate(inode, read, startedMs);

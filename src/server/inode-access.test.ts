@@ -81,6 +81,7 @@ describe("permissions", () => {
     for (const path of ["", "anna", "shared/s", "anna/tree/secret"]) await service.call("resolve", { bucket, path });
     await service.call("readdir", { bucket, directory: await ref("anna"), limit: 10 });
     await session.change("create", { ...(await entry("anna/new")), type: "file" });
+    await service.call("getattr", { bucket, file: await ref("anna/new"), forWriting: true });
     await write(anna, await ref("anna/new"));
     await session.change("link", { ...(await entry("anna/linked")), file: await ref("anna/new") });
     await rename(anna, "anna/other", "anna/renamed");
@@ -105,6 +106,7 @@ describe("permissions", () => {
       () => read(anna, hidden),
       async () => await read(anna, await ref("anna/tree/secret")),
       () => write(anna, shared),
+      () => service.call("getattr", { bucket, file: shared, forWriting: true }),
       () => session.change("setattr", { file: shared, size: 0 }),
       () => session.change("setxattr", { file: shared, name: "user.a", value: "" }),
       () => session.change("punch-hole", { file: shared, from: 0, to: 1 }),

@@ -14,6 +14,7 @@ import {
   contentIn,
   dataRanges,
   existing,
+  getattr,
   readdir,
   regularFile,
   resolve,
@@ -129,8 +130,8 @@ class DatabaseInodeStore implements InodeStore {
           const { inode, path } = await view.entry(request, ["stat"]);
           return await stat(view, existing(inode, path));
         }),
-      getattr: ({ bucket, file }, options) =>
-        inSnapshot(parts, { bucket, refs: [file] }, options, async (view) => stat(view, await view.open(file, "stat"))),
+      getattr: (request, options) =>
+        inSnapshot(parts, { bucket: request.bucket, refs: [request.file] }, options, (view) => getattr(view, request)),
       readdir: (request, options) =>
         inSnapshot(parts, { bucket: request.bucket, refs: [request.directory] }, options, (view) =>
           readdir(view, request),

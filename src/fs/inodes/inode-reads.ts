@@ -2,6 +2,7 @@
 
 import { isHole } from "../contents/content-blobs.ts";
 import { type Content } from "../contents/content-store.ts";
+import { keyForRow } from "../encryption/encrypted-writes.ts";
 import { comparePaths } from "../namespace/name-order.ts";
 import { LAST } from "../namespace/name-tree.ts";
 import { allRows } from "../namespace/transaction-rows.ts";
@@ -15,7 +16,7 @@ import { attributesOfFile, foundOf } from "./inode-attributes.ts";
 import { type DirectoryInode, type FileInode, type Inode, keyOf, keyOfDirectory, numberIn } from "./inode-finder.ts";
 import { check, isPosixName, pathIn } from "./inode-requests.ts";
 import { errnoError, type Found, type InodeCalls } from "./inode-service.ts";
-import type { InodeView } from "./inode-work.ts";
+import { checkWritable, type InodeView } from "./inode-work.ts";
 import type { LayoutPages } from "./layout-pages.ts";
 
 type Page = InodeCalls["readdir"]["response"];
@@ -60,6 +61,14 @@ export async function resolve(view: InodeView, path: string): Promise<Found> {
   const inode = await view.at(path);
   await view.authorize(inode === undefined ? path : keyOf(inode), ["stat"]);
   return await stat(view, existing(inode, path));
+}
+
+export async function getattr(view: InodeView, request: InodeCalls["getattr"]["request"]): Promise<Found> {
+  if (request.forWriting !== true) return await stat(view, await view.open(request.file, "stat"));
+  const file = regularFile(await view.open(request.file, "stat", "write"));
+  checkWritable(file);
+  keyForRow(file.target.bucket, file.found.newest, file.path); // fails for a customer's key
+  return foundOf(file);
 }
 
 /** Omits the names that POSIX does not allow, so a page may be short, or empty, before the last one. */

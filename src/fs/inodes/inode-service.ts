@@ -145,7 +145,8 @@ export interface InodeCalls {
   /** Resolves a whole path, without following symbolic links. The path may lead into a snapshot. */
   readonly resolve: Call<InBucket & { readonly path: string }, Found>;
   readonly lookup: Call<InBucket & EntryRef, Found>;
-  readonly getattr: Call<InBucket & { readonly file: InodeRef }, Found>;
+  /** `forWriting`: fails as a write would without the permission, in a snapshot, or with a customer's key. */
+  readonly getattr: Call<InBucket & { readonly file: InodeRef; readonly forWriting?: boolean }, Found>;
   /** Send `next` with the next request. It is absent on the last page. */
   readonly readdir: Call<
     InBucket & { readonly directory: InodeRef; readonly next?: string; readonly limit: number },

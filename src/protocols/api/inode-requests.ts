@@ -13,7 +13,7 @@ import {
   WRITE_RANGES_MAX,
 } from "../../fs/inodes/inode-service.ts";
 import { CLIENT_NAME_MAX } from "../../fs/sessions/client-session.ts";
-import { fields, integer, oneOf, type Schema, text } from "./fields.ts";
+import { fields, flag, integer, oneOf, type Schema, text } from "./fields.ts";
 
 const upTo = (length: number): Schema<string> =>
   v.pipe(
@@ -63,7 +63,7 @@ const lock = lockOf<FileLock>(fields({ ...range, type: oneOf(["read", "write"]),
 export const inodeRequests: { readonly [Name in InodeCallName]: Schema<InodeCalls[Name]["request"]> } = {
   resolve: fields({ ...inBucket, path }),
   lookup: fields({ ...inBucket, ...entry }),
-  getattr: fields({ ...inBucket, file }),
+  getattr: fields({ ...inBucket, file, forWriting: optional(flag) }),
   readdir: fields({ ...inBucket, directory: file, next: optional(path), limit: integer(1) }),
   xattrs: fields({ ...inBucket, file }),
   "data-ranges": fields({ ...inBucket, file, from: offset, limit: integer(1) }),
