@@ -167,6 +167,19 @@ test("encryption/never-inline, encryption/sealed-digests, encryption/customer-ke
   expect(secrets.filter((secret) => log.includes(secret))).toEqual([]);
 });
 
+test("a file with a customer's key cannot be opened for writing", async () => {
+  const inodes = new InodePaths(node.node.files?.inodes.store ?? expect.unreachable(), "vault");
+  await inodes.call("getattr", { file: await inodes.ref("small"), forWriting: true });
+  const file = await inodes.ref("customer");
+  await inodes.call("getattr", { file });
+  await expect(inodes.call("getattr", { file, forWriting: true })).rejects.toThrow("SSE-C");
+});
+
+test("add-key names a missing directory", async () => {
+  const result = await cli(undefined, "encryption", "add-key", at("nowhere", "keys"));
+  expect(result).toMatch(/^exit 2: .*its directory does not exist.*mkdir -p .*nowhere\n/s);
+});
+
 test("the master key is rotated without a restart, and the old one is retired", async () => {
   const second = await addKey("keys");
   expect(await cli(node, "encryption", "retire-keys", at("keys"))).toContain("has no older key");

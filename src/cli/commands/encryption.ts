@@ -13,7 +13,7 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { hint } from "../invocation.ts";
+import { hint, shellWord } from "../invocation.ts";
 
 const statusResponse = v.looseObject({
   masterKey: v.nullable(v.string()),
@@ -108,7 +108,10 @@ function show({ output }: CommandContext, current: Status): ExitName {
     ]),
   );
   if (problems.every((problem) => problem === undefined)) return "success";
-  output.note("Next: give every node the same --master-key-file. A node reads a changed file without a restart");
+  if (nodes.some(({ error }) => error !== null))
+    output.note("Next: start the nodes that are down, and correct the key files that cannot be read");
+  if (nodes.some(({ error }, i) => error === null && problems[i] !== undefined))
+    output.note("Next: give every node the same --master-key-file. A node reads a changed file without a restart");
   return "unhealthy";
 }
 
@@ -138,6 +141,11 @@ async function replaceFile(name: string, lines: readonly string[]): Promise<void
     await directory.sync();
   } catch (error) {
     if (!hasErrno(error)) throw error;
+    const parent = path.dirname(name);
+    if (!existsSync(parent)) {
+      const next = `mkdir -p ${shellWord(parent)}`;
+      throw new CliFailure("usage", `Cannot write the master key file ${name}: its directory does not exist`, { next });
+    }
     throw new CliFailure("usage", `Cannot write the master key file ${name}: ${systemErrorText(error)}`);
   }
 }

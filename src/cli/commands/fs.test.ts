@@ -70,6 +70,12 @@ test("a file goes in, is listed and described, moves, and comes back", async () 
   expect(await ok("ls")).toMatch(/^BUCKET +CREATED \(UTC\)\n$/);
 });
 
+test("rm -r of a bucket that keeps data does not suggest itself", async () => {
+  await ok("append", "box/a", "x");
+  await ok("snapshot", "box", "monday");
+  expect(await run("rm", "-r", "box")).toMatchObject({ code: 5, stderr: expect.stringContaining("-r leaves") });
+});
+
 describe("a folder", () => {
   beforeEach(async () => {
     await mkdir(at("site", "img"), { recursive: true });

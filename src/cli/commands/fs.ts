@@ -1,5 +1,6 @@
 /** `althing fs`: the commands for names and single files. `put` and `get` are in `fs-copy.ts`. */
 
+import { isCoreError } from "../../base/errors.ts";
 import { forEachConcurrently } from "../../client/files/for-each-concurrently.ts";
 import type { FileEntry, Files } from "../../fs/files/files.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -115,13 +116,20 @@ export async function rm(
         await files.stat(path, { signal }); // fails if there is no such file
         await files.remove(path, { signal });
       }
-      if (isBucket) await files.removeBucket(path, { signal });
+      if (isBucket) await files.removeBucket(path, { signal }).catch(recursive ? explainRemains : undefined);
       else if (recursive && removed === 0)
         throw new CliFailure("notFound", `Cannot remove ${path}: there is no such folder`);
       output.record({ path, removed });
       output.line(recursive ? `removed ${path}, ${removed} files` : `removed ${path}`);
     }
   });
+}
+
+/** The usual hint for a bucket that is not empty would be the command that has just failed. */
+function explainRemains(error: unknown): never {
+  if (!isCoreError(error) || error.details["reason"] !== "bucket-not-empty") throw error;
+  const next = "-r leaves older versions, which `aws s3api list-object-versions` shows, snapshots and the trash";
+  throw new CliFailure("conflict", error.message, { code: error.code, next, cause: error });
 }
 
 /** Within a bucket, a move is an atomic rename. Between buckets it is a copy. */

@@ -37,7 +37,10 @@ export async function mountCommand(
   flags: MountFlags,
 ): Promise<void> {
   const { output } = context;
-  const [bucket = "", ...folders] = path.split("/").filter((name) => name !== "");
+  const [bucket = "", ...folders] = path
+    .replace(/^s3:\/\//, "")
+    .split("/")
+    .filter((name) => name !== "");
   if (flags.snapshot !== undefined) folders.push(".snapshot", flags.snapshot);
   const source = [bucket, ...folders].join("/");
   const point = new MountPoint(directory);

@@ -208,7 +208,7 @@ describeWithNeeds("althing mount", needs, () => {
     await a.sh("mkdir project; echo old > project/file");
     await files.snapshot("data/project/", "monday");
     await a.sh("echo new > project/file");
-    using old = await Mounted.start("data/project", join(scratch, "old"), [...endpoint, "--snapshot", "monday"]);
+    using old = await Mounted.start("s3://data/project", join(scratch, "old"), [...endpoint, "--snapshot", "monday"]);
     expect(await old.sh("flock file cat file; touch file 2>&1 || true")).toMatch(/^old\n.*Read-only file system/);
     await runTool("umount", [old.path]);
     expect(await old.ended()).toMatchObject({ code: 0, stderr: "" });
