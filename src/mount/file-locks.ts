@@ -102,7 +102,7 @@ export class FileLocks {
   async #acquire(handle: Handle, lock: FileLock, signal: AbortSignal | undefined): Promise<void> {
     const { file } = usable(handle);
     await this.#releasing.get(file);
-    await file.drain(); // mount/lock-coherence: this may convert a write lock
+    await file.settle(); // mount/lock-coherence: this may convert a write lock
     const session = await this.#cluster.session("lock");
     usable(handle);
     // Two holders of a shared `flock` that both wait for the exclusive one would deadlock. Linux unlocks first too.

@@ -152,6 +152,20 @@ describe("the mount's file system", () => {
     expect(rig.completed.slice(-2)).toEqual(["setattr", "unlock"]);
   });
 
+  it("mount/lock-coherence: converts a lock after a truncation that is in flight", async () => {
+    const rig = await Rig.withOpenFile();
+    await rig.lock();
+    const truncation = rig.hold("setattr");
+    const requests = [
+      rig.send("setattr", message(88, { 0: sets.size | sets.handle, 8: HANDLE })),
+      rig.send("setlk", message(48, { 0: HANDLE })), // a read lock
+    ];
+    await turn();
+    truncation.resolve();
+    await Promise.all(requests);
+    expect(rig.completed.lastIndexOf("lock")).toBeGreaterThan(rig.completed.indexOf("setattr"));
+  });
+
   it("mount/errors-reach-writers: does not replace a file by one whose writes were lost unnoticed", async () => {
     const rig = await Rig.withOpenFile();
     await rig.send("lookup", Buffer.from("b\0"), ROOT_ID);
