@@ -1,6 +1,6 @@
 /**
  * Erasure coding on whole nodes. `lib/erasure-cluster.ts` checks all the time that no blob has less redundancy than
- * promised. ALTHING_LONG=1 kills each node at each of its disk writes, and runs more seeds (ALTHING_FILES_SEED,
+ * promised. ALTHING_LONG=1 kills each node at each write to its blobs, and runs more seeds (ALTHING_FILES_SEED,
  * ALTHING_FILES_SEEDS).
  */
 import { expect, test } from "vitest";
@@ -12,7 +12,7 @@ import { erasureOf } from "../../src/fs/files/bucket-erasure.ts";
 import { InodePaths } from "../../src/fs/testing/inode-paths.ts";
 import { RandomRequests } from "../../src/fs/testing/random-requests.ts";
 import { drawFaults, type Fault, type FaultKind } from "../../src/sim/faults/faults.ts";
-import { BLOB_BYTES, BUCKET, ErasureCluster } from "./lib/erasure-cluster.ts";
+import { BLOB_BYTES, BUCKET, ErasureCluster, type ErasureRun } from "./lib/erasure-cluster.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 const firstSeed = Number(process.env["ALTHING_FILES_SEED"] ?? 1);
@@ -24,23 +24,62 @@ const wide = { dataShards: 2, parityShards: 2 };
 const SIZES = [BLOB_BYTES + 100, 2 * BLOB_BYTES - 1];
 /** The files are stored and settled by then. */
 const BEGIN_MS = 4_000;
+const CODED_BLOBS = 3;
+const STEPS_MAX = 100;
 
-/** Kills each node at each of its writes from `atMs` on. By default it takes two writes of one node. */
+/**
+ * Kills each node before and after each write to its blobs from `atMs` on, or by default the first node at two steps.
+ * `run` returns how many shards the node had stored before it died. Undefined: it did not die.
+ */
 async function killAtEach(
   nodes: readonly number[],
-  atMs: number,
-  run: (kill: Fault) => Promise<boolean>,
-): Promise<void> {
+  { atMs, steps }: { readonly atMs: number; readonly steps: readonly number[] },
+  run: (kill: Extract<Fault, { type: "kill-at-write" }>) => Promise<number | undefined>,
+): Promise<readonly number[]> {
+  const stored = new Set<number>();
   for (const node of isLong ? nodes : nodes.slice(0, 1)) {
     let deaths = 0;
-    for (let step = isLong ? 0 : 3; isLong || step < 12; step += isLong ? 1 : 7) {
+    for (const step of isLong ? Array.from({ length: STEPS_MAX }).keys() : steps) {
       const [write, when] = [1 + (step >> 1), step % 2 === 0 ? "before" : "after"] as const;
       const mode = step % 3 === 0 ? "process" : "power";
-      if (!(await run({ type: "kill-at-write", atMs, node, write, when, mode, downMs: 300 }))) break;
+      const shards = await run({
+        type: "kill-at-write",
+        atMs,
+        node,
+        write,
+        when,
+        mode,
+        directory: "blobs",
+        downMs: 300,
+      });
+      if (shards === undefined) break;
+      stored.add(shards);
       deaths++;
     }
     expect(deaths, `node ${node} died`).toBeGreaterThan(1);
+    expect(deaths, `node ${node} stopped writing`).toBeLessThan(STEPS_MAX);
   }
+  return [...stored];
+}
+
+/** Runs a story on four nodes with 2+2. Returns as `run` of `killAtEach`: the last fault is the kill. */
+async function shardsBeforeDeath(
+  {
+    durationMs,
+    faults,
+    node,
+  }: { readonly durationMs: number; readonly faults: readonly Fault[]; readonly node: number },
+  story: (cluster: ErasureCluster) => Promise<void>,
+): Promise<number | undefined> {
+  let [stored, restarts] = [0, (): number => 0];
+  const observe: ErasureRun["observe"] = (at, { type }) => {
+    if (at === node && type === "shard-stored" && restarts() === faults.length - 1) stored++;
+  };
+  await ErasureCluster.run({ seed: 1, nodes: 4, durationMs, faults, layouts: [wide], observe }, (cluster) => {
+    restarts = cluster.restarts;
+    return story(cluster);
+  });
+  return restarts() === faults.length ? stored : undefined;
 }
 
 async function prepare(cluster: ErasureCluster, layout: typeof small | null): Promise<void> {
@@ -55,28 +94,31 @@ async function prepare(cluster: ErasureCluster, layout: typeof small | null): Pr
 }
 
 test("erasure/delete-after-complete: a node that dies at any write of an encoding costs no redundancy", async () => {
-  await killAtEach([1, 2, 3, 4], BEGIN_MS, async (kill) => {
-    const run = { seed: 1, nodes: 4, durationMs: BEGIN_MS + 2_000, faults: [kill], layouts: [wide] };
-    let hasDied = false;
-    await ErasureCluster.run(run, async (cluster) => {
-      await prepare(cluster, null);
+  const atMs = 700;
+  const stored = await killAtEach([1, 2, 3, 4], { atMs, steps: [5, 12] }, (kill) =>
+    shardsBeforeDeath({ durationMs: atMs + 1_500, faults: [kill], node: kill.node }, async (cluster) => {
+      const { client } = cluster;
+      const beginMs = client.nowMs + atMs;
+      await cluster.createBucket();
+      await cluster.store(SIZES);
+      assert(client.nowMs < beginMs, "the files are stored before the fault");
+      await client.sleep(beginMs - client.nowMs);
       cluster.promised = 2;
       await cluster.setPolicy(wide);
       await cluster.readAll();
       await cluster.settled(wide);
-      hasDied = cluster.restarts() === 1;
-      await cluster.readAll(kill.type === "kill-at-write" ? kill.node : 1);
-    });
-    return hasDied;
-  });
+      await cluster.readAll(kill.node);
+    }),
+  );
+  expect(stored, "a death between two shards").toContain(1);
+  expect(stored, "a death while copies are deleted").toContain(CODED_BLOBS);
 });
 
 test("erasure/honest-gaps: a node that dies at any write of a repair completes it, and no report is green before", async () => {
   const loss: Fault = { type: "lost-directory", atMs: BEGIN_MS + 100, node: 4, directory: "blobs", downMs: 200 };
-  await killAtEach([4], BEGIN_MS + 301, async (kill) => {
-    const run = { seed: 1, nodes: 4, durationMs: BEGIN_MS + 2_500, faults: [loss, kill], layouts: [wide] };
-    let hasDied = false;
-    await ErasureCluster.run(run, async (cluster) => {
+  // The earlier steps create the store again.
+  const stored = await killAtEach([4], { atMs: BEGIN_MS + 301, steps: [21, 25] }, (kill) =>
+    shardsBeforeDeath({ durationMs: BEGIN_MS + 2_500, faults: [loss, kill], node: 4 }, async (cluster) => {
       const { client } = cluster;
       await prepare(cluster, wide);
       cluster.promised = 1;
@@ -96,14 +138,13 @@ test("erasure/honest-gaps: a node that dies at any write of a repair completes i
         },
         1,
       );
-      hasDied = cluster.restarts() === 2;
       cluster.promised = 2;
       await cluster.healed();
       await cluster.settled(wide);
       await cluster.readAll(4);
-    });
-    return hasDied;
-  });
+    }),
+  );
+  expect(stored, "a death between two shards").toContain(1);
 });
 
 test("erasure/placeable, erasure/copies-if-unplaceable: a drain that a layout cannot afford needs force", async () => {

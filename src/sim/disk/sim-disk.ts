@@ -55,6 +55,8 @@ export const defaultDisk: DiskOptions = {
 export interface KillPoint {
   changesLeft: number;
   readonly when: "before" | "after";
+  /** Only changes in this directory count. Default: all. */
+  readonly directory?: string | undefined;
   readonly kill: () => void;
 }
 
@@ -215,10 +217,14 @@ export class SimDisk {
       open: (path, options) => this.#open(process, normalPath(path), options.create),
       list: (directory) => this.#do(process, hashText(directory), () => this.#names.list(normalPath(directory))),
       makeDirectory: (directory) =>
-        this.#change(process, hashText(directory), () => this.#names.makeDirectory(normalPath(directory))),
+        this.#change(process, normalPath(directory), hashText(directory), () =>
+          this.#names.makeDirectory(normalPath(directory)),
+        ),
       rename: (from, to) =>
-        this.#change(process, hashText(from + to), () => this.#rename(normalPath(from), normalPath(to))),
-      remove: (path) => this.#change(process, hashText(path), () => this.#remove(normalPath(path))),
+        this.#change(process, normalPath(to), hashText(from + to), () =>
+          this.#rename(normalPath(from), normalPath(to)),
+        ),
+      remove: (path) => this.#change(process, normalPath(path), hashText(path), () => this.#remove(normalPath(path))),
       syncDirectory: (directory) => this.#syncDirectory(process, normalPath(directory)),
       lock: (path) => this.#do(process, hashText(path), () => this.#lock(process, normalPath(path))),
       freeBytes: () => this.#do(process, 0, () => this.#space.freeBytes),
@@ -227,19 +233,26 @@ export class SimDisk {
 
   /** Runs `action` after an access time, as an event of the process (sim-disk/effect-at-completion). */
   #do<T>(process: SimProcess, payload: number, action: () => T): Promise<T> {
-    return this.#later(process, this.#accessMs(), payload, false, action);
+    return this.#later(process, this.#accessMs(), payload, undefined, action);
   }
 
   /** Like `#do`, for an action that changes the disk (sim-disk/kill-points). */
-  #change<T>(process: SimProcess, payload: number, action: () => T): Promise<T> {
-    return this.#later(process, this.#accessMs(), payload, true, action);
+  #change<T>(process: SimProcess, path: string, payload: number, action: () => T): Promise<T> {
+    return this.#later(process, this.#accessMs(), payload, path, action);
   }
 
-  #later<T>(process: SimProcess, delayMs: number, payload: number, isChange: boolean, action: () => T): Promise<T> {
+  /** `changed` is the path that the action changes. */
+  #later<T>(
+    process: SimProcess,
+    delayMs: number,
+    payload: number,
+    changed: string | undefined,
+    action: () => T,
+  ): Promise<T> {
     const result = new Deferred<T>();
     if (!process.alive) return result.promise; // sim-disk/dead-process-io
     this.#world.schedule(process, delayMs, EventKind.disk, payload, () => {
-      const point = isChange ? this.#countChange() : undefined;
+      const point = changed === undefined ? undefined : this.#countChange(changed);
       if (point?.when === "before") {
         point.kill();
         return;
@@ -259,9 +272,10 @@ export class SimDisk {
   }
 
   /** The kill point, if it applies to the change that completes now. */
-  #countChange(): KillPoint | undefined {
+  #countChange(path: string): KillPoint | undefined {
     this.#changes++;
     const point = this.#killPoint;
+    if (point?.directory !== undefined && !`${path}/`.startsWith(`${point.directory}/`)) return undefined;
     if (point === undefined || --point.changesLeft > 0) return undefined;
     this.#killPoint = undefined;
     return point;
@@ -290,7 +304,7 @@ export class SimDisk {
       this.#space.opened(image);
       return this.#file(process, path, image);
     };
-    return create ? this.#change(process, hashText(path), open) : this.#do(process, hashText(path), open);
+    return create ? this.#change(process, path, hashText(path), open) : this.#do(process, hashText(path), open);
   }
 
   #file(process: SimProcess, path: string, image: DiskImage): DiskFile {
@@ -316,11 +330,11 @@ export class SimDisk {
       },
       truncate: (length) => {
         check();
-        return this.#change(process, length | 0, () => image.truncate(length));
+        return this.#change(process, path, length | 0, () => image.truncate(length));
       },
       allocate: (length) => {
         check();
-        return this.#change(process, length | 0, () => {
+        return this.#change(process, path, length | 0, () => {
           const added = Math.ceil(length / PAGE_BYTES) - image.pages;
           if (added > 0 && !this.#space.allocate(added)) throw this.#full(`reserve ${path}`);
           image.reserve(length);
@@ -350,7 +364,7 @@ export class SimDisk {
     for (const buffer of buffers) payload = hashBytes(buffer, payload);
     const pending: PendingWrite = { process, image, buffers, offset };
     this.#writes.add(pending);
-    return this.#change(process, payload, () => {
+    return this.#change(process, path, payload, () => {
       this.#writes.delete(pending);
       let at = offset;
       for (const buffer of buffers) {
@@ -366,7 +380,7 @@ export class SimDisk {
     const sync = image.beginSync();
     const fails = this.#drawSyncFailure();
     if (fails) image.failSync(sync);
-    return this.#later(process, this.#syncMs(), hashText(path), true, () => {
+    return this.#later(process, this.#syncMs(), hashText(path), path, () => {
       if (fails) this.#throwSyncFailed(process, path);
       image.completeSync(sync);
       this.#syncedAt.set(image, ++this.#syncs);
@@ -375,7 +389,7 @@ export class SimDisk {
 
   #syncDirectory(process: SimProcess, directory: string): Promise<void> {
     const fails = process.alive && this.#drawSyncFailure();
-    return this.#later(process, this.#syncMs(), hashText(directory), true, () => {
+    return this.#later(process, this.#syncMs(), hashText(directory), directory, () => {
       if (fails) this.#throwSyncFailed(process, directory);
       this.#names.syncDirectory(directory);
     });

@@ -119,9 +119,9 @@ export class FaultInjector {
       case "lost-directory":
         return this.#loseDirectory(fault.node, fault.directory, fault.downMs);
       case "kill-at-write": {
-        const { node, mode, downMs, when, write } = fault;
+        const { node, mode, downMs, when, write, directory } = fault;
         const kill = (): void => this.#parts.crash(node, mode, downMs, `fault: ${when} write ${write}`);
-        return this.#parts.machine(node).disk.killAt({ changesLeft: write, when, kill });
+        return this.#parts.machine(node).disk.killAt({ changesLeft: write, when, directory, kill });
       }
       case "kill-at-send": {
         const { node, mode, downMs, send } = fault;

@@ -78,6 +78,8 @@ export type Fault = { readonly atMs: number } & (
       readonly type: "kill-at-write";
       readonly node: number;
       readonly write: number;
+      /** Only changes in this directory count. Default: all. */
+      readonly directory?: string;
       readonly when: "before" | "after";
       readonly mode: KillMode;
       readonly downMs: number;

@@ -17,6 +17,7 @@ import { REFERENCING, UPLOADS } from "../../../src/fs/objects/object-keys.ts";
 import { RowReferences } from "../../../src/fs/objects/row-references.ts";
 import type { Tuple } from "../../../src/keyspace/tuple.ts";
 import type { FilesTuning } from "../../../src/node/files/node-files.ts";
+import type { ObservedEvent } from "../../../src/ports/observer.ts";
 import type { Fault } from "../../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../../src/sim/sim-client.ts";
 import { simKernels } from "../../../src/sim/sim-kernels.ts";
@@ -46,6 +47,7 @@ export interface ErasureRun {
   readonly faults: readonly Fault[];
   /** All layouts that the run uses. */
   readonly layouts: readonly ErasureLayout[];
+  readonly observe?: (node: number, event: ObservedEvent) => void;
 }
 
 const bytesOf = (length: number): Uint8Array => new Uint8Array(length).map((_, at) => length + at + 7 * (at >> 8));
@@ -96,6 +98,7 @@ export class ErasureCluster {
     };
     return runSimulation<FilesNode>({
       ...{ seed, nodes, durationMs, faults, client, clients: 1, host: nodeSimHost },
+      observe: (node, event) => run.observe?.(node, event),
       kernels: { ...simKernels, crc32: (bytes, start) => crc32(bytes, start) },
       factory: {
         start: async (ports, id) => {
