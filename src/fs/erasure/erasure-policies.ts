@@ -2,25 +2,23 @@
  * Checks the erasure coding policies of buckets against the cluster, and tells the nodes when there is work.
  *
  * erasure/placeable. A policy is accepted only if the live nodes can hold it. Unless it is forced, a drain or a removal
- *     is rejected if they could no longer hold one.
+ *     is rejected if they could no longer hold one. The zones are also checked for the nodes that really get shards.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { ErasureControl } from "../contents/content-store.ts";
 import type { PolicyReport } from "../upkeep/upkeep-nodes.ts";
-import { type ErasureLayout, shardCount, whyUnplaceable } from "./shard-layout.ts";
+import { type ErasureLayout, shardCount, whyCrowded, whyUnplaceable } from "./shard-layout.ts";
 import type { BucketPolicy, ShardNodes, ShardPlacement } from "./shard-nodes.ts";
 
 export interface ErasurePoliciesOptions {
   readonly nodes: Pick<ShardNodes, "recheck">;
-  readonly placement: Pick<ShardPlacement, "allNodes" | "eligible" | "shardNodes">;
+  readonly placement: Pick<ShardPlacement, "allNodes" | "eligible" | "shardNodes" | "shardZones">;
   /** Fails as database reads do. */
   readonly read: () => Promise<readonly BucketPolicy[]>;
   /** Makes all nodes audit their disks. */
   readonly requestAudit: () => void;
 }
-
-const zonesOf = (nodes: ShardPlacement["eligible"]): readonly string[] => nodes.map(({ zone }) => zone);
 
 export class ErasurePolicies implements ErasureControl {
   readonly #options: ErasurePoliciesOptions;
@@ -33,7 +31,10 @@ export class ErasurePolicies implements ErasureControl {
 
   /** erasure/placeable */
   whyRejected(layout: ErasureLayout): string | undefined {
-    return whyUnplaceable(layout, zonesOf(this.#options.placement.eligible.filter(({ isDead }) => !isDead)));
+    return this.#whyUnplaceable(
+      layout,
+      this.#options.placement.eligible.filter(({ isDead }) => !isDead),
+    );
   }
 
   policyChanged(): void {
@@ -58,10 +59,10 @@ export class ErasurePolicies implements ErasureControl {
   }
 
   async report(): Promise<readonly PolicyReport[]> {
-    const zones = zonesOf(this.#options.placement.eligible);
+    const { eligible } = this.#options.placement;
     return (await this.#options.read()).map(({ bucket, layout }) => {
-      const why = whyUnplaceable(layout, zones);
-      const effect = zones.length < shardCount(layout) ? "; its files are stored as copies meanwhile" : "";
+      const why = this.#whyUnplaceable(layout, eligible);
+      const effect = eligible.length < shardCount(layout) ? "; its files are stored as copies meanwhile" : "";
       return { bucket, ...layout, ...(why !== undefined && { problem: why + effect }) };
     });
   }
@@ -78,11 +79,19 @@ export class ErasurePolicies implements ErasureControl {
     if (!before.some(({ id }) => id === node)) return undefined;
     const after = before.filter(({ id, isDead }) => id !== node && !isDead);
     for (const { bucket, layout } of policies) {
-      const why = whyUnplaceable(layout, zonesOf(after));
+      const why = this.#whyUnplaceable(layout, after, node);
       const losesNodes = before.length >= shardCount(layout) && after.length < shardCount(layout);
-      if (why !== undefined && (losesNodes || whyUnplaceable(layout, zonesOf(before)) === undefined))
+      if (why !== undefined && (losesNodes || this.#whyUnplaceable(layout, before) === undefined))
         return `the bucket ${bucket} is erasure-coded, and without this node ${why}`;
     }
     return undefined;
+  }
+
+  #whyUnplaceable(layout: ErasureLayout, nodes: ShardPlacement["eligible"], without?: NodeId): string | undefined {
+    const zones = nodes.map(({ zone }) => zone);
+    const why = whyUnplaceable(layout, zones);
+    if (why !== undefined || new Set(zones).size === 1) return why;
+    const crowded = whyCrowded(layout, this.#options.placement.shardZones(layout, without));
+    return crowded === undefined ? undefined : `${crowded}, because dead or nearly full nodes get no shards`;
   }
 }

@@ -49,6 +49,13 @@ export class LocalPieces {
     return sum;
   }
 
+  async storedTags(): Promise<readonly number[]> {
+    const store = await this.open();
+    if (store === undefined || this.#tags.length === 0) return [];
+    const tags = new Set([...store.slotCounts].map(([slot, count]) => (count > 0 ? tagOfSlot(slot) : COPY)));
+    return [...tags].filter((tag) => tag !== COPY);
+  }
+
   has(blob: BlobId, tag: number): boolean {
     return this.#opened?.find(pieceId(blob, tag)) !== undefined;
   }

@@ -3,7 +3,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { slotOfBlob } from "../contents/blob-nodes.ts";
-import { COPY, tagOf } from "./shard-ids.ts";
+import { COPY, shardOfTag, tagOf } from "./shard-ids.ts";
 import type { ErasureLayout } from "./shard-layout.ts";
 import type { Piece, ShardNodes, ShardPlacement } from "./shard-nodes.ts";
 
@@ -33,6 +33,20 @@ export async function takeCensus(
   };
   await Promise.all(placement.allNodes.map(ask));
   return held;
+}
+
+/** The layouts of all shards on the nodes that respond. */
+export async function storedLayouts(
+  nodes: Pick<ShardNodes, "shardTags">,
+  placement: Pick<ShardPlacement, "allNodes">,
+): Promise<readonly ErasureLayout[]> {
+  const ask = (node: NodeId): Promise<readonly number[]> =>
+    nodes.shardTags(node).catch((error: unknown) => {
+      if (!(error instanceof AlthingError)) throw error;
+      return [];
+    });
+  const tags = (await Promise.all(placement.allNodes.map(ask))).flat();
+  return [...new Set(tags.flatMap((tag) => shardOfTag(tag)?.layout ?? []))];
 }
 
 /** Whether every owner has its piece of a blob. `layout` undefined: its copy. */

@@ -35,7 +35,12 @@ export function shardsPerZone(layout: ErasureLayout, zones: readonly string[]): 
 export function whyUnplaceable(layout: ErasureLayout, zones: readonly string[]): string | undefined {
   const count = shardCount(layout);
   if (zones.length < count) return `${layoutText(layout)} needs ${count} nodes, and ${zones.length} can hold shards`;
+  return new Set(zones).size === 1 ? undefined : whyCrowded(layout, zones);
+}
+
+/** Undefined: a blob on these nodes survives the loss of any zone. */
+export function whyCrowded(layout: ErasureLayout, zones: readonly string[]): string | undefined {
   const most = shardsPerZone(layout, zones);
-  if (new Set(zones).size === 1 || most <= layout.parityShards) return undefined;
+  if (most <= layout.parityShards) return undefined;
   return `${layoutText(layout)} puts ${most} shards of a blob into one zone, and survives the loss of only ${layout.parityShards}`;
 }

@@ -22,6 +22,8 @@ export interface NodePieces {
 export interface ShardNodes extends Pick<BlobNodes, "self" | "read"> {
   /** At most `BLOBS_PER_REQUEST` ids. Fails if the node does not respond. */
   pieces(node: NodeId, ids: readonly BlobId[]): Promise<NodePieces>;
+  /** The tags of which a node has at least one shard. Fails if it does not respond. */
+  shardTags(node: NodeId): Promise<readonly number[]>;
   /** Makes a node read the policies now. Fails if it does not respond. */
   recheck(node: NodeId): Promise<void>;
 }
@@ -32,6 +34,8 @@ export interface ShardPlacement extends BlobPlacement {
   shardOwners(slot: number, layout: ErasureLayout): readonly NodeId[];
   /** The nodes among which `shardOwners` chooses. */
   shardNodes(layout: ErasureLayout): readonly NodeId[];
+  /** The zone of each of these nodes, once the slot table has lost the drained nodes and `without`. */
+  shardZones(layout: ErasureLayout, without?: NodeId): readonly string[];
   /** The members that store data and are not drained. */
   readonly eligible: readonly { readonly id: NodeId; readonly zone: string; readonly isDead: boolean }[];
 }

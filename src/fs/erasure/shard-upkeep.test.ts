@@ -9,7 +9,7 @@ import { LocalPieces } from "./local-pieces.ts";
 import { combinePlain } from "./reed-solomon.ts";
 import { COPY, pieceId, tagOf, tagOfPiece } from "./shard-ids.ts";
 import type { ErasureLayout } from "./shard-layout.ts";
-import type { Piece } from "./shard-nodes.ts";
+import type { Piece, ShardPlacement } from "./shard-nodes.ts";
 import { ShardUpkeep } from "./shard-upkeep.ts";
 
 const blob = { session: 7, counter: 40 };
@@ -25,8 +25,14 @@ const bucket = (of: ErasureLayout | undefined, byteCount = 900): PlannedBucket =
 });
 const kept = (...tags: readonly number[]): readonly Piece[] => tags.map((tag) => ({ tag, bytes: 1, state: "kept" }));
 
-/** Node 1 audits its disk and converts. Node i owns a copy and shard i − 1. Nodes 2 and 3 report `others`. */
-async function round(own: readonly number[], others: readonly (readonly Piece[])[], version = 1, isCoded = true) {
+/** Node 1 after an audit. Node i owns a copy and shard i − 1, unless `placement` differs. The others report `others`. */
+async function nodeOne(
+  own: readonly number[],
+  others: readonly (readonly Piece[])[],
+  version = 1,
+  isCoded = true,
+  placement: Partial<ShardPlacement> = {},
+) {
   const world = new BlobWorld(fakeKernels);
   await world.open();
   const { store } = world;
@@ -39,12 +45,14 @@ async function round(own: readonly number[], others: readonly (readonly Piece[])
     nodes: {
       self: nodeId(1),
       read: () => Promise.reject(new Error("not called")),
+      shardTags: async (node) => (node === 1 ? own : (others[node - 2] ?? []).map(({ tag }) => tag)),
       pieces: async (node, ids) =>
         node === 1 ? { version: 1, pieces: await pieces.piecesOf(ids) } : { version, pieces: [others[node - 2] ?? []] },
     },
     placement: {
-      ...{ version: 1, copiesNeeded: 2, allNodes: all, eligible: [] },
+      ...{ version: 1, copiesNeeded: 2, allNodes: all, eligible: [], shardZones: () => [] },
       ...{ owners: () => all, substitutes: () => [], shardOwners: () => all, shardNodes: () => all },
+      ...placement,
     },
     policies: async () => (isCoded ? [{ bucket: "größe", layout }] : []),
     withBuckets: (work) => work([bucket(isCoded ? layout : undefined)]),
@@ -59,6 +67,12 @@ async function round(own: readonly number[], others: readonly (readonly Piece[])
   for (const tag of own) audit?.claims(pieceId(blob, tag));
   const missing: number[] = [];
   await audit?.finish((id) => missing.push(tagOfPiece(id)));
+  return { upkeep, pieces, missing };
+}
+
+/** Node 1 audits its disk and converts. */
+async function round(...args: Parameters<typeof nodeOne>) {
+  const { upkeep, pieces, missing } = await nodeOne(...args);
   await upkeep.convert(1, () => false);
   return { missing, has: [COPY, FIRST].filter((tag) => pieces.has(blob, tag)) };
 }
@@ -93,6 +107,29 @@ test("erasure/copies-until-coded: a copy is missing only while the shards are in
   expect((await round([FIRST], [kept(COPY, SECOND), kept(COPY, THIRD)])).missing).toEqual([]);
 });
 
+test("erasure/old-until-recoded: a shard of another layout is missing only while the blob relies on it", async () => {
+  const old = (index: number): number => tagOf(layoutOf(2, 2), index);
+  expect((await round([FIRST], [kept(old(1)), kept(old(2))])).missing).toEqual([old(0)]);
+  expect((await round([FIRST], [kept(old(1), SECOND), kept(old(2), THIRD)])).missing).toEqual([]);
+  expect((await round([FIRST], [kept(old(1), SECOND), []])).missing).toEqual([]);
+});
+
+test("erasure/old-until-recoded: a node without a role in the new layout repairs its old shard, and deletes it later", async () => {
+  const old = (index: number): number => tagOf(layoutOf(2, 2), index);
+  const [four, three] = [[1, 2, 3, 4].map(nodeId), [2, 3, 4].map(nodeId)];
+  const shardOwners = (_: number, of: ErasureLayout) => (of.parityShards === 2 ? four : three);
+  const others = [kept(old(1), FIRST), kept(old(2), SECOND), kept(old(3))];
+  const placement = { allNodes: four, owners: () => three, shardOwners };
+  const { upkeep, pieces, missing } = await nodeOne([], others, 1, true, placement);
+  expect(missing).toEqual([old(0)]);
+  await upkeep.build(pieceId(blob, old(0)));
+  await upkeep.convert(1, () => false);
+  expect(pieces.has(blob, old(0))).toBe(true);
+  others[2] = kept(THIRD);
+  await upkeep.convert(1, () => false);
+  expect(pieces.has(blob, old(0))).toBe(false);
+});
+
 test.each<[readonly (ErasureLayout | undefined)[], ErasureLayout | undefined]>([
   [[layout, undefined], undefined],
   [[layoutOf(4, 2), undefined], layoutOf(4, 2)],
@@ -110,13 +147,15 @@ test.each<[readonly (ErasureLayout | undefined)[], ErasureLayout | undefined]>([
 
 describe("erasure/placeable", () => {
   /** A letter is the zone of a node, in upper case if the node is dead. A bucket has 4+2. */
-  const policies = (zones: string): ErasurePolicies => {
+  const policies = (zones: string, omitted?: number): ErasurePolicies => {
     const eligible = zones
       .split("")
       .map((zone, at) => ({ id: nodeId(at + 1), zone: zone.toLowerCase(), isDead: zone < "a" }));
+    const shardZones = (_: ErasureLayout, without?: number): readonly string[] =>
+      eligible.flatMap(({ id, zone }) => (id === omitted || id === without ? [] : [zone]));
     return new ErasurePolicies({
       nodes: { recheck: async () => undefined },
-      placement: { allNodes: [], eligible, shardNodes: () => [] },
+      placement: { allNodes: [], eligible, shardZones, shardNodes: () => [] },
       read: async () => [{ bucket: "films", layout: layoutOf(4, 2) }],
       requestAudit: () => undefined,
     });
@@ -141,5 +180,15 @@ describe("erasure/placeable", () => {
     ["aaaaa", false],
   ])("the first of the nodes %s is needed: %s", async (zones, isNeeded) => {
     expect((await policies(zones).whyNeeded(nodeId(1))) !== undefined).toBe(isNeeded);
+  });
+
+  test("a node that the slot table omits does not count for its zone", async () => {
+    const why = "4+2 puts 3 shards of a blob into one zone, and survives the loss of only 2";
+    const crowded: unknown = expect.stringContaining(`${why}, because dead or nearly full nodes get no shards`);
+    expect(policies("aaabbcc", 7).whyRejected(layoutOf(4, 2))).toEqual(crowded);
+    expect(await policies("aaabbcc", 7).report()).toMatchObject([{ problem: crowded }]);
+    expect(await policies("aaabbcc", 1).report()).toEqual([{ bucket: "films", ...layoutOf(4, 2) }]);
+    expect(await policies("aaabbccc", 8).whyNeeded(nodeId(7))).toEqual(crowded);
+    expect(await policies("aaabbccc", 8).whyNeeded(nodeId(1))).toBeUndefined();
   });
 });

@@ -11,6 +11,8 @@
  *     complete form always exists, even if nodes disagree on the policy. The deletion with the latest mark relies on
  *     pieces that no other deletion had marked.
  * erasure/copies-until-coded. While a blob has copies and no complete form, missing copies are repaired too.
+ * erasure/old-until-recoded. So are the shards of an earlier layout, while k of them exist. Their owner may have no
+ *     role in the new layout and no shard left, so it asks all nodes which layouts exist.
  * erasure/honest-gaps. A shard that this node lacks counts as missing, unless the blob is complete in another form.
  * erasure/copies-if-unplaceable. While the cluster has fewer nodes than a layout has shards, its blobs become copies.
  *
@@ -27,7 +29,7 @@ import type { FetchResult } from "../contents/copy-fetcher.ts";
 import { pacer, type ShardAudit } from "../upkeep/audit.ts";
 import { ErasurePlan, type PlannedBucket } from "./erasure-plan.ts";
 import type { LocalPieces } from "./local-pieces.ts";
-import { isComplete, takeCensus } from "./piece-census.ts";
+import { isComplete, storedLayouts, takeCensus } from "./piece-census.ts";
 import { buildShard, type ShardBuilderOptions } from "./shard-builder.ts";
 import { blobOfPiece, COPY, pieceId, shardOfTag, tagOf, tagOfPiece } from "./shard-ids.ts";
 import { type ErasureLayout, layoutText } from "./shard-layout.ts";
@@ -35,7 +37,7 @@ import type { BucketPolicy, ShardNodes, ShardPlacement } from "./shard-nodes.ts"
 
 export interface ShardUpkeepOptions extends ShardBuilderOptions {
   readonly ports: ShardBuilderOptions["ports"] & { readonly clock: Pick<Clock, "monotonicMs"> };
-  readonly nodes: Pick<ShardNodes, "self" | "read" | "pieces">;
+  readonly nodes: Pick<ShardNodes, "self" | "read" | "pieces" | "shardTags">;
   readonly pieces: LocalPieces;
   readonly placement: ShardPlacement;
   /** Reads the current policies. */
@@ -53,6 +55,8 @@ interface Work {
   readonly unbuilt: Set<BlobId>;
   /** Pieces that this node does not own, each with the layout that its blob should have. */
   readonly surplus: Map<BlobId, ErasureLayout | undefined>;
+  /** erasure/old-until-recoded: shards that are surplus once they are repaired, with the layout as in `surplus`. */
+  readonly outdated: Map<string, ErasureLayout>;
   /** For a shard that moves here, a node that has it. */
   readonly sources: Map<string, NodeId>;
 }
@@ -60,7 +64,7 @@ interface Work {
 /** Each build holds a whole blob in memory. */
 const BUILDS = 2;
 
-const noWork = (): Work => ({ unbuilt: new Set(), surplus: new Map(), sources: new Map() });
+const noWork = (): Work => ({ unbuilt: new Set(), surplus: new Map(), outdated: new Map(), sources: new Map() });
 
 export class ShardUpkeep {
   readonly #options: ShardUpkeepOptions;
@@ -106,7 +110,7 @@ export class ShardUpkeep {
 
   /** Undefined: there are neither policies nor shards. Fails as database reads do. */
   async beginAudit(listMax: number, signal: AbortSignal): Promise<ShardAudit | undefined> {
-    const { pieces, ports } = this.#options;
+    const { pieces, ports, nodes, placement } = this.#options;
     await pieces.open();
     if (this.#policies.length === 0 && pieces.shardCount === 0) {
       this.#work = noWork();
@@ -115,7 +119,8 @@ export class ShardUpkeep {
     }
     const members = this.#members;
     const pace = pacer({ clock: ports.clock, signal });
-    const plan = await this.#options.withBuckets((buckets) => this.#plan(buckets, pace));
+    const stored = await storedLayouts(nodes, placement);
+    const plan = await this.#options.withBuckets((buckets) => this.#plan(buckets, stored, pace));
     const work = noWork();
     let hasMore = false;
     return {
@@ -136,10 +141,10 @@ export class ShardUpkeep {
           else hasMore = true;
         };
         let lacking: (readonly [BlobId, ErasureLayout])[] = [];
-        const review = (): Promise<void> => this.#review(lacking, { noteMissing, noteUnbuilt, work, listMax });
+        const review = (): Promise<void> => this.#review(lacking, stored, { noteMissing, noteUnbuilt, work, listMax });
         for (const entry of plan) {
           await pace(1);
-          if (this.#lackedTags(...entry).length === 0 || lacking.push(entry) < BLOBS_PER_REQUEST) continue;
+          if (this.#lackedTags(...entry, stored).length === 0 || lacking.push(entry) < BLOBS_PER_REQUEST) continue;
           await review();
           lacking = [];
         }
@@ -154,7 +159,13 @@ export class ShardUpkeep {
   /** Undefined: the id is not a shard's. */
   build(id: BlobId): Promise<FetchResult> | undefined {
     const shard = shardOfTag(tagOfPiece(id));
-    return shard && buildShard(this.#options, id, shard, this.#work.sources.get(blobIdText(id)));
+    if (shard === undefined) return undefined;
+    const { sources, outdated, surplus } = this.#work;
+    return buildShard(this.#options, id, shard, sources.get(blobIdText(id))).then((result) => {
+      const layout = outdated.get(blobIdText(id));
+      if (result === "fetched" && layout !== undefined) surplus.set(id, layout);
+      return result;
+    });
   }
 
   /** Builds shards for at most `forMs`, and deletes what is no longer needed. Returns true if it ran out of time. */
@@ -181,16 +192,19 @@ export class ShardUpkeep {
     return unbuilt.size > 0 && !isBlocked && !isOver();
   }
 
-  #plan(all: readonly PlannedBucket[], pace: (blobs: number) => Promise<void>): Promise<ErasurePlan> {
+  #plan(
+    all: readonly PlannedBucket[],
+    stored: readonly ErasureLayout[],
+    pace: (blobs: number) => Promise<void>,
+  ): Promise<ErasurePlan> {
     const { placement, pieces, nodes, blobBytes, codedBytesMin } = this.#options;
     // erasure/copies-if-unplaceable
     const buckets = all.map(({ layout, rows }) => ({
       rows,
       layout: layout && placement.shardOwners(0, layout).length > 0 ? layout : undefined,
     }));
-    const layouts = [
-      ...new Map(buckets.flatMap(({ layout }) => (layout ? [[tagOf(layout, 0), layout]] : []))).values(),
-    ];
+    const known = [...stored, ...buckets.flatMap(({ layout }) => layout ?? [])];
+    const layouts = [...new Map(known.map((layout) => [tagOf(layout, 0), layout])).values()];
     const isRelevant = (id: BlobId): boolean =>
       placement.owners(slotOfBlob(id)).includes(nodes.self) ||
       layouts.some((layout) => this.#ownTag(id, layout) !== undefined) ||
@@ -206,17 +220,17 @@ export class ShardUpkeep {
     return index < 0 ? undefined : tagOf(layout, index);
   }
 
-  /** This node's shard and copy of a blob, if it is their owner and does not have them. */
-  #lackedTags(blob: BlobId, layout: ErasureLayout): readonly number[] {
+  /** This node's copy of a blob and its shard in each layout, if it is their owner and does not have them. */
+  #lackedTags(blob: BlobId, layout: ErasureLayout, stored: readonly ErasureLayout[]): readonly number[] {
     const { placement, nodes, pieces } = this.#options;
     const copy = placement.owners(slotOfBlob(blob)).includes(nodes.self) ? COPY : undefined;
-    return [this.#ownTag(blob, layout), copy].flatMap((tag) =>
-      tag === undefined || pieces.has(blob, tag) ? [] : [tag],
-    );
+    const shards = new Set([layout, ...stored].map((one) => this.#ownTag(blob, one)));
+    return [...shards, copy].flatMap((tag) => (tag === undefined || pieces.has(blob, tag) ? [] : [tag]));
   }
 
   async #review(
     lacking: readonly (readonly [BlobId, ErasureLayout])[],
+    stored: readonly ErasureLayout[],
     found: {
       readonly noteMissing: (id: BlobId) => void;
       readonly noteUnbuilt: (id: BlobId) => void;
@@ -231,14 +245,21 @@ export class ShardUpkeep {
       const held = census[at] ?? [];
       const forms = new Set(held.map(({ tag }) => shardOfTag(tag)?.layout));
       const isRedundant = [...forms].some((form) => isComplete(placement, blob, form, held));
-      for (const tag of this.#lackedTags(blob, layout)) {
+      for (const tag of this.#lackedTags(blob, layout, stored)) {
         const id = pieceId(blob, tag);
         const source = held.find((piece) => piece.tag === tag)?.node;
-        if (tag === COPY) {
+        const form = shardOfTag(tag)?.layout;
+        if (form === undefined) {
           if (!isRedundant && source !== undefined) found.noteMissing(id); // erasure/copies-until-coded
           continue;
         }
-        const { sources } = found.work;
+        const { sources, outdated } = found.work;
+        if (tagOf(form, 0) !== tagOf(layout, 0)) {
+          // erasure/old-until-recoded
+          const left = new Set(held.flatMap((piece) => (shardOfTag(piece.tag)?.layout === form ? [piece.tag] : [])));
+          if (isRedundant || left.size < form.dataShards) continue;
+          if (outdated.size < found.listMax) outdated.set(blobIdText(id), layout);
+        }
         if (source !== undefined && sources.size < found.listMax) sources.set(blobIdText(id), source);
         if (isRedundant) found.noteUnbuilt(id);
         else found.noteMissing(id); // erasure/honest-gaps

@@ -69,6 +69,14 @@ export class SlotPlacement implements ShardPlacement {
     return this.#shardTable(layout).nodes;
   }
 
+  shardZones(layout: ErasureLayout, without?: NodeId): readonly string[] {
+    const eligible = eligibleNodes(this.#directory, this.#members()).filter(({ id }) => toNodeId(id) !== without);
+    const holders = slotTable(this.#directory)?.nodes;
+    // The next table follows the zones of the eligible nodes.
+    const kept = eligible.filter(({ id }) => holders?.some((holder) => holder.id === id) ?? true);
+    return new ShardTable(layout, kept, eligible).zones;
+  }
+
   get eligible(): ShardPlacement["eligible"] {
     return eligibleNodes(this.#directory, this.#members()).map(({ id, zone = "" }) => ({
       id: toNodeId(id),

@@ -77,6 +77,8 @@ async function respond({ nodes, local }: BlobServerOptions, request: BlobRequest
       return encodeProgress(await nodes.progress(self));
     case "pieces":
       return encodePieces(await nodes.pieces(self, request.ids));
+    case "shard-tags":
+      return encodeIndexes(await nodes.shardTags(self));
     case "recheck":
       await nodes.recheck(self);
       return EMPTY_BYTES;

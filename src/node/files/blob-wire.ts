@@ -28,6 +28,7 @@ export type BlobRequest =
   | { readonly type: "keeps"; readonly version: number; readonly ids: readonly BlobId[] }
   | { readonly type: "pieces"; readonly ids: readonly BlobId[] }
   | { readonly type: "recheck" }
+  | { readonly type: "shard-tags" }
   | { readonly type: "state" }
   | { readonly type: "progress" };
 
@@ -42,6 +43,7 @@ const codes = {
   progress: 8,
   pieces: 9,
   recheck: 10,
+  "shard-tags": 11,
 } as const satisfies Record<BlobRequest["type"], number>;
 
 export function encodeRequest(request: BlobRequest): Uint8Array {
@@ -66,6 +68,7 @@ export function encodeRequest(request: BlobRequest): Uint8Array {
     case "state":
     case "progress":
     case "recheck":
+    case "shard-tags":
       return out.finish();
   }
 }
@@ -104,6 +107,8 @@ export function decodeRequest(bytes: Uint8Array): BlobRequest {
       return { type: "pieces", ids: readList(input, () => readId(input)) };
     case codes.recheck:
       return { type: "recheck" };
+    case codes["shard-tags"]:
+      return { type: "shard-tags" };
     default:
       throw new BytesError(`an unknown request about blobs: ${code}`);
   }

@@ -133,6 +133,7 @@ export class NodeFiles implements BlobExport {
         fetch: (ids) => contents.fetcher.add(ids),
         progress: () => blobIds.progress(),
         pieces: async (ids) => ({ version: placement.version, pieces: await erasure.upkeep.pieces.piecesOf(ids) }),
+        shardTags: () => erasure.upkeep.pieces.storedTags(),
         deleteShards: (runs) => erasure.upkeep.pieces.deleteShards(runs),
       }),
     });

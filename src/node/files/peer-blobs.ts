@@ -49,6 +49,7 @@ export interface LocalServices {
   readonly upkeep: Pick<Upkeep, "keeps" | "state" | "wake">;
   pieces(ids: readonly BlobId[]): Promise<NodePieces>;
   deleteShards(runs: readonly BlobRun[]): Promise<void>;
+  shardTags(): Promise<readonly number[]>;
   fetch(ids: readonly BlobId[]): void;
   progress(): readonly SessionProgress[];
 }
@@ -95,6 +96,11 @@ export class PeerBlobs implements BlobNodes, UpkeepNodes, ShardNodes {
   async pieces(node: NodeId, ids: readonly BlobId[]): Promise<NodePieces> {
     if (node === this.self) return await this.#options.services().pieces(ids);
     return decodePieces(await this.#call(node, { type: "pieces", ids }));
+  }
+
+  async shardTags(node: NodeId): Promise<readonly number[]> {
+    if (node === this.self) return await this.#options.services().shardTags();
+    return decodeIndexes(await this.#call(node, { type: "shard-tags" }));
   }
 
   async recheck(node: NodeId): Promise<void> {

@@ -18,6 +18,8 @@ import type { NodeSpec } from "../../ring/ring-node.ts";
 export class ShardTable {
   /** Empty: there are too few for the layout. */
   readonly nodes: readonly NodeId[];
+  /** Of each of `nodes`. */
+  readonly zones: readonly string[];
   readonly #count: number;
   readonly #ring: Rendezvous | undefined;
   readonly #perZone: number;
@@ -36,10 +38,8 @@ export class ShardTable {
     this.#ring = nodes.length < this.#count ? undefined : new Rendezvous({ nodes });
     const placed = this.#ring?.nodes ?? [];
     this.nodes = placed.map(({ id }) => nodeId(Number(id)));
-    this.#perZone = shardsPerZone(
-      layout,
-      placed.map(({ zone }) => zone),
-    );
+    this.zones = placed.map(({ zone }) => zone);
+    this.#perZone = shardsPerZone(layout, this.zones);
   }
 
   /** The node of each shard. */
