@@ -32,7 +32,8 @@ export const FIELDS_MAX = 2_000;
 /** This much of an incomplete field stays undecoded. It has room for the byte escapes of two characters. */
 const TAIL_LENGTH = 32;
 
-const escapes: Readonly<Record<string, string>> = { b: "\b", f: "\f", n: "\n", r: "\r", t: "\t", v: "\v" };
+const [RETURN, BACKSLASH] = [0x0d, 0x5c];
+const escapes = new Map(Object.entries({ b: "\b", f: "\f", n: "\n", r: "\r", t: "\t", v: "\v" }));
 
 export class LineFields {
   readonly fields: CopyField[] = [];
@@ -95,21 +96,22 @@ export class LineFields {
     };
     let isQuoted = this.#isQuoted;
     let i = 0;
+    const [delimiterCode, quoteCode, escapeCode] = [delimiter.charCodeAt(0), quote.charCodeAt(0), escape.charCodeAt(0)];
     for (; i < end && fields.length < FIELDS_MAX; i++) {
-      const character = text[i];
-      if (!isCsv && character === "\\") {
+      const code = text.charCodeAt(i); // `text[i]` allocates a string for each character outside Latin-1
+      if (!isCsv && code === BACKSLASH) {
         if (text[i + 1] === ".") throw new SqlError("22P04", "end-of-copy marker corrupt");
         if (text[i + 1] === "\r" && i + 1 === end) break; // it may belong to the line terminator
         i++;
-      } else if (isQuoted && character === escape && (text[i + 1] === quote || text[i + 1] === escape)) skip(i++);
-      else if (isCsv && character === quote) {
+      } else if (isQuoted && code === escapeCode && (text[i + 1] === quote || text[i + 1] === escape)) skip(i++);
+      else if (isCsv && code === quoteCode) {
         skip(i);
         isQuoted = !isQuoted;
         this.#wasQuoted = true;
-      } else if (!isQuoted && character === delimiter) {
+      } else if (!isQuoted && code === delimiterCode) {
         skip(i);
         this.#endField();
-      } else if (!isQuoted && character === "\r") throw carriageReturn(isCsv);
+      } else if (!isQuoted && code === RETURN) throw carriageReturn(isCsv);
     }
     this.#isQuoted = isQuoted;
     skip(i);
@@ -146,7 +148,7 @@ function carriageReturn(isCsv: boolean): SqlError {
 /** A line break after a backslash belongs to the value. Two backslashes are one literal backslash. */
 export function isEscaped(text: string, at: number): boolean {
   let from = at;
-  while (text[from - 1] === "\\") from--;
+  while (from > 0 && text.charCodeAt(from - 1) === BACKSLASH) from--;
   return (at - from) % 2 === 1;
 }
 
@@ -167,20 +169,32 @@ function escapeBoundary(text: string, from: number): number {
 
 const BYTE_ESCAPES = /(?:\\(?:x[0-9a-fA-F]{1,2}|[0-7]{1,3}))+/y;
 
+/** The length at which decoded code units become a string. A string for each escape would be slow. */
+const UNITS_MAX = 4_096;
+
 /** Decodes `\t`, `\\`, and octal and hexadecimal byte escapes: `\303\251` is é. */
 export function unescaped(field: string): string {
-  let at = field.indexOf("\\");
-  if (at < 0) return field;
+  if (!field.includes("\\")) return field;
   const out = new TextBuilder();
-  let from = 0;
-  for (; at >= 0; at = field.indexOf("\\", from)) {
+  const units: number[] = [];
+  const flush = (): void => out.add(String.fromCharCode(...units.splice(0)));
+  for (let at = 0; at < field.length; at++) {
+    if (units.length === UNITS_MAX) flush();
+    const unit = field.charCodeAt(at);
+    if (unit !== BACKSLASH) {
+      units.push(unit);
+      continue;
+    }
     const code = field[at + 1] ?? "";
     BYTE_ESCAPES.lastIndex = at;
     const bytes = code === "x" || (code >= "0" && code <= "7") ? BYTE_ESCAPES.exec(field)?.[0] : undefined;
-    out.add(field.slice(from, at) + (bytes === undefined ? (escapes[code] ?? code) : decodedBytes(bytes)));
-    from = at + (bytes?.length ?? 2);
+    if (bytes !== undefined) {
+      flush();
+      out.add(decodedBytes(bytes));
+    } else if (code !== "") units.push((escapes.get(code) ?? code).charCodeAt(0));
+    at += (bytes?.length ?? 2) - 1;
   }
-  out.add(field.slice(from));
+  flush();
   return out.finish();
 }
 

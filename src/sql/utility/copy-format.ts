@@ -212,11 +212,12 @@ export class CopyParser {
       return end;
     }
     let i = this.#scanned;
+    const [quoteCode, escapeCode, newline] = [quote.charCodeAt(0), escape.charCodeAt(0), 0x0a];
     for (; i < text.length; i++) {
-      const character = text[i];
-      if (this.#isQuoted && character === escape && escape !== quote) i++;
-      else if (character === quote) this.#isQuoted = !this.#isQuoted;
-      else if (character === "\n" && !this.#isQuoted) {
+      const code = text.charCodeAt(i);
+      if (this.#isQuoted && code === escapeCode && escapeCode !== quoteCode) i++;
+      else if (code === quoteCode) this.#isQuoted = !this.#isQuoted;
+      else if (code === newline && !this.#isQuoted) {
         this.#scanned = i + 1;
         return i;
       }
