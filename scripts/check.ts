@@ -131,6 +131,7 @@ export async function check(chosen: readonly Step[], progressMs: number = PROGRE
     });
     const countFile = (line: string): void => {
       if (/^ [✓❯] .*\.test\.ts \(/.test(line)) filesDone++;
+      if (/^ ❯ .*\.test\.ts \(|^ +× /.test(line)) say(line); // the details follow when the step ends
     };
     const run = runStep(step, countFile).then((result) => {
       progress.delete(step.name);
