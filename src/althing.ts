@@ -48,6 +48,7 @@ export type { EmbeddedNode } from "./embedded/embedded-node.ts";
 export type { KeyspaceServices } from "./embedded/keyspace-services.ts";
 export type { PgConfig } from "./embedded/pg-socket.ts";
 export type { CoordinationServices } from "./embedded/services.ts";
+export type { ErasureLayout } from "./fs/erasure/shard-layout.ts";
 export type { FileData } from "./fs/files/file-data.ts";
 export type { FileHandle, FileStats } from "./fs/files/file-handle.ts";
 export type { OpenFlags } from "./fs/files/file-opener.ts";
@@ -88,6 +89,8 @@ export type StartOptions = NodeOptions &
 
 /** `signal` and `timeoutMs` apply to the `start` call only. */
 export interface NodeOptions extends WaitOptions {
+  /** Further directories for the contents of files, each on a disk of its own. They must exist. Default: none. */
+  readonly blobDirs?: readonly string[];
   /**
    * `host:port` of the public port. Default `127.0.0.1:0`, a free port. With `false` the node has no public port, and
    * without `cluster` it then opens no TCP port at all.
@@ -120,6 +123,8 @@ export interface NodeOptions extends WaitOptions {
   readonly publicKeyFile?: string;
   /** The CAs whose client certificates identify users. Default: `ca.crt`. */
   readonly clientCaFile?: string;
+  /** The master keys of server-side encryption: the same on every node, and outside `dir`. Default: none. */
+  readonly masterKeyFile?: string;
   /** Accepts clients without TLS from other machines too. Default false. */
   readonly insecure?: boolean;
   /**
@@ -183,9 +188,11 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
   const server = {
     node,
     dir: options.dir,
+    blobDirs: options.blobDirs,
     listen: options.listen ?? "127.0.0.1:0",
     listensForPeers: options.listen !== false || cluster !== undefined,
     ...{ insecure, certsDir, publicCertFile, publicKeyFile, clientCaFile },
+    masterKeyFile: options.masterKeyFile,
     domains: options.domains,
     trustedProxies: options.trustedProxies,
     guestAccess: options.guestAccess,

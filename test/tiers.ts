@@ -57,11 +57,15 @@ const slow: readonly string[] = [
   "src/database/remote/response-limits.test.ts",
   "src/embedded/node-thread.test.ts",
   "src/fs/contents/contents.test.ts",
+  "src/fs/erasure/shard-reader.test.ts",
+  "src/fs/encryption/encryption.test.ts",
   "src/fs/inodes/{file-contents,inode-model,inode-restore,inodes-as-objects}.test.ts",
   "src/fs/namespace/name-tree.test.ts",
   "src/fs/objects/{garbage,object-boundaries,object-faults,object-model,pending-space,shared-blobs,uploads}.test.ts",
   "src/group/snapshots/checkpoint-file.test.ts",
   "src/host/statement-parser.test.ts",
+  "src/protocols/s3/{encryption,sts}.test.ts",
+  "src/server/encryption-at-rest.test.ts",
   "src/host/lmdb/{lmdb-conformance,lmdb-damage,lmdb-engine,lmdb-exit,lmdb-full,lmdb-reader}.test.ts",
   "src/host/network/slow-link.test.ts",
   "src/jobs/{cluster-jobs,job-executor,job-journal,keyspace-storage,record-starts,run-job,s3-storage}.test.ts",
@@ -69,8 +73,10 @@ const slow: readonly string[] = [
   "src/mapreduce/{inline,row-output}.test.ts",
   "src/mapreduce/engine/sort.test.ts",
   "src/mapreduce/formats/formats.test.ts",
+  "src/mount/{read-ahead,write-back}.test.ts",
   "src/node/removal-recorder.test.ts",
   "src/node/files/local-blobs.test.ts",
+  "src/node/files/disks/blob-disks.test.ts",
   "src/node/replication/placement-planner.test.ts",
   "src/protocols/listener.test.ts",
   "src/protocols/api/{response-limits,transactions}.test.ts",
@@ -119,7 +125,7 @@ const slow: readonly string[] = [
  * layers above consensus are the same for both engines, and the simulator runs both under faults every time.
  */
 const long: readonly string[] = [
-  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,engine-churn,kubernetes,resize,unread-responses,upgrade}.test.ts",
+  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,engine-churn,erasure,kubernetes,resize,unread-responses,upgrade}.test.ts",
 ];
 
 /** Names with which a test file registers tests only where a system package is installed. */

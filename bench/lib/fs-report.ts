@@ -1,4 +1,5 @@
 /** The result of `npm run bench fs`, as data and as a page. */
+import { type ErasureResult, renderErasure } from "./erasure-bench.ts";
 import type { Hardware } from "./hardware.ts";
 import { median } from "./stats.ts";
 
@@ -49,14 +50,29 @@ export interface StreamResult {
   readonly reading: number;
 }
 
+export interface MountResult {
+  readonly fileBytes: number;
+  /** Megabytes a second, one value for each round. */
+  readonly write: readonly number[];
+  readonly read: readonly number[];
+  readonly smallFiles: number;
+  readonly filesPerSecond: number;
+  readonly statsPerSecond: number;
+  /** The peak resident memory of a mount process. */
+  readonly peakBytes: number;
+}
+
 export interface FsResult extends Ceilings {
   readonly date: string;
   readonly hardware: Hardware;
   readonly rounds: number;
   /** Althing first. */
   readonly systems: readonly SystemResult[];
+  readonly erasure: ErasureResult | undefined;
   readonly names: NamesResult | undefined;
   readonly stream: StreamResult | undefined;
+  /** In the order of `systems`. Empty: not measured. */
+  readonly mounts: readonly MountResult[];
   readonly lostTerms: number;
   /** Requests that were answered with 500 or 503 and sent again. */
   readonly repeated: number;
@@ -88,6 +104,7 @@ export function renderFsReport(result: FsResult): string {
     `|---|${"--:|".repeat(systems.length + 2)}`,
     ...smallRows(systems),
     ...largeRows(result),
+    ...mountRows(result.mounts),
   ];
   if (result.writers.length > 0) {
     lines.push(
@@ -115,6 +132,7 @@ export function renderFsReport(result: FsResult): string {
     const what = `memory of the largest node before, while ${(bytes / 1e9).toFixed(1)} GB are written, and while they are read`;
     lines.push(`| ${what} | ${idle}, ${put}, ${get} MiB | flat |`);
   }
+  if (result.erasure !== undefined) lines.push("", renderErasure(result.erasure).trimEnd());
   lines.push(
     "",
     `Groups that lost their leader meanwhile: ${result.lostTerms}; requests to Althing that had to be retried: ${result.repeated}; target: none.`,
@@ -140,6 +158,24 @@ function smallRows(systems: readonly SystemResult[]): readonly string[] {
       row("p99, ms", ({ p99Ms }) => p99Ms),
     ];
   });
+}
+
+function mountRows(mounts: readonly MountResult[]): readonly string[] {
+  const [own] = mounts;
+  if (own === undefined) return [];
+  const row = (what: string, pick: (of: MountResult) => number, aim: string): string => {
+    const values = mounts.map(pick);
+    const [a = 0, b] = values;
+    return `| mount: ${what} | ${values.map(whole).join(" | ")} | ${b === undefined ? "" : (a / b).toFixed(2)} | ${aim} |`;
+  };
+  const size = `${own.fileBytes / 2 ** 20} MiB`;
+  return [
+    row(`sequential write of ${size} with fsync, MB/s`, ({ write }) => median(write), "≥ 1"),
+    row(`sequential read of ${size}, MB/s`, ({ read }) => median(read), "≥ 1"),
+    row(`tar x of ${whole(own.smallFiles)} small files, files/s`, ({ filesPerSecond }) => filesPerSecond, "≥ 0.7"),
+    row("cached stat, calls/s", ({ statsPerSecond }) => statsPerSecond, "≥ 20,000/s"),
+    row("peak memory of the process, MB", ({ peakBytes }) => peakBytes / 1e6, "≤ 300 MB"),
+  ];
 }
 
 function largeRows({ systems, writers }: FsResult): readonly string[] {

@@ -2,6 +2,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { layoutText } from "../../src/fs/erasure/shard-layout.ts";
 import type { BucketEntry, FileInfo, ObjectLock } from "../../src/fs/files/file-service.ts";
 import type { VersionRow } from "../../src/protocols/console/console-routes.ts";
 import { Alert, ConfirmButton, Pager, ProgressBar } from "../components/basics.tsx";
@@ -71,6 +72,7 @@ function Buckets(): JSX.Element {
               <tr>
                 <th>Name</th>
                 <th>Created</th>
+                <th>Storage</th>
                 <th />
               </tr>
             </thead>
@@ -82,6 +84,7 @@ function Buckets(): JSX.Element {
                     <a href={hrefOf("files", `${bucket.name}/`)}>{bucket.name}</a>
                   </th>
                   <td>{formatTime(bucket.createdMs)}</td>
+                  <td>{bucket.erasure === undefined ? "replicated" : `erasure-coded ${layoutText(bucket.erasure)}`}</td>
                   <td class="number">
                     <ConfirmButton
                       label="Delete"
@@ -278,7 +281,7 @@ function Versions({ path, name }: { readonly path: string; readonly name: string
           </td>
         </tr>
       )}
-      {value?.versions.map(({ version, byteCount, modifiedMs, isLatest, isDeleteMarker, lock }) => (
+      {value?.versions.map(({ version, byteCount, modifiedMs, isLatest, isDeleteMarker, lock, encryption }) => (
         <tr key={version} class="detail">
           <td>
             {isDeleteMarker ? (
@@ -289,6 +292,7 @@ function Versions({ path, name }: { readonly path: string; readonly name: string
               </DownloadLink>
             )}
             {isLatest && <span class="badge">latest</span>}
+            {encryption !== undefined && <span class="badge">{encryption}</span>}
             {lock?.retention !== undefined && (
               <span class="badge">{`${lock.retention.mode} until ${formatTime(lock.retention.untilMs)}`}</span>
             )}

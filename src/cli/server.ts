@@ -35,6 +35,7 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
   const server = await open({
     node: settings.node,
     dir: settings.dir,
+    blobDirs: settings.blobDirs,
     listen: settings.listen,
     insecure: settings.insecure,
     ...settings.certificates,
@@ -45,6 +46,7 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
     trustedProxies: settings.trustedProxies,
     guestAccess: settings.guestAccess,
     adminTokenFile: settings.adminTokenFile,
+    masterKeyFile: settings.masterKeyFile,
     jobSlots: settings.jobSlots,
     jobConfinement: settings.jobSlots === 0 ? undefined : confinement,
     observer: log,

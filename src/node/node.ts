@@ -19,6 +19,7 @@ import { Coordination } from "../coordination/coordination.ts";
 import { Store, type StoreQuery, type StoreQueryResult } from "../coordination/store/store.ts";
 import type { StoreResult } from "../coordination/store/store-result.ts";
 import { timeBounds } from "../coordination/timestamps/clock-quorum.ts";
+import type { MasterKeys } from "../fs/encryption/keyring.ts";
 import type { GroupHandle, GroupStatus } from "../group/handle.ts";
 import { noMajorityText } from "../group/members/majority.ts";
 import { PeerCalls } from "../group/peers/node-calls.ts";
@@ -135,7 +136,11 @@ export class AlthingNode {
     hostPorts: Ports,
     engines: EngineOpener,
     config: NodeConfig,
-    tuning: KeyspaceTuning & { readonly files?: FilesTuning; readonly packageVersion?: string } = {},
+    tuning: KeyspaceTuning & {
+      readonly files?: FilesTuning;
+      readonly packageVersion?: string;
+      readonly masterKeys?: MasterKeys | undefined;
+    } = {},
   ): Promise<AlthingNode> {
     const tasks = new TaskRegistry();
     const ports = { ...hostPorts, tasks };
@@ -205,7 +210,8 @@ export class AlthingNode {
       scope.own(new VoterController({ ports, timings: config.timings, directory, meta: group }));
       const alarmed = (alarm: number): readonly number[] => membersWithAlarm(store, alarm);
       const parts = { runtime, engines, directory, settings, timestamps, oracle, meta: group, alarmed, ...tuning };
-      const opened = scope.own(await Keyspace.open(parts));
+      const whyNeeded = async (node: NodeId): Promise<string | undefined> => await files?.whyNeeded(node);
+      const opened = scope.own(await Keyspace.open({ ...parts, whyNeeded }));
       keyspace = opened;
       for (const kind of opened.alarms) coordination.alarms.add(kind);
       const { calls, database } = opened;
@@ -214,6 +220,7 @@ export class AlthingNode {
       files = scope.own(
         await NodeFiles.open({
           ...shared,
+          masterKeys: tuning.masterKeys,
           timeBounds: () => timeBounds(group, ports.clock),
           replicationReport: () => replication?.report(),
         }),

@@ -14,6 +14,7 @@ import type { GuestAccess, NodeConfig } from "../config/node-config.ts";
 import { ETCD_VERSION } from "../coordination/coordination.ts";
 import { AlarmType } from "../coordination/messages.ts";
 import { StoredFiles } from "../fs/files/stored-files.ts";
+import { blobDirectories, checkBlobDirectories } from "../host/blob-directories.ts";
 import { DirectoryUsage } from "../host/directory-usage.ts";
 import type { Confinement } from "../host/job-sandbox.ts";
 import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
@@ -30,6 +31,7 @@ import { ChildStatementParser } from "../host/statement-parser.ts";
 import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
 import { rangesOverlap } from "../keyspace/key-range.ts";
 import { ClusterAudit } from "../node/cluster-audit.ts";
+import { MasterKeyRotation } from "../node/master-key-rotation.ts";
 import { AlthingNode } from "../node/node.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
 import { TABLET_ENGINE_DIRECTORY } from "../node/tablets/tablet-engine.ts";
@@ -54,6 +56,9 @@ import { activityCalls } from "./activity-calls.ts";
 import { backupMetrics } from "./backup-metrics.ts";
 import { certificateMetrics, openCertificates } from "./certificates.ts";
 import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin-token.ts";
+import { openMasterKeyFile } from "./config/master-key-file.ts";
+import { diskMetrics } from "./disk-metrics.ts";
+import { encryptionMetrics } from "./encryption-metrics.ts";
 import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import { workloadReader } from "./monitoring/workload.ts";
@@ -86,6 +91,8 @@ export interface ServerOptions extends CertificateFiles {
    * The data directory, created if it is missing. Undefined: all data is in memory, and is lost when the server closes.
    */
   readonly dir: string | undefined;
+  /** Further directories for blobs. They need `dir`. */
+  readonly blobDirs?: readonly string[] | undefined;
   /** `host:port` of the public port; port 0 picks a free one. `false`: the node has no public port. */
   readonly listen: string | false;
   /** `false`: the node opens no peer port, because it is a cluster of one. Default true. */
@@ -107,6 +114,8 @@ export interface ServerOptions extends CertificateFiles {
   readonly guestAccess?: GuestAccess | undefined;
   /** Default: `admin.token` in `dir`, which is created if it is missing. Without `dir` there is no such token. */
   readonly adminTokenFile?: string | undefined;
+  /** The master keys of server-side encryption. It must be outside `dir`. Default: none. */
+  readonly masterKeyFile?: string | undefined;
   /** Concurrent job tasks alongside this node, which the owner of the server starts. Default: none. */
   readonly jobSlots?: number;
   /** As in `ProtocolServerOptions`. */
@@ -197,7 +206,12 @@ export class Server {
 /** Fails as `openCertificates`, `AlthingNode.open` and `openProtocolServer` do. */
 export async function openServer(options: ServerOptions): Promise<Server> {
   const guestAccess = guestAccessOf(options);
+  const blobDirs = blobDirsOf(options);
   const givenToken = options.adminTokenFile === undefined ? undefined : await readAdminToken(options.adminTokenFile);
+  const masterKeys = await openMasterKeyFile(
+    options.masterKeyFile,
+    options.dir === undefined ? [] : [options.dir, ...blobDirs],
+  );
   const isNew = options.dir !== undefined && !existsSync(join(options.dir, TABLET_ENGINE_DIRECTORY));
   if (isNew && options.administrator !== undefined && options.node.initialMembers !== undefined) {
     firstPassword(options.administrator); // fails before a cluster forms that no user could log in to
@@ -213,7 +227,9 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   if (isNew && options.expectsRows === true) prepareWriterThread();
   const network = options.listensForPeers === false ? withoutListening(opened.network) : opened.network;
   const ports = { ...opened, network: options.dev?.around(network) ?? network };
-  const node = scope.own(await AlthingNode.open(ports, engines, options.node, { packageVersion: options.version }));
+  const directories = options.dir === undefined ? undefined : await blobDirectories(options.dir, blobDirs);
+  const tuning = { packageVersion: options.version, files: { directories }, masterKeys };
+  const node = scope.own(await AlthingNode.open(ports, engines, options.node, tuning));
   certificates.onReload = (reason) => {
     const event = { category: "admin", action: "certificates.reload", user: undefined, address: undefined } as const;
     node.audit.record({ ...event, outcome: reason === undefined ? "success" : "failure", details: { reason } });
@@ -286,10 +302,12 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
     metrics.addSource(() => replicationMetrics(data.replication.controller));
+    metrics.addSource(() => diskMetrics(node.files?.local.disks ?? []));
     metrics.addSource(() => backupMetrics(data.backups.runner, data.backups.env.counts, Date.now()));
     metrics.addSource(() => runMetrics(keyspace.runCounts));
     metrics.addSource(() => gcMetrics(keyspace.gcHorizon));
     metrics.addSource(() => scrubMetrics(keyspace.scrub.known, keyspace.rebuiltReplicas));
+    metrics.addSource(() => encryptionMetrics(data.objects.encryption.keyring));
     metrics.addSource(() => readMetrics(keyspace.readCounts));
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
@@ -394,6 +412,12 @@ function dataServices(
     settings: node.coordination.settings,
     replication,
     scrub: keyspace.scrub,
+    masterKeys: new MasterKeyRotation({
+      keyring: files.objects.encryption.keyring,
+      calls: keyspace.calls,
+      self,
+      nodes,
+    }),
     objects: files.objects,
     inodes: files.inodes,
     backups: scope.own(
@@ -417,6 +441,14 @@ function dataServices(
     sqlCounts,
     catalogLeaseCounts,
   };
+}
+
+/** Fails with CONFIG_INVALID. */
+function blobDirsOf({ dir, blobDirs = [], node }: ServerOptions): readonly string[] {
+  if (node.acceptor === true && blobDirs.length > 0)
+    throw new AlthingError("CONFIG_INVALID", "Cannot use blobDirs: an acceptor stores no files; remove the option");
+  if (dir !== undefined) checkBlobDirectories(dir, blobDirs);
+  return blobDirs;
 }
 
 async function openStorage(

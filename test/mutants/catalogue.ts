@@ -6,6 +6,9 @@ import { availabilityMutants } from "./availability.ts";
 import { backupMutants } from "./backups.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
 import { confinementMutants } from "./confinement.ts";
+import { diskMutants } from "./disks.ts";
+import { encryptionMutants } from "./encryption.ts";
+import { erasureMutants } from "./erasure.ts";
 import { fileApiMutants } from "./file-api.ts";
 import { fileSessionMutants } from "./file-sessions.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
@@ -22,6 +25,7 @@ import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { loopMutants } from "./loops.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
 import { monitoringMutants } from "./monitoring.ts";
+import { mountMutants } from "./mount.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node.ts";
 import { objectMutants } from "./objects.ts";
@@ -76,7 +80,9 @@ export const mutants: readonly Mutant[] = [
   ...unitMutants,
   ...objectMutants,
   ...fileSpaceMutants,
+  ...diskMutants,
   ...inodeMutants,
+  ...encryptionMutants,
   ...fileSnapshotMutants,
   ...backupMutants,
   ...accessMutants,
@@ -90,8 +96,10 @@ export const mutants: readonly Mutant[] = [
   ...monitoringMutants,
   ...confinementMutants,
   ...filesMutants,
+  ...erasureMutants,
   ...fileApiMutants,
   ...fileSessionMutants,
+  ...mountMutants,
   ...s3Mutants,
   ...sqlMutants,
   ...sqlObjectMutants,

@@ -9,7 +9,7 @@ import type { ActionOn } from "../principal.ts";
 type BucketAction =
   | `s3:${"Get" | "Put"}Bucket${"Acl" | "CORS" | "Policy" | "Tagging" | "Versioning"}`
   | `s3:${"Get" | "Put"}Bucket${"ObjectLockConfiguration" | "OwnershipControls" | "PublicAccessBlock"}`
-  | `s3:${"Get" | "Put"}LifecycleConfiguration`
+  | `s3:${"Get" | "Put"}${"Lifecycle" | "Encryption"}Configuration`
   | `s3:GetBucket${"Location" | "PolicyStatus"}`
   | `s3:ListBucket${"" | "Versions" | "MultipartUploads"}`
   | `s3:DeleteBucket${"" | "Policy"}`
@@ -66,6 +66,8 @@ export const s3Actions: Readonly<Record<S3Action, ActionRule>> = {
   "s3:PutBucketTagging": manage,
   "s3:GetLifecycleConfiguration": manage,
   "s3:PutLifecycleConfiguration": manage,
+  "s3:GetEncryptionConfiguration": manage,
+  "s3:PutEncryptionConfiguration": manage,
   "s3:GetBucketObjectLockConfiguration": { on: "bucket", permission: "list" },
   "s3:PutBucketObjectLockConfiguration": manage,
   "s3:GetBucketOwnershipControls": manage,
@@ -73,7 +75,7 @@ export const s3Actions: Readonly<Record<S3Action, ActionRule>> = {
   "s3:GetBucketPublicAccessBlock": manage,
   "s3:PutBucketPublicAccessBlock": manage,
   "s3:DeleteBucket": manage,
-  /** Quotas, snapshots and the trash, which S3 does not have. */
+  /** Quotas, snapshots, erasure coding and the trash, which S3 does not have. */
   "s3:ManageBucket": manage,
 
   "s3:GetObject": { on: "object", permission: "read", acl: ["object", "READ"], version: "s3:GetObjectVersion" },

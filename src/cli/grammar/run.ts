@@ -28,6 +28,7 @@ export function defineNode(program: Command): void {
     .option("--cluster <name>", "the cluster's name; nodes of another cluster are rejected (default: althing)")
     .option("--zone <name>", "the node's failure domain, for example a rack or an availability zone")
     .option("--dir <directory>", "the node's data directory")
+    .option("--blob-dirs <list>", "further directories for the contents of files, one on each disk", commaList)
     .option("--listen <address>", "public address, host:port (default: 127.0.0.1:7400)")
     .option("--peer-listen <address>", "address for the other nodes (default: the public port + 1)")
     .option("--advertise <address>", "public address to announce to clients (default: --listen)")
@@ -58,6 +59,7 @@ export function defineNode(program: Command): void {
       "--guest-access <level>",
       "what clients without credentials may do: none, data or all (default: data on loopback, else none)",
     )
+    .option("--master-key-file <file>", "the master keys of server-side encryption, outside the data directory")
     .option("--admin-password-file <file>", "a file with the password of the administrator that a new cluster creates")
     .option("--admin-token-file <file>", "the administrator's token (default: admin.token in the data directory)")
     .option(

@@ -27,6 +27,7 @@ import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { isHole } from "../contents/content-blobs.ts";
 import type { Content, ContentStore, ReleasedContent } from "../contents/content-store.ts";
+import { EncryptionError } from "../encryption/encryption-error.ts";
 import type { NameTree, RetainingLocation } from "../namespace/name-tree.ts";
 import { TransactionRows } from "../namespace/transaction-rows.ts";
 import { BatchDelay } from "./batch-delay.ts";
@@ -81,7 +82,7 @@ export interface ChangeQueueOptions {
   readonly load: (rows: TransactionRows, needs: readonly Needs[]) => Promise<void>;
   /** Fails if one of these sessions has ended, and prevents them from ending before the commit. */
   readonly requireSessions: (tx: DatabaseTransaction<Uint8Array>, sessions: readonly number[]) => Promise<void>;
-  readonly contents: Pick<ContentStore, "release" | "requestAudit">;
+  readonly contents: Pick<ContentStore, "release" | "requestAudit" | "erasure">;
   readonly pending: Pick<PendingSpace, "check" | "watch">;
   readonly removeGarbage: () => void;
   readonly batchMax?: number;
@@ -103,7 +104,7 @@ interface Waiting {
 
 type Outcome =
   | { readonly type: "done"; readonly result: unknown }
-  | { readonly type: "rejected"; readonly error: ObjectStoreError };
+  | { readonly type: "rejected"; readonly error: ObjectStoreError | EncryptionError };
 
 export class ChangeQueue {
   readonly #options: ChangeQueueOptions;
@@ -192,6 +193,10 @@ export class ChangeQueue {
         pending.watch();
       }
       if (work?.hasGarbage === true) removeGarbage();
+      for (const { bucket, objects } of changes) {
+        if (bucket !== undefined) contents.erasure?.bucketChanged(bucket);
+        for (const object of objects) contents.erasure?.bucketChanged(object.bucket);
+      }
     } catch (error) {
       if (work !== undefined && work.released.length > 0 && mayHaveCommitted(error)) contents.requestAudit();
       if (batch.length === 1 || !isRequestError(error)) {
@@ -240,7 +245,8 @@ async function attempt(
       await pending.check(rows, bucket, change.contents);
     return { type: "done", result };
   } catch (error) {
-    if (!(error instanceof ObjectStoreError)) throw error; // the transaction has failed, or there is a bug
+    // Otherwise the transaction has failed, or there is a bug.
+    if (!(error instanceof ObjectStoreError || error instanceof EncryptionError)) throw error;
     rows.undoTo(mark);
     emptied.length = locations;
     released.length = contents;

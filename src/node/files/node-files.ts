@@ -3,6 +3,7 @@
  * Owns    wiring the components. `fs/README.md` describes each.
  */
 
+import { hexOf } from "../../base/bytes.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { Scope } from "../../base/scope.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
@@ -13,6 +14,7 @@ import { BlobIds } from "../../fs/contents/blob-ids.ts";
 import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
+import type { MasterKeys } from "../../fs/encryption/keyring.ts";
 import { openInodeStore } from "../../fs/inodes/database-inode-store.ts";
 import type { RestoredBuckets } from "../../fs/objects/bucket-restore.ts";
 import {
@@ -39,13 +41,21 @@ import { ScrubCursor } from "../scrub/scrub-cursor.ts";
 import { SlotPlacement } from "./blob-placement.ts";
 import { serveBlobs } from "./blob-server.ts";
 import { clusterCapacity } from "./cluster-capacity.ts";
+import type { BlobDirectories } from "./disks/blob-disk.ts";
+import type { DiskOwner } from "./disks/disk-identity.ts";
 import { LocalBlobs, type LocalBlobsOptions } from "./local-blobs.ts";
+import { type ErasureTuning, type NodeErasure, nodeErasure } from "./node-erasure.ts";
 import { PeerBlobs } from "./peer-blobs.ts";
 
 /** Settings that a node's configuration does not have. */
 export interface FilesTuning extends ObjectStoreTuning {
   readonly store?: LocalBlobsOptions["tuning"];
   readonly upkeep?: UpkeepTuning;
+  readonly erasure?: ErasureTuning;
+  /** Default: blobs are stored only in the data directory. */
+  readonly directories?: BlobDirectories | undefined;
+  /** How often further disks are checked. Default 1 s. */
+  readonly diskTickMs?: number;
   readonly sessions?: SessionTuning;
   /** Default 8 MiB: a disk of 10 TB takes two weeks. */
   readonly scrubBytesPerSecond?: number;
@@ -59,6 +69,7 @@ export interface NodeFilesOptions {
   readonly members: () => readonly Member[];
   readonly timeBounds: ObjectStoreOptions["timeBounds"];
   readonly calls: PeerCalls;
+  readonly masterKeys?: MasterKeys | undefined;
   readonly database: Database;
   readonly tuning: FilesTuning;
   /** Surveys the cluster. Undefined: the node is still starting. */
@@ -75,15 +86,22 @@ export class NodeFiles implements BlobExport {
   readonly local: LocalBlobs;
   readonly placement: SlotPlacement;
   readonly #upkeep: Upkeep;
+  readonly #erasure: NodeErasure;
   readonly #reporter: FilesReporter;
   readonly #scope: Scope;
 
-  /** Fails with DISK_FAILED, DATA_NEWER. */
+  /** Fails as `LocalBlobs.open` does. */
   static async open(options: NodeFilesOptions): Promise<NodeFiles> {
     const { runtime } = options;
     const { ports, wal } = runtime;
+    const { directories, diskTickMs: tickMs } = options.tuning;
+    const owner = (): DiskOwner => {
+      const { cluster, nodeId, key } = runtime.identity;
+      return { cluster, nodeId, clusterIdentity: key && hexOf(key.identity) };
+    };
     const local = await LocalBlobs.open({
       ports,
+      disks: directories && { directories, owner, reserveBytes: runtime.config.limits.diskReserveBytes, tickMs },
       hasSpaceFor: (bytes) => wal.takeSpace(bytes),
       logWaitsMs: () => wal.oldestOpenMs(),
       fail: (error) => runtime.fail(error),
@@ -104,7 +122,7 @@ export class NodeFiles implements BlobExport {
     const placement = new SlotPlacement(directory, members);
     this.placement = placement;
     const isConnected = (node: NodeId): boolean => peers.isConnected(node);
-    const nodes = new PeerBlobs({
+    const nodes: PeerBlobs = new PeerBlobs({
       self,
       local,
       calls,
@@ -114,10 +132,15 @@ export class NodeFiles implements BlobExport {
         upkeep,
         fetch: (ids) => contents.fetcher.add(ids),
         progress: () => blobIds.progress(),
+        pieces: async (ids) => ({ version: placement.version, pieces: await erasure.upkeep.pieces.piecesOf(ids) }),
+        deleteShards: (runs) => erasure.upkeep.pieces.deleteShards(runs),
       }),
     });
+    const parts = { ports, database, local, nodes, placement, blobBytes };
+    const erasure = nodeErasure({ ...tuning.erasure, ...parts, contents: (): ReplicatedContents => contents });
+    this.#erasure = erasure;
     const countSessions = (): Promise<number> => sessionCount(database);
-    const reporter = new FilesReporter({ nodes, placement, sessionCount: countSessions });
+    const reporter = new FilesReporter({ nodes, placement, sessionCount: countSessions, erasure: erasure.policies });
     this.#reporter = reporter;
     const blobIds = new BlobIds({ db: database, clock: ports.clock, random: ports.random, node: self });
     const holds = new Holds(database, ports);
@@ -132,6 +155,8 @@ export class NodeFiles implements BlobExport {
       report: () => reporter.report(),
       holds: holdIds,
       ids: blobIds,
+      erasure: erasure.policies,
+      shards: erasure.reader,
       putLocal: (blob) => nodes.put(self, blob, new AbortController().signal),
     });
     scope.own(contents);
@@ -140,6 +165,7 @@ export class NodeFiles implements BlobExport {
       ...ports,
       database,
       contents,
+      masterKeys: options.masterKeys,
       node: String(self),
       requireSessions: requireSession,
       timeBounds: options.timeBounds,
@@ -160,6 +186,7 @@ export class NodeFiles implements BlobExport {
       losses: () => calls.losses,
       store,
       fetcher: contents.fetcher,
+      shards: erasure.upkeep,
       references: () => references(database, ports.clock),
       liveSessions: () => liveSessions(database, (node) => placement.allNodes.some((id) => id === node)),
       sessionCount: countSessions,
@@ -167,7 +194,10 @@ export class NodeFiles implements BlobExport {
         if (contents.releases.takeMissed(isConnected)) blobIds.requestAudit();
         return blobIds.renew();
       },
-      removeGarbage: () => objects.removeGarbage(),
+      removeGarbage: () => {
+        objects.removeGarbage();
+        this.inodes.sessions.watch(); // a client that has died with the cluster may have left kept inodes
+      },
       releasedBytes: () => contents.releases.bytes,
       holds: holdIds,
       blobBytes,
@@ -175,6 +205,7 @@ export class NodeFiles implements BlobExport {
     });
     scope.own(upkeep);
     this.#upkeep = upkeep;
+    local.onDiskChange = () => upkeep.noteDiskChange();
     const cursor = new ScrubCursor(ports, "blob-scrub-cursor");
     scope.own(scrubBlobs({ ports, store, bytesPerSecond: scrubBytesPerSecond, cursor }));
     serveBlobs({ calls, local, nodes, fail: (error) => runtime.fail(error) });
@@ -196,6 +227,11 @@ export class NodeFiles implements BlobExport {
   /** Fails with MEMBERSHIP_REJECTED while files would lose replicas with the node. */
   checkRemovable(node: NodeId): Promise<void> {
     return this.#reporter.checkRemovable(node);
+  }
+
+  /** Undefined: no erasure-coded bucket needs the node, so it may be drained. */
+  whyNeeded(node: NodeId): Promise<string | undefined> {
+    return this.placement.version === 0 ? Promise.resolve(undefined) : this.#erasure.policies.whyNeeded(node);
   }
 
   async close(): Promise<void> {

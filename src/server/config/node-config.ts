@@ -50,6 +50,8 @@ export interface NodeConfigFile {
   readonly cluster?: string;
   /** The data directory. This and the other paths are relative to the directory of the configuration file. */
   readonly dir?: string;
+  /** Further directories for the contents of files, each on a disk of its own. They must exist. Default: none. */
+  readonly blobDirs?: readonly string[];
   /** `host:port` of the public port. */
   readonly listen?: string;
   readonly peerListen?: string;
@@ -100,6 +102,8 @@ export interface NodeConfigFile {
   readonly guestAccess?: GuestAccess;
   /** A file with the administrator's token. Default: `admin.token` in the data directory, which the node creates. */
   readonly adminTokenFile?: string;
+  /** The master keys of server-side encryption: the same on every node, and outside the data directory. */
+  readonly masterKeyFile?: string;
   /** Concurrent job tasks on this node. Default: 1 if only this machine can reach the node, else 0. */
   readonly jobSlots?: number;
   /** `off`: tasks run without a sandbox, and only administrators may submit jobs. Default `auto`. */
@@ -122,6 +126,8 @@ export interface NodeSettings {
   readonly node: NodeConfig;
   /** An absolute path. */
   readonly dir: string;
+  /** Absolute paths. */
+  readonly blobDirs: readonly string[];
   /** `host:port` of the public port. */
   readonly listen: string;
   readonly logLevel: LogLevel;
@@ -130,6 +136,7 @@ export interface NodeSettings {
   readonly trustedProxies: readonly string[];
   readonly guestAccess?: GuestAccess | undefined;
   readonly adminTokenFile?: string | undefined;
+  readonly masterKeyFile?: string | undefined;
   readonly jobSlots: number;
   readonly jobConfinement: "auto" | "off";
   readonly shutdownDelayMs: number;
@@ -208,13 +215,15 @@ function withAbsolutePaths(config: NodeConfigFile, base: string): NodeConfigFile
     const name = config[key];
     return name === undefined ? [] : [[key, path.resolve(base, name)] as const];
   });
-  return { ...config, ...Object.fromEntries(paths) };
+  const blobDirs = config.blobDirs?.map((name) => path.resolve(base, name));
+  return { ...config, ...Object.fromEntries(paths), ...(blobDirs && { blobDirs }) };
 }
 
 const pathKeys = [
   "dir",
   "adminTokenFile",
   "adminPasswordFile",
+  "masterKeyFile",
   "certsDir",
   "publicCertFile",
   "publicKeyFile",
@@ -233,6 +242,7 @@ const variables: Readonly<
   ALTHING_NAME: { key: "name", read: String },
   ALTHING_CLUSTER: { key: "cluster", read: String },
   ALTHING_DIR: { key: "dir", read: String },
+  ALTHING_BLOB_DIRS: { key: "blobDirs", read: readList },
   ALTHING_LISTEN: { key: "listen", read: String },
   ALTHING_PEER_LISTEN: { key: "peerListen", read: String },
   ALTHING_ADVERTISE: { key: "advertise", read: String },
@@ -259,6 +269,7 @@ const variables: Readonly<
   ALTHING_GUEST_ACCESS: { key: "guestAccess", read: String },
   ALTHING_ADMIN_TOKEN_FILE: { key: "adminTokenFile", read: String },
   ALTHING_ADMIN_PASSWORD_FILE: { key: "adminPasswordFile", read: String },
+  ALTHING_MASTER_KEY_FILE: { key: "masterKeyFile", read: String },
   ALTHING_SHUTDOWN_DELAY_MS: { key: "shutdownDelayMs", read: readNumber },
   ALTHING_SHUTDOWN_GRACE_MS: { key: "shutdownGraceMs", read: readNumber },
   ALTHING_JOB_SLOTS: { key: "jobSlots", read: readNumber },
@@ -375,6 +386,7 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
   return {
     node,
     dir,
+    blobDirs: paths.blobDirs ?? [],
     listen,
     logLevel: merged.logLevel ?? "info",
     insecure,
@@ -382,6 +394,7 @@ export function completeSettings(layers: readonly NodeConfigFile[]): NodeSetting
     trustedProxies: merged.trustedProxies ?? [],
     guestAccess: merged.guestAccess,
     adminTokenFile: paths.adminTokenFile,
+    masterKeyFile: paths.masterKeyFile,
     jobSlots: jobSlotsOf(merged, listen),
     jobConfinement: merged.jobConfinement ?? "auto",
     // No load balancer probes a node on loopback.
