@@ -6,6 +6,7 @@
  *     error. `open` asks the cluster for the current version. So an `open` sees everything that was closed before it.
  * mount/errors-reach-writers. After a failed write-back, `write`, `fsync` and `close` fail on every handle that was
  *     open. Only a lack of space is forgotten, once `fsync` has reported it, so that a database can roll back.
+ *     Until one of them has failed, a rename of the file over another one fails too.
  * mount/fenced. When the session is lost, buffered writes are discarded, and the handles of files that were locked or
  *     unlinked fail with EIO. No later session sends a write that was accepted under a lost lock.
  */
@@ -39,6 +40,9 @@ export class OpenFile implements OpenState {
   isKept = false;
   /** Handles that are open, or still being released. */
   users = 0;
+  /** The failure of a write-back that no application has been told of. */
+  unreportedError: ErrnoName | undefined;
+  readonly #changes = new Set<Promise<unknown>>();
 
   constructor(inode: Inode, writes: WriteBack) {
     this.inode = inode;
@@ -51,6 +55,18 @@ export class OpenFile implements OpenState {
 
   drain(): Promise<void> {
     return this.writes.drain();
+  }
+
+  /** Records a change of the data that is not buffered. It continues even if its process is killed (fuse/killable). */
+  track<T>(change: Promise<T>): Promise<T> {
+    this.#changes.add(change);
+    return change.finally(() => this.#changes.delete(change));
+  }
+
+  /** As `drain`, and first waits for the tracked changes. */
+  async settle(): Promise<void> {
+    if (this.#changes.size > 0) await Promise.allSettled(this.#changes);
+    await this.drain();
   }
 }
 
@@ -165,30 +181,28 @@ export class OpenFiles {
     const isMapped = (body.readUInt32LE(20) & WRITE_FROM_CACHE) !== 0;
     const appends = !isMapped && (body.readUInt32LE(32) & constants.O_APPEND) !== 0;
     if (offset + bytes.length > FILE_BYTES_MAX) throw new SyscallError("EFBIG");
-    const accept = (data: Uint8Array): Reply => {
+    // The kernel sends no fsync after an asynchronous direct write. O_SYNC includes this bit.
+    const syncs = !isMapped && (body.readUInt32LE(32) & constants.O_DSYNC) !== 0;
+    const accept = (data: Uint8Array): Reply | Promise<Reply> => {
       throwWriteError(handle);
       const { inode, writes } = handle.file;
       // The kernel has put the bytes into its cache at an outdated end of the file.
       if (appends && offset !== inode.current.size) this.#cache.dropData(inode);
       writes.write(appends ? "end" : offset, data);
-      return [numberReply(data.length)];
+      const reply = [numberReply(data.length)];
+      return syncs ? sync(handle).then(() => reply) : reply;
     };
     if (!this.writeMemory.isFull) return accept(bytes);
-    return (async (copy) => {
+    const acceptLater = async (copy: Uint8Array): Promise<Reply> => {
       while (this.writeMemory.isFull) await this.writeMemory.relieve();
-      return accept(copy);
-    })(Buffer.from(bytes));
+      return await accept(copy);
+    };
+    return handle.file.track(acceptLater(Buffer.from(bytes)));
   }
 
   /** mount/close-to-open */
   async fsync(request: Request): Promise<Reply> {
-    const handle = this.handleOf(request);
-    await handle.file.drain();
-    try {
-      throwWriteError(handle);
-    } finally {
-      if (handle.writeError === "ENOSPC" || handle.writeError === "EDQUOT") handle.writeError = undefined;
-    }
+    await sync(this.handleOf(request));
     return [];
   }
 
@@ -198,7 +212,7 @@ export class OpenFiles {
     file.handles.delete(handle);
     this.#handles.delete(handle.id);
     handle.reads.clear();
-    if (handle.isWritable) await file.drain(); // pages of a mapping arrive after `close`
+    if (handle.isWritable) await file.settle(); // pages of a mapping arrive after `close`
     await unlock?.();
     if (--file.users > 0) return;
     this.#files.delete(file.inode);
@@ -224,7 +238,7 @@ export class OpenFiles {
     if (!primes) return await this.#cache.refresh(inode);
     const startedMs = performance.now();
     const read = await this.#cache.withRef(inode, (file) => this.#options.cluster.read(file, 0, PRIME_BYTES));
-    this.#cache.observe(inode, read, startedMs);
+    this.#cache.revalidate(inode, read, startedMs);
     inode.wasRead = true;
     if (inode.attributes === read.attributes && inode.current === read.attributes) reads.prime(read.chunks);
   }
@@ -250,7 +264,10 @@ export class OpenFiles {
       onFailure: (error) => {
         statistics.failedWriteBacks++;
         warn(`Cannot store the writes to ${inode.path} since its last fsync`, error);
-        for (const handle of this.#files.get(inode)?.handles ?? []) handle.writeError ??= errnoOf(error);
+        const file = this.#files.get(inode);
+        if (file === undefined) return;
+        file.unreportedError = errnoOf(error);
+        for (const handle of file.handles) handle.writeError ??= errnoOf(error);
       },
     };
   }
@@ -279,6 +296,15 @@ export class OpenFiles {
   }
 }
 
+async function sync(handle: Handle): Promise<void> {
+  await handle.file.drain();
+  try {
+    throwWriteError(handle);
+  } finally {
+    if (handle.writeError === "ENOSPC" || handle.writeError === "EDQUOT") handle.writeError = undefined;
+  }
+}
+
 export function usable(handle: Handle): Handle {
   if (handle.isFenced) throw new SyscallError("EIO");
   return handle;
@@ -286,5 +312,7 @@ export function usable(handle: Handle): Handle {
 
 export function throwWriteError(handle: Handle): void {
   const { writeError } = usable(handle);
-  if (writeError !== undefined) throw new SyscallError(writeError);
+  if (writeError === undefined) return;
+  handle.file.unreportedError = undefined;
+  throw new SyscallError(writeError);
 }
