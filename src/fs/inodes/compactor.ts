@@ -8,6 +8,8 @@
  *
  * compaction/same-content. The file keeps its bytes, ETag, version and times. A range is replaced only where it still
  *     has the blob that was copied, so concurrent writes win, and do not make the compaction fail.
+ * compaction/bounded-window. It examines a limited number of extents at a time. A blob that is visible in several of
+ *     these windows may be copied although more than half of it is visible.
  */
 
 import { hasCode } from "../../base/errors.ts";
@@ -32,6 +34,8 @@ export interface CompactorOptions extends TaskPorts {
   readonly slices: Slices;
   /** Minimum number of extents in a fragmented run. */
   readonly joinMin?: number | undefined;
+  /** compaction/bounded-window */
+  readonly windowExtents?: number | undefined;
 }
 
 /** An extent within one blob, and its position in the file. */
@@ -59,6 +63,9 @@ const JOIN_MIN = 16;
 const BLOB_EXTENTS_MAX = 64;
 /** Slices that one transaction replaces. */
 const STEP_SLICES_MAX = 512;
+
+/** compaction/bounded-window */
+const WINDOW_EXTENTS = 16_384;
 
 const blobOf = ({ session, first }: Extent): string => `${session}/${first}`;
 const endIn = ({ skip = 0, byteCount }: Extent): number => skip + byteCount;
@@ -119,14 +126,31 @@ export class Compactor {
   }
 
   async #compact(written: Written, signal: AbortSignal): Promise<void> {
-    const { parts, pages } = this.#options;
-    const { bucket, file } = written;
-    const extents = await inSnapshot(parts, { bucket, refs: [file] }, {}, async (view) => {
+    for (let from = 0; !signal.aborted; ) {
+      const { extents, size } = await this.#windowAt(written, from);
+      await this.#compactWindow(written, this.#slicesOf(extents, from), signal);
+      from += bytesIn(extents);
+      if (from >= size) return;
+    }
+  }
+
+  /** compaction/bounded-window. A long extent counts once for each of its blobs. */
+  async #windowAt({ bucket, file }: Written, from: number): Promise<{ extents: readonly Extent[]; size: number }> {
+    const { parts, pages, windowExtents = WINDOW_EXTENTS } = this.#options;
+    return await inSnapshot(parts, { bucket, refs: [file] }, {}, async (view) => {
       const inode = await view.find(file);
       const content = inode.isDirectory ? undefined : inode.found.newest.content;
-      return content?.type === "blobs" ? pages.extentsIn(view.rows, content, { from: 0, to: content.byteCount }) : [];
+      if (content?.type !== "blobs") return { extents: [], size: 0 };
+      const size = content.byteCount;
+      const extents = await pages.extentsIn(view.rows, content, { from, to: size }, windowExtents);
+      let blobs = 0;
+      const last = extents.findIndex((extent) => (blobs += blobCount(extent, parts.blobBytes)) >= windowExtents);
+      return { extents: last < 0 ? extents : extents.slice(0, last + 1), size };
     });
-    const slices = this.#slicesOf(extents);
+  }
+
+  async #compactWindow({ bucket, file }: Written, slices: readonly Slice[], signal: AbortSignal): Promise<void> {
+    const { parts } = this.#options;
     const chosen = new Set([...this.#wasteful(slices), ...this.#fragmented(slices)]);
     for (const step of this.#stepsOf(slices.filter((slice) => chosen.has(slice)))) {
       if (signal.aborted) return;

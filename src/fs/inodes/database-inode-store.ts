@@ -41,7 +41,7 @@ import { Slices } from "./slices.ts";
 export interface InodeStoreOptions extends TaskPorts {
   readonly parts: StoreParts;
   readonly capacity: () => Promise<Capacity>;
-  readonly tuning?: Pick<ObjectStoreTuning, "extentsMax" | "joinMin">;
+  readonly tuning?: Pick<ObjectStoreTuning, "extentsMax" | "joinMin" | "windowExtents">;
 }
 
 type Handlers = {
@@ -71,7 +71,13 @@ class DatabaseInodeStore implements InodeStore {
     const slices = new Slices(parts, pages, Math.min(PAGE_EXTENTS, tuning.extentsMax ?? PAGE_EXTENTS));
     this.#parts = parts;
     this.#pages = pages;
-    this.#compactor = new Compactor({ ...options, pages, slices, joinMin: tuning.joinMin });
+    this.#compactor = new Compactor({
+      ...options,
+      pages,
+      slices,
+      joinMin: tuning.joinMin,
+      windowExtents: tuning.windowExtents,
+    });
     this.#contents = new FileContents(parts, slices, this.#compactor);
     this.#handlers = { ...this.#reads(capacity), ...this.#changes() };
   }

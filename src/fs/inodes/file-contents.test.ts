@@ -7,6 +7,7 @@ import { type InodeWorld, inWorld } from "../testing/inode-world.ts";
 import { referenceCounts } from "../testing/reference-counts.ts";
 import { DRAFT_MS } from "./file-contents.ts";
 import { FILE_BYTES_MAX } from "./inode-requests.ts";
+import { LayoutPages } from "./layout-pages.ts";
 
 const bytesOnDisk = ({ contents }: InodeWorld): number =>
   [...contents.blobs.values()].reduce((sum, { length }) => sum + length, 0);
@@ -105,6 +106,65 @@ describe("a write", () => {
       await paths.write("f", [0, "new"]);
       expect(await versions()).toEqual(["new", "abc3456789", "ab23456789", "0123456789"]);
     }));
+});
+
+describe("a fragmented file", () => {
+  const scattered = (count: number) => Array.from({ length: count }, (_, i) => [2 * i + 1, "x"] as const);
+
+  it("layout/bounded-extents: accepts only changes that add no extent at the limit", () =>
+    inWorld(
+      async (world, paths) => {
+        const append = (): Promise<unknown> =>
+          world.store.append(world.nameOf("f"), world.objectOf("f", "123456789").content);
+        const file = await paths.create("f");
+        await paths.write(file, ...scattered(15));
+        for (let i = 0; i < 10; i++) await append();
+        expect(await extentsOf(world, "f")).toBe(40);
+        const text = await paths.read(file);
+        const changes = [paths.write(file, [33, "y"]), paths.truncate(file, 999), append()];
+        expect(await Promise.all(changes.map(outcomeOf))).toEqual(["EFBIG", "EFBIG", "REQUEST_TOO_LARGE"]);
+        expect(await paths.read(file)).toBe(text);
+        await paths.write(file, [1, "y"]);
+        await paths.write(file, [0, "ab"]);
+        await append();
+        await paths.unlink("f");
+        await world.quiet();
+        expect(bytesOnDisk(world)).toBe(0);
+      },
+      { blobBytes: 8, extentsMax: 3, joinMin: 100, fileExtentsMax: 40 },
+    ));
+
+  it("reads a few pages for its first data ranges, and each page once for concurrent S3 requests", () =>
+    inWorld(
+      async (world, paths) => {
+        const file = await paths.create("f");
+        await paths.write(file, ...scattered(512));
+        using get = vi.spyOn(TransactionRows.prototype, "get");
+        const { ranges } = await paths.call("data-ranges", { file, from: 500, limit: 2 });
+        expect(ranges.flatMap(({ from, to }) => [from, to])).toEqual([501, 502, 503, 504]);
+        expect(get.mock.calls.length).toBeLessThan(30);
+        get.mockClear();
+        expect(await Promise.all([1, 2, 3].map(() => extentsOf(world, "f")))).toEqual([1_024, 1_024, 1_024]);
+        expect(get.mock.calls.length).toBeLessThan(200); // it has 147 pages
+      },
+      { blobBytes: 512, extentsMax: 8 },
+    ));
+
+  it("compaction/bounded-window: is compacted to its end, a few extents at a time", () =>
+    inWorld(
+      async (world, paths) => {
+        const file = await paths.create("f");
+        await paths.write(file, [0, "a".repeat(200)]);
+        await paths.write(file, ...scattered(100));
+        using loads = vi.spyOn(LayoutPages.prototype, "extentsIn");
+        await world.quiet();
+        const lengths = loads.mock.settledResults.map(({ value }) => (value as readonly unknown[]).length);
+        expect(Math.max(...lengths)).toBe(20);
+        expect([await paths.read(file), await extentsOf(world, "f")]).toEqual(["ax".repeat(100), 10]);
+        expect(bytesOnDisk(world)).toBe(200);
+      },
+      { blobBytes: 160, extentsMax: 4, windowExtents: 20 },
+    ));
 });
 
 describe("compaction", () => {

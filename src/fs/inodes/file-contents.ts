@@ -34,7 +34,14 @@ import { foundOf } from "./inode-attributes.ts";
 import type { FileInode } from "./inode-finder.ts";
 import { regularFile } from "./inode-reads.ts";
 import { attributesIn, checkSize } from "./inode-requests.ts";
-import type { AttributeChange, Found, InodeRef, InodeWrite, Sequenced } from "./inode-service.ts";
+import {
+  type AttributeChange,
+  errnoError,
+  type Found,
+  type InodeRef,
+  type InodeWrite,
+  type Sequenced,
+} from "./inode-service.ts";
 import type { InodeOptions } from "./inode-store.ts";
 import { checkWritable, type InodeWork, inSnapshot, inTransaction } from "./inode-work.ts";
 import type { StoredBlobs } from "./layout-pages.ts";
@@ -188,6 +195,8 @@ export class FileContents {
       await this.#rewrite(work, file, { attributes, size, added: prepared.data }, async ({ content, isShared }) => {
         const own = content.type === "blobs" ? { content, isShared } : { content: head ?? NO_BLOBS, isShared: false };
         const { removed, ...spliced } = await this.#slices.splice(work.change, own, splice);
+        const excess = this.#parts.versions.layouts.excessOf(content, spliced.content);
+        if (excess !== undefined) throw errnoError("EFBIG", `Cannot change ${file.path}: ${excess}`);
         onSpliced(removed);
         return spliced;
       });

@@ -1,6 +1,5 @@
 /** The requests that change nothing. */
 
-import { isHole } from "../contents/content-blobs.ts";
 import { type Content } from "../contents/content-store.ts";
 import { comparePaths } from "../namespace/name-order.ts";
 import { LAST } from "../namespace/name-tree.ts";
@@ -138,19 +137,10 @@ export async function dataRanges(
   pages: LayoutPages,
   { file, from, limit }: InodeCalls["data-ranges"]["request"],
 ): Promise<InodeCalls["data-ranges"]["response"]> {
-  const inode = regularFile(await view.open(file, "read"));
-  const content = await contentIn(view, pages, inode, { from, to: Number.POSITIVE_INFINITY });
-  const extents = content.type === "blobs" ? content.extents : [{ session: 1, byteCount: content.bytes.length }];
-  const ranges: { from: number; to: number }[] = [];
-  let at = from;
-  for (const extent of extents) {
-    const last = ranges.at(-1);
-    const to = at + extent.byteCount;
-    if (!isHole(extent) && last?.to === at) last.to = to;
-    else if (!isHole(extent) && to > at) ranges.push({ from: at, to });
-    at = to;
-  }
-  return { ranges: ranges.slice(0, Math.min(limit, PAGE_ENTRIES_MAX)) };
+  const { content } = regularFile(await view.open(file, "read")).found.newest;
+  if (content.type === "blobs")
+    return { ranges: await pages.dataRanges(view.rows, content, from, Math.min(limit, PAGE_ENTRIES_MAX)) };
+  return { ranges: from < content.bytes.length && limit > 0 ? [{ from, to: content.bytes.length }] : [] };
 }
 
 /** `files` counts the objects below the tightest limit on their number, or else those of the bucket. */

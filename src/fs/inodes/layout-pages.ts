@@ -12,6 +12,7 @@ import type { Extent } from "../contents/content-store.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import {
   addUsers,
+  extentCountIn,
   extentsAmong,
   headOf,
   holeBytesIn,
@@ -27,6 +28,11 @@ import type { StoreParts } from "../objects/store-parts.ts";
 import { cutExtents, type StoredContent } from "../objects/stored-content.ts";
 
 export type StoredBlobs = Extract<StoredContent, { readonly type: "blobs" }>;
+
+interface Range {
+  readonly from: number;
+  readonly to: number;
+}
 
 /** Capacity of the page cache, in entries. */
 const CACHED_PIECES_MAX = 100_000;
@@ -51,7 +57,14 @@ export class LayoutPages {
     const holeBytes = holeBytesIn(pieces);
     const byteCount = pieces.reduce((sum, piece) => sum + piece.byteCount, 0);
     const height = 1 + Math.max(0, ...pieces.filter(isPage).map((page) => page.height));
-    return { id, rowCount: 1, byteCount, height, ...(holeBytes > 0 && { holeBytes }) };
+    return {
+      id,
+      rowCount: 1,
+      extentCount: extentCountIn(pieces),
+      byteCount,
+      height,
+      ...(holeBytes > 0 && { holeBytes }),
+    };
   }
 
   /** layout-page/moves-references. Replaces the chosen pages of a list with their entries. */
@@ -77,20 +90,27 @@ export class LayoutPages {
     return unpacked.flat();
   }
 
-  /** The extents of a range. It reads only the pages on the way, with one call for each level. */
+  /**
+   * The extents of a range. It reads only the pages on the way, with one call for each level. With a `limit` it returns
+   * only the first ones, and reads about that many.
+   */
   async extentsIn(
     rows: TransactionRows,
     content: StoredBlobs,
-    { from, to }: { readonly from: number; readonly to: number },
+    { from, to }: Range,
+    limit: number = Number.POSITIVE_INFINITY,
   ): Promise<readonly Extent[]> {
     let list = rootOf(content);
     let start = 0;
     for (;;) {
-      let at = start;
-      list = list.filter(({ byteCount }) => {
-        at += byteCount;
+      let [at, count] = [start, 0];
+      list = list.filter((piece) => {
+        const begin = at;
+        at += piece.byteCount;
         if (at <= from) start = at;
-        return at > from && at - byteCount < to;
+        if (at <= from || begin >= to || count >= limit) return false;
+        count += begin < from ? 1 : extentCountIn([piece]);
+        return true;
       });
       const pages = list.filter(isPage);
       if (pages.length === 0) break;
@@ -100,6 +120,31 @@ export class LayoutPages {
       list = next.flat();
     }
     return cutExtents(extentsAmong(list), { from: from - start, to: to - start }, this.#parts.blobBytes);
+  }
+
+  /** The first ranges without holes from an offset on. It reads only pages that have both data and holes. */
+  async dataRanges(
+    rows: TransactionRows,
+    content: StoredBlobs,
+    from: number,
+    limit: number,
+  ): Promise<readonly Range[]> {
+    const ranges: { from: number; to: number }[] = [];
+    const pending = rootOf(content).toReversed();
+    let at = 0;
+    for (let piece = pending.pop(); piece !== undefined && ranges.length <= limit; piece = pending.pop()) {
+      const [to, holeBytes] = [at + piece.byteCount, holeBytesIn([piece])];
+      const hasData = to > from && holeBytes < piece.byteCount;
+      if (hasData && holeBytes > 0 && isPage(piece)) {
+        for (const entry of (await this.#read(rows, piece)).toReversed()) pending.push(entry);
+        continue;
+      }
+      const last = ranges.at(-1);
+      if (hasData && last?.to === at) last.to = to;
+      else if (hasData) ranges.push({ from: Math.max(from, at), to });
+      at = to;
+    }
+    return ranges.slice(0, limit);
   }
 
   async #read(rows: TransactionRows, page: Page): Promise<readonly Piece[]> {

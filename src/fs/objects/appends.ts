@@ -121,6 +121,8 @@ async function attemptIn(
   const before: StoredContent = old?.content ?? { type: "inline", bytes: EMPTY_BYTES };
   const joined = join(before, content, head);
   if (joined === undefined) return { type: "head", bytes: before.type === "inline" ? before.bytes : EMPTY_BYTES };
+  const excess = versions.layouts.excessOf(before, joined);
+  if (excess !== undefined) throw new ObjectStoreError("object-too-large", `Cannot append to ${name.key}: ${excess}`);
   const isHeadUsed = before.type === "inline" && before.bytes.length > 0;
   if (head !== undefined && !isHeadUsed) work.release(head.content);
   // Unique, and with a `-` because it is not the MD5 of the content

@@ -110,6 +110,8 @@ export interface ObjectStoreTuning {
   readonly partBytesMin?: number;
   /** Extents in the row of an object. */
   readonly extentsMax?: number;
+  /** Extents of a file that is written or appended to. */
+  readonly fileExtentsMax?: number;
   /** Append tokens retained per object. */
   readonly tokensMax?: number;
   /** Extents in a row of a layout. */
@@ -118,6 +120,8 @@ export interface ObjectStoreTuning {
   readonly stepRows?: number;
   /** Minimum number of blobs at the end of an object that are merged together. */
   readonly joinMin?: number;
+  /** Extents that the compaction of a file examines at a time. */
+  readonly windowExtents?: number;
   /** Objects that the rename of a folder counts for quotas. */
   readonly movedMax?: number;
   /** How often a node checks whether it should apply lifecycle rules. Default: an hour. */

@@ -17,6 +17,8 @@ import { layoutKey } from "./object-keys.ts";
 export interface Layout {
   readonly id: string;
   readonly rowCount: number;
+  /** Including holes, and the extents of the layouts that it uses. */
+  readonly extentCount: number;
   /** Absent: it has no holes. */
   readonly holeBytes?: number;
 }
@@ -59,6 +61,9 @@ export const holeBytesIn = (pieces: readonly Piece[]): number =>
     (sum, piece) => sum + (isPage(piece) ? (piece.holeBytes ?? 0) : isHole(piece) ? piece.byteCount : 0),
     0,
   );
+
+export const extentCountIn = (pieces: readonly Piece[]): number =>
+  pieces.reduce((sum, piece) => sum + (isPage(piece) ? piece.extentCount : 1), 0);
 
 /** The extents and pages of a row, without the layout that it extends. */
 export const piecesIn = ({ x = [], c }: LayoutRow): readonly Piece[] =>

@@ -58,8 +58,8 @@ interface Head {
   readonly a?: string;
   readonly en?: string;
   readonly x?: readonly ExtentNumbers[];
-  /** Id and rows of the layout, the bytes of the whole content, and those in the layout's holes. */
-  readonly l?: readonly [string, number, number, ...number[]];
+  /** Id and rows of the layout, the bytes of the whole content, the layout's extents, and the bytes in its holes. */
+  readonly l?: readonly [string, number, number, number, ...number[]];
   readonly p?: readonly number[];
   readonly q?: readonly string[];
   readonly s?: 1;
@@ -89,8 +89,8 @@ export function encodeObject(row: ObjectRow): Uint8Array {
   if (content.type === "blobs") {
     head.x = content.extents.map(numbersOf);
     if (content.layout !== undefined) {
-      const { id, rowCount, holeBytes } = content.layout;
-      head.l = [id, rowCount, content.byteCount, ...(holeBytes === undefined ? [] : [holeBytes])];
+      const { id, rowCount, extentCount, holeBytes } = content.layout;
+      head.l = [id, rowCount, content.byteCount, extentCount, ...(holeBytes === undefined ? [] : [holeBytes])];
     }
   }
   if (row.partSizes !== undefined) head.p = row.partSizes;
@@ -180,6 +180,7 @@ const isFilled = (record: Readonly<Record<string, string>>): boolean => Object.k
 function blobsOf(numbers: readonly ExtentNumbers[], layout: Head["l"]): StoredContent {
   const extents = numbers.map(extentOf);
   if (layout === undefined) return { type: "blobs", byteCount: bytesIn(extents), extents };
-  const [id, rowCount, byteCount, holeBytes] = layout;
-  return { type: "blobs", byteCount, layout: { id, rowCount, ...(holeBytes !== undefined && { holeBytes }) }, extents };
+  const [id, rowCount, byteCount, extentCount, holeBytes] = layout;
+  const holes = holeBytes !== undefined && { holeBytes };
+  return { type: "blobs", byteCount, layout: { id, rowCount, extentCount, ...holes }, extents };
 }

@@ -9,6 +9,8 @@
  *     hold.
  * layout/copy-on-write. A layout with several users never changes. A version that grows gets a new layout that extends
  *     the old one.
+ * layout/bounded-extents. No write or append takes a file beyond `FILE_EXTENTS_MAX`, because S3 requests and backups
+ *     load all its extents. Concurrent readers share one load.
  */
 import { holeOf, isHole } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
@@ -46,6 +48,8 @@ export type StoredContent =
 
 /** With more extents an object's row would exceed 8 KiB. */
 const EXTENTS_MAX = 200;
+/** layout/bounded-extents. A file of 4 GiB may have one for each block of 4 KiB. */
+const FILE_EXTENTS_MAX = 2 ** 20;
 /** The checksum of a part takes as much space as this many extents. */
 const CHECKSUM_EXTENTS = 2;
 /** About 50 KB a row. */
@@ -62,6 +66,9 @@ export const storedBytesOf = (content: StoredContent): number =>
     ? content.bytes.length
     : content.byteCount - (content.layout?.holeBytes ?? 0) - holeBytesIn(content.extents);
 
+const extentCountOf = (content: StoredContent): number =>
+  content.type === "inline" ? 0 : (content.layout?.extentCount ?? 0) + content.extents.length;
+
 /** A content with the sizes and checksums of its parts, if it was uploaded in parts. */
 export interface Assembled<C> {
   readonly content: C;
@@ -74,14 +81,28 @@ export class Layouts {
   readonly #newId: () => string;
   readonly #extentsMax: number;
   readonly #rowExtents: number;
+  readonly #fileExtentsMax: number;
+  readonly #loading = new Map<string, Promise<Assembled<readonly Extent[]>>>();
   readonly #known = new Map<string, Assembled<readonly Extent[]>>();
   #knownExtents = 0;
 
-  constructor(newId: () => string, blobs: SharedBlobs, limits: { extentsMax?: number; rowExtents?: number } = {}) {
+  constructor(
+    newId: () => string,
+    blobs: SharedBlobs,
+    limits: { extentsMax?: number; rowExtents?: number; fileExtentsMax?: number } = {},
+  ) {
     this.blobs = blobs;
     this.#rowExtents = limits.rowExtents ?? ROW_EXTENTS;
     this.#newId = newId;
     this.#extentsMax = limits.extentsMax ?? EXTENTS_MAX;
+    this.#fileExtentsMax = limits.fileExtentsMax ?? FILE_EXTENTS_MAX;
+  }
+
+  /** layout/bounded-extents. Why a change must be rejected. One that adds no extent never is. */
+  excessOf(before: StoredContent, after: StoredContent): string | undefined {
+    if (extentCountOf(after) <= Math.max(this.#fileExtentsMax, extentCountOf(before))) return undefined;
+    const next = "write larger ranges, or rewrite the file from start to end";
+    return `it would have more than ${this.#fileExtentsMax} extents and holes; nothing was changed; ${next}`;
   }
 
   /** Returns the content to store in a version's row. A long list moves into its own rows. */
@@ -106,14 +127,14 @@ export class Layouts {
     for (const part of slices(partSizes, this.#rowExtents)) add({ p: part });
     for (const part of slices(partChecksums, this.#rowExtents)) add({ q: part });
     const holeBytes = content.byteCount - storedBytesOf(content);
-    const grown = { id: layout.id, rowCount, ...(holeBytes > 0 && { holeBytes }) };
+    const grown = { id: layout.id, rowCount, extentCount: extentCountOf(content), ...(holeBytes > 0 && { holeBytes }) };
     return { content: { ...content, layout: grown, extents: [] } };
   }
 
   /** Returns a layout that only this version uses, so that it can grow. */
   async #ownLayout(rows: TransactionRows, layout: Layout | undefined): Promise<Layout> {
     if (layout !== undefined && (await headOf(rows, layout)).users === 1) return layout;
-    const own = { id: this.#newId(), rowCount: 0 };
+    const own = { id: this.#newId(), rowCount: 0, extentCount: 0 };
     const key = layoutKey(own.id);
     rows.noteAbsent(key);
     rows.put(key, encode({ users: 1 }));
@@ -127,13 +148,7 @@ export class Layouts {
     if (layout === undefined) {
       return { content: { type: "blobs", byteCount, extents }, ...partsOf(stored) };
     }
-    const name = `${layout.id} ${layout.rowCount}`;
-    let known = this.#known.get(name);
-    if (known === undefined) {
-      const prefetch = (pages: readonly Layout[]): Promise<void> => rows.load(pages.flatMap(rowKeysOf));
-      known = assembled(await flatRows(layout, { read: (one) => rowsOf(rows, one), prefetch }));
-      this.#cache(name, known);
-    }
+    const known = await this.#assembled(rows, layout);
     const parts = stored.partSizes === undefined ? known : stored;
     // Less than all, if bytes were appended later
     const inParts = parts.partSizes?.reduce((sum, size) => sum + size, 0);
@@ -145,6 +160,23 @@ export class Layouts {
       },
       ...(inParts === byteCount && partsOf(parts)),
     };
+  }
+
+  /** layout/bounded-extents. If the load of another reader fails, the cause may be its snapshot. */
+  async #assembled(rows: TransactionRows, layout: Layout): Promise<Assembled<readonly Extent[]>> {
+    const name = `${layout.id} ${layout.rowCount}`;
+    for (let other = this.#loading.get(name); other !== undefined; other = this.#loading.get(name)) {
+      const loaded = await other.catch(() => undefined);
+      if (loaded !== undefined) return loaded;
+    }
+    const known = this.#known.get(name);
+    if (known !== undefined) return known;
+    const prefetch = (pages: readonly Layout[]): Promise<void> => rows.load(pages.flatMap(rowKeysOf));
+    const loading = flatRows(layout, { read: (one) => rowsOf(rows, one), prefetch })
+      .then((stored) => this.#cache(name, assembled(stored)))
+      .finally(() => this.#loading.delete(name));
+    this.#loading.set(name, loading);
+    return await loading;
   }
 
   /** layout/user-count: shares the content with another version. True: mark the first one's row as shared. */
@@ -176,14 +208,15 @@ export class Layouts {
     return false;
   }
 
-  #cache(name: string, layout: Assembled<readonly Extent[]>): void {
+  #cache(name: string, layout: Assembled<readonly Extent[]>): Assembled<readonly Extent[]> {
     this.#known.set(name, layout);
     this.#knownExtents += layout.content.length;
     for (const [oldest, { content }] of this.#known) {
-      if (this.#knownExtents <= CACHED_EXTENTS_MAX || oldest === name) return;
+      if (this.#knownExtents <= CACHED_EXTENTS_MAX || oldest === name) break;
       this.#known.delete(oldest);
       this.#knownExtents -= content.length;
     }
+    return layout;
   }
 }
 
