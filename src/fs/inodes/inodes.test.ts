@@ -22,6 +22,18 @@ describe("names", () => {
       expect(await Promise.all(created)).toEqual(["EINVAL", "ENAMETOOLONG", "EINVAL"]);
     }));
 
+  it("are not exchanged if that would replace a file that a directory hides", () =>
+    inWorld(async (world, paths) => {
+      const keys = ["foo", "foo/bar", "file", "other/baz"];
+      for (const key of keys) await world.put(key, key);
+      const exchange = (a: string, b: string): Promise<unknown> => paths.rename(a, b, { mode: "exchange" });
+      expect(await outcomeOf(exchange("foo", "file"))).toBe("EEXIST");
+      expect(await outcomeOf(exchange("file", "foo"))).toBe("EEXIST");
+      expect(await Promise.all(keys.map((key) => world.objectText(key)))).toEqual(keys);
+      await exchange("foo", "other");
+      expect([await world.objectText("foo"), await paths.names("foo")]).toEqual(["foo", ["baz"]]);
+    }));
+
   it("may be longer than an S3 key, up to 8,192 bytes", () =>
     inWorld(async (_, paths) => {
       let path = "d".repeat(255);

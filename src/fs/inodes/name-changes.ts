@@ -187,6 +187,12 @@ async function replaceDirectory(work: InodeWork, directory: DirectoryInode): Pro
 async function exchange(work: InodeWork, parent: DirectoryInode, a: Inode, b: Inode): Promise<void> {
   const isVersioned = parent.target.bucket.settings.versioning !== "never";
   check(!isVersioned, "mode of a rename", "a versioned bucket cannot exchange names");
+  const [directory, file] = a.isDirectory ? [a, b] : [b, a];
+  if (directory.isDirectory && !file.isDirectory && (await work.fileAt(directory.path)) !== undefined) {
+    // inode/directory-wins
+    const why = `that would replace an object that the directory ${directory.path} hides; move the directory`;
+    throw errnoError("EEXIST", `Cannot exchange ${a.path} and ${b.path}: ${why}`);
+  }
   const aside = pathIn(parent.path, work.parts.newId());
   await move(work, a, a.path, aside);
   await move(work, b, b.path, a.path);
