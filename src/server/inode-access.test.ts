@@ -194,6 +194,31 @@ describe("permissions", () => {
     await anna.session.change("unlink", await entry("anna/back-door"));
   });
 
+  test("node-inodes/only-writers-store: a reader stores no bytes, unless a policy lets it write", async () => {
+    const objects = node.server.node.files?.objects ?? expect.unreachable();
+    await put("shared/large");
+    const [reader, file] = [
+      await clientOf(await node.addUser("rita", "read,list bucket:box")),
+      await ref("shared/large"),
+    ];
+    const writeLarge = (path: string): Promise<unknown> =>
+      reader.session.write({ file: { ...file, path }, ranges: [{ offset: 0, byteCount: 1e5 }] }, new Uint8Array(1e5));
+    using stored = vi.spyOn(objects.contents, "write");
+    await expect(writeLarge(file.path)).rejects.toMatchObject(DENIED);
+    expect(stored).not.toHaveBeenCalled();
+    const { documents } = (await objects.bucket(bucket)).settings;
+    const Statement = [
+      { Effect: "Allow", Principal: "*", Action: "s3:PutObject", Resource: "arn:aws:s3:::box/open/*" },
+    ];
+    await objects.changeBucket(bucket, (old) => ({ ...old, documents: { policy: JSON.stringify({ Statement }) } }));
+    await put("open/other");
+    await rename(root, file.path, "open/large");
+    stored.mockClear();
+    for (const path of [file.path, "open/large"]) await writeLarge(path);
+    expect(stored).toHaveBeenCalledTimes(2);
+    await objects.changeBucket(bucket, (old) => ({ ...old, documents }));
+  });
+
   test("replay/own-session: nobody uses the session of another user, or in another bucket", async () => {
     await node.administer("files/create-bucket", { bucket: "other" });
     const [file, session] = [await ref("anna/a"), root.session.id];

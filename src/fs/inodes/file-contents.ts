@@ -109,7 +109,7 @@ export class FileContents {
       ({ offset, byteCount }) => (offset === "end" ? 0 : offset) + byteCount > this.#inlineBytes,
     );
     try {
-      if (isLarge && bytes.length > 0) {
+      if (isLarge && bytes.length > 0 && options.isDoubtful !== true) {
         prepared.key = await this.#expectedKey(request);
         prepared.data = await this.#store(bytes, prepared);
       }

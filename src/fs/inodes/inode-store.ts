@@ -33,6 +33,8 @@ export interface InodeOptions {
    * and `isKept`.
    */
   readonly authorize?: ((key: string, action: InodeAction, isKept?: boolean) => void | Promise<void>) | undefined;
+  /** The caller is probably not permitted, so a write stores its bytes only after `authorize` has passed. */
+  readonly isDoubtful?: boolean;
 }
 
 /** Like `InodeService`. It validates the values of a request; the caller has checked their types. */

@@ -18,4 +18,6 @@ export interface InodeCaller {
   readonly address: string;
   /** Fails with ACCESS_DENIED. Absent: the caller has every permission. */
   readonly authorize?: ((access: InodeAccess) => Promise<void>) | undefined;
+  /** Whether it may write this key, or has a permission to write elsewhere in the bucket. Records no denial. */
+  readonly isWriter?: (bucket: string, key: string) => Promise<boolean>;
 }

@@ -4,6 +4,8 @@
  *
  * node-inodes/authorize-current-path. Permissions apply to the path that an inode has when the request is executed, not
  *     to the one in the request. A lock needs the permission to read, and a POSIX write lock also that to write.
+ * node-inodes/only-writers-store. A write stores its bytes before the transaction that authorizes it only if the caller
+ *     may write somewhere in the bucket.
  */
 import { backoffMs } from "../../base/backoff.ts";
 import { AlthingError, hasCode, isCoreError } from "../../base/errors.ts";
@@ -105,7 +107,10 @@ export class NodeInodes implements InodeService {
       write: (request, bytes) =>
         this.#measured("write", async () => {
           await caller.authorize?.({ action: "session", bucket: request.bucket, key: "" });
-          return await this.#change("write", request, caller, (options) => this.store.write(request, bytes, options));
+          const isDoubtful = (await caller.isWriter?.(request.bucket, request.file.path)) === false;
+          return await this.#change("write", request, caller, (options) =>
+            this.store.write(request, bytes, { ...options, isDoubtful }),
+          );
         }),
       read: (request) =>
         this.#measured("read", () => asReader("read", request, caller, (options) => this.store.read(request, options))),

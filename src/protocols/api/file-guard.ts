@@ -146,6 +146,11 @@ export class FileGuard {
     return (await this.#denialOf(request, principal, accesses)) === undefined;
   }
 
+  /** Whether the user's own permissions allow writing a part of the bucket. Never a basis for access. */
+  writesPart(principal: Principal, bucket: string): boolean {
+    return this.#http.access.allowPart(principal, "bucket", { action: "write", name: bucket });
+  }
+
   /** Whether no policy can deny the principal anything. */
   hasAllFiles(principal: Principal): boolean {
     const { access } = this.#http;

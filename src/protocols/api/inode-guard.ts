@@ -34,7 +34,11 @@ export function inodeCaller(guard: FileGuard, request: IncomingMessage, principa
       throw new AlthingError("ACCESS_DENIED", `Cannot use this path in the bucket ${bucket}: ${why}`);
     }
   };
-  return { user, address, authorize };
+  const isWriter = async (bucket: string, key: string): Promise<boolean> =>
+    guard.writesPart(principal, bucket) ||
+    // For a missing bucket or an invalid key the transaction reports the error.
+    (await guard.allows(request, principal, [["s3:PutObject", `${bucket}/${key}`]]).catch(() => false));
+  return { user, address, authorize, isWriter };
 }
 
 /** The caller needs all accesses of one choice. */
