@@ -87,7 +87,8 @@ it("multipart/bounded-extents: a copied part shares few extents, and does not re
       const file = await paths.create("sparse");
       await paths.write(file, ...Array.from({ length: 50 }, (_, i) => [2 * i + 1, "x"] as const));
       const upload = await start("copy");
-      await store.completeUpload(upload, [await store.copyPart(world.nameOf("sparse"), upload)]);
+      const { partNumber, etag } = await store.copyPart(world.nameOf("sparse"), upload);
+      await store.completeUpload(upload, [{ partNumber, etag }]);
       expect(await paths.read("copy")).toBe("\0x".repeat(50));
       expect((await store.get(world.nameOf("copy"))).content).toMatchObject({ extents: [{ byteCount: 100 }] });
 
