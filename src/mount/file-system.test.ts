@@ -89,7 +89,9 @@ class Rig {
     if (call === "open-session") return { session: "s", ttlMs: 600_000, heartbeatMs: 300_000 };
     const previousEtag = String(this.stored.version);
     if (call === "write" || call === "setattr") this.stored.version++;
-    return { ...this.#found(name), previousEtag };
+    const response = { ...this.#found(name), previousEtag };
+    await this.#held.get(`response to ${call}`)?.promise;
+    return response;
   }
 
   #found(path: string): Found {
@@ -115,6 +117,23 @@ describe("the mount's file system", () => {
     expect([rig.invalidations, readU64(Buffer.from(attributes), 24)]).toEqual([1, 500]);
     write.resolve();
     await synced;
+  });
+
+  it("mount/foreign-change: a delayed response to a write does not hide what a lock has seen", async () => {
+    const rig = await Rig.withOpenFile();
+    const [validation, response] = [rig.hold("getattr"), rig.hold("response to write")];
+    const locked = rig.lock();
+    await turn();
+    await rig.write(0, 1);
+    const synced = rig.withHandle("fsync");
+    await turn();
+    Object.assign(rig.stored, { size: 500, version: 7 });
+    validation.resolve();
+    await locked;
+    response.resolve();
+    await synced;
+    const [attributes = []] = (await rig.send("getattr", Buffer.alloc(16))) ?? [];
+    expect(readU64(Buffer.from(attributes), 24)).toBe(500);
   });
 
   it("mount/denied-at-open: a user who may only read cannot open a file for writing", async () => {

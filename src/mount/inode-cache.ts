@@ -39,6 +39,8 @@ export class Inode {
   /** Responses to requests that started before this time are outdated. */
   changedMs = 0;
   changesInFlight = 0;
+  /** An ETag that was seen during a local change, and may be newer than the response to that change. */
+  unexplainedEtag: string | undefined;
   /** When this mount last changed the entries of this directory. */
   namesChangedMs = 0;
   /** The kernel's references. */
@@ -209,6 +211,7 @@ export class InodeCache {
     inode.path = found.path;
     inode.attributes = found.attributes;
     inode.fetchedMs = inode.changedMs = startedMs;
+    inode.unexplainedEtag = undefined;
   }
 
   /** As `observe`, but a concurrent local change does not hide another client's (mount/foreign-change). */
@@ -216,6 +219,7 @@ export class InodeCache {
     this.observe(inode, found, startedMs);
     if (found.attributes.etag === inode.attributes.etag) return;
     if (startedMs >= inode.changedMs) inode.attributes = { ...inode.attributes, size: found.attributes.size };
+    inode.unexplainedEtag = found.attributes.etag;
     this.dropData(inode);
   }
 
@@ -224,6 +228,8 @@ export class InodeCache {
     inode.path = found.path;
     inode.attributes = found.attributes;
     inode.fetchedMs = inode.changedMs = performance.now();
+    if (inode.unexplainedEtag === found.attributes.etag) inode.unexplainedEtag = undefined;
+    if (inode.unexplainedEtag !== undefined) inode.expire(); // mount/foreign-change
   }
 
   async refresh(inode: Inode, options: { readonly forWriting?: boolean } = {}): Promise<void> {
