@@ -190,6 +190,7 @@ describe("permissions", () => {
     await rename(root, "anna/submitted", "shared/approved");
     const link = await ref("anna/back-door");
     await expect(write(anna, link)).rejects.toMatchObject(DENIED);
+    await expect(anna.service.call("getattr", { bucket, file: link, forWriting: true })).rejects.toMatchObject(DENIED);
     await expect(anna.session.change("setattr", { file: link, mode: 0o4777 })).rejects.toMatchObject(DENIED);
     expect(await append("b")).toBe(403);
     expect(await (await node.fetch(node.root, "files/box/shared/approved")).text()).toBe("xz");

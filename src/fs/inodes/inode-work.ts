@@ -48,9 +48,13 @@ export class InodeView extends InodeFinder {
     for (const action of actions) await this.#options.authorize?.(key, action, isKept);
   }
 
+  /** inode/all-names-writable */
   async open(ref: InodeRef, ...actions: readonly InodeAction[]): Promise<Inode> {
     const inode = await this.find(ref);
     await this.authorize(keyOf(inode), actions, inode.path.startsWith("/"));
+    if (inode.isDirectory || inode.target.snapshot !== undefined || !actions.includes("write")) return inode;
+    for (const { target } of await this.parts.versions.links.others(this, inode))
+      await this.authorize(target.key, ["write"]);
     return inode;
   }
 
@@ -81,15 +85,6 @@ export class InodeWork extends InodeView {
     super(parts, change.rows, bucket, options);
     this.change = change;
     this.now = timeOf(parts.clock.wallMs());
-  }
-
-  /** inode/all-names-writable */
-  override async open(ref: InodeRef, ...actions: readonly InodeAction[]): Promise<Inode> {
-    const inode = await super.open(ref, ...actions);
-    if (inode.isDirectory || inode.target.snapshot !== undefined || !actions.includes("write")) return inode;
-    for (const { target } of await this.parts.versions.links.others(this.change, inode))
-      await this.authorize(target.key, ["write"]);
-    return inode;
   }
 }
 

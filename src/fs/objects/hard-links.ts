@@ -45,8 +45,9 @@ interface Versions {
 export const indexedInode = (row: Pick<ObjectRow, "posix"> | undefined): string | undefined =>
   row?.posix?.isIndexed === true ? row.posix.inode : undefined;
 
-const indexOf = ({ rows }: QueuedChange, { bucket }: Target): InodeIndex =>
-  new InodeIndex(rows, bucket.partOf ?? bucket.id);
+type Reads = Pick<QueuedChange, "rows">;
+
+const indexOf = ({ rows }: Reads, { bucket }: Target): InodeIndex => new InodeIndex(rows, bucket.partOf ?? bucket.id);
 
 /** hard-link/same-inode. The row of another name, after the inode has become what `row` says. */
 export function withInodeOf(other: ObjectRow, row: ObjectRow): ObjectRow {
@@ -106,7 +107,7 @@ export class HardLinks {
   }
 
   /** The other names of a file. */
-  async others(work: QueuedChange, { target, found }: Link): Promise<readonly Link[]> {
+  async others(work: Reads, { target, found }: Link): Promise<readonly Link[]> {
     const inode = indexedInode(found.newest);
     if (inode === undefined || found.newest.posix?.links === undefined) return [];
     const own = placeOf(found.location);
@@ -122,7 +123,7 @@ export class HardLinks {
     }
   }
 
-  async #at(work: QueuedChange, known: Target, inode: string, places: readonly Place[]): Promise<readonly Link[]> {
+  async #at(work: Reads, known: Target, inode: string, places: readonly Place[]): Promise<readonly Link[]> {
     const index = indexOf(work, known);
     const links = await Promise.all(
       places.map(async (place): Promise<readonly Link[]> => {
