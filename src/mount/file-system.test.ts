@@ -136,6 +136,20 @@ describe("the mount's file system", () => {
     expect(readU64(Buffer.from(attributes), 24)).toBe(500);
   });
 
+  it("mount/foreign-change: a write that overtakes the response for a lock does not hide it", async () => {
+    const rig = await Rig.withOpenFile();
+    const validation = rig.hold("getattr");
+    const locked = rig.lock();
+    await turn();
+    await rig.write(0, 1);
+    await rig.withHandle("fsync");
+    Object.assign(rig.stored, { size: 500, version: 7 });
+    validation.resolve();
+    await locked;
+    const [attributes = []] = (await rig.send("getattr", Buffer.alloc(16))) ?? [];
+    expect(readU64(Buffer.from(attributes), 24)).toBe(500);
+  });
+
   it("mount/denied-at-open: a user who may only read cannot open a file for writing", async () => {
     const rig = await Rig.withOpenFile();
     const check = rig.hold("getattr for writing");

@@ -219,6 +219,7 @@ export class InodeCache {
     this.observe(inode, found, startedMs);
     if (found.attributes.etag === inode.attributes.etag) return;
     if (startedMs >= inode.changedMs) inode.attributes = { ...inode.attributes, size: found.attributes.size };
+    else inode.expire(); // either response may be the newer one
     inode.unexplainedEtag = found.attributes.etag;
     this.dropData(inode);
   }
