@@ -143,7 +143,7 @@ async function measureAlthing(setup: Setup, checksum: string): Promise<string> {
     const args = [PROGRAM, "restore", "cluster", join(directory, "chain"), "--backup", id, "--dir", place.directory];
     args.push("--nodes", String(nodes), "--port", String(place.port));
     if (key !== undefined) {
-      writeFileSync(join(directory, "key"), key.toString("hex"));
+      writeFileSync(join(directory, "key"), key.toString("hex"), { mode: 0o600 });
       args.push("--encryption-key-file", join(directory, "key"));
     }
     report("`restore cluster`", await timedProgram({ ...own, pids: [] }, process.execPath, args), { rawBytes });

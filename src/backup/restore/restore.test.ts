@@ -2,7 +2,7 @@
  * Restores through the command line, with real nodes in this process. A random history of a table is backed up in a
  * chain, and a restore at any recorded time must equal the state at that time.
  */
-import { mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { chmod, mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import pg from "pg";
@@ -98,7 +98,7 @@ function change(step: number): string {
 
 beforeAll(async () => {
   folder = await mkdtemp(path.join(tmpdir(), "althing-restore-"));
-  await writeFile(at("key"), "ab".repeat(32));
+  await writeFile(at("key"), "ab".repeat(32), { mode: 0o600 });
   node = await openNode(at("old"), "old");
   sql = await connect(node);
   await sql.query(`create table t (id int primary key, n int, text text); create index on t (n);
@@ -209,8 +209,11 @@ test("bad input fails with its cause, and leaves nothing", async () => {
   );
   await rename(at("backups", "backups", ids[0] ?? ""), at("removed"));
   expect(await failure(...table)).toContain("which is missing");
-  await writeFile(at("key"), "cd".repeat(32));
+  await writeFile(at("key"), "cd".repeat(32), { mode: 0o600 });
   expect(await failure(...table)).toContain("encrypted with key");
+  await chmod(at("key"), 0o644);
+  expect(await failure(...table)).toContain("accessible to other users");
+  await chmod(at("key"), 0o600);
   await expect(sql.query("table never")).rejects.toMatchObject({ code: "42P01" });
   const buckets = node.node.keyspace?.database.withValues(byteValues, "reserved").scan({ prefix: ["fs", "b"] });
   expect((await collected(buckets ?? expect.unreachable())).map(([key]) => key)).toEqual([

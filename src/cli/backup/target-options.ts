@@ -6,6 +6,7 @@ import { BackupCollection } from "../../backup/format/backup-collection.ts";
 import { KEY_BYTES } from "../../backup/format/frames.ts";
 import { nodeCodec, openTarget } from "../../backup/format/node-backends.ts";
 import { fromBase64, toBase64 } from "../../base/base64.ts";
+import { readPrivateFile } from "../../host/private-file.ts";
 import type { CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { s3AccessOf } from "../s3-access.ts";
@@ -20,7 +21,7 @@ export async function targetFrom(
   location: string,
   options: TargetOptions,
 ): Promise<TargetInput> {
-  const key = options.encryptionKeyFile === undefined ? undefined : await keyIn(options.encryptionKeyFile);
+  const key = options.encryptionKeyFile === undefined ? undefined : keyIn(options.encryptionKeyFile);
   if (!/^\w+:\/\//.test(location)) return { url: path.resolve(location), key };
   const bundle = env["AWS_CA_BUNDLE"] ?? "";
   return {
@@ -47,10 +48,10 @@ export async function withCollection<T>(
   }
 }
 
-async function keyIn(file: string): Promise<string> {
-  const text = (await readFile(file, "utf8")).trim();
+function keyIn(file: string): string {
+  const text = readPrivateFile("backup key", file).trim();
   if (text.length === 2 * KEY_BYTES && /^[0-9a-f]+$/i.test(text)) return toBase64(Buffer.from(text, "hex"));
   throw new CliFailure("usage", `Cannot use the key in ${file}: it must have ${2 * KEY_BYTES} hexadecimal digits`, {
-    next: `create one with: openssl rand -hex ${KEY_BYTES}`,
+    next: `create one with: (umask 077; openssl rand -hex ${KEY_BYTES} > FILE)`,
   });
 }

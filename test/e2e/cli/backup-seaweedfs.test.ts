@@ -28,7 +28,7 @@ whenInstalled(version !== undefined, "backups to SeaweedFS need `weed` on the PA
 
     await using cluster = await Cluster.start(althingSpec(), { ports: await freePorts(2) });
     await using client = await connect(cluster.endpoints);
-    await writeFile(path.join(folder.path, "key"), randomBytes(32).toString("hex"));
+    await writeFile(path.join(folder.path, "key"), randomBytes(32).toString("hex"), { mode: 0o600 });
     const env = {
       ALTHING_ENDPOINTS: cluster.endpoints.join(),
       AWS_ENDPOINT_URL: endpoint,

@@ -48,7 +48,7 @@ beforeAll(async () => {
     Cluster.start(althingSpec(), { ports: ports.slice(0, 6) }),
     Cluster.start(althingSpec(), { ports: ports.slice(6) }),
   ]);
-  await writeFile(path.join(folder, "key"), `${key.toString("hex")}\n`);
+  await writeFile(path.join(folder, "key"), `${key.toString("hex")}\n`, { mode: 0o600 });
   await s3(store, "PUT", "backups");
   const { endpoint } = store.node(1);
   await callApi(endpoint, "POST", "users", JSON.stringify({ name: "keeper", admin: true }));
