@@ -204,8 +204,9 @@ export class ObjectEncryption {
   }
 
   /** As `decoding`, for the conditions of a request. */
-  async decoded<R extends { readonly conditions?: EtagDecoder }>(request: R): Promise<R> {
-    const conditions = await this.decoding(request.conditions);
+  decoded<R extends { readonly conditions?: EtagDecoder }>(request: R): R | Promise<R> {
+    const conditions = this.decoding(request.conditions);
+    if (conditions instanceof Promise) return conditions.then((loaded) => ({ ...request, conditions: loaded }));
     return conditions === undefined ? request : { ...request, conditions };
   }
 }

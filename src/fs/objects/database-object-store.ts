@@ -391,7 +391,8 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   put(object: NewObject): Promise<WriteResult> {
-    const isPlain = object.encryption === undefined && object.conditions === undefined;
+    const comparesSealed = object.conditions !== undefined && this.encryption.keyring.hasKeyFile;
+    const isPlain = object.encryption === undefined && !comparesSealed;
     return isPlain ? this.#put(object) : this.#putSealed(object);
   }
 
@@ -479,7 +480,8 @@ class DatabaseObjectStore implements OpenObjectStore {
   async delete(name: ObjectName, options: Parameters<ObjectStore["delete"]>[1] = {}): Promise<DeleteResult> {
     const { versionId, bypassGovernance } = options;
     checkKeyOf(name);
-    const conditions = options.conditions && (await this.encryption.decoding(options.conditions));
+    const decoding = this.encryption.decoding(options.conditions);
+    const conditions = decoding instanceof Promise ? await decoding : decoding;
     const { changes, versions, clock } = this.#parts;
     return await changes.submit({
       objects: [name],
@@ -502,7 +504,11 @@ class DatabaseObjectStore implements OpenObjectStore {
 
   async copy(source: CopySource, target: ObjectName, options: CopyOptions): Promise<WriteResult> {
     const { encryption } = this;
-    const [from, to] = [await encryption.decoded(source), await encryption.decoded(options)];
+    // fs-write/arrival-order: a needless `await` would let later changes overtake this one.
+    const decodedSource = encryption.decoded(source);
+    const from = decodedSource instanceof Promise ? await decodedSource : decodedSource;
+    const decodedOptions = encryption.decoded(options);
+    const to = decodedOptions instanceof Promise ? await decodedOptions : decodedOptions;
     return await encryption.withEtag(await copy(this.#parts, from, target, to));
   }
 
