@@ -274,7 +274,8 @@ test.each(seeds)(
       const attempts = (await world.call(client, ({ env }) => env.rows.jobs())).map(({ attempt }) => attempt);
       if (seed <= 2) expect(Math.max(...attempts)).toBeGreaterThan(1);
     });
-    const faults = (isLong ? [0, 1, 2, 3, 4, 5] : [0, 1, 2]).map((i): Fault => {
+    // Each node crashes once and pauses once, so that a crash reaches the node that runs the restores.
+    const faults = [0, 1, 2, 3, 4, 5].map((i): Fault => {
       const where = { node: 1 + (i % 3), atMs: FAULTS_AT_MS + 2_500 * i };
       return (seed + i) % 2 === 0
         ? { ...where, type: "crash", mode: "power", downMs: 1_000 }
