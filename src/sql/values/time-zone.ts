@@ -86,9 +86,12 @@ export const hasOneOffset = (zone: Zone): boolean =>
 
 const zonesOfPort = new WeakMap<TimeZones, Map<string, Zone>>();
 const ZONES_MAX = 2_000;
+/** PostgreSQL's `TZ_STRLEN_MAX`. */
+const NAME_CHARS_MAX = 255;
 
 /** Returns undefined for an unknown zone. */
 export function findZone(zones: TimeZones, text: string): Zone | undefined {
+  if (text.length > NAME_CHARS_MAX) return undefined;
   let cache = zonesOfPort.get(zones);
   if (cache === undefined) {
     cache = new Map();
@@ -104,7 +107,7 @@ export function findZone(zones: TimeZones, text: string): Zone | undefined {
 
 export function zoneOf(zones: TimeZones, text: string): Zone {
   const zone = findZone(zones, text);
-  if (zone === undefined) throw new SqlError("22023", `time zone "${text}" not recognized`);
+  if (zone === undefined) throw new SqlError("22023", `time zone "${text.slice(0, NAME_CHARS_MAX)}" not recognized`);
   return zone;
 }
 
@@ -178,6 +181,7 @@ const MOSCOW_STANDARD_SINCE = 4_018 * DAY;
 
 /** The zone of an abbreviation such as `CET`, `PST` or `Z`. It takes precedence over a zone of the same name. */
 export function findAbbreviation(zones: TimeZones, text: string): Zone | undefined {
+  if (text.length > NAME_CHARS_MAX) return undefined;
   definitions ??= new Map(
     Array.from(abbreviations.matchAll(/(\w+)=(\S+)/g), ([, name = "", definition = ""]) => [name, definition]),
   );
