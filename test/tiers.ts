@@ -128,10 +128,25 @@ const long: readonly string[] = [
   "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,engine-churn,erasure,kubernetes,resize,unread-responses,upgrade}.test.ts",
 ];
 
+/**
+ * In a tier only with ALTHING_LONG=1, which keeps CI within its time limit; `vitest run FILE` runs them without it. Most
+ * inject one kind of fault into real processes. The simulator and `torture.test.ts` cover those faults in every run.
+ */
+const extended: readonly string[] = [
+  "test/e2e/browser/lab.test.ts",
+  "test/e2e/cli/cli-{backup,demo,dev,keyspace,repair,sim}.test.ts",
+  "test/e2e/cluster/{acceptors,consensus-engines,quorums,removed-initial-member}.test.ts",
+  "test/e2e/etcd/etcdctl-{cluster,streams}.test.ts",
+  "test/e2e/faults/{faults-blob-disks,faults-damage,faults-disk-errors,faults-network,faults-segments,steady-leader}.test.ts",
+  "test/e2e/mount/mount-faults.test.ts",
+  "test/e2e/sql/sql-{large,rewrite}.test.ts",
+  "test/sim/{full-disk,group-snapshots,scale}.test.ts",
+];
+
 /** Names with which a test file registers tests only where a system package is installed. */
 const needs = /\b(?:whenInstalled|describeWithNeeds|journalKinds|postgresBinDirectory|hasEtcd)\b/;
 
-export const tierPatterns: readonly string[] = [...quick, ...slow, ...long];
+export const tierPatterns: readonly string[] = [...quick, ...slow, ...long, ...extended];
 
 /** Every test file, as a path from the repository's root. */
 export function allTestFiles(): readonly string[] {
@@ -156,9 +171,9 @@ export function tierOf(path: string): Tier {
 /** The files of a project in one tier, or in both if `tier` is undefined. */
 export function testFiles(project: Project, tier: Tier | undefined): readonly string[] {
   const isLong = process.env["ALTHING_LONG"] === "1";
+  const omitted = isLong ? [] : tier === undefined ? long : [...long, ...extended];
   return allTestFiles().filter(
-    (path) =>
-      projectOf(path) === project && (isLong || !matches(path, long)) && (tier === undefined || tierOf(path) === tier),
+    (path) => projectOf(path) === project && !matches(path, omitted) && (tier === undefined || tierOf(path) === tier),
   );
 }
 

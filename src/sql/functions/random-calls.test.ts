@@ -17,7 +17,7 @@ import { callSources } from "./testing/random-calls.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 const only = process.env["SQL_SEED"];
-const seeds = only === undefined ? Array.from({ length: isLong ? 6 : 3 }, (_, i) => i) : [Number(only)];
+const seeds = only === undefined ? Array.from({ length: isLong ? 6 : 1 }, (_, i) => i) : [Number(only)];
 const [plainCount, richCount] = isLong ? [6, 60] : [2, 16];
 
 /** One for each seed, in turn. */

@@ -13,6 +13,7 @@ import { nodeKernels } from "../../host/node-kernels.ts";
 import { EVERY_KEY } from "../../keyspace/key-range.ts";
 import { SharedEngine } from "../../keyspace/shared-engine.ts";
 import { TabletStore } from "../../keyspace/tablet-store.ts";
+import { isLong } from "../../sim/testing/engines.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import type { TransactionId, Write } from "../tablet-protocol.ts";
 import { transactionId } from "../transaction-id.ts";
@@ -226,7 +227,7 @@ describe("TabletMachine", () => {
       latest: names.map((name) => store.latest(utf8(name))?.timestamp),
     });
     const sliced = new Set<string>();
-    for (let seed = 1; seed <= 20; seed++) {
+    for (let seed = 1; seed <= 20 && (isLong || sliced.size < 4); seed++) {
       const prng = new Prng(seed);
       const commands = new Commands(prng);
       const [atOnce, slicing] = [new Replica(), new Replica()];
