@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { NodeWatchdog } from "../../host/node-watchdog.ts";
 import { MemoryPool } from "../../sql/budget/memory-pool.ts";
+import { measuredAgainIf } from "../../sql/budget/testing/budget-server.ts";
 import { bind, execute, message, parse, query, type RawClient, sync, TestPort } from "./testing/raw-client.ts";
 
 const MB = 1024 * 1024;
@@ -105,7 +106,10 @@ test.for<[string, () => readonly Uint8Array[], string]>([
   const client = await port.login();
   await client.run("CREATE TABLE t (v text)");
   const [messages, watchdog] = [messagesOf(), new NodeWatchdog()];
-  const fromMs = watchdog.cpuMs();
-  expect(await errorOf(client, ...messages)).toBe(sqlState);
-  expect(watchdog.cpuMs() - fromMs).toBeLessThan(2_000);
+  const measure = async (): Promise<number> => {
+    const fromMs = watchdog.cpuMs();
+    expect(await errorOf(client, ...messages)).toBe(sqlState);
+    return watchdog.cpuMs() - fromMs;
+  };
+  expect(await measuredAgainIf((cpuMs) => cpuMs >= 2_000, measure)).toBeLessThan(2_000);
 });

@@ -10,7 +10,7 @@ import { isLong } from "../../sim/testing/engines.ts";
 import { allFunctions } from "../functions/function-catalog.ts";
 import { isVariableSize } from "../functions/metered-calls.ts";
 import { builtinTypes } from "../values/type-registry.ts";
-import { BudgetServer } from "./testing/budget-server.ts";
+import { BudgetServer, measuredAgainIf, outlastsElection } from "./testing/budget-server.ts";
 import { type HostileCall, hostileCalls } from "./testing/hostile-calls.ts";
 
 const TIMEOUT_MS = defaultTimings.electionMs / 2;
@@ -44,10 +44,7 @@ test("the generator reaches every function with an argument of variable size", (
 test.for(groups)("%s", { timeout: 600_000 }, async ([, own]) => {
   const faults: string[] = [];
   for (const { text, label, parameters } of own) {
-    let outcome = await server.measure(client, text, parameters());
-    // The statement may have paid for collecting the garbage of earlier ones.
-    for (let again = 0; again < 2 && outcome.cpuMs > 2 * TIMEOUT_MS; again++)
-      outcome = await server.measure(client, text, parameters());
+    const outcome = await measuredAgainIf(outlastsElection, () => server.measure(client, text, parameters()));
     const { state, message, cpuMs } = outcome;
     // The generator's own mistake: the call has not reached its function. Casts to regproc and regtype fail like that.
     const isUnresolved =

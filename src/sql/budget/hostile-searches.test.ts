@@ -4,7 +4,7 @@
  */
 import { expect, test } from "vitest";
 import { defaultTimings } from "../../config/limits.ts";
-import { BudgetServer } from "./testing/budget-server.ts";
+import { BudgetServer, measuredAgainIf, outlastsElection } from "./testing/budget-server.ts";
 
 const TIMEOUT_MS = defaultTimings.electionMs / 2;
 
@@ -65,10 +65,7 @@ await client.run(`
 await client.run(`SET statement_timeout = ${TIMEOUT_MS}`);
 
 test.for(statements)("%s (%#)", async ([sql, ...parameters]) => {
-  let outcome = await server.measure(client, sql, parameters);
-  // The statement may have paid for collecting the garbage of earlier ones.
-  for (let again = 0; again < 2 && outcome.cpuMs > 2 * TIMEOUT_MS; again++)
-    outcome = await server.measure(client, sql, parameters);
+  const outcome = await measuredAgainIf(outlastsElection, () => server.measure(client, sql, parameters));
   expect(`${outcome.state} ${outcome.message}`).toMatch(/^(ok|22|53|54|57014)/);
   expect(outcome.cpuMs).toBeLessThan(2 * TIMEOUT_MS);
   expect(server.pool.heldBytes).toBe(0);
