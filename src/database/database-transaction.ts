@@ -80,6 +80,16 @@ export class DatabaseTransaction<V> implements Reader<V> {
     return this.#calls.run;
   }
 
+  /** Whether the commit fails if a key that was read without a lock has changed. Not public. */
+  get validatesReads(): boolean {
+    return this.#calls.validatesReads;
+  }
+
+  /** For hints: `callback` is not called after an unknown outcome, and must not throw. Not public. */
+  afterCommit(callback: () => void): void {
+    this.#calls.afterCommit.push(callback);
+  }
+
   /** With the access `reserved`, the view also includes the reserved keys (`reserved-rows.ts`). */
   withValues<T>(codec: ValueCodec<T>, access: KeyAccess = this.#access): DatabaseTransaction<T> {
     return new DatabaseTransaction(this.#calls, codec, access);

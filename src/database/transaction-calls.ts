@@ -51,6 +51,9 @@ export class TransactionCalls {
   readonly limits: TransactionService["limits"];
   /** The transaction's reads were still valid at this timestamp. undefined: it has not committed. */
   committedAt: Timestamp | undefined;
+  readonly validatesReads: boolean;
+  /** Called after a successful commit, even if they were added under a savepoint that was rolled back. */
+  readonly afterCommit: (() => void)[] = [];
   readonly #plain: PlainTransaction;
   readonly #isOptimistic: boolean;
   readonly #isReadOnly: boolean;
@@ -84,6 +87,7 @@ export class TransactionCalls {
     const more = isSingleRead ? { isSingleRead } : readBefore === undefined ? {} : { readBefore };
     this.#plain = service.begin({ level, ...more });
     this.#isOptimistic = level !== "read-committed";
+    this.validatesReads = level === "serializable";
     this.#isReadOnly = readOnly;
   }
 
@@ -142,6 +146,7 @@ export class TransactionCalls {
     const outcome = await this.#recordingFailure(this.#plain.commit(this.#takeWrites()));
     if (outcome.type === "committed") {
       this.committedAt = outcome.at;
+      for (const callback of this.afterCommit) callback();
       return;
     }
     this.#failure = errorOf(outcome); // the outcome overrides earlier failures

@@ -15,7 +15,6 @@ import type { Authorizer } from "../../access/authorizer.ts";
 import type { ActionOn, Principal } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
-import { enterQueue } from "../../saga/engine/queue-slots.ts";
 import type { InboxMessage, Resumption, RunHeader, RunStore, RunView, Served } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { journalRows } from "../../saga/journals/journal-rows.ts";
@@ -87,15 +86,9 @@ export class PermittedRuns implements RunStore {
 
   /** Resolves with false if another run has the id. */
   async start(header: RunHeader): Promise<boolean> {
-    const { id, saga, seed, queue } = header;
+    const { saga, queue } = header;
     await this.#require("start", saga, `start the saga ${saga}`);
-    if (queue !== undefined) {
-      await this.#requireQueue(queue);
-      // As `Queues.enter`. The queued run of another saga must not be added to a second queue.
-      const [known] = await this.#journal.views([id], true);
-      if (known !== undefined) return known.seed === seed;
-      await this.#journal.share((rows) => enterQueue(rows, queue, id));
-    }
+    if (queue !== undefined) await this.#requireQueue(queue);
     // saga-access/recorded-user
     return await this.#journal.create({ ...header, startedBy: this.#options.principal.user });
   }

@@ -66,24 +66,17 @@ import {
   putText,
   rowsIn,
   rowsOf,
-  type Stored,
   scanned,
   type Tx,
 } from "./journal-rows.ts";
 import {
   becomesFree,
   CLAIMED_CHARS_MAX,
-  checkResumable,
-  createdState,
   endedError,
-  hasEnded,
   isClaimable,
   isServedList,
-  isSuspended,
   PAYLOAD_CHARS_MAX,
   released,
-  runEndedError,
-  unknownRunError,
 } from "./journal-rules.ts";
 import { purgeRuns, trimEntries } from "./old-rows.ts";
 import { readEntries, readHistories, type Unread } from "./run-histories.ts";
@@ -99,6 +92,7 @@ import {
   type StoredRun,
   setFree,
 } from "./run-rows.ts";
+import { type JournalTransaction, journalTransaction, resumeIn, sendIn, sharedRows, startIn } from "./run-writes.ts";
 import { StateWatches } from "./state-watches.ts";
 import { ALL_WORKERS, WorkNotifier } from "./work-notifier.ts";
 
@@ -132,6 +126,7 @@ interface Joined {
 export class DatabaseJournal implements Journal {
   readonly payloadMax: number = PAYLOAD_CHARS_MAX;
   readonly #db: Database<string>;
+  readonly #namespace: string;
   readonly #home: Home | undefined;
   /** By worker id: one for the engine, and one for each fork that it creates. */
   readonly #writers = new Map<string, Writer>();
@@ -146,6 +141,7 @@ export class DatabaseJournal implements Journal {
   /** The journal closes the home. Only the default namespace has homes. */
   constructor(db: Pick<Database, "withValues">, home?: Home, namespace: string = DEFAULT_NAMESPACE) {
     this.#home = home;
+    this.#namespace = namespace;
     this.#db = journalRows(db, namespace);
     this.#notifier = new WorkNotifier(this.#db);
   }
@@ -427,34 +423,24 @@ export class DatabaseJournal implements Journal {
     await this.#notifier.close();
   }
 
+  /** Returns this namespace's rows in a transaction that the caller has opened, for `run-writes.ts`. */
+  within<V>(tx: DatabaseTransaction<V>): JournalTransaction {
+    return journalTransaction(tx, this.#namespace, (worker) => this.notify(worker));
+  }
+
+  /** Notifies a worker, or `ALL_WORKERS`, of committed work. */
+  notify(worker: string): void {
+    this.#notifier.notify(worker);
+  }
+
   async create(header: RunHeader): Promise<boolean> {
-    const create = async (tx: Tx): Promise<boolean> => {
-      const other = runOf(header.id, await tx.get(key("run", header.id)));
-      if (other !== undefined) return other.header.seed === header.seed;
-      putHeader(tx, header);
-      const state = createdState(header);
-      if (isSuspended(state.status)) putState(tx, header.id, state);
-      else setFree(tx, header, state);
-      return true;
-    };
-    const isCreated = await retryIdempotent(() => this.#db.transaction(create));
-    if (isCreated) this.#notifier.notify(ALL_WORKERS);
-    return isCreated;
+    const other = await retryIdempotent(() => this.#db.transaction((tx) => startIn(this.within(tx), header)));
+    if (other?.seed === header.seed) this.notify(ALL_WORKERS); // an earlier attempt has committed
+    return other === undefined || other.seed === header.seed;
   }
 
   async send(run: string, message: InboxMessage): Promise<void> {
-    const send = async (tx: Tx): Promise<string> => {
-      const [{ state } = {}] = await readRuns(tx, [run]);
-      if (state === undefined) throw unknownRunError(run);
-      if (hasEnded(state.status)) throw runEndedError(run, state.status);
-      const stored: Stored<Omit<InboxMessage, "user">> = { ...message, data: message.data ?? null };
-      putText(tx, key("history", run, "inbox", message.id), JSON.stringify(stored));
-      tx.put(key("history", run, "signaled", 0), "");
-      if (state.owner !== "") tx.put(key("dispatch", "inbox", state.owner, run), "");
-      return state.owner;
-    };
-    const owner = await retryIdempotent(() => this.#db.transaction(send));
-    if (owner !== "") this.#notifier.notify(owner);
+    await retryIdempotent(() => this.#db.transaction((tx) => sendIn(this.within(tx), run, message)));
   }
 
   async inbox(worker: string, run: string): Promise<readonly InboxMessage[]> {
@@ -520,15 +506,7 @@ export class DatabaseJournal implements Journal {
   }
 
   async resume(run: string, decide: Resumption = becomesFree): Promise<void> {
-    await this.#db.transaction(async (tx) => {
-      const [{ header, state } = {}] = await readRuns(tx, [run]);
-      if (header === undefined || state === undefined) throw unknownRunError(run);
-      checkResumable(run, state);
-      const next = { ...(await decide(sharedRows(tx), state.status)), owner: "" };
-      if (isSuspended(next.status)) putState(tx, run, next);
-      else setFree(tx, header, next);
-    });
-    this.#notifier.notify(ALL_WORKERS);
+    await this.#db.transaction((tx) => resumeIn(this.within(tx), run, decide));
   }
 
   async list({ from, limit }: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]> {
@@ -606,16 +584,6 @@ const joinedOf = (text: string): Joined => parseStored<Joined>(text, isJoined) ?
 
 /** A corrupt heartbeat counts as 0, so that it equals itself and its worker still expires. */
 const beatIn = (text = ""): number => (/^-?\d{1,10}$/.test(text) ? Number(text) : 0);
-
-const sharedRows = (tx: Tx): SharedRows => ({
-  get: (name) => tx.get(key("shared", name)),
-  put: (name, value) => tx.put(key("shared", name), value),
-  delete: (name) => tx.delete(key("shared", name)),
-  scan: async (prefix, limit) => {
-    const span = { from: key("shared", prefix), to: key("shared", `${prefix}\u{10ffff}`) };
-    return (await scanned(tx, { ...span, limit })).map(([row, value]) => [lastOf(row), value]);
-  },
-});
 
 /** saga-journal/fenced */
 function checkLive(fence: string | undefined): void {

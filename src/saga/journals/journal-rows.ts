@@ -15,6 +15,7 @@
 import type { Database } from "../../database/database.ts";
 import type { Key } from "../../database/database-key.ts";
 import type { DatabaseTransaction, Reader, ScanOptions } from "../../database/database-transaction.ts";
+import type { KeyAccess } from "../../database/reserved-rows.ts";
 import { textValues, type ValueCodec } from "../../database/value-codec.ts";
 import type { InboxMessage } from "../journal.ts";
 import { DEFAULT_NAMESPACE, SAGA_SPACE, spaceOf } from "../namespace.ts";
@@ -32,6 +33,13 @@ const HISTORY_DEPTH = 5;
 export const OUT_OF_LINE: string = MARK;
 
 export type Tx = DatabaseTransaction<string>;
+export type RowWriter = Pick<Tx, "put">;
+export interface RowReader {
+  getMany(keys: readonly Key[]): Promise<readonly (string | undefined)[]>;
+}
+export interface RowScanner {
+  scan(span: ScanOptions): AsyncIterable<JournalRow>;
+}
 export type JournalRow = readonly [key: Key, value: string];
 export type Parts = readonly (string | number)[];
 
@@ -52,9 +60,12 @@ export const rowValues: ValueCodec<string> = {
 
 export const key = (...parts: Parts): Parts => [SAGA_SPACE, ...parts];
 
+export const accessOf = (namespace: string): KeyAccess =>
+  namespace === DEFAULT_NAMESPACE ? "reserved" : { from: SAGA_SPACE, to: spaceOf(namespace) };
+
 /** The view of the database in which `key` names the rows of this namespace. */
 export const journalRows = (db: Pick<Database, "withValues">, namespace: string): Database<string> =>
-  db.withValues(rowValues, namespace === DEFAULT_NAMESPACE ? "reserved" : { from: SAGA_SPACE, to: spaceOf(namespace) });
+  db.withValues(rowValues, accessOf(namespace));
 
 /** Replaces `history` in the keys of entries stored in a node's home (`home.ts`). Homes sort by node. */
 export const homePart = (node: number): string => `at ${String(node).padStart(10, "0")}`;
@@ -67,7 +78,7 @@ export const numberOf = (at: Key): number => Number(nameOf(at));
 
 const isLong = (text: string | undefined): text is string => text !== undefined && text.length > CHUNK_CHARS;
 
-export function putText(tx: Tx, at: Parts, text: string): void {
+export function putText(tx: RowWriter, at: Parts, text: string): void {
   if (!isLong(text)) {
     tx.put(at, text);
     return;
@@ -95,8 +106,8 @@ export function countEntries(text: string): number {
 const chunkCount = (text: string): number =>
   text.startsWith(MARK) && /^ \d{1,3}$/.test(text.slice(MARK.length)) ? Number(text.slice(MARK.length)) : 0;
 
-export async function getText(reader: Reader<string>, at: Parts): Promise<string | undefined> {
-  const text = await reader.get(at);
+export async function getText(reader: RowReader, at: Parts): Promise<string | undefined> {
+  const [text] = await reader.getMany([at]);
   const count = chunkCount(text ?? "");
   if (count === 0) return text;
   return (await reader.getMany(Array.from({ length: count }, (_, chunk) => [...at, chunk]))).join("");
@@ -144,7 +155,7 @@ export function messagesOf(rows: readonly JournalRow[]): readonly InboxMessage[]
     .sort((a, b) => (a.sentMs === b.sentMs ? (a.id < b.id ? -1 : 1) : a.sentMs - b.sentMs));
 }
 
-export async function scanned(reader: Reader<string>, span: ScanOptions): Promise<readonly JournalRow[]> {
+export async function scanned(reader: RowScanner, span: ScanOptions): Promise<readonly JournalRow[]> {
   const rows: JournalRow[] = [];
   for await (const row of reader.scan(span)) rows.push(row);
   return rows;

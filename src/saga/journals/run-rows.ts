@@ -5,7 +5,6 @@
  * changes: it is implicitly running, and its header names the owner. The final entries of a run, which no worker will
  * claim or trim, are stored in its final state row.
  */
-import type { Reader } from "../../database/database-transaction.ts";
 import type { JsonValue } from "../entry.ts";
 import type { RunHeader, RunState } from "../journal.ts";
 import { NAME_MAX } from "../saga.ts";
@@ -20,7 +19,7 @@ import {
   optional,
   parseStored,
 } from "../stored-data.ts";
-import { key, OUT_OF_LINE, putText, type Stored, type Tx } from "./journal-rows.ts";
+import { key, OUT_OF_LINE, putText, type RowReader, type RowWriter, type Stored } from "./journal-rows.ts";
 import { BRIEF_CHARS_MAX, begun, corruptState, isStatus } from "./journal-rules.ts";
 
 interface RunLocation {
@@ -41,7 +40,7 @@ export interface StoredRun {
 type Counters = Pick<RunState, "crashes" | "isolation">;
 type StoredState = Stored<Omit<RunState, keyof Counters>> & Counters & { readonly last?: string };
 
-export function putHeader(tx: Tx, header: RunHeader, location: RunLocation = {}): void {
+export function putHeader(tx: RowWriter, header: RunHeader, location: RunLocation = {}): void {
   const { id, saga, version, seed, createdMs, queue, startedBy } = header;
   const { owner, homes } = location;
   const input = shortened(tx, id, "input", header.input);
@@ -49,7 +48,7 @@ export function putHeader(tx: Tx, header: RunHeader, location: RunLocation = {})
   tx.put(key("run", id), JSON.stringify(stored));
 }
 
-export function putState(tx: Tx, id: string, state: RunState, last = ""): void {
+export function putState(tx: RowWriter, id: string, state: RunState, last = ""): void {
   const data = shortened(tx, id, "data", state.data);
   const { status, note = null, owner, crashes, isolation } = state;
   tx.put(
@@ -58,12 +57,12 @@ export function putState(tx: Tx, id: string, state: RunState, last = ""): void {
   );
 }
 
-export function setFree(tx: Tx, { id, saga, version }: RunHeader, state: RunState): void {
+export function setFree(tx: RowWriter, { id, saga, version }: RunHeader, state: RunState): void {
   putState(tx, id, { ...state, owner: "" });
   tx.put(key("dispatch", "free", saga, version, id), "");
 }
 
-function shortened(tx: Tx, id: string, part: string, text: JsonValue): string | null {
+function shortened(tx: RowWriter, id: string, part: string, text: JsonValue): string | null {
   if (text === undefined || text.length <= BRIEF_CHARS_MAX) return text ?? null;
   putText(tx, key("history", id, part, 0), text);
   return OUT_OF_LINE;
@@ -79,10 +78,7 @@ export const runsIn = (
   values: readonly (string | undefined)[],
 ): readonly (StoredRun | undefined)[] => ids.map((id, index) => runOf(id, values[2 * index], values[2 * index + 1]));
 
-export async function readRuns(
-  reader: Reader<string>,
-  ids: readonly string[],
-): Promise<readonly (StoredRun | undefined)[]> {
+export async function readRuns(reader: RowReader, ids: readonly string[]): Promise<readonly (StoredRun | undefined)[]> {
   return ids.length === 0 ? [] : runsIn(ids, await reader.getMany(rowsOfRuns(ids)));
 }
 

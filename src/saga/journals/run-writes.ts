@@ -1,0 +1,123 @@
+/**
+ * Starts a run, sends it a message or resumes it, inside a transaction that the caller has opened.
+ * Source  Richardson 2018 (Microservices Patterns), section 3.3.7: the transactional outbox, which this replaces.
+ *
+ * saga-start/with-commit. These functions have no effect outside the transaction. Workers are notified after its
+ *     commit, and a lost notification only delays them (saga-wakeup/no-lost-work).
+ * saga-start/own-rows. A start writes only rows whose keys contain the run's id, so concurrent starts do not conflict.
+ */
+import type { Key } from "../../database/database-key.ts";
+import type { DatabaseTransaction } from "../../database/database-transaction.ts";
+import { enterQueue } from "../engine/queue-slots.ts";
+import type { InboxMessage, Resumption, RunHeader } from "../journal.ts";
+import type { SharedRows } from "../shared-rows.ts";
+import {
+  accessOf,
+  getText,
+  key,
+  lastOf,
+  OUT_OF_LINE,
+  putText,
+  type RowReader,
+  type RowScanner,
+  rowValues,
+  type Stored,
+  scanned,
+} from "./journal-rows.ts";
+import {
+  checkResumable,
+  createdState,
+  hasEnded,
+  isSuspended,
+  runEndedError,
+  unknownRunError,
+} from "./journal-rules.ts";
+import { putHeader, putState, readRuns, runOf, setFree } from "./run-rows.ts";
+import { ALL_WORKERS } from "./work-notifier.ts";
+
+/** The rows of one namespace in an open transaction. Reads see its writes, and are still valid when it commits. */
+export interface JournalTransaction extends RowReader, RowScanner {
+  put(key: Key, value: string): void;
+  delete(key: Key): void;
+  /** Notifies this worker, or `ALL_WORKERS`, after the commit. */
+  notify(worker: string): void;
+}
+
+/** Adapts a transaction of the keyspace. It locks what it reads, unless its isolation level validates reads. */
+export function journalTransaction<V>(
+  open: DatabaseTransaction<V>,
+  namespace: string,
+  notify: (worker: string) => void,
+): JournalTransaction {
+  const tx = open.withValues(rowValues, accessOf(namespace));
+  const locking = tx.validatesReads ? {} : ({ lock: "update" } as const);
+  return {
+    getMany: (keys) => tx.getMany(keys, locking),
+    scan: (span) => tx.scan(span),
+    put: (row, value) => tx.put(row, value),
+    delete: (row) => tx.delete(row),
+    notify: (worker) => tx.afterCommit(() => notify(worker)),
+  };
+}
+
+/**
+ * Creates an unowned run, and enqueues it if it has a queue. If a run has the id, nothing is written, and the result is
+ * that run's header. `isNewId`: the id is random, so the start reads nothing.
+ */
+export async function startIn(
+  tx: JournalTransaction,
+  header: RunHeader,
+  isNewId = false,
+): Promise<RunHeader | undefined> {
+  const { id, queue } = header;
+  const other = isNewId ? undefined : await headerIn(tx, id);
+  if (other !== undefined) return other;
+  putHeader(tx, header);
+  const state = createdState(header);
+  if (isSuspended(state.status)) putState(tx, id, state);
+  else setFree(tx, header, state);
+  if (queue !== undefined) await enterQueue(sharedRows(tx), queue, id);
+  tx.notify(ALL_WORKERS);
+  return undefined;
+}
+
+/** The header of a run with its whole input, or undefined if there is no such run. */
+export async function headerIn(tx: RowReader, id: string): Promise<RunHeader | undefined> {
+  const header = runOf(id, (await tx.getMany([key("run", id)]))[0])?.header;
+  if (header?.input !== OUT_OF_LINE) return header;
+  return { ...header, input: await getText(tx, key("history", id, "input", 0)) };
+}
+
+/** Adds a message to a run's inbox. Fails with AlthingError NOT_FOUND, or CONFLICT, and then has written nothing. */
+export async function sendIn(tx: JournalTransaction, run: string, message: InboxMessage): Promise<void> {
+  const [{ state } = {}] = await readRuns(tx, [run]);
+  if (state === undefined) throw unknownRunError(run);
+  if (hasEnded(state.status)) throw runEndedError(run, state.status);
+  const stored: Stored<Omit<InboxMessage, "user">> = { ...message, data: message.data ?? null };
+  putText(tx, key("history", run, "inbox", message.id), JSON.stringify(stored));
+  tx.put(key("history", run, "signaled", 0), "");
+  if (state.owner === "") return;
+  tx.put(key("dispatch", "inbox", state.owner, run), "");
+  tx.notify(state.owner);
+}
+
+/** As `Journal.resume`. */
+export async function resumeIn(tx: JournalTransaction, run: string, decide: Resumption): Promise<void> {
+  const [{ header, state } = {}] = await readRuns(tx, [run]);
+  if (header === undefined || state === undefined) throw unknownRunError(run);
+  checkResumable(run, state);
+  const next = { ...(await decide(sharedRows(tx), state.status)), owner: "" };
+  if (isSuspended(next.status)) putState(tx, run, next);
+  else setFree(tx, header, next);
+  tx.notify(ALL_WORKERS);
+}
+
+export const sharedRows = (tx: Omit<JournalTransaction, "notify">): SharedRows => ({
+  get: async (name) => (await tx.getMany([key("shared", name)]))[0],
+  put: (name, value) => tx.put(key("shared", name), value),
+  delete: (name) => tx.delete(key("shared", name)),
+  scan: async (prefix, limit) => {
+    const span = { from: key("shared", prefix), to: key("shared", `${prefix}\u{10ffff}`) };
+    return (await scanned(tx, { ...span, limit })).map(([row, value]) => [lastOf(row), value]);
+  },
+});
