@@ -13,6 +13,7 @@
  */
 import type { DatabaseTransaction } from "../database/database-transaction.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
+import type { Attributes } from "./attributes.ts";
 import type { JsonValue } from "./entry.ts";
 import type { RunStatus } from "./run/run-events.ts";
 import type { SharedRows } from "./shared-rows.ts";
@@ -59,6 +60,8 @@ export interface RunState {
   readonly crashes?: number | undefined;
   /** The level at which the run executes as a suspect of those crashes (`engine/crash-recovery.ts`). Absent: 0. */
   readonly isolation?: number | undefined;
+  /** What the run has set with `ctx.setAttributes`. Absent: none. Only its owner changes them. */
+  readonly attributes?: Attributes | undefined;
 }
 
 export interface RunView extends RunHeader, RunState {}

@@ -5,6 +5,7 @@
  * changes: it is implicitly running, and its header names the owner. The final entries of a run, which no worker will
  * claim or trim, are stored in its final state row.
  */
+import { isAttributes } from "../attributes.ts";
 import type { JsonValue } from "../entry.ts";
 import type { RunHeader, RunState } from "../journal.ts";
 import { NAME_MAX } from "../saga.ts";
@@ -37,7 +38,7 @@ export interface StoredRun {
   readonly last: string;
 }
 
-type Counters = Pick<RunState, "crashes" | "isolation">;
+type Counters = Pick<RunState, "crashes" | "isolation" | "attributes">;
 type StoredState = Stored<Omit<RunState, keyof Counters>> & Counters & { readonly last?: string };
 
 export function putHeader(tx: RowWriter, header: RunHeader, location: RunLocation = {}): void {
@@ -50,10 +51,10 @@ export function putHeader(tx: RowWriter, header: RunHeader, location: RunLocatio
 
 export function putState(tx: RowWriter, id: string, state: RunState, last = ""): void {
   const data = shortened(tx, id, "data", state.data);
-  const { status, note = null, owner, crashes, isolation } = state;
+  const { status, note = null, owner, crashes, isolation, attributes } = state;
   tx.put(
     key("state", id),
-    JSON.stringify({ status, data, note, owner, crashes, isolation, last: last === "" ? undefined : last }),
+    JSON.stringify({ status, data, note, owner, crashes, isolation, attributes, last: last === "" ? undefined : last }),
   );
 }
 
@@ -103,6 +104,7 @@ const isState = objectOf({
   owner: isOwner,
   crashes: optional(isCount),
   isolation: optional(isCount),
+  attributes: optional(isAttributes),
   last: optional(isString),
 });
 
@@ -125,5 +127,6 @@ export function runOf(id: string, headerText: string | undefined, stateText?: st
   const { last = "", status, data, note, crashes, isolation } = stored;
   const counters = crashes === undefined && isolation === undefined ? undefined : { crashes, isolation };
   const state = { status, data: data ?? undefined, note: note ?? undefined, owner: stored.owner, ...counters };
-  return { header, state, homes, last };
+  const { attributes } = stored;
+  return { header, state: attributes === undefined ? state : { ...state, attributes }, homes, last };
 }
