@@ -19,11 +19,13 @@ import { fileURLToPath } from "node:url";
 import { AlthingError } from "./base/errors.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
 import type { JobResult, RunJobOptions } from "./jobs/job-options.ts";
-import { type InlineOptions, type InlineResult, runInline } from "./mapreduce/inline.ts";
+import { runAwaiting } from "./mapreduce/engine/task-steps.ts";
+import { type InlineOptions, type InlineResult, inlineSteps } from "./mapreduce/inline.ts";
 import type { Job } from "./mapreduce/job.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export type { S3Access } from "./client/s3-client.ts";
+export { broadcastJoin } from "./jobs/broadcast-join.ts";
 export type { JobResult, JobRunEvent, RunJobOptions } from "./jobs/job-options.ts";
 export {
   type Aggregate,
@@ -47,6 +49,7 @@ export { jsonl } from "./mapreduce/formats/jsonl.ts";
 export { lines, words } from "./mapreduce/formats/lines.ts";
 export { identityReduce } from "./mapreduce/identity-reduce.ts";
 export type { BadRecord, InlineInput, InlineOptions, InlineResult } from "./mapreduce/inline.ts";
+export { type IterateOptions, iterate } from "./mapreduce/iterate.ts";
 export {
   type Combine,
   type Emit,
@@ -57,8 +60,10 @@ export {
   job,
   type MapContext,
   type Reduce,
+  type ReduceFunction,
   type TaskContext,
 } from "./mapreduce/job.ts";
+export { type JoinKey, type JoinOptions, type JoinType, join } from "./mapreduce/join.ts";
 export {
   binary as binaryOutput,
   csv as csvOutput,
@@ -105,8 +110,8 @@ const runOptions: readonly (keyof RunJobOptions)[] = [
  * Runs a job in memory in the calling process, for tests and debugging. Fails with `AlthingError` JOB_FAILED if one of
  * its functions throws, or REQUEST_INVALID if the job is invalid.
  */
-export async function run<R, K, V>(
-  job: Job<R, K, V>,
+export async function run<R, K, V, S>(
+  job: Job<R, K, V, S>,
   options: InlineOptions<R> & { readonly inline: true },
 ): Promise<InlineResult>;
 /**
@@ -114,8 +119,8 @@ export async function run<R, K, V>(
  * NOT_FOUND for a missing input, ALREADY_EXISTS for an existing output, ABORTED or TIMEOUT. A failed job has no output.
  */
 export async function run(file: string | URL, options?: RunJobOptions): Promise<JobResult>;
-export async function run<R, K, V>(
-  what: Job<R, K, V> | string | URL,
+export async function run<R, K, V, S>(
+  what: Job<R, K, V, S> | string | URL,
   options: (InlineOptions<R> & { readonly inline: true }) | RunJobOptions = {},
 ): Promise<InlineResult | JobResult> {
   if (typeof what === "string" || what instanceof URL) {
@@ -132,7 +137,7 @@ export async function run<R, K, V>(
       "fanIn",
       "heartbeat",
     ]);
-    return runInline(what, options);
+    return await runAwaiting(inlineSteps(what, options));
   }
   throw new AlthingError(
     "REQUEST_INVALID",

@@ -27,7 +27,7 @@ export async function exportJob(file: string, output: string): Promise<void> {
     const lines = [
       `import { ${run} } from ${JSON.stringify(exported)};`,
       `import job from ${JSON.stringify(resolve(file))};`,
-      `${run}(job, process.argv.slice(2));`,
+      `await ${run}(job, process.argv.slice(2));`,
     ];
     await writeFile(entry, lines.join("\n"));
     const replaced = await realpath(output).catch(() => undefined);

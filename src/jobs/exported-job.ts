@@ -1,5 +1,5 @@
 /**
- * A job as a standalone program, for Hadoop Streaming, Spark's `pipe`, or a shell:
+ * A job as a standalone program, for Hadoop Streaming or a shell:
  *
  *     node job.mjs map < input | LC_ALL=C sort | node job.mjs reduce
  *
@@ -12,7 +12,6 @@ import { existsSync, readSync, writeSync } from "node:fs";
 import { crc32 } from "node:zlib";
 import { utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
-import { runToEnd } from "../base/slices.ts";
 import { errnoOf } from "../host/disk-error.ts";
 import { f64, prefixEnd, str } from "../mapreduce/codecs.ts";
 import { Arena, ArenaCursor } from "../mapreduce/engine/arena.ts";
@@ -24,6 +23,7 @@ import { MemoryRunStore } from "../mapreduce/engine/run-store.ts";
 import { type ShufflePlan, shufflePlan } from "../mapreduce/engine/shuffle-plan.ts";
 import type { SortedRecords } from "../mapreduce/engine/sorted-records.ts";
 import { type Counters, reasonOf, type TaskIdentity } from "../mapreduce/engine/task.ts";
+import { runAwaiting } from "../mapreduce/engine/task-steps.ts";
 import type { AnyJob } from "../mapreduce/job.ts";
 import { patternOf } from "../mapreduce/job-storage.ts";
 
@@ -31,7 +31,7 @@ const PAGE_BYTES = 256 * 1024;
 const commands = ["map", "combine", "reduce", "describe"] as const;
 
 /** `argv`: the command, the stage if the file exports several, and for `map` the input. Sets the exit code. */
-export function runExported(exported: AnyJob | readonly AnyJob[], argv: readonly string[]): void {
+export async function runExported(exported: AnyJob | readonly AnyJob[], argv: readonly string[]): Promise<void> {
   try {
     const [command, stage = "0", input] = argv;
     const jobs = [exported].flat() as readonly AnyJob[];
@@ -39,9 +39,9 @@ export function runExported(exported: AnyJob | readonly AnyJob[], argv: readonly
     if (job === undefined || !commands.some((known) => known === command)) {
       throw invalid(`Cannot run the job: write one of ${commands.join(", ")}, and a stage below ${jobs.length}`);
     }
-    if (command === "map") report(map(job, input));
+    if (command === "map") report(await map(job, input));
     else if (command === "combine") combine(job);
-    else if (command === "reduce") report(reduce(job));
+    else if (command === "reduce") report(await reduce(job));
     else writeAll(1, utf8(`${JSON.stringify(jobs.map(descriptionOf))}\n`));
   } catch (error) {
     if (errnoOf(error) === "EPIPE") return; // the reader has closed the pipe
@@ -87,7 +87,7 @@ function inputOf({ input: inputs }: AnyJob, given: string | undefined, file: str
   throw invalid(`Cannot determine which input of the job ${file} is; ${next}`);
 }
 
-function map(job: AnyJob, given: string | undefined): Counters {
+async function map(job: AnyJob, given: string | undefined): Promise<Counters> {
   const identity = identityOf(job);
   const path = identity.params["mapreduce_map_input_file"] ?? "stdin";
   const input = inputOf(job, given, path);
@@ -104,11 +104,16 @@ function map(job: AnyJob, given: string | undefined): Counters {
   const host = { runs: new MemoryRunStore(), crc32 };
   const bad = { append: (line: Uint8Array) => writeAll(2, line) };
   const task = new MapTask(job, host, destination, bad, identity, defaultEngineOptions);
-  const reader = task.open({ input, path, start: 0, end: Number.POSITIVE_INFINITY }, new Uint8Array(0));
-  const page = new Uint8Array(PAGE_BYTES);
-  for (let length = readSome(page); length > 0; length = readSome(page)) reader.push(page.subarray(0, length));
-  reader.end();
-  const { counters } = task.finish();
+  const read = async (): Promise<void> => {
+    const reader = task.open({ input, path, start: 0, end: Number.POSITIVE_INFINITY }, new Uint8Array(0));
+    const page = new Uint8Array(PAGE_BYTES);
+    for (let length = readSome(page); length > 0; length = readSome(page)) {
+      reader.push(page.subarray(0, length));
+      await task.settle();
+    }
+    reader.end();
+  };
+  const { counters } = await runAwaiting(task.run(read));
   out.flush();
   return counters;
 }
@@ -127,9 +132,9 @@ function combine(job: AnyJob): void {
   out.flush();
 }
 
-function reduce(job: AnyJob): Counters {
+function reduce(job: AnyJob): Promise<Counters> {
   const plan = shufflePlan(job);
-  return runToEnd(reduceRecords(job, plan, new LineRecords(plan, new KeyOrder()), stdout, identityOf(job), {}));
+  return runAwaiting(reduceRecords(job, plan, new LineRecords(plan, new KeyOrder()), stdout, identityOf(job), {}));
 }
 
 /** Prints counters in the format of Hadoop Streaming. In a shell the lines are informational. */

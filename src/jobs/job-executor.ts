@@ -16,7 +16,6 @@ import { pathToFileURL } from "node:url";
 import { Worker } from "node:worker_threads";
 import { crc32 } from "node:zlib";
 import { AlthingError, hasCode } from "../base/errors.ts";
-import { runToEnd } from "../base/slices.ts";
 import { moduleTypeAdvice } from "../host/module-type.ts";
 import { KeySample } from "../mapreduce/engine/key-sample.ts";
 import { defaultEngineOptions } from "../mapreduce/engine/map-output.ts";
@@ -31,6 +30,7 @@ import { reduceTask } from "../mapreduce/engine/reduce-task.ts";
 import type { EngineHost, Run } from "../mapreduce/engine/run-file.ts";
 import { shufflePlan } from "../mapreduce/engine/shuffle-plan.ts";
 import { type Counters, reasonOf, type TaskIdentity } from "../mapreduce/engine/task.ts";
+import { runAwaiting } from "../mapreduce/engine/task-steps.ts";
 import type { AnyJob } from "../mapreduce/job.ts";
 import {
   type LostRuns,
@@ -171,7 +171,10 @@ class Executor {
     const outputs = { ...options, openOutput: () => nowhere };
     const identity = await this.#identityOf(command, attemptFiles);
     const task = new MapTask(job, host, sample.destination, nowhere, identity, outputs);
-    for (const split of command.splits) await this.#read(task, split, job, () => undefined, SAMPLE_BYTES);
+    const read = async (): Promise<void> => {
+      for (const split of command.splits) await this.#read(task, split, job, () => undefined, SAMPLE_BYTES);
+    };
+    await runAwaiting(task.run(read));
     report({ type: "sampled", bounds: sample.bounds(command.count) });
   }
 
@@ -215,13 +218,14 @@ class Executor {
     const bad = { append: (line: Uint8Array) => files.open("bad").append(line) };
     const task = new MapTask(job, host, destination, bad, await this.#identityOf(command, attemptFiles), options);
     records = () => task.recordCount;
-    for (const split of splits) {
-      await this.#read(task, split, job, (length) => {
-        bytes += length;
-        options.heartbeat?.();
-      });
-    }
-    const { runs, counters } = task.finish();
+    const onBytes = (length: number): void => {
+      bytes += length;
+      options.heartbeat?.();
+    };
+    const read = async (): Promise<void> => {
+      for (const split of splits) await this.#read(task, split, job, onBytes);
+    };
+    const { runs, counters } = await runAwaiting(task.run(read));
     await this.#finish(command, attemptFiles, counters, runs);
   }
 
@@ -246,7 +250,7 @@ class Executor {
     const identity = await this.#identityOf(command, attemptFiles);
     const counters =
       this.#commands === undefined
-        ? runToEnd(reduceTask(job, host, shufflePlan(job), input, target, identity, options))
+        ? await runAwaiting(reduceTask(job, host, shufflePlan(job), input, target, identity, options))
         : await streamReduce({ commands: this.#commands, taskCommand: command, host, options, input, target });
     await this.#finish(command, attemptFiles, counters, []);
   }
@@ -307,9 +311,11 @@ class Executor {
       length += page.length;
       onBytes(page.length);
       if (!reader.push(length > bytesMax ? page.subarray(0, page.length - (length - bytesMax)) : page)) break;
+      await task.settle();
       if (length >= bytesMax) return; // the record at the cut is incomplete, so do not signal the end to the reader
     }
     reader.end();
+    await task.settle();
   }
 
   /** The command already names its side files. */
@@ -449,6 +455,7 @@ function descriptionOf(job: AnyJob): StageDescription {
     suffix: output.suffix,
     outputs: Object.fromEntries(Object.entries(outputs).map(([key, { suffix }]) => [key, suffix])),
     badRecordsMax: badRecords.max,
+    ifCounted: job.ifCounted,
     // The caller resolves their locations.
     sideFiles: Object.fromEntries(
       sides.map(([key, path]) => [key, { type: "local", file: { path, size: 0, version: "" } }]),

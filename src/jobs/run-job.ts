@@ -27,7 +27,7 @@ import {
   planStage,
 } from "../mapreduce/master/stage-planner.ts";
 import { namedLocationOf, type StagePlan, StageRun } from "../mapreduce/master/stage-run.ts";
-import type { StageDescription } from "../mapreduce/master/task-messages.ts";
+import { isSkipped, type StageDescription } from "../mapreduce/master/task-messages.ts";
 import { receiptOf, storeRows, withdrawRows } from "../mapreduce/row-output.ts";
 import { Deadline } from "../ports/deadline.ts";
 import { claimDirectory, isResumable } from "./abandoned-directories.ts";
@@ -330,6 +330,7 @@ class JobRun {
     let before: readonly StorageLocation[] = [];
     let counters: Counters = {};
     for (const [stage, description] of lastAsRows(stages, output.type === "keyspace").entries()) {
+      if (isSkipped(stages, stage, counters)) continue;
       const location: StorageLocation =
         stage === stages.length - 1 ? target : { ...target, path: `${staging}/stage-${stage}` };
       const locations = (inputs[stage] ?? []).map((named) => named ?? before);

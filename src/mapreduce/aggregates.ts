@@ -9,7 +9,7 @@ import { utf8 } from "../base/bytes.ts";
 import { bytes, type Codec, f64, json, losslessJson, wrongType } from "./codecs.ts";
 
 export interface Aggregate<V, R> {
-  (values: Iterable<V>): R;
+  (values: Iterable<NoInfer<V>>): NoInfer<R>;
   readonly tag: string;
   /** How a partial result is stored. */
   readonly state: Codec<unknown>;

@@ -379,7 +379,7 @@ test("map/bad-record-emits-nothing named outputs have what functions write to th
 test("job() rejects functions that would not be awaited", () => {
   const map = (): void => undefined;
   const waiting = (async () => await Promise.resolve()) as () => void;
-  expect(() => job({ input: lines(), map: waiting })).toThrow("`map` must be a plain function");
+  expect(() => job({ input: lines(), map, combine: waiting as never, reduce: sum() })).toThrow("cannot be async");
   expect(() =>
     job({
       input: lines(),

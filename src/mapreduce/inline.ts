@@ -1,5 +1,5 @@
 /**
- * Runs a job in the calling process, synchronously and in memory, so that users can test and debug their functions. It
+ * Runs a job in the calling process and in memory, so that users can test and debug their functions. It
  * uses the production engine, with sorting, spilling and merging.
  */
 
@@ -17,6 +17,7 @@ import type { EngineHost } from "./engine/run-file.ts";
 import { MemoryRunStore } from "./engine/run-store.ts";
 import { type ShufflePlan, shufflePlan } from "./engine/shuffle-plan.ts";
 import { addCounters, type ByteTarget, type Counters, type TaskIdentity } from "./engine/task.ts";
+import type { TaskSteps } from "./engine/task-steps.ts";
 import type { AnyJob, Job } from "./job.ts";
 import type { OutputFormat } from "./outputs.ts";
 import { copyOf } from "./slice.ts";
@@ -50,8 +51,13 @@ export interface BadRecord {
   readonly record: string;
 }
 
+/** As `inlineSteps`, for a job whose functions return no promises. */
+export function runInline<R, K, V, S>(job: Job<R, K, V, S>, options: InlineOptions<R>): InlineResult {
+  return runToEnd(inlineSteps(job, options));
+}
+
 /** Fails with JOB_FAILED if a function of the job does, and with REQUEST_INVALID if the job cannot run. */
-export function runInline<R, K, V>(job: Job<R, K, V>, options: InlineOptions<R>): InlineResult {
+export function* inlineSteps<R, K, V, S>(job: Job<R, K, V, S>, options: InlineOptions<R>): TaskSteps<InlineResult> {
   const records: (readonly [unknown, unknown])[] = [];
   const text = new Arena();
   const output: OutputFormat = {
@@ -64,7 +70,7 @@ export function runInline<R, K, V>(job: Job<R, K, V>, options: InlineOptions<R>)
   };
   // The engine passes records on as unknown
   const run = new InlineRun({ ...job, output } as unknown as AnyJob, options);
-  const counters = run.run(options.inputs ?? [options.input ?? []]);
+  const counters = yield* run.run(options.inputs ?? [options.input ?? []]);
   const outputs = Object.fromEntries([...run.outputs].map(([name, written]) => [name, textIn(written)]));
   return { records, text: textIn(text), outputs, counters, badRecords: run.badRecords };
 }
@@ -85,17 +91,17 @@ class InlineRun {
     this.#params = params;
   }
 
-  run(inputs: readonly InlineInput<unknown>[]): Counters {
+  *run(inputs: readonly InlineInput<unknown>[]): TaskSteps<Counters> {
     const nowhere: ByteTarget = { append: () => undefined };
-    if (this.#job.reduce === undefined) return this.#map({ type: "output", target: nowhere }, inputs).counters;
+    if (this.#job.reduce === undefined) return (yield* this.#map({ type: "output", target: nowhere }, inputs)).counters;
     const plan = shufflePlan(this.#job);
-    const partitioner = this.#partitioner(plan, inputs);
-    const { runs, counters } = this.#map({ type: "shuffle", plan, partitioner }, inputs);
+    const partitioner = yield* this.#partitioner(plan, inputs);
+    const { runs, counters } = yield* this.#map({ type: "shuffle", plan, partitioner }, inputs);
     const all = [counters];
     for (let partition = 0; partition < partitioner.count; partition++) {
       const identity = this.#identity(`reduce-${partition}`);
       const steps = reduceTask(this.#job, this.#host, plan, { runs, partition }, nowhere, identity, this.#options);
-      all.push(runToEnd(steps));
+      all.push(yield* steps);
     }
     return addCounters(all);
   }
@@ -106,20 +112,24 @@ class InlineRun {
     return { append: (bytes) => written.append(bytes, 0, bytes.length) };
   }
 
-  #partitioner(plan: ShufflePlan, inputs: readonly InlineInput<unknown>[]): Partitioner {
+  *#partitioner(plan: ShufflePlan, inputs: readonly InlineInput<unknown>[]): TaskSteps<Partitioner> {
     const { partition, partitions = 1, groupBy } = this.#job;
     if (partition === "hash") return hashPartitioner(partitions);
     if (typeof partition === "function") return userPartitioner(partitions, partition, groupBy);
     const sample = new KeySample(plan);
-    this.#map(sample.destination, inputs);
+    yield* this.#map(sample.destination, inputs);
     this.badRecords.length = 0; // the real pass reports them again
     this.outputs.clear();
     return rangePartitioner(sample.bounds(partitions));
   }
 
-  #map(destination: MapDestination, inputs: readonly InlineInput<unknown>[]): MapResult {
+  #map(destination: MapDestination, inputs: readonly InlineInput<unknown>[]): TaskSteps<MapResult> {
     const bad: ByteTarget = { append: (line) => void this.badRecords.push(JSON.parse(fromUtf8(line)) as BadRecord) };
     const task = new MapTask(this.#job, this.#host, destination, bad, this.#identity("map-0"), this.#options);
+    return task.run(() => this.#read(task, inputs));
+  }
+
+  #read(task: MapTask, inputs: readonly InlineInput<unknown>[]): undefined {
     for (const [index, input] of inputs.entries()) {
       if (typeof input === "string" || input instanceof Uint8Array) {
         const bytes = typeof input === "string" ? utf8(input) : input;
@@ -129,7 +139,6 @@ class InlineRun {
         reader.end();
       } else task.feed(input, index);
     }
-    return task.finish();
   }
 
   #identity(taskKey: string): TaskIdentity {

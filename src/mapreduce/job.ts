@@ -4,6 +4,7 @@ import { checkKnownOptions } from "../base/known-options.ts";
 import type { Aggregate } from "./aggregates.ts";
 import { type Codec, f64, type KeyCodec, str } from "./codecs.ts";
 import type { Values } from "./engine/groups.ts";
+import { isAsync } from "./engine/ordered-calls.ts";
 import type { Format } from "./formats/format.ts";
 import { type OutputFormat, text } from "./outputs.ts";
 
@@ -13,7 +14,7 @@ export interface Input<R> {
   readonly paths: readonly string[];
 }
 
-export interface TaskContext {
+export interface TaskContext<S = unknown> {
   /** Increments a counter of the job. Failed and duplicate attempts are not counted. */
   count(counter: string, by?: number): void;
   /** Writes a record to one of the job's `outputs`. */
@@ -24,9 +25,12 @@ export interface TaskContext {
   readonly params: Readonly<Record<string, string>>;
   /** An idempotency key for side effects: unique to the task, and the same in all its attempts. */
   readonly taskKey: string;
+  readonly phase: "map" | "reduce";
+  /** The result of the job's `setup` for this task. */
+  readonly state: S;
 }
 
-export interface MapContext extends TaskContext {
+export interface MapContext<S = unknown> extends TaskContext<S> {
   /** The file that is being read. */
   readonly path: string;
   /** The index of the job's input that the file belongs to. */
@@ -42,11 +46,16 @@ export type EmitOutput = (key: unknown, value?: unknown) => void;
 
 export type Combine<K, V> = ((values: Iterable<V>, key: K) => V) | Aggregate<V, V>;
 
-export type Reduce<K, V> =
-  | ((key: K, values: Values<V, K>, emit: EmitOutput, context: TaskContext) => void)
-  | Aggregate<V, unknown>;
+export type ReduceFunction<K, V, S = unknown> = (
+  key: K,
+  values: Values<V, K>,
+  emit: EmitOutput,
+  context: TaskContext<S>,
+) => unknown;
 
-export interface JobOptions<R, K, V> {
+export type Reduce<K, V, S = unknown> = ReduceFunction<K, V, S> | Aggregate<V, unknown>;
+
+export interface JobOptions<R, K, V, S = unknown> {
   /** Shown in messages and on the progress line. */
   readonly name?: string;
   readonly input: Input<R> | readonly Input<R>[];
@@ -56,12 +65,18 @@ export interface JobOptions<R, K, V> {
   readonly value?: Codec<V>;
   /** For a secondary sort: tuple keys with the same first `groupBy` elements form a group, sorted by the rest. */
   readonly groupBy?: number;
-  /** Called for each input record. It must be synchronous. */
-  map(record: R, emit: Emit<K, V>, context: MapContext): void;
+  /** Called at the start of each map and reduce task. Its result, or that of its promise, is `context.state`. */
+  setup?(context: TaskContext): S | PromiseLike<S>;
+  /** Called at the end of each task, also after a failure. A promise is awaited. */
+  teardown?(context: TaskContext<NoInfer<S>>): unknown;
+  /** The maximum number of concurrent calls of an async `map` or `reduce` in each task, up to 1,000. Default 16. */
+  readonly concurrency?: number;
+  /** Called for each input record. It may be an `async` function. */
+  map(record: R, emit: Emit<K, V>, context: MapContext<NoInfer<S>>): unknown;
   /** Merges values with the same key before the shuffle. An aggregate in `reduce` combines automatically. */
   readonly combine?: Combine<NoInfer<K>, NoInfer<V>>;
-  /** Called for each group. Without it, the job is map-only. */
-  readonly reduce?: Reduce<NoInfer<K>, V>;
+  /** Called for each group. It may be an `async` function. Without it, the job is map-only. */
+  readonly reduce?: Reduce<NoInfer<K>, V, NoInfer<S>>;
   /**
    * `hash` (the default) distributes keys evenly. `sorted` gives a total order across the output files. A function
    * returns a partition from 0 to count − 1; with `groupBy` it receives the elements that identify the group.
@@ -79,8 +94,10 @@ export interface JobOptions<R, K, V> {
   readonly badRecords?: { readonly max: number };
 }
 
-export interface Job<R = unknown, K = unknown, V = unknown> extends JobOptions<R, K, V> {
+export interface Job<R = unknown, K = unknown, V = unknown, S = unknown> extends JobOptions<R, K, V, S> {
   readonly type: "job";
+  /** Set by `iterate`: the stage is skipped unless the previous one has incremented this counter. */
+  readonly ifCounted?: string;
   readonly name: string;
   readonly input: readonly Input<R>[];
   readonly key: KeyCodec<K>;
@@ -96,6 +113,7 @@ export interface Job<R = unknown, K = unknown, V = unknown> extends JobOptions<R
 export type AnyJob = Job;
 
 export const PARTITIONS_MAX = 10_000;
+const CONCURRENCY_MAX = 1_000;
 
 const known: ReadonlySet<string> = new Set<keyof JobOptions<unknown, unknown, unknown>>([
   "name",
@@ -103,6 +121,9 @@ const known: ReadonlySet<string> = new Set<keyof JobOptions<unknown, unknown, un
   "key",
   "value",
   "groupBy",
+  "setup",
+  "teardown",
+  "concurrency",
   "map",
   "combine",
   "reduce",
@@ -125,7 +146,7 @@ const known: ReadonlySet<string> = new Set<keyof JobOptions<unknown, unknown, un
  * });
  * ```
  */
-export function job<R, K = string, V = number>(options: JobOptions<R, K, V>): Job<R, K, V> {
+export function job<R, K = string, V = number, S = unknown>(options: JobOptions<R, K, V, S>): Job<R, K, V, S> {
   const {
     input,
     name = "job",
@@ -144,18 +165,13 @@ export function job<R, K = string, V = number>(options: JobOptions<R, K, V>): Jo
   const unknown = Object.keys(options).find((option) => !known.has(option));
   if (unknown !== undefined) throw invalid(`there is no option "${unknown}"`);
   if (typeof options.map !== "function") throw invalid("`map` must be a function");
-  for (const option of ["map", "combine", "reduce"] as const) {
-    const given: unknown = Reflect.get(options, option);
-    if (given !== undefined && typeof given !== "function")
-      throw invalid(`\`${option}\` must be a function or an aggregate, such as \`sum()\``);
-    // The task would not await it, so what it emits later would be lost.
-    if (/Async|Generator/.test(Object.prototype.toString.call(given)))
-      throw invalid(`\`${option}\` must be a plain function, without \`async\` and \`*\`: it is done when it returns`);
-  }
+  checkFunctions(options);
   const inputs = [input].flat();
   if (inputs.length === 0) throw invalid("it has no input");
   const output = options.output ?? text();
   for (const one of inputs) checkPart("input", one, "format", 'a format, such as `lines()` or `csv("data.csv")`');
+  if (isAsync(Reflect.get(options, "map")) && inputs.some(({ format }) => format.reusesRecord === true))
+    throw invalid("an async `map` cannot read `byteCsv()`, whose row is overwritten by the next one; use `csv()`");
   for (const one of [output, ...Object.values(outputs)])
     checkPart("output", one, "write", "a format, such as `text()`");
   checkPart("key", key, "write", "a codec, such as `str` or `tuple(str, u32)`");
@@ -202,6 +218,25 @@ export function job<R, K = string, V = number>(options: JobOptions<R, K, V>): Jo
   });
 }
 
+function checkFunctions(options: Pick<JobOptions<unknown, unknown, unknown>, "concurrency">): void {
+  for (const option of ["setup", "teardown", "map", "combine", "reduce", "partition"] as const) {
+    const given: unknown = Reflect.get(options, option);
+    const aggregate = option === "combine" || option === "reduce" ? " or an aggregate, such as `sum()`" : "";
+    if (given !== undefined && typeof given !== "function" && option !== "partition")
+      throw invalid(`\`${option}\` must be a function${aggregate}`);
+    if (Object.prototype.toString.call(given).includes("Generator"))
+      throw invalid(`\`${option}\` must be a plain function, without \`*\`: it is done when it returns`);
+    if ((option === "combine" || option === "partition") && isAsync(given))
+      throw invalid(`\`${option}\` cannot be async, because it runs during the sort`);
+  }
+  const { concurrency } = options;
+  if (concurrency === undefined) return;
+  if (!(Number.isInteger(concurrency) && concurrency >= 1 && concurrency <= CONCURRENCY_MAX))
+    throw invalid(`\`concurrency\` must be an integer from 1 to ${CONCURRENCY_MAX}, and is ${concurrency}`);
+  if (!["map", "reduce"].some((option) => isAsync(Reflect.get(options, option))))
+    throw invalid("`concurrency` needs an async `map` or `reduce`");
+}
+
 /** Catches a path in place of a format, and missing parentheses as in `input: lines`. */
 function checkPart(option: string, part: unknown, member: string, expected: string): void {
   if (typeof part !== "object" || part === null || !(member in part))
@@ -218,14 +253,20 @@ function rejectingResult<Args extends readonly unknown[]>(
   parameters: number,
 ): (...args: Args) => unknown {
   if (call.length >= parameters) return call;
-  return function (this: unknown, ...args) {
-    const result: unknown = Reflect.apply(call, this, args);
+  const check = (result: unknown): unknown => {
     if (result === undefined || result instanceof Promise) return result; // the task reports a promise
     throw new TypeError(
       typeof result === "function"
         ? `\`${option}\` returned a function: an aggregate needs parentheses, as in \`sum()\``
         : `\`${option}\` returned a value, which would be lost: pass it to \`emit\`, parameter ${parameters} of \`${option}\``,
     );
+  };
+  if (isAsync(call))
+    return async function (this: unknown, ...args) {
+      return check(await Reflect.apply(call, this, args));
+    };
+  return function (this: unknown, ...args) {
+    return check(Reflect.apply(call, this, args));
   };
 }
 

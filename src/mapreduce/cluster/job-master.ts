@@ -24,7 +24,7 @@ import type { JobEntry, JobOutcome, RunningTask } from "../master/job-events.ts"
 import { defaultJobRules } from "../master/job-machine.ts";
 import { InputHold, type PlannedStage, type PlannerOptions, planStage } from "../master/stage-planner.ts";
 import { namedLocationOf, type StageLog, type StagePlan, StageRun } from "../master/stage-run.ts";
-import type { ExecutorListener, Executors, TaskCommand } from "../master/task-messages.ts";
+import { type ExecutorListener, type Executors, isSkipped, type TaskCommand } from "../master/task-messages.ts";
 import { storeRows, withdrawRows } from "../row-output.ts";
 import type { JobHeader, JobSummary } from "./job-rows.ts";
 import type { JobTimings } from "./job-timings.ts";
@@ -177,6 +177,7 @@ export class JobMaster implements Executors {
     let outcome: JobOutcome = { type: "done", counters: {} };
     let before: StorageLocation | undefined;
     for (const [stage, description] of header.stages.entries()) {
+      if (outcome.type === "done" && isSkipped(header.stages, stage, outcome.counters)) continue;
       const isLast = stage === header.stages.length - 1;
       const output = isLast ? header.output : { ...header.output, path: `${header.staging}/stage-${stage}` };
       outcome = await this.#runStage({ stage, description, output }, before);

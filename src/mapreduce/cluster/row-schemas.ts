@@ -52,6 +52,7 @@ const description = v.object({
   suffix: text,
   outputs: v.record(text, text),
   badRecordsMax: v.nullable(amount),
+  ifCounted: v.optional(text),
   sideFiles: v.record(text, v.object({ type: storageType, file })),
 });
 

@@ -1,5 +1,5 @@
 /**
- * One attempt of a map task: bytes in, runs out. Everything here is synchronous, so the caller reads the input.
+ * One attempt of a map task: bytes in, runs out. The caller reads the input, and pushes it to synchronous readers.
  *
  * map/bad-record-emits-nothing. Each record is processed or counted as bad: a map that throws emits nothing.
  */
@@ -12,10 +12,12 @@ import {
   type RecordSink,
   TABLE_RECORD_BYTES_MAX,
 } from "../formats/format.ts";
-import type { AnyJob, MapContext } from "../job.ts";
+import type { AnyJob, MapContext, TaskContext } from "../job.ts";
 import { copyOf, Slice } from "../slice.ts";
+import { AsyncMap } from "./async-map.ts";
 import { type EngineOptions, MapOutput } from "./map-output.ts";
 import { NamedOutputs, type OutputOptions } from "./named-outputs.ts";
+import { isAsync } from "./ordered-calls.ts";
 import type { Partitioner } from "./partitioner.ts";
 import type { EngineHost, Run } from "./run-file.ts";
 import type { ShufflePlan } from "./shuffle-plan.ts";
@@ -31,6 +33,7 @@ import {
   type TaskIdentity,
   taskContext,
 } from "./task.ts";
+import { type TaskSteps, withHooks } from "./task-steps.ts";
 
 export interface SplitRange extends Range {
   /** The index of the job's input. */
@@ -55,7 +58,6 @@ export interface MapResult {
 
 export class MapTask {
   readonly #job: AnyJob;
-  readonly #identity: TaskIdentity;
   readonly #options: MapTaskOptions;
   readonly #counters = new TaskCounters();
   readonly #shuffle: MapOutput | undefined;
@@ -63,6 +65,8 @@ export class MapTask {
   readonly #onRecord: ((key: unknown, value: unknown) => void) | undefined;
   readonly #bad: ByteTarget;
   readonly #named: NamedOutputs;
+  readonly #async: AsyncMap | undefined;
+  #context: TaskContext;
   #recordCount = 0;
   #emitCount = 0;
 
@@ -76,10 +80,13 @@ export class MapTask {
     options: MapTaskOptions,
   ) {
     this.#job = job;
-    this.#identity = identity;
     this.#options = options;
     this.#bad = bad;
     this.#named = new NamedOutputs(job, options);
+    this.#context = taskContext(identity, "map", this.#counters, (name, key, value) =>
+      this.#named.write(name, key, value),
+    );
+    if (isAsync(Reflect.get(job, "map"))) this.#async = new AsyncMap(job, options.heartbeat);
     if (destination.type === "output") this.#output = new OutputWriter(job.output, destination.target);
     else if (destination.type === "caller") this.#onRecord = destination.onRecord;
     else {
@@ -89,6 +96,23 @@ export class MapTask {
 
   get recordCount(): number {
     return this.#recordCount;
+  }
+
+  /** Runs the whole task, with the job's `setup` and `teardown`. `read` opens the splits and pushes their bytes. */
+  *run(read: () => Promise<void> | undefined): TaskSteps<MapResult> {
+    yield* withHooks(this.#job, this.#context, (context) => this.#mapAll(context, read));
+    return this.finish();
+  }
+
+  *#mapAll(context: TaskContext, read: () => Promise<void> | undefined): TaskSteps<void> {
+    this.#context = context;
+    yield read();
+    yield this.#async?.drain();
+  }
+
+  /** job-async/bounded. The caller awaits this after each page, whose records an async map holds in memory. */
+  settle(): Promise<void> | undefined {
+    return this.#async?.settle();
   }
 
   /** Opens a split. The caller pushes the file's bytes from `reader.from` on, until the reader needs no more. */
@@ -136,14 +160,15 @@ export class MapTask {
       }
     };
     const context: MapContext = {
-      ...taskContext(this.#identity, this.#counters, write),
+      ...this.#context,
+      write,
       path,
       input,
       get offset() {
         return offset();
       },
     };
-    const bad = (reason: string, raw: string, cause?: unknown): void => {
+    const bad = (reason: string, raw: string, cause?: unknown, at = offset()): void => {
       this.#recordCount++;
       this.#counters.add(counterNames.badRecords, 1);
       const { max } = this.#job.badRecords;
@@ -153,10 +178,10 @@ export class MapTask {
         const record = raw.slice(0, 200);
         const what =
           raw === "" ? "" : `. The record ${raw === record ? "is" : "begins with"} ${JSON.stringify(record)}`;
-        const message = `Cannot map the record at ${offset()} of ${path}: ${reason}${what}${hint}`;
-        throw new AlthingError("JOB_FAILED", message, { details: { path, offset: offset(), record }, cause });
+        const message = `Cannot map the record at ${at} of ${path}: ${reason}${what}${hint}`;
+        throw new AlthingError("JOB_FAILED", message, { details: { path, offset: at, record }, cause });
       }
-      this.#bad.append(utf8(`${JSON.stringify({ path, offset: offset(), reason, record: raw.slice(0, 1_000) })}\n`));
+      this.#bad.append(utf8(`${JSON.stringify({ path, offset: at, reason, record: raw.slice(0, 1_000) })}\n`));
     };
     const takeWords = (bytes: Uint8Array, from: number, to: number, value: unknown): boolean => {
       const count = this.#shuffle?.addWords(bytes, from, to, value);
@@ -165,6 +190,18 @@ export class MapTask {
     };
     const emit = Object.assign((key: unknown, value: unknown): void => this.#emit(key, value), { takeWords });
     const { heartbeat } = this.#options;
+    if (this.#async !== undefined) {
+      return this.#async.sink(context, {
+        unreadable: (reason, raw, at) => bad(reason, raw, undefined, at),
+        failed: (error, record, at) => bad(reasonOf(error), describeRecord(record), error, at),
+        mapped: (output, at) => {
+          this.#guard(`write what the map has emitted for the record at ${at} of ${path}`, () =>
+            output.apply(emit, (name, key, value) => this.#named.write(name, key, value)),
+          );
+          this.#recordCount++;
+        },
+      });
+    }
     if (this.#job.badRecords.max === 0) {
       return {
         bad,

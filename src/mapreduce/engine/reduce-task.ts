@@ -1,15 +1,16 @@
 /** One attempt of a reduce task: the runs of all maps in, the records of one partition out. */
 import { AlthingError, isCoreError } from "../../base/errors.ts";
-import type { Steps } from "../../base/slices.ts";
 import { bytes as bytesCodec } from "../codecs.ts";
 import { identityReduce } from "../identity-reduce.ts";
 import type { AnyJob, TaskContext } from "../job.ts";
 import { slice } from "../slice.ts";
 import { Arena, compareRanges } from "./arena.ts";
+import { reduceConcurrently } from "./async-reduce.ts";
 import { GroupReader } from "./groups.ts";
 import { type EngineOptions, fanInFor, writeCombined } from "./map-output.ts";
 import { Merge, narrow } from "./merge.ts";
 import { NamedOutputs, type OutputOptions } from "./named-outputs.ts";
+import { isAsync } from "./ordered-calls.ts";
 import { type EngineHost, type Run, RunCursor } from "./run-file.ts";
 import { mergeAll, type ShufflePlan } from "./shuffle-plan.ts";
 import type { SortedRecords } from "./sorted-records.ts";
@@ -24,6 +25,7 @@ import {
   type TaskIdentity,
   taskContext,
 } from "./task.ts";
+import { type TaskSteps, withHooks } from "./task-steps.ts";
 
 /** Yields after this many records, so that the caller can report progress or check for messages. */
 const RECORDS_PER_STEP = 20_000;
@@ -43,7 +45,7 @@ export function* reduceTask(
   target: ByteTarget,
   identity: TaskIdentity,
   options: EngineOptions & OutputOptions,
-): Steps<Counters> {
+): TaskSteps<Counters> {
   const merge = openMerge(host, plan, input, identity.attempt, options);
   const counters = yield* reduceRecords(job, plan, merge.records, target, identity, options);
   merge.close();
@@ -84,18 +86,23 @@ export function* reduceRecords(
   target: ByteTarget,
   identity: TaskIdentity,
   { heartbeat, ...outputs }: Pick<EngineOptions, "heartbeat"> & OutputOptions,
-): Steps<Counters> {
+): TaskSteps<Counters> {
   const { reduce, output: format } = job;
   if (reduce === undefined)
     throw new AlthingError("REQUEST_INVALID", `Cannot reduce: the job ${job.name} has no reduce`);
   const counters = new TaskCounters();
   const named = new NamedOutputs(job, outputs);
-  const context = taskContext(identity, counters, (name, key, value) => named.write(name, key, value));
+  const initial = taskContext(identity, "reduce", counters, (name, key, value) => named.write(name, key, value));
   const output = new OutputWriter(format, target);
-  const groupCount =
-    reduce === identityReduce && format.isCopy && arePlain(plan)
-      ? yield* copyRecords(records, output, heartbeat)
-      : yield* reduceGroups(reduce, plan, records, output, context, heartbeat);
+  const groupCount = yield* withHooks(job, initial, function* (context): TaskSteps<number> {
+    if (reduce === identityReduce && format.isCopy && arePlain(plan))
+      return yield* copyRecords(records, output, heartbeat);
+    if (!isAsync(reduce)) return yield* reduceGroups(reduce, plan, records, output, context, heartbeat);
+    let count = 0;
+    const emit = (key: unknown, value?: unknown): void => output.write(key, value);
+    yield reduceConcurrently(job, plan, records, { emit, context, heartbeat }).then((groups) => (count = groups));
+    return count;
+  });
   output.flush();
   named.finish(counters);
   counters.add(counterNames.groups, groupCount);
@@ -111,7 +118,7 @@ function* reduceGroups(
   output: OutputWriter,
   context: TaskContext,
   heartbeat: EngineOptions["heartbeat"],
-): Steps<number> {
+): TaskSteps<number> {
   const emit = (key: unknown, value?: unknown): void => output.write(key, value);
   const groups = new GroupReader(records, plan);
   let groupCount = 0;
@@ -150,7 +157,7 @@ function* copyRecords(
   records: SortedRecords,
   output: OutputWriter,
   heartbeat: EngineOptions["heartbeat"],
-): Steps<number> {
+): TaskSteps<number> {
   let groupCount = 0;
   const key = new Arena(64);
   for (let count = 1; records.next(); count++) {

@@ -70,6 +70,7 @@ export function addCounters(all: readonly Counters[]): Counters {
 
 export function taskContext(
   { taskKey, params, sidePaths }: TaskIdentity,
+  phase: TaskContext["phase"],
   counters: TaskCounters,
   write: TaskContext["write"],
 ): TaskContext {
@@ -78,7 +79,8 @@ export function taskContext(
     if (path !== undefined) return path;
     throw new RangeError(`Cannot open "${name}": the job has no such file. Name it in \`sideFiles: { … }\``);
   };
-  return { taskKey, params, write, sideFile, count: (counter, by = 1) => counters.add(counter, by) };
+  const count = (counter: string, by = 1): void => counters.add(counter, by);
+  return { taskKey, phase, state: undefined, params, write, sideFile, count };
 }
 
 const FLUSH_BYTES = 256 * 1024;
@@ -143,9 +145,10 @@ function frameOf(error: Error): string | undefined {
   return undefined;
 }
 
-/** Fails the job if a function returned a promise: it is not awaited, so what it emits later would be lost. */
-export function rejectPromise(name: "map" | "reduce", result: unknown): void {
+/** Fails the job if a plain function returned a promise: it is not awaited, so what it emits later would be lost. */
+export function rejectPromise(name: "map" | "reduce" | "select", result: unknown): void {
   if (!(result instanceof Promise)) return;
   result.catch(() => undefined); // the job fails below, and an unhandled rejection would hide the reason
-  throw new AlthingError("JOB_FAILED", `Cannot run the job: \`${name}\` returned a promise, and must be synchronous`);
+  const next = name === "select" ? "it must be synchronous" : "declare it `async`, so that the promise is awaited";
+  throw new AlthingError("JOB_FAILED", `Cannot run the job: \`${name}\` returned a promise; ${next}`);
 }

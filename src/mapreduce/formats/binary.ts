@@ -60,6 +60,7 @@ function input<R>(size: number, paths: readonly string[], recordAt: RecordAt<R>)
   }
   const format: Format<R> = {
     canSplit: true,
+    hasByteRecords: true,
     headBytes: 0,
     // A record belongs to the split in which its first byte lies.
     open: ({ start, end }, sink) => new FixedReader(size, Math.ceil(start / size) * size, end, sink, recordAt),

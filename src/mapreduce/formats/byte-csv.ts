@@ -46,6 +46,8 @@ export function byteCsv(paths: string | readonly string[] = [], options: ByteCsv
   }
   const format: Format<ByteRow> = {
     canSplit: true,
+    hasByteRecords: true,
+    reusesRecord: true,
     headBytes: HEAD_BYTES,
     open: (range, sink, read) => new ByteCsvReader(range, sink, read, { header, separator }),
   };

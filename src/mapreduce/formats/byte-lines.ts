@@ -22,6 +22,7 @@ export function byteLines(paths: string | readonly string[] = [], ...extra: neve
 
 const format: Format<Slice> = {
   canSplit: true,
+  hasByteRecords: true,
   headBytes: 0,
   open: (range, sink, { recordBytesMax }) => new ByteLineReader(range, recordBytesMax, sink),
 };

@@ -33,6 +33,10 @@ export interface Format<R> {
   readonly canSplit: boolean;
   /** The number of bytes from the start of the file that every split needs, as `head`. */
   readonly headBytes: number;
+  /** True if a record is bytes, which cannot be joined. */
+  readonly hasByteRecords?: boolean;
+  /** True if one object, other than a `Slice`, stands for all records. An async map cannot read such a format. */
+  readonly reusesRecord?: boolean;
   open(range: Range, sink: RecordSink<R>, options: ReadOptions): RecordReader;
   /** Set if a reader cannot find the first record of its split. It aligns the `offsets` offsets to records. */
   readonly startsOf?: (offsets: readonly number[], recordBytesMax: number) => StartFinder;

@@ -24,9 +24,21 @@ export interface StageDescription {
   /** The named outputs, with their file extensions. */
   readonly outputs: Readonly<Record<string, string>>;
   readonly badRecordsMax: number;
+  /** See `isSkipped`. */
+  readonly ifCounted?: string | undefined;
   readonly sideFiles: Readonly<Record<string, SideFile>>;
   /** Its records become keyspace rows, so they are written as JSON lines regardless of the job's output format. */
   readonly asRows?: boolean;
+}
+
+/**
+ * Whether an iteration has ended before this stage. `counters`: those of the last stage that has run. The first and the
+ * last stage always run, because they read the job's input and write its output.
+ */
+export function isSkipped(stages: readonly StageDescription[], stage: number, counters: Counters): boolean {
+  const counter = stages[stage]?.ifCounted;
+  if (counter === undefined || stage === 0 || stage === stages.length - 1) return false;
+  return !Object.hasOwn(counters, counter) || counters[counter] === 0;
 }
 
 /** A file that the job's functions open directly. */

@@ -1,0 +1,69 @@
+/** job-join/as-sql: both joins against nested loops. */
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join as joinPath } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import { Prng } from "../base/prng.ts";
+import { broadcastJoin, byteLines, csv, join, jsonl, run } from "../mapreduce.ts";
+
+interface Row {
+  readonly id: number;
+  readonly key: string | number | null;
+}
+
+const random = new Prng(7);
+const rowsWith = (keys: readonly Row["key"][]): readonly Row[] =>
+  Array.from({ length: 40 }, (_, id) => ({ id, key: keys[id < keys.length ? id : random.below(keys.length)] ?? null }));
+const lefts = rowsWith([null, "", "é", 7, "left", "a\0"]);
+const rights = rowsWith([null, "", "é", "7", "right", "a"]);
+const linesOf = (rows: readonly Row[]): string => rows.map((row) => `${JSON.stringify(row)}\n`).join("");
+const directory = await mkdtemp(joinPath(tmpdir(), "althing-join-"));
+const file = joinPath(directory, "right.jsonl");
+await writeFile(file, linesOf(rights));
+afterAll(() => rm(directory, { recursive: true }));
+
+function nestedLoops(type: string): readonly string[] {
+  const matches = (a: Row, b: Row): boolean => a.key !== null && b.key !== null && `${a.key}` === `${b.key}`;
+  const alone = (rows: readonly Row[], others: readonly Row[], side: string): readonly Row[] =>
+    type === side || type === "full" ? rows.filter((row) => !others.some((other) => matches(row, other))) : [];
+  return [
+    ...lefts.flatMap((left) => rights.filter((right) => matches(left, right)).map(({ id }) => `${left.id}\t${id}`)),
+    ...alone(lefts, rights, "left").map(({ id }) => `${id}\t-`),
+    ...alone(rights, lefts, "right").map(({ id }) => `-\t${id}`),
+  ].sort();
+}
+
+const sides = { left: jsonl<Row>(), right: jsonl<Row>(file), leftKey: (row: Row) => row.key };
+const sorted = (text: string): readonly string[] => text.trimEnd().split("\n").sort();
+
+test.each(["inner", "left", "right", "full"] as const)("join() of type %s", async (type) => {
+  const joined = join({
+    ...sides,
+    type,
+    rightKey: (row) => row.key,
+    select: (left, right, emit) => emit(left?.id ?? "-", right?.id ?? "-"),
+  });
+  const { text } = await run(joined, { inline: true, inputs: [linesOf(lefts), linesOf(rights)] });
+  expect(sorted(text)).toEqual(nestedLoops(type));
+});
+
+test.each(["inner", "left"] as const)("broadcastJoin() of type %s", async (type) => {
+  const joined = broadcastJoin({
+    ...sides,
+    type,
+    rightKey: (row) => row.key,
+    select: (left, right, emit) => emit(left.id, right?.id ?? "-"),
+  });
+  expect(sorted((await run(joined, { inline: true, input: linesOf(lefts) })).text)).toEqual(nestedLoops(type));
+});
+
+test("a join rejects what it cannot do", async () => {
+  const select = (_left: unknown, _right: unknown, emit: (key: string) => void): void => emit("");
+  const options = { ...sides, rightKey: () => "", select };
+  expect(() => broadcastJoin({ ...options, type: "full" as "left" })).toThrow("one of inner, left");
+  expect(() => broadcastJoin({ ...options, right: jsonl("a.gz") })).toThrow("one uncompressed file");
+  expect(() => join({ ...options, right: byteLines() })).toThrow("strings or objects");
+  expect(() => join({ ...options, select: (left) => void left })).toThrow("must declare `emit`");
+  const unreadable = broadcastJoin({ ...options, right: csv(file, { separator: ":" }) });
+  await expect(run(unreadable, { inline: true, input: "" })).rejects.toThrow(`of ${file}`);
+});

@@ -1,0 +1,62 @@
+/** A map-side join: every task loads the right input, one small file, into a hash table. Nothing is shuffled. */
+import { AlthingError } from "../base/errors.ts";
+import { RECORD_BYTES_MAX } from "../mapreduce/formats/format.ts";
+import { type Input, type Job, job } from "../mapreduce/job.ts";
+import { isCompressed } from "../mapreduce/job-storage.ts";
+import { invalidJoin, type JoinKey, type JoinOptions, joinKeyOf, joinParts } from "../mapreduce/join.ts";
+
+/** The name of the right input among the side files. */
+const SIDE = "right input of the join";
+
+/** job-join/as-sql. `right` names one uncompressed file, which must fit in memory. Fails with REQUEST_INVALID. */
+export function broadcastJoin<L, R, T extends "inner" | "left" = "inner">(
+  options: JoinOptions<L, R, T>,
+): Job<L, unknown, unknown, ReadonlyMap<string, readonly R[]>> {
+  const { left, right, leftKey, rightKey } = options;
+  const { keepsLeft, select, common } = joinParts(options, ["inner", "left"]);
+  const [path, ...more] = right.paths;
+  if (path === undefined || more.length > 0 || isCompressed(path))
+    throw invalidJoin("`right` of a broadcast join must name one uncompressed file; otherwise use join()");
+  return job<L, unknown, unknown, ReadonlyMap<string, readonly R[]>>({
+    ...common,
+    input: left,
+    sideFiles: { ...common.sideFiles, [SIDE]: path },
+    setup: (context) => tableOf(right, rightKey, { path, local: context.sideFile(SIDE) }),
+    map(record, emit, context) {
+      const key = joinKeyOf(leftKey(record));
+      const matches = key === undefined ? undefined : context.state.get(key);
+      if (matches !== undefined) for (const other of matches) select(record, other, emit, context);
+      else if (keepsLeft) select(record, undefined, emit, context);
+    },
+  });
+}
+
+async function tableOf<R>(
+  { format }: Input<R>,
+  keyOf: (record: R) => JoinKey,
+  { path, local }: { readonly path: string; readonly local: string },
+): Promise<ReadonlyMap<string, readonly R[]>> {
+  const { readFile } = await import("node:fs/promises"); // the file of every job imports this module
+  const table = new Map<string, R[]>();
+  const sink = {
+    record(record: R): void {
+      const key = joinKeyOf(keyOf(record));
+      if (key === undefined) return;
+      const records = table.get(key);
+      if (records === undefined) table.set(key, [record]);
+      else records.push(record);
+    },
+    bad(reason: string): never {
+      throw new AlthingError("JOB_FAILED", `Cannot read the record at ${reader.offset} of ${path}: ${reason}`);
+    },
+  };
+  const options = { path, head: new Uint8Array(0), recordBytesMax: RECORD_BYTES_MAX };
+  const reader = format.open({ start: 0, end: Number.POSITIVE_INFINITY }, sink, options);
+  const { buffer, byteOffset, length } = await readFile(local);
+  const bytes = new Uint8Array(buffer, byteOffset, length);
+  for (let at = 0; at < length; at += PAGE_BYTES) reader.push(bytes.subarray(at, at + PAGE_BYTES));
+  reader.end();
+  return table;
+}
+
+const PAGE_BYTES = 1024 * 1024;
