@@ -1,5 +1,5 @@
 /** Aligns splits to zstd frames or CSV rows, which readers cannot find mid-file. It reads everything before them. */
-import { RECORD_BYTES_MAX } from "../mapreduce/formats/format.ts";
+import { RECORD_BYTES_MAX } from "../formats/text/record-reader.ts";
 import type { AnyJob } from "../mapreduce/job.ts";
 import { hasFrames, type JobStorage, type StoredFile } from "../mapreduce/job-storage.ts";
 import type { Split, SplitStart } from "../mapreduce/master/task-messages.ts";

@@ -25,7 +25,6 @@ export interface KeyCodec<T> extends Codec<T> {
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-const strict = new TextDecoder("utf-8", { ignoreBOM: true, fatal: true });
 
 /** Before another field, a zero byte becomes 00 01, and 00 00 terminates: the shortest order-preserving escape. */
 const ZERO = 0x01;
@@ -278,15 +277,6 @@ function textOf(all: Uint8Array, from: number, to: number): string {
     if (i === to) return text;
   }
   return decoder.decode(all.subarray(from, to));
-}
-
-/** Undefined: these bytes are not UTF-8. */
-export function strictText(all: Uint8Array): string | undefined {
-  try {
-    return strict.decode(all);
-  } catch {
-    return undefined; // the decoder has no other error
-  }
 }
 
 function rest(input: ArenaCursor): readonly [Uint8Array, number, number] {

@@ -1,4 +1,5 @@
 /** How the records of a result are written. */
+import { csvLine } from "../formats/text/csv-line.ts";
 import { jsonText } from "./codecs.ts";
 import type { Arena } from "./engine/arena.ts";
 import { outputPath } from "./paths.ts";
@@ -52,12 +53,7 @@ export function csv(path?: string, ...extra: never[]): OutputFormat {
     suffix: ".csv",
     isCopy: false,
     write(out, key, value) {
-      const cells = fieldsOf(key, value).map((field) => {
-        const cell = textOf(field);
-        return /[",\r\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell;
-      });
-      const row = cells.join(",");
-      putLine(out, row === "" ? '""' : row); // readers skip a blank line
+      putLine(out, csvLine(fieldsOf(key, value).map(textOf)));
     },
   };
 }

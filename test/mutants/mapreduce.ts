@@ -14,7 +14,7 @@ export const mapreduceMutants: readonly Mutant[] = [
     test: formats,
     edits: [
       {
-        file: "src/mapreduce/formats/line-blocks.ts",
+        file: "src/formats/text/line-blocks.ts",
         find: "this.from = Math.max(0, range.start - 1);",
         replace: "this.from = range.start;",
       },
@@ -28,7 +28,7 @@ export const mapreduceMutants: readonly Mutant[] = [
     test: formats,
     edits: [
       {
-        file: "src/mapreduce/formats/line-blocks.ts",
+        file: "src/formats/text/line-blocks.ts",
         find: "const lastOwned = this.#end - 1 - this.#position;",
         replace: "const lastOwned = this.#end - this.#position;",
       },
@@ -251,7 +251,7 @@ export const mapreduceMutants: readonly Mutant[] = [
     test: formats,
     edits: [
       {
-        file: "src/mapreduce/formats/quoted-rows.ts",
+        file: "src/formats/text/quoted-rows.ts",
         find: "    this.#isOpen = isOpen;\n    return -1;",
         replace: "    return -1;",
       },

@@ -5,13 +5,8 @@
  */
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
-import {
-  type Range,
-  RECORD_BYTES_MAX,
-  type RecordReader,
-  type RecordSink,
-  TABLE_RECORD_BYTES_MAX,
-} from "../formats/format.ts";
+import { type Range, RECORD_BYTES_MAX, type RecordReader, type RecordSink } from "../../formats/text/record-reader.ts";
+import { TABLE_RECORD_BYTES_MAX } from "../formats/format.ts";
 import type { AnyJob, MapContext } from "../job.ts";
 import { copyOf, Slice } from "../slice.ts";
 import { type EngineOptions, MapOutput } from "./map-output.ts";

@@ -1,10 +1,11 @@
 /** Binary formats: whole files, or fixed-size records. */
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { RecordReader, RecordSink } from "../../formats/text/record-reader.ts";
 import type { Input } from "../job.ts";
 import { inputPaths } from "../paths.ts";
 import { Slice } from "../slice.ts";
-import type { Format, RecordReader, RecordSink } from "./format.ts";
+import type { Format } from "./format.ts";
 
 export interface WholeFile {
   readonly path: string;

@@ -6,14 +6,15 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { distinctNames } from "../../formats/text/csv-reader.ts";
+import { LineBlocks, type LineTarget } from "../../formats/text/line-blocks.ts";
+import { excerptOf, type Range, type RecordReader, type RecordSink } from "../../formats/text/record-reader.ts";
 import type { Input } from "../job.ts";
 import { MARKED_BYTES } from "../kernel/key-table.ts";
 import { textWords } from "../kernel/text-words.ts";
 import { inputPaths } from "../paths.ts";
 import { Slice } from "../slice.ts";
-import { distinctNames } from "./csv.ts";
-import { excerptOf, type Format, type Range, type ReadOptions, type RecordReader, type RecordSink } from "./format.ts";
-import { LineBlocks, type LineTarget } from "./line-blocks.ts";
+import type { Format, ReadOptions } from "./format.ts";
 
 const NEWLINE = 10;
 const RETURN = 13;

@@ -2,13 +2,15 @@
  * Lines as bytes, for jobs in which strings would cost more than the work itself. Word count is three times as fast.
  * Nothing is copied: a map gets a view of the input page, which is valid until the map returns.
  */
+
+import { LineBlocks, type LineTarget } from "../../formats/text/line-blocks.ts";
+import { excerptOf, type Range, type RecordReader, type RecordSink } from "../../formats/text/record-reader.ts";
 import type { Input } from "../job.ts";
 import { MARKED_BYTES } from "../kernel/key-table.ts";
 import { textWords } from "../kernel/text-words.ts";
 import { inputPaths } from "../paths.ts";
 import { Slice } from "../slice.ts";
-import { excerptOf, type Format, type Range, type RecordReader, type RecordSink } from "./format.ts";
-import { LineBlocks, type LineTarget } from "./line-blocks.ts";
+import type { Format } from "./format.ts";
 
 const NEWLINE = 10;
 const RETURN = 13;

@@ -4,29 +4,7 @@
  *
  * job-input/each-record-once. However a file is split, each record is delivered exactly once.
  */
-
-/** A byte range `[start, end)` of a file. The last split ends at infinity, since the file may have grown. */
-export interface Range {
-  readonly start: number;
-  readonly end: number;
-}
-
-export interface RecordSink<R> {
-  record(record: R): void;
-  /** Reports bytes that are not a valid record. */
-  bad(reason: string, raw: string): void;
-}
-
-export interface RecordReader {
-  /** The offset at which reading must start. It may precede the split: a line starts where the previous one ends. */
-  readonly from: number;
-  /** Consumes the next bytes of the file, which may be overwritten afterwards. False: the reader needs no more. */
-  push(bytes: Uint8Array): boolean;
-  /** The file has ended, or `push` has returned false. Called once. */
-  end(): void;
-  /** The offset of the record that the sink is receiving. */
-  readonly offset: number;
-}
+import type { Range, RecordReader, RecordSink } from "../../formats/text/record-reader.ts";
 
 export interface Format<R> {
   /** False: one task reads the whole file. */
@@ -53,10 +31,5 @@ export interface ReadOptions {
   readonly head: Uint8Array;
 }
 
-/** The first 1,000 bytes of a bad record. One character per byte, because they may not be valid text. */
-export const excerptOf = (bytes: Uint8Array): string => String.fromCharCode(...bytes.subarray(0, 1_000));
-
-/** A longer line or file is a bad record. */
-export const RECORD_BYTES_MAX: number = 64 * 1024 * 1024;
 /** A table's rows are always terminated, so they are limited only by V8's maximum string length. */
 export const TABLE_RECORD_BYTES_MAX: number = 500 * 1024 * 1024;

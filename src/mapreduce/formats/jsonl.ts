@@ -1,9 +1,8 @@
 /** One JSON value per line. Blank lines are skipped. */
-import { messageOf } from "../../base/errors.ts";
+import { jsonLinesReader } from "../../formats/text/json-lines.ts";
 import type { Input } from "../job.ts";
 import { inputPaths } from "../paths.ts";
 import type { Format } from "./format.ts";
-import { LineReader } from "./lines.ts";
 
 /** One JSON value for each line. `T` is an unchecked assertion by the caller. */
 export function jsonl<T = unknown>(paths: string | readonly string[] = [], ...extra: never[]): Input<T> {
@@ -13,22 +12,5 @@ export function jsonl<T = unknown>(paths: string | readonly string[] = [], ...ex
 const format: Format<unknown> = {
   canSplit: true,
   headBytes: 0,
-  open: (range, sink, options) =>
-    new LineReader(range, options.recordBytesMax, {
-      bad: (reason, raw) => sink.bad(reason, raw),
-      record(line) {
-        if (line.trim() === "") return;
-        const parsed = parse(line);
-        if ("value" in parsed) sink.record(parsed.value);
-        else sink.bad(parsed.reason, line);
-      },
-    }),
+  open: (range, sink, options) => jsonLinesReader(range, options.recordBytesMax, sink),
 };
-
-function parse(line: string): { readonly value: unknown } | { readonly reason: string } {
-  try {
-    return { value: JSON.parse(line) as unknown };
-  } catch (error) {
-    return { reason: messageOf(error) };
-  }
-}

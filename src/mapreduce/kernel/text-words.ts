@@ -8,6 +8,7 @@
  * text-words/reentrant. The bytes of a string are copied before they are searched, and `generation` is incremented: the
  *     callback for a word may search another text.
  */
+import { currentLine } from "../../formats/text/line-reader.ts";
 import { copyWords } from "../engine/arena.ts";
 import {
   EDGES,
@@ -220,13 +221,6 @@ export function pieceEnd(bytes: Uint8Array, from: number, to: number): number {
   while (end < to && isWord[bytes[end] as number] === 1) end++;
   return end;
 }
-
-/** The ASCII line that a map is processing, and its bytes: copying them is faster than encoding the string. */
-export const currentLine: { text: string | undefined; view: DataView; from: number } = {
-  text: undefined,
-  view: new DataView(new ArrayBuffer(0)),
-  from: 0,
-};
 
 let shared: TextWords | undefined;
 

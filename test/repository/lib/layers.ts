@@ -9,7 +9,7 @@ import { filesBelow, root } from "../../../scripts/lib/repository.ts";
 export const layers: readonly (readonly string[])[] = [
   ["base"],
   ["consensus/quorum"],
-  ["config", "ports", "ring", "consensus/contract"],
+  ["config", "formats", "ports", "ring", "consensus/contract"],
   ["consensus/raft", "consensus/paxos", "storage/engine", "storage/wal", "storage/blobs"],
   ["group"],
   ["coordination"],

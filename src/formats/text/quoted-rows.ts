@@ -7,9 +7,9 @@
  *     readers take this rule from `RowEnds`, so the rows do not depend on how the file is split.
  */
 import { concatBytes, utf8 } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
-import type { Range } from "./format.ts";
+import { FormatError } from "../format-error.ts";
 import type { LineTarget } from "./line-blocks.ts";
+import type { Range } from "./record-reader.ts";
 
 const NEWLINE = 10;
 const RETURN = 13;
@@ -153,8 +153,7 @@ export class RowBlocks {
     if (length <= this.#bytesMax) return this.#target.line(row, start);
     if (this.#ends.quotedNewlineAt < start) return this.#target.tooLong(row, length, start);
     // Skipping it as one bad record would drop every row inside it.
-    throw new AlthingError(
-      "JOB_FAILED",
+    throw new FormatError(
       `Cannot read ${this.#path}: the row at ${start} has a quoted field that is not closed within ${this.#bytesMax} ` +
         "bytes. If no field contains a newline, set `quotedNewlines: false`",
     );

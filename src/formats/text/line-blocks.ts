@@ -6,7 +6,7 @@
  *     otherwise what follows is the rest of a line of the previous split.
  */
 import { concatBytes } from "../../base/bytes.ts";
-import type { Range } from "./format.ts";
+import type { Range } from "./record-reader.ts";
 
 const NEWLINE = 10;
 
