@@ -29,6 +29,14 @@ export interface RunHeader {
   readonly createdMs: number;
   /** The queue that must admit the run before it starts. */
   readonly queue?: string | undefined;
+  /** Runs with one key start in order, under the key's limits. Without a queue: one at a time, for each saga. */
+  readonly key?: string | undefined;
+  /** Its queue admits runs with a higher priority first. Absent: 0. */
+  readonly priority?: number | undefined;
+  /** The wall time before which the run does not start. */
+  readonly startMs?: number | undefined;
+  /** The run that waits for this one as its child. */
+  readonly parent?: string | undefined;
   /** The user who started the run through a node. Absent: a worker or an embedded node started it. */
   readonly startedBy?: string | undefined;
 }

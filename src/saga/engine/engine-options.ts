@@ -4,6 +4,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { WaitOptions } from "../../ports/deadline.ts";
 import type { Processes } from "../../ports/processes.ts";
 import type { Random } from "../../ports/random.ts";
+import type { AdmissionOptions } from "../admission/start-options.ts";
 import type { Journal } from "../journal.ts";
 import type { RunStatus } from "../run/run-events.ts";
 import type { RunServices } from "../run/run-services.ts";
@@ -36,11 +37,9 @@ export type SagaEvent =
   | { readonly type: "journal-corrupt"; readonly message: string }
   | { readonly type: "journal-failed"; readonly operation: string; readonly error: unknown };
 
-export interface StartRunOptions extends WaitOptions {
+export interface StartRunOptions extends WaitOptions, AdmissionOptions {
   /** Makes the start idempotent: the same id returns the same run. At most 128 characters. Default: a random id. */
   readonly id?: string;
-  /** The queue in which the run waits. A worker must declare it in `openEngine(…, { queues })`. */
-  readonly queue?: string;
 }
 
 export interface QueueOptions {

@@ -5,6 +5,7 @@
  * changes: it is implicitly running, and its header names the owner. The final entries of a run, which no worker will
  * claim or trim, are stored in its final state row.
  */
+import { flowOf, flowShape } from "../admission/start-options.ts";
 import { isAttributes } from "../attributes.ts";
 import type { JsonValue } from "../entry.ts";
 import type { RunHeader, RunState } from "../journal.ts";
@@ -46,7 +47,7 @@ export function putHeader(tx: RowWriter, header: RunHeader, location: RunLocatio
   const { owner, homes } = location;
   const input = shortened(tx, id, "input", header.input);
   const stored = { id, saga, version, input, seed, createdMs, queue, startedBy, owner, homes };
-  tx.put(key("run", id), JSON.stringify(stored));
+  tx.put(key("run", id), JSON.stringify({ ...stored, ...flowOf(header) }));
 }
 
 export function putState(tx: RowWriter, id: string, state: RunState, last = ""): void {
@@ -93,6 +94,7 @@ const isHeader = objectOf({
   seed: isId,
   createdMs: isNumber,
   queue: nullable(isId),
+  ...flowShape,
   startedBy: optional(isString),
   owner: optional(isOwner),
   homes: optional((homes) => isHomes(homes) && (homes as readonly number[]).length <= HOMES_MAX),
@@ -120,6 +122,7 @@ export function runOf(id: string, headerText: string | undefined, stateText?: st
   }
   const { saga, version, input, seed, createdMs, queue, owner = "", homes = [] } = found;
   const fixed = { id, saga, version, input: input ?? undefined, seed, createdMs, queue: queue ?? undefined };
+  Object.assign(fixed, flowOf(found));
   const header = typeof found.startedBy === "string" ? { ...fixed, startedBy: found.startedBy } : fixed;
   if (stateText === undefined) return { header, state: { ...begun, owner }, homes, last: "" };
   const stored = parseStored<StoredState>(stateText, isState);
