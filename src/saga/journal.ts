@@ -39,7 +39,12 @@ export interface RunHeader {
   readonly parent?: string | undefined;
   /** The user who started the run through a node. Absent: a worker or an embedded node started it. */
   readonly startedBy?: string | undefined;
+  /** The starter has not validated the input, so the worker does (`run/unchecked-input.ts`). Only in the keyspace. */
+  readonly isUnchecked?: true | undefined;
 }
+
+/** The version of a run whose starter has named none. The first worker that claims it sets its own highest one. */
+export const LATEST_VERSION = 0;
 
 export const SEED_MARK = "~";
 /** The part of the seed that `ctx.random()` uses. A fork inherits it, and appends its own suffix. */

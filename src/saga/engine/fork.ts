@@ -38,10 +38,10 @@ export async function forkRun(
     throw new AlthingError("CONFLICT", `Cannot fork the run ${from}: it is ${source.status}; pause it first`);
   }
   const entries = copiedPrefix((await journal.entries(from)).flatMap(decodeEntries), before);
-  const { saga, version, input } = source;
+  const { saga, version, input, isUnchecked } = source;
   // The seed yields the same random numbers but must be unique: `write` treats runs with equal seeds as the same run.
   const seed = `${randomPartOf(source.seed)}${SEED_MARK}${worker}`;
-  const header: RunHeader = { id, saga, version, input, seed, createdMs: nowMs };
+  const header: RunHeader = { id, saga, version, input, seed, createdMs: nowMs, ...(isUnchecked && { isUnchecked }) };
   await journal.join(worker);
   try {
     const rejected = await journal.write(worker, changesOf(header, entries));

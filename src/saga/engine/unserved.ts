@@ -10,7 +10,7 @@
  *     A is stopped                                      parked: no process has registered version 1, only version 2
  *     process C starts with both                        running in C
  */
-import type { Journal, RunView, Served } from "../journal.ts";
+import { type Journal, LATEST_VERSION, type RunView, type Served } from "../journal.ts";
 import { isClaimable } from "../journals/journal-rules.ts";
 import type { SagaEvent } from "./engine-options.ts";
 
@@ -19,12 +19,13 @@ const NAMED_MAX = 10;
 
 export const isFree = (run: RunView): boolean => isClaimable(run, "");
 
-export const nameOf = ({ saga, version }: Served): string => `${saga}, version ${version}`;
+export const nameOf = ({ saga, version }: Served): string =>
+  version === LATEST_VERSION ? saga : `${saga}, version ${version}`;
 
 /** Describes the mismatch and its fix. Undefined if a process has registered the version. */
 export function unservedReason(required: Served, deployed: readonly Served[]): string | undefined {
   const versions = new Set(deployed.filter(({ saga }) => saga === required.saga).map(({ version }) => version));
-  if (versions.has(required.version)) return undefined;
+  if (required.version === LATEST_VERSION ? versions.size > 0 : versions.has(required.version)) return undefined;
   const sagas = [...new Set(deployed.map(({ saga }) => saga))].toSorted();
   const named = sagas.length > NAMED_MAX ? [...sagas.slice(0, NAMED_MAX), "…"] : sagas;
   const others = versions.size > 0 ? `version ${[...versions].toSorted((a, b) => a - b).join(", ")}` : named.join(", ");

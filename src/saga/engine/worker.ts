@@ -370,9 +370,9 @@ export class Worker implements RunHost {
   #resume(claimed: ClaimedRun): void {
     const saga = this.#settings.sagas.find(({ name, version }) => name === claimed.saga && version === claimed.version);
     if (saga === undefined) return; // the poll requested served sagas only
-    const { id, input, seed, createdMs, status, note, messages } = claimed;
+    const { id, input, seed, createdMs, status, note, messages, isUnchecked } = claimed;
     const { entries, corruption } = historyOf(claimed);
-    const run = new LiveRun(this, { id, saga, input, seed, createdMs, entries, status, note });
+    const run = new LiveRun(this, { id, saga, input, seed, createdMs, entries, status, note, isUnchecked });
     this.#runs.set(id, run);
     this.#suspensions.receives(id, messages);
     if (corruption !== undefined) return run.park(corruption);

@@ -45,6 +45,7 @@ import type {
   Waiting,
   WorkerView,
 } from "../journal.ts";
+import { LATEST_VERSION } from "../journal.ts";
 import { DEFAULT_NAMESPACE } from "../namespace.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import { isCount, isId, objectOf, optional, parseStored } from "../stored-data.ts";
@@ -136,6 +137,8 @@ export class DatabaseJournal implements Journal {
   #isSubscribed = false;
   /** The rows of the unowned runs that the last poll found. */
   #free: ReadonlyMap<string, Served> = new Map();
+  /** The highest version of each saga that the last poll served. */
+  #latest: ReadonlyMap<string, number> = new Map();
   #report: (what: string) => void = () => undefined;
 
   /** The journal closes the home. Only the default namespace has homes. */
@@ -206,7 +209,9 @@ export class DatabaseJournal implements Journal {
     });
   }
 
-  async poll(worker: string, served: readonly Served[], limit: number): Promise<PollResult> {
+  async poll(worker: string, registered: readonly Served[], limit: number): Promise<PollResult> {
+    this.#latest = new Map(registered.toSorted((a, b) => a.version - b.version).map((one) => [one.saga, one.version]));
+    const served = [...registered, ...[...this.#latest.keys()].map((saga) => ({ saga, version: LATEST_VERSION }))];
     this.#isSubscribed = await this.#notifier.subscribe(worker); // subscribe before reading
     const dispatch = await scanned(this.#db, {
       prefix: key("dispatch"),
@@ -320,17 +325,20 @@ export class DatabaseJournal implements Journal {
       for (const [index, run] of runsIn(runs, values).entries()) {
         const isListed = this.#checkListing(tx, runs[index] ?? "", run);
         if (!isListed || run === undefined || !isClaimable(run.state, worker)) continue;
-        const { header, state } = run;
+        const { state } = run;
+        const isUnbound = run.header.version === LATEST_VERSION;
+        const header = isUnbound ? { ...run.header, version: this.#latest.get(run.header.saga) ?? 0 } : run.header;
+        if (header.version === LATEST_VERSION) continue;
         const { id } = header;
         const owned = { ...state, owner: worker };
         if (state.owner === "") {
           putState(tx, id, owned);
           tx.put(key("owned", worker, id), "");
-          tx.delete(key("dispatch", "free", header.saga, header.version, id));
+          tx.delete(key("dispatch", "free", header.saga, run.header.version, id));
         }
         // The header names the home before any entry is written there.
-        if (home !== undefined && !run.homes.includes(home))
-          putHeader(tx, header, { owner: worker, homes: [...run.homes, home] });
+        const homes = home === undefined || run.homes.includes(home) ? run.homes : [...run.homes, home];
+        if (isUnbound || homes !== run.homes) putHeader(tx, header, { owner: worker, homes });
         acquired.push({ run: { ...header, ...owned }, homes: run.homes });
       }
       return acquired;

@@ -45,9 +45,10 @@ type StoredState = Stored<Omit<RunState, keyof Counters>> & Counters & { readonl
 export function putHeader(tx: RowWriter, header: RunHeader, location: RunLocation = {}): void {
   const { id, saga, version, seed, createdMs, queue, startedBy } = header;
   const { owner, homes } = location;
+  const { isUnchecked } = header;
   const input = shortened(tx, id, "input", header.input);
   const stored = { id, saga, version, input, seed, createdMs, queue, startedBy, owner, homes };
-  tx.put(key("run", id), JSON.stringify({ ...stored, ...flowOf(header) }));
+  tx.put(key("run", id), JSON.stringify({ ...stored, isUnchecked, ...flowOf(header) }));
 }
 
 export function putState(tx: RowWriter, id: string, state: RunState, last = ""): void {
@@ -96,6 +97,7 @@ const isHeader = objectOf({
   queue: nullable(isId),
   ...flowShape,
   startedBy: optional(isString),
+  isUnchecked: optional((flag) => flag === true),
   owner: optional(isOwner),
   homes: optional((homes) => isHomes(homes) && (homes as readonly number[]).length <= HOMES_MAX),
 });
@@ -122,7 +124,7 @@ export function runOf(id: string, headerText: string | undefined, stateText?: st
   }
   const { saga, version, input, seed, createdMs, queue, owner = "", homes = [] } = found;
   const fixed = { id, saga, version, input: input ?? undefined, seed, createdMs, queue: queue ?? undefined };
-  Object.assign(fixed, flowOf(found));
+  Object.assign(fixed, flowOf(found), found.isUnchecked === true && { isUnchecked: true });
   const header = typeof found.startedBy === "string" ? { ...fixed, startedBy: found.startedBy } : fixed;
   if (stateText === undefined) return { header, state: { ...begun, owner }, homes, last: "" };
   const stored = parseStored<StoredState>(stateText, isState);

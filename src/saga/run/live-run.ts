@@ -21,7 +21,7 @@ import type { ServiceRequest } from "../http/participants.ts";
 import { instanceOf, type RunHeader, randomPartOf, stepKey, UNDO_SUFFIX } from "../journal.ts";
 import { hasEnded, isSuspended } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
-import type { AnySaga } from "../saga.ts";
+import { type AnySaga, checkedInput } from "../saga.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
 import { quote } from "./divergence.ts";
 import { LazyAbort } from "./lazy-abort.ts";
@@ -31,6 +31,7 @@ import type { Call, Message, RunEffect, RunEvent, RunStatus, StatusChange } from
 import { RunMachine } from "./run-machine.ts";
 import type { RunServices } from "./run-services.ts";
 import { type Settle, Settlements } from "./settlements.ts";
+import { INPUT_PATH, inputSource } from "./unchecked-input.ts";
 
 /** The journal changes caused by one event. They are written atomically. */
 export interface RunChange {
@@ -75,7 +76,7 @@ export interface RunHost {
   finished(run: LiveRun, last: StatusChange): void;
 }
 
-export interface RunStart extends Pick<RunHeader, "id" | "input" | "seed" | "createdMs"> {
+export interface RunStart extends Pick<RunHeader, "id" | "input" | "seed" | "createdMs" | "isUnchecked"> {
   readonly saga: AnySaga;
   /** The journal entries, if another process started the run. */
   readonly entries?: readonly Entry[];
@@ -362,8 +363,12 @@ export class LiveRun implements ProgramHost {
   async #program(): Promise<void> {
     await Promise.resolve(); // saga-run/no-reentry
     const { saga } = this.#start;
-    const { input } = this.#beginning;
+    let { input } = this.#beginning;
     try {
+      const source = this.prefix === "" ? inputSource(saga, this.#beginning.entries, this.#start.isUnchecked) : "given";
+      // saga-input/checked-first
+      if (source === "due") input = this.#json("the input", await checkedInput(saga, decodePayload(input)));
+      if (source !== "given") input = this.#value(INPUT_PATH, input ?? "") || undefined;
       const output = await saga.run(new BranchScope(this, this.prefix), decodePayload(input));
       const data = this.#json("the result of the saga", output);
       this.dispatch({ type: "returned", data });

@@ -1,0 +1,22 @@
+/**
+ * The input of a run whose starter does not have the saga's schema, such as a SQL statement.
+ *
+ * saga-input/checked-first. The saga function never receives an input that its schema rejects: the run is parked
+ *     before its first operation. The schema's output is recorded, so a replay does not depend on the schema.
+ */
+import type { Entry } from "../entry.ts";
+import type { AnySaga } from "../saga.ts";
+
+/** No name of an operation contains `#`. */
+export const INPUT_PATH = "#input";
+
+/** `recorded`: replay the value at `INPUT_PATH`. `due`: validate the input and record it. `given`: use the header's input. */
+export function inputSource(
+  saga: AnySaga,
+  entries: readonly Entry[],
+  isUnchecked = false,
+): "recorded" | "due" | "given" {
+  const first = entries.find((entry) => "path" in entry);
+  if (first !== undefined) return first.path === INPUT_PATH ? "recorded" : "given";
+  return isUnchecked && saga.schema !== undefined ? "due" : "given";
+}
