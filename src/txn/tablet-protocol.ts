@@ -326,6 +326,8 @@ export type TabletRequest =
 
 export interface WatchedKey {
   readonly key: Uint8Array;
+  /** Watches for new keys from `key` up to this one, and reports them as `key`. Only in the gateway's process. */
+  readonly to?: Uint8Array;
   /** The watcher reads at a later timestamp, so it needs no notification for versions up to this one. */
   readonly after: Timestamp;
 }

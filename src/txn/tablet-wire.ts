@@ -32,6 +32,7 @@ import {
   putState,
   putTransaction,
   putTransactions,
+  putWatchedEnd,
   putWatchedKeys,
   putWork,
   readCount,
@@ -49,6 +50,7 @@ import {
   readWatchedKeys,
   readWork,
   TIMESTAMP_BYTES,
+  withWatchedEnd,
 } from "./wire-parts.ts";
 
 const VERSION = 1;
@@ -210,6 +212,7 @@ export function putRequest(out: ByteWriter, request: TabletRequest): ByteWriter 
       break;
     case "watch":
       putWatchedKeys(out.varint(request.watcher), request.keys);
+      for (const { to } of request.keys) putWatchedEnd(out, to);
       break;
     case "flush":
     case "discard":
@@ -336,7 +339,7 @@ function readRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
     case "heartbeat":
       return { type, transaction: decodeTransactionId(input), anchor: input.bytes() };
     case "watch":
-      return { type, watcher: input.varint(), keys: readWatchedKeys(input) };
+      return { type, watcher: input.varint(), keys: readWatchedKeys(input).map((key) => withWatchedEnd(input, key)) };
     case "flush":
       return readFlush(input);
     case "discard":
@@ -623,7 +626,7 @@ function open(input: ByteReader): ByteReader {
 function requestBytes(request: TabletRequest): number {
   let size = 64;
   if ("anchor" in request) size += request.anchor.length;
-  if (request.type === "watch") for (const { key } of request.keys) size += key.length + 10;
+  if (request.type === "watch") for (const { key, to } of request.keys) size += key.length + (to?.length ?? 0) + 12;
   else if ("keys" in request) for (const key of request.keys) size += key.length + 2;
   if (request.type === "locked-read") size += 64 + (request.guard?.value.length ?? 0);
   if (request.type === "scan-ranges") size += 48 * request.scans.length;

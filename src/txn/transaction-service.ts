@@ -314,6 +314,11 @@ export type Statement = ByteLimit &
         readonly isLatest?: boolean;
         readonly lock?: LockStrength;
         readonly waitMs?: number;
+        /**
+         * The result has `timestamps`. Only in the gateway's process, without `lock`, and for a range in which the
+         * transaction has not written.
+         */
+        readonly withTimestamps?: boolean;
       }
     /** `at` and `written`: as for `read`. Only in the gateway's process. */
     | (RangeScans & {
@@ -428,6 +433,8 @@ export type StatementResult =
       readonly written?: number;
       /** `bytesMax` has ended the page, so the range may have more rows although there are fewer than `limit`. */
       readonly isTruncated?: true;
+      /** The commit timestamp of each row, if the scan has `withTimestamps`. */
+      readonly timestamps?: readonly Timestamp[];
     }
   | RangePages
   /** `page` undefined: the program did not run, and the caller scans the rows themselves. */

@@ -105,6 +105,17 @@ export function readWatchedKeys(input: ByteReader): readonly WatchedKey[] {
   return keys;
 }
 
+/** Only between nodes: a client cannot watch a range. */
+export function putWatchedEnd(out: ByteWriter, to: Uint8Array | undefined): void {
+  if (to === undefined) out.varint(0);
+  else out.bytes(to);
+}
+
+export function withWatchedEnd(input: ByteReader, watched: WatchedKey): WatchedKey {
+  const to = input.bytes();
+  return to.length === 0 ? watched : { ...watched, to };
+}
+
 export function readStrength(input: ByteReader): LockedKey["strength"] {
   const strength = strengthOfRank(input.u8());
   if (strength === undefined) throw new BytesError("not a strength of a lock");

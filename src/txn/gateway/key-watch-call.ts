@@ -5,8 +5,10 @@
  *         again.
  */
 
+import { compareBytes } from "../../base/bytes.ts";
 import { WATCH_MS } from "../tablet/key-watches.ts";
-import type { TabletLink } from "../tablet-link.ts";
+import type { Routing, TabletLink } from "../tablet-link.ts";
+import type { WatchedKey } from "../tablet-protocol.ts";
 import type { KeyWatchCall } from "../transaction-service.ts";
 
 /** Calls `done` once: with the changed keys, none on timeout, or undefined if a tablet fails or it is cancelled. */
@@ -16,7 +18,10 @@ export function watchKeys(
   timeoutMs: number,
   done: (changed: readonly Uint8Array[] | undefined) => void,
 ): () => void {
-  const parts = Map.groupBy(keys, ({ key }) => link.routing.at(key).tablet);
+  const parts = Map.groupBy(
+    keys.flatMap((watched) => piecesOf(link.routing, watched)),
+    ({ key }) => link.routing.at(key).tablet,
+  );
   let isDone = false;
   const cancels: (() => void)[] = [];
   const end = (changed: readonly Uint8Array[] | undefined): void => {
@@ -36,4 +41,11 @@ export function watchKeys(
     );
   }
   return () => end(undefined);
+}
+
+/** Divides a watched range at the boundaries of tablets. */
+function piecesOf(routing: Routing, watched: WatchedKey): readonly WatchedKey[] {
+  const end = routing.at(watched.key).range.to;
+  if (watched.to === undefined || end === undefined || compareBytes(watched.to, end) <= 0) return [watched];
+  return [{ ...watched, to: end }, ...piecesOf(routing, { ...watched, key: end })];
 }

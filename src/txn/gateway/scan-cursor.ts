@@ -32,12 +32,15 @@ export interface ScanPlan {
   readonly bytesMax?: number | undefined;
   /** Number of the transaction's own writes that are visible; undefined: all. */
   readonly written?: number | undefined;
+  readonly withTimestamps?: boolean | undefined;
   /** Rows per request to one tablet. */
   readonly pageRowsMax: number;
 }
 
 export class ScanCursor {
   readonly rows: Row[] = [];
+  /** With `withTimestamps`: those of the rows that the tablets have returned. */
+  readonly timestamps: Timestamp[] = [];
   /** Set when a tablet no longer serves the timestamp. */
   rejection: Rejection | undefined;
   /** `bytesMax` has ended the scan. */
@@ -92,6 +95,7 @@ export class ScanCursor {
     }
     assert(final.type === "rows", "a scan returns rows", { got: final.type });
     const rows = final.rows.map(([key, { value }]): Row => [key, value]);
+    if (this.#plan.withTimestamps === true) for (const [, row] of final.rows) this.timestamps.push(row.timestamp);
     this.#merge(page.range, rows, final.more);
     return this.#page === undefined ? [] : this.#requestPage();
   }

@@ -456,11 +456,22 @@ export class StatementRun {
     reverse,
     limit,
     bytesMax,
+    withTimestamps,
   }: Extract<Statement, { readonly type: "scan" }>): readonly StatementEffect[] {
     const { id: transaction, buffer, routing, ids, options } = this.#state;
     const at = this.#snapshot;
     const { pageRowsMax } = options;
-    const plan = { transaction, range, reverse, limit, bytesMax, at, written: this.#written, pageRowsMax };
+    const plan = {
+      transaction,
+      range,
+      reverse,
+      limit,
+      bytesMax,
+      at,
+      written: this.#written,
+      withTimestamps,
+      pageRowsMax,
+    };
     const scan = new ScanCursor(plan, buffer, routing, ids, options);
     this.#stage = { type: "scanning", scan };
     const sends = scan.start();
@@ -500,6 +511,7 @@ export class StatementRun {
     if (scan.rejection !== undefined) return fail({ type: "retry", why: scan.rejection.type });
     if (scan.covered !== undefined) this.#state.noteRead(scan.covered);
     this.#isTruncated = scan.isTruncated;
+    if (statement.withTimestamps === true) return done({ ...this.#rowsAt(scan.rows), timestamps: scan.timestamps });
     if (statement.lock === undefined) return done(this.#rowsAt(scan.rows));
     this.#isOutdated = false;
     this.#rows = scan.rows;
@@ -539,7 +551,7 @@ export class StatementRun {
     return written === 0 ? { at } : { at, written };
   }
 
-  #rowsAt(rows: readonly Row[]): StatementResult {
+  #rowsAt(rows: readonly Row[]): Extract<StatementResult, { readonly type: "rows" }> {
     const result = { type: "rows", rows, ...this.#seen() } as const;
     return this.#isTruncated ? { ...result, isTruncated: true } : result;
   }

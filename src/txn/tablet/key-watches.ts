@@ -26,11 +26,19 @@ interface Watch {
   readonly untilMs: number;
 }
 
+/** The keys whose names are from `from` to before `to`. */
+export interface NameRange {
+  readonly from: string;
+  readonly to: string;
+}
+
 export class KeyWatches {
   /** By request id, oldest first, which is also the order of expiry. */
   readonly #watches = new Map<number, Watch>();
   readonly #byWatcher = new Map<number, number>();
   readonly #byName = new Map<string, Set<number>>();
+  /** By request id, for the few watches that have ranges. */
+  readonly #ranges = new Map<number, readonly NameRange[]>();
   #keys = 0;
 
   /** Number of watched keys, counted per watcher. */
@@ -42,14 +50,28 @@ export class KeyWatches {
     return this.#byName.keys();
   }
 
-  /** tablet-watch/one-wait: returns the id of the watcher's previous request, which this one replaces. */
-  add(id: number, watcher: number, names: readonly string[], nowMs: number): number | undefined {
+  ranges(): readonly NameRange[] {
+    return [...this.#ranges.values()].flat();
+  }
+
+  /**
+   * tablet-watch/one-wait: returns the id of the watcher's previous request, which this one replaces. `names` includes
+   * the start of each range.
+   */
+  add(
+    id: number,
+    watcher: number,
+    names: readonly string[],
+    nowMs: number,
+    ranges: readonly NameRange[] = [],
+  ): number | undefined {
     assert(!this.#watches.has(id), "a request waits once", { id });
     const last = this.#byWatcher.get(watcher);
     if (last !== undefined) this.remove(last);
     this.#watches.set(id, { watcher, names, untilMs: nowMs + WATCH_MS });
     this.#byWatcher.set(watcher, id);
     this.#keys += names.length;
+    if (ranges.length > 0) this.#ranges.set(id, ranges);
     for (const name of names) {
       const ids = this.#byName.get(name);
       if (ids === undefined) this.#byName.set(name, new Set([id]));
@@ -59,7 +81,7 @@ export class KeyWatches {
   }
 
   /** tablet-watch/no-missed-commit: ends the waits for these keys, and returns the changed keys for each request. */
-  changed(names: Iterable<string>): ReadonlyMap<number, readonly string[]> {
+  changed(names: readonly string[]): ReadonlyMap<number, readonly string[]> {
     const changes = new Map<number, string[]>();
     for (const name of names) {
       for (const id of this.#byName.get(name) ?? []) {
@@ -67,6 +89,10 @@ export class KeyWatches {
         if (changed === undefined) changes.set(id, [name]);
         else changed.push(name);
       }
+    }
+    for (const [id, ranges] of this.#ranges) {
+      const hit = ranges.find(({ from, to }) => names.some((name) => name >= from && name < to));
+      if (hit !== undefined && !changes.has(id)) changes.set(id, [hit.from]);
     }
     for (const id of changes.keys()) this.remove(id);
     return changes;
@@ -93,6 +119,7 @@ export class KeyWatches {
     const watch = this.#watches.get(id);
     if (watch === undefined) return;
     this.#watches.delete(id);
+    this.#ranges.delete(id);
     this.#byWatcher.delete(watch.watcher);
     this.#keys -= watch.names.length;
     for (const name of watch.names) {

@@ -6,7 +6,7 @@
  */
 
 import { compareBytes } from "../../base/bytes.ts";
-import type { Timestamp } from "../../base/timestamp.ts";
+import { TIMESTAMP_MAX, type Timestamp } from "../../base/timestamp.ts";
 import { compareEnds, containsKeys, containsRange, type KeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { type OwnRun, ownRunOf } from "../runs/own-run.ts";
@@ -62,6 +62,18 @@ export function recordReads(timestampCache: TimestampCache, { locks, absent, rea
   for (const { key } of locks) timestampCache.raise(key, at);
   for (const key of absent) timestampCache.raise(key, at);
   for (const range of reads) timestampCache.raiseRange(range, at);
+}
+
+/** For the watch of a range: whether a key got its value after `after`, or is about to. True if that is costly to tell. */
+export function mayHaveNewKeys(memory: LeaderMemory, range: KeyRange, after: Timestamp): boolean {
+  const { state, limits, conflicts, deleted } = memory;
+  if (after < state.horizon || conflicts.within(range, TIMESTAMP_MAX, undefined).length > 0) return true;
+  let count = 0;
+  for (const [, { timestamp }] of deleted.scan(range, after, false)) {
+    // A key whose versions are all newer has the timestamp 0.
+    if (++count > limits.scanSkipsMax || timestamp === 0) return true;
+  }
+  return false;
 }
 
 function valuesOf(memory: LeaderMemory, { at, keys, transaction }: RequestOf<"read">, own?: OwnRun): Found {

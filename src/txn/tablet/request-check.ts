@@ -72,7 +72,7 @@ export function requestError(request: TabletRequest, limits: TxnLimits): string 
     }
     case "watch":
       if (request.keys.length > limits.watchKeysMax) return "it watches too many keys";
-      return request.keys.some(({ key }) => isLong(key)) ? LONG_KEY : undefined;
+      return request.keys.some(({ key, to = key }) => isLong(key) || isLong(to)) ? LONG_KEY : undefined;
   }
 }
 

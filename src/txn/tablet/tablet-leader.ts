@@ -69,7 +69,14 @@ import { DeletedRanges } from "./deleted-ranges.ts";
 import { type InFlightWrite, InFlightWrites } from "./in-flight-writes.ts";
 import { KeyWatches } from "./key-watches.ts";
 import type { LeaderEffect, LeaderEvent, ProposalOutcome } from "./leader-events.ts";
-import { evaluateRead, isBlocked, type LeaderMemory, type ReadOnlyRequest, recordReads } from "./leader-reads.ts";
+import {
+  evaluateRead,
+  isBlocked,
+  type LeaderMemory,
+  mayHaveNewKeys,
+  type ReadOnlyRequest,
+  recordReads,
+} from "./leader-reads.ts";
 import { DONE, FORBIDDEN, responseFor, SEALED, STOPPED, UNKNOWN, YES } from "./leader-responses.ts";
 import type { WaitEdge } from "./lock-table.ts";
 import { type RightMerge, rightMergeOf } from "./merge-records.ts";
@@ -308,8 +315,11 @@ export class TabletLeader {
   /** tablet-watch/no-missed-commit */
   #watch(id: number, { watcher, keys }: RequestOf<"watch">, nowMs: number): void {
     const state = this.#state;
-    if (!keys.every(({ key }) => containsKey(state.range, key))) return this.#respond(id, this.#wrongTablet());
-    const hasChanged = ({ key, after }: WatchedKey): boolean => {
+    const isHere = ({ key, to }: WatchedKey): boolean =>
+      containsKey(state.range, key) && (to === undefined || containsRange(state.range, { from: key, to }));
+    if (!keys.every(isHere)) return this.#respond(id, this.#wrongTablet());
+    const hasChanged = ({ key, to, after }: WatchedKey): boolean => {
+      if (to !== undefined) return mayHaveNewKeys(this.#memory, { from: key, to }, after);
       const newest = state.latest(key);
       if (newest !== undefined && newest.timestamp > after) return true;
       if (newest === undefined && after < state.horizon) return true; // its deletion may be garbage collected
@@ -319,7 +329,10 @@ export class TabletLeader {
     if (changed.length > 0) return this.#respond(id, { type: "changed", keys: changed });
     if (this.#watches.size + keys.length > this.#limits.watchesMax) return this.#respond(id, BUSY);
     const names = keys.map(({ key }) => this.#latin1(key));
-    const last = this.#watches.add(id, watcher, names, nowMs);
+    const ranges = keys.flatMap(({ key, to }) =>
+      to === undefined ? [] : { from: this.#latin1(key), to: this.#latin1(to) },
+    );
+    const last = this.#watches.add(id, watcher, names, nowMs, ranges);
     if (last !== undefined) this.#respond(last, NO_CHANGE);
   }
 
@@ -470,6 +483,10 @@ export class TabletLeader {
       case "seal-run": {
         // tablet-watch/no-missed-commit
         const keys = [...this.#watches.names()].map(keyOfName).filter((key) => this.#isSealed(key));
+        for (const { from, to } of this.#watches.ranges()) {
+          const range = { from: keyOfName(from), to: keyOfName(to) };
+          if (sealedWriter(this.#state, range, TIMESTAMP_MAX, undefined) !== undefined) keys.push(range.from);
+        }
         return this.#notifyWatchers(keys.map((key) => ({ key })));
       }
       case "resolve-run":
