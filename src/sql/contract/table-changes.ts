@@ -1,0 +1,95 @@
+/**
+ * The entries that SQL appends to change logs (`database/changes/`), and subscriptions to tables. Reading an entry needs
+ * no catalog: it describes its table as it was when the rows changed.
+ */
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
+
+/** Attaches change logs to the tables of a session's database, with the session's permissions. */
+export interface TableSubscriptions {
+  /**
+   * Every transaction that commits after this call has resolved appends its changes of the table, or of its partitions,
+   * to `log`, which must exist. Waits for the transactions that are writing to the table. Idempotent. `table` is SQL:
+   * `orders`, `shop."Orders"`. Fails with SqlError: 42P01; 42809 if it is no permanent table; 42501 unless the user has
+   * SELECT and TRIGGER on it, and is exempt from its row security.
+   */
+  subscribe(table: string, log: string): Promise<TableName>;
+  /** Detaches `log` from all tables, and does not drop it. Idempotent. The caller checks permissions. */
+  unsubscribe(log: string): Promise<void>;
+}
+
+export interface TableName {
+  readonly oid: number;
+  readonly schema: string;
+  readonly name: string;
+}
+
+export interface ChangedColumn {
+  readonly name: string;
+  /** The OID of the type. For a domain, that of its base type. */
+  readonly type: number;
+  readonly typmod: number;
+  /** For an array, the type of its elements. */
+  readonly element?: number | undefined;
+  /** Part of the replica identity: by default, of the primary key. */
+  readonly isKey?: true | undefined;
+  readonly isGenerated?: true | undefined;
+}
+
+/** How a publication included the table when the rows changed. */
+export interface PublishedAs {
+  readonly publication: string;
+  readonly actions: readonly RowChange["type"][];
+  /** The positions of the published columns. Absent: all. */
+  readonly columns?: readonly number[] | undefined;
+  /** The partitioned table under whose name the changes are published. */
+  readonly root?: TableName | undefined;
+}
+
+/** One value for each column, in PostgreSQL's text format with DateStyle ISO and the time zone UTC. */
+export type TextRow = readonly (string | null)[];
+
+/** For a replication slot, `old` has only the key columns, and the others are null. */
+export type RowChange =
+  | { readonly type: "insert"; readonly new: TextRow }
+  | { readonly type: "update"; readonly old: TextRow; readonly new: TextRow }
+  | { readonly type: "delete"; readonly old: TextRow }
+  | { readonly type: "truncate" };
+
+export interface ChangedTable extends TableName {
+  readonly columns: readonly ChangedColumn[];
+  /** As `pg_class.relreplident`. */
+  readonly identity: "d" | "n" | "f" | "i";
+  readonly publications: readonly PublishedAs[];
+}
+
+/** Consecutive changes of one table or partition by one statement: at most 256, and usually at most 64 kB. */
+export interface TableChanges {
+  readonly table: ChangedTable;
+  readonly changes: readonly RowChange[];
+}
+
+export const encodeTableChanges = (entry: TableChanges): Uint8Array => utf8(JSON.stringify(entry));
+
+/** Only nodes write entries. */
+export const decodeTableChanges = (entry: Uint8Array): TableChanges => JSON.parse(fromUtf8(entry)) as TableChanges;
+
+const BOOL = 16;
+const INT8 = 20;
+const numberTypes: ReadonlySet<number> = new Set([INT8, 21, 23, 26, 700, 701]);
+const jsonTypes: ReadonlySet<number> = new Set([114, 3802]);
+
+/**
+ * Returns a row as a JSON object. Booleans, integers, floats, json and jsonb keep their type. Other values, and numbers
+ * that JSON cannot represent exactly, are strings in PostgreSQL's text format.
+ */
+export function rowAsJson({ columns }: ChangedTable, row: TextRow): Record<string, unknown> {
+  return Object.fromEntries(columns.map(({ name, type }, i) => [name, jsonValueOf(row[i] ?? null, type)]));
+}
+
+function jsonValueOf(text: string | null, type: number): unknown {
+  if (text === null) return null;
+  if (type === BOOL) return text === "t";
+  if (jsonTypes.has(type)) return JSON.parse(text) as unknown;
+  const number = numberTypes.has(type) ? Number(text) : Number.NaN;
+  return (type === INT8 ? Number.isSafeInteger(number) : Number.isFinite(number)) ? number : text;
+}
