@@ -13,6 +13,7 @@
  */
 import type { DatabaseTransaction } from "../database/database-transaction.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
+import type { Attributes } from "./attributes.ts";
 import type { JsonValue } from "./entry.ts";
 import type { RunStatus } from "./run/run-events.ts";
 import type { SharedRows } from "./shared-rows.ts";
@@ -28,6 +29,14 @@ export interface RunHeader {
   readonly createdMs: number;
   /** The queue that must admit the run before it starts. */
   readonly queue?: string | undefined;
+  /** Runs with one key start in order, under the key's limits. Without a queue: one at a time, for each saga. */
+  readonly key?: string | undefined;
+  /** Its queue admits runs with a higher priority first. Absent: 0. */
+  readonly priority?: number | undefined;
+  /** The wall time before which the run does not start. */
+  readonly startMs?: number | undefined;
+  /** The run that waits for this one as its child. */
+  readonly parent?: string | undefined;
   /** The user who started the run through a node. Absent: a worker or an embedded node started it. */
   readonly startedBy?: string | undefined;
 }
@@ -59,6 +68,8 @@ export interface RunState {
   readonly crashes?: number | undefined;
   /** The level at which the run executes as a suspect of those crashes (`engine/crash-recovery.ts`). Absent: 0. */
   readonly isolation?: number | undefined;
+  /** What the run has set with `ctx.setAttributes`. Absent: none. Only its owner changes them. */
+  readonly attributes?: Attributes | undefined;
 }
 
 export interface RunView extends RunHeader, RunState {}
