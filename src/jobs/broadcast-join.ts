@@ -1,6 +1,6 @@
 /** A map-side join: every task loads the right input, one small file, into a hash table. Nothing is shuffled. */
 import { AlthingError } from "../base/errors.ts";
-import { RECORD_BYTES_MAX } from "../mapreduce/formats/format.ts";
+import { RECORD_BYTES_MAX } from "../formats/text/record-reader.ts";
 import { type Input, type Job, job } from "../mapreduce/job.ts";
 import { isCompressed } from "../mapreduce/job-storage.ts";
 import { invalidJoin, type JoinKey, type JoinOptions, joinKeyOf, joinParts } from "../mapreduce/join.ts";

@@ -1,5 +1,5 @@
 /** Calls an async `map`. Formats deliver the records of a page synchronously, so they wait here for their calls. */
-import type { RecordSink } from "../formats/format.ts";
+import type { RecordSink } from "../../formats/text/record-reader.ts";
 import type { AnyJob, MapContext } from "../job.ts";
 import { Slice } from "../slice.ts";
 import { type Call, CallOutput, OrderedCalls, snapshotOf } from "./ordered-calls.ts";
