@@ -28,6 +28,7 @@ export const bundleEntries: Readonly<Record<string, string>> = {
   "bcrypt-thread": "src/host/bcrypt-thread.ts",
   "digest-thread": "src/protocols/s3/digest-thread.ts",
   "job-executor": "src/jobs/job-executor.ts",
+  "spark-task": "src/jobs/spark/spark-task.ts",
   "worker-process": "src/jobs/cluster/worker-process.ts",
   "heartbeat-thread": "src/client/sagas/heartbeat-thread.ts",
   "lmdb-check": "src/host/lmdb/lmdb-check.ts",

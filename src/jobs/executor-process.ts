@@ -31,6 +31,8 @@ export interface ExecutorOptions {
   readonly compileCache?: string | undefined;
 }
 
+export const executorModule: string = fileURLToPath(siblingModule(import.meta.url, "job-executor"));
+
 /** The maximum number of lines shown per executor. A map that prints every record would flood the output. */
 const LINES_MAX = 200;
 /** Longer lines are truncated: a node buffers the lines of all jobs in one process. */
@@ -54,7 +56,6 @@ export class ExecutorProcess {
     const { directory, heapMb, sandbox, compileCache } = options;
     this.#heapMb = heapMb;
     mkdirSync(directory, { recursive: true });
-    const module = fileURLToPath(siblingModule(import.meta.url, "job-executor"));
     const env = { ...childEnvironment(compileCache), TMPDIR: directory };
     const execArgv = [
       `--max-old-space-size=${heapMb}`,
@@ -63,7 +64,7 @@ export class ExecutorProcess {
       "--disable-warning=MODULE_TYPELESS_PACKAGE_JSON", // it would name a package.json that `unpackProgram` wrote
     ];
     if (sandbox === undefined) {
-      this.#child = fork(module, [], {
+      this.#child = fork(executorModule, [], {
         ...{ cwd: directory, env, execArgv },
         serialization: "advanced",
         stdio: ["ignore", "pipe", "pipe", "ipc"],
@@ -73,7 +74,7 @@ export class ExecutorProcess {
       this.#child.on("message", (report) => onReport(report as ExecutorReport)); // our own program sends them
     } else {
       const onViolation = (reason: string): void => this.kill(reason);
-      const args = [...execArgv, module];
+      const args = [...execArgv, executorModule];
       this.#confined = new ConfinedChild({ sandbox, directory, args, env, onReport, onViolation });
       this.#child = this.#confined.process;
     }

@@ -46,6 +46,12 @@ export interface RunJobOptions {
    * `here`: locally. `nodes`: on the nodes, or the call fails.
    */
   readonly where?: "auto" | "here" | "nodes";
+  /** `spark` runs the tasks on the Spark cluster that `master` names. Default `althing`. */
+  readonly engine?: "althing" | "spark";
+  /** Spark's master URL: `local[2]`, `spark://HOST:7077`, `yarn` or `k8s://…`. */
+  readonly master?: string;
+  /** Spark properties, such as `spark.cores.max`. `spark.althing.node` is the path of Node.js on the executors. */
+  readonly sparkConf?: Readonly<Record<string, string>>;
   /** The queue on which the user needs the permission `submit`, for tasks on the nodes. Default `default`. */
   readonly queue?: string;
   /** Lets tasks on the nodes use the network, which needs that permission on the queue. Implied by `s3://` input. */
@@ -76,6 +82,8 @@ export type JobRunEvent =
   | ({ readonly type: "progress"; readonly stage: number; readonly inputBytes: number } & StageProgress)
   /** The cluster has accepted the job, which now continues even if this process exits. */
   | { readonly type: "submitted"; readonly job: string }
+  /** The Spark application has started. `url` is its web UI, if that is enabled. */
+  | { readonly type: "spark"; readonly application: string; readonly url: string | null }
   /** The job resumes an interrupted run, of which `tasks` tasks are complete. */
   | { readonly type: "resumed"; readonly tasks: number }
   /** A line that one of the job's functions has printed. */

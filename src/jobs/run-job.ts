@@ -41,6 +41,8 @@ import type { JobResult, RunJobOptions } from "./job-options.ts";
 import { type PackedProgram, packCommands, type StreamingCommands } from "./shipped-commands.ts";
 import { hashOf } from "./shipped-program.ts";
 import { withSideFiles } from "./side-files.ts";
+import type { SparkEngine } from "./spark/spark-engine.ts";
+import { checkEngine } from "./spark/spark-settings.ts";
 import { KEYSPACE, Storages } from "./storages.ts";
 
 interface LoadedJob {
@@ -53,6 +55,7 @@ interface LoadedJob {
 const PROGRESS_MS = 200;
 const TEMPORARY = "althing-job-";
 const STAGING = ".althing-job-";
+const HEAP_MB = 512;
 const EXECUTORS_MAX = 64;
 /** A job that outputs all that it reads, such as a sort, writes this multiple of its input: runs and output. */
 const DISK_FACTOR = 2.1;
@@ -66,6 +69,7 @@ export async function runJobFile(
   options: RunJobOptions & { readonly credentials?: Credentials } = {},
 ): Promise<JobResult> {
   checkSettings(options);
+  checkEngine(options);
   const deadline = new Deadline(new NodeClock(), "finish the job", options);
   const { signal } = deadline;
   try {
@@ -82,7 +86,7 @@ async function runWithPool(
   program: string | StreamingCommands,
   options: RunJobOptions & { readonly signal: AbortSignal; readonly credentials?: Credentials },
 ): Promise<JobResult> {
-  const { memoryMb = 512, onEvent = () => undefined } = options;
+  const { memoryMb = HEAP_MB, onEvent = () => undefined } = options;
   const hasCluster = (options.endpoints ?? []).length > 0 || options.profile !== undefined;
   const cluster = hasCluster ? await (await import("./other-nodes.ts")).findCluster(options) : { urls: [] };
   const endpoints = cluster.urls;
@@ -132,6 +136,7 @@ class JobRun {
   readonly #options: RunJobOptions;
   readonly #planning: PlannerOptions;
   readonly #clock = new NodeClock({ keepsAlive: true });
+  #spark: SparkEngine | undefined;
 
   constructor(pool: ExecutorPool, storages: Storages, directory: string, options: RunJobOptions) {
     this.#pool = pool;
@@ -156,7 +161,7 @@ class JobRun {
     const earlier = await this.#takeOver(job, journal, fingerprint);
     if (earlier === undefined) {
       await checkFree(this.#storages, job.output);
-      const submitted = await this.#submit(job);
+      const submitted = this.#options.engine === "spark" ? undefined : await this.#submit(job);
       if (submitted !== undefined) return submitted;
     }
     const id = earlier ?? randomBytes(6).toString("hex");
@@ -165,6 +170,7 @@ class JobRun {
     const hold = new InputHold(this.#storages);
     try {
       if (fingerprint !== undefined) journal.begin({ id, fingerprint }, staging.type === "local" ? [staging.path] : []);
+      this.#spark = await this.#sparkFor(job, staging);
       const counters = await this.#runStages(job, { target, staging: staging.path }, journal, hold);
       if (job.output.type !== "keyspace") return { output: job.output.path, counters };
       await this.#storeRows(target, job.output, id, journal);
@@ -172,6 +178,7 @@ class JobRun {
     } finally {
       journal.end();
       this.#pool.close(); // no executor may write to the directory while it is being removed
+      await this.#spark?.close();
       await hold.end();
       await release(await this.#remove(staging));
     }
@@ -201,6 +208,7 @@ class JobRun {
 
   /** job-resume/same-job. Undefined if that cannot be checked, as for row input: each run has its own snapshot. */
   #fingerprintOf({ stages, inputs, packed }: LoadedJob): string | undefined {
+    if (this.#options.engine === "spark") return undefined; // its map output ends with the application
     if ("unshippable" in packed || inputs.flat(2).some((location) => location?.type === "keyspace")) return undefined;
     const { params, partitions, splitMb, pointer } = this.#options;
     return hashOf(JSON.stringify([packed.text, stages, inputs, params ?? {}, partitions, splitMb, pointer]));
@@ -286,6 +294,16 @@ class JobRun {
       this.#options.onEvent?.({ type: "warning", text: `${path} is left: ${messageOf(error)}` });
       return false;
     }
+  }
+
+  /** Undefined: the job does not run on Spark. */
+  async #sparkFor({ stages, inputs, packed }: LoadedJob, staging: StorageLocation): Promise<SparkEngine | undefined> {
+    if (this.#options.engine !== "spark") return undefined;
+    const { SparkEngine } = await import("./spark/spark-engine.ts");
+    const locations = [staging, ...inputs.flat(2).filter((location) => location !== null)];
+    const heapMb = this.#options.memoryMb ?? HEAP_MB;
+    const job = { stages, packed, locations, heapMb, access: this.#storages.access, directory: this.#directory };
+    return new SparkEngine({ ...this.#options, ...this.#planning, ...job });
   }
 
   /** Undefined: the tasks run here. */
@@ -401,10 +419,15 @@ class JobRun {
     const { name } = description;
     const reduces = run.progress.reduce.total;
     onEvent({ type: "stage", name, stage, stages: this.#pool.stages.length, inputBytes, maps: splits.length, reduces });
-    this.#pool.resize(Math.min(executorCount, Math.max(splits.length, reduces)));
-    const timer = setInterval(() => onEvent({ type: "progress", stage, inputBytes, ...run.progress }), PROGRESS_MS);
+    const spark = this.#spark;
+    await spark?.start();
+    if (spark === undefined) this.#pool.resize(Math.min(executorCount, Math.max(splits.length, reduces)));
+    const timer = setInterval(
+      () => onEvent({ type: "progress", stage, inputBytes, ...(spark ?? run).progress }),
+      PROGRESS_MS,
+    );
     try {
-      const outcome = await run.run();
+      const outcome = await run.run(await spark?.run(description, run.commands));
       if (outcome.type === "done") return outcome.counters;
       if (outcome.type === "failed") throw new AlthingError("JOB_FAILED", outcome.reason);
       throw new AlthingError("ABORTED", `Cannot finish ${name}: it was cancelled; there is no output`);

@@ -37,6 +37,10 @@ export class Storages {
     this.#mayBeDown = mayBeDown;
   }
 
+  get access(): ClusterAccess {
+    return this.#access;
+  }
+
   get credentials(): Credentials | undefined {
     return this.#access.credentials;
   }

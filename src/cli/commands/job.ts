@@ -33,6 +33,9 @@ interface JobRunOptions extends Omit<ClientOptions, "timeout"> {
   readonly detach?: boolean;
   readonly queue?: string;
   readonly network?: boolean;
+  readonly engine?: "althing" | "spark";
+  readonly master?: string;
+  readonly sparkConf?: readonly string[];
 }
 
 export async function run(
@@ -58,6 +61,9 @@ export async function run(
     compress: options.compress === true,
     sendKey: options.sendKey === true,
     fresh: options.fresh === true,
+    engine: options.engine ?? "althing",
+    sparkConf: Object.fromEntries((options.sparkConf ?? []).map(paramOf)),
+    ...(options.master === undefined ? {} : { master: options.master }),
     ...(options.pointer === undefined ? {} : { pointer: options.pointer }),
     ...(options.queue === undefined ? {} : { queue: options.queue }),
     ...(input === undefined ? {} : { input }),
@@ -125,6 +131,8 @@ class ProgressLine {
     switch (event.type) {
       case "submitted":
         return `job ${event.job} runs on the nodes`;
+      case "spark":
+        return `Spark application ${event.application}${event.url === null ? "" : `: ${event.url}`}`;
       case "resumed":
         return `resuming an interrupted run: ${event.tasks} tasks are already done`;
       case "line":

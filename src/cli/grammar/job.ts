@@ -1,5 +1,5 @@
 /** The grammar of `job`: MapReduce over files. */
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { collect, duration, integerIn } from "../parse.ts";
 import { clientCommand, common, credentialFlags, group, oneShot } from "./command.ts";
 
@@ -41,6 +41,9 @@ export function defineJob(program: Command): void {
     .option("--send-key", "store the key for s3:// in the cluster until the job ends, so that the nodes can run it")
     .option("--fresh", "do not resume an interrupted run")
     .option("--here", "run the tasks on this machine, even if the nodes could run them")
+    .addOption(new Option("--engine <name>", "what runs the tasks (default: althing)").choices(["althing", "spark"]))
+    .option("--master <url>", "with --engine spark: local[N], spark://HOST:PORT, yarn or k8s://…")
+    .option("--spark-conf <name=value>", "with --engine spark: a Spark property; repeatable", collect)
     .action(oneShot(async () => (await import("../commands/job.ts")).run));
   clientCommand(job.command("list"))
     .description("list running jobs, then the most recent finished ones")
@@ -58,7 +61,7 @@ export function defineJob(program: Command): void {
     .description("cancel a job; it produces no output unless it is already being published")
     .action(oneShot(async () => (await import("../commands/jobs.ts")).cancel));
   common(job.command("export"))
-    .description("bundle a job into one file for Hadoop Streaming, Spark's pipe, or a shell pipeline")
+    .description("bundle a job into one file for Hadoop Streaming or a shell pipeline")
     .argument("<file>", "the job's file")
     .option("--output <path>", "the file to write", "job.mjs")
     .action(oneShot(async () => (await import("../commands/job.ts")).exportTo));

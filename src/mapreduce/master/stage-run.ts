@@ -112,6 +112,7 @@ export class StageRun implements ExecutorListener {
   readonly #storage: JobStorage;
   readonly #clock: Clock;
   readonly #machine: JobMachine;
+  readonly #tasks: readonly TaskSpec[];
   readonly #outcome = new Deferred<JobOutcome>();
   readonly #read = new Map<string, { readonly bytes: number; readonly records: number }>();
   readonly #reduceBytes = new Map<string, number>();
@@ -141,20 +142,32 @@ export class StageRun implements ExecutorListener {
         phase,
         nodes: (phase === "map" ? nodes[i] : undefined) ?? [],
       }));
-    const tasks = [
+    this.#tasks = [
       ...specs("map", splits.length),
       ...specs("reduce", partitioning === undefined ? 0 : partitionsOf(partitioning)),
     ];
-    this.#machine = new JobMachine(tasks, settings.rules, plan.stage);
+    this.#machine = new JobMachine(this.#tasks, settings.rules, plan.stage);
   }
 
-  /** Fails only if the log does, which means that another master has taken over. */
-  async run(): Promise<JobOutcome> {
+  /** For another scheduler: the command of each task, maps first. It completes attempt names and the runs of reduces. */
+  get commands(): readonly TaskCommand[] {
+    return this.#tasks.map(({ key }) =>
+      this.#commandOf({ task: key, attempt: `${key}.${this.#plan.stage}`, maps: [] }),
+    );
+  }
+
+  /**
+   * Fails only if the log does, which means that another master has taken over. `finished`: the attempts that another
+   * scheduler has run.
+   */
+  async run(finished: readonly Winner[] = []): Promise<JobOutcome> {
     const { signal, log } = this.#settings;
     const cancel = (): void => this.#step({ type: "cancel" });
     signal?.addEventListener("abort", cancel, { once: true });
     try {
-      this.#do(this.#machine.open(log.entries));
+      this.#do(
+        this.#machine.open([...log.entries, ...finished.map((winner) => ({ type: "winner" as const, winner }))]),
+      );
       this.#executors.use(this);
       if (signal?.aborted === true) cancel();
       this.#tickLater();
@@ -321,7 +334,11 @@ export class StageRun implements ExecutorListener {
     }
   }
 
-  #commandOf({ task, attempt, maps }: JobEffect & { readonly type: "start" }): TaskCommand {
+  #commandOf({
+    task,
+    attempt,
+    maps,
+  }: Pick<JobEffect & { readonly type: "start" }, "task" | "attempt" | "maps">): TaskCommand {
     const { stage, splits, partitioning, output, staging, description } = this.#plan;
     const { params, runsAt, compress } = this.#settings;
     const common = {
