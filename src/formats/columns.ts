@@ -13,6 +13,7 @@
  * | `list` | an array |
  * | `struct`, `map` | an object. The keys of a map become strings |
  */
+import { FormatError } from "./format-error.ts";
 
 export const simpleTypes = [
   "boolean",
@@ -49,4 +50,22 @@ export function typeName(type: ColumnType): string {
   if (type.type === "map") return `map(${typeName(type.key)}, ${typeName(type.value)})`;
   if (type.type !== "struct") return type.type;
   return `struct(${type.fields.map((field) => `${field.name} ${typeName(field.type)}`).join(", ")})`;
+}
+
+export interface FileColumns {
+  readonly path: string;
+  readonly columns: readonly Column[];
+}
+
+/** Throws unless both files have the same columns, in any order. Callers pass only the columns that they read. */
+export function checkSameColumns(first: FileColumns, other: FileColumns): void {
+  const typesOf = ({ columns }: FileColumns): ReadonlyMap<string, string> =>
+    new Map(columns.map(({ name, type }) => [name, typeName(type)]));
+  const [expected, found] = [typesOf(first), typesOf(other)];
+  const name = [...expected.keys(), ...found.keys()].find((one) => expected.get(one) !== found.get(one));
+  if (name === undefined) return;
+  throw new FormatError(
+    `Cannot read ${other.path}: its column "${name}" is ${found.get(name) ?? "missing"}, and in ${first.path} it is ` +
+      `${expected.get(name) ?? "missing"}; read these files separately, or only the columns that they share`,
+  );
 }

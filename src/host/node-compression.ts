@@ -10,6 +10,7 @@ const codecs = {
 };
 
 export const nodeCompression: Compression = {
+  crc32: (bytes) => zlib.crc32(bytes),
   pack: (codec, bytes) => codecs[codec].pack(bytes),
   unpack: (codec, bytes, bytesMax) =>
     // With room for the whole result, zlib needs one trip to the pool and no copy.

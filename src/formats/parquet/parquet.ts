@@ -1,6 +1,7 @@
 /** The interface for reading and writing Parquet. `columns.ts` describes the values. Errors are `FormatError`s. */
 import type { Column } from "../columns.ts";
 import type { Compression } from "../compression.ts";
+import type { Operator } from "../conditions.ts";
 
 /** A file with random access. */
 export interface FileSource {
@@ -19,10 +20,10 @@ export interface ParquetOptions {
   readonly pause?: () => Promise<void>;
 }
 
-/** A comparison of a top-level column with a value of its type. It is never true for null. */
+/** A comparison of a top-level column with a value of its type. It is never true for null or NaN. */
 export interface Condition {
   readonly column: string;
-  readonly operator: "=" | "<" | "<=" | ">" | ">=";
+  readonly operator: Operator;
   readonly value: string | number | bigint | boolean;
 }
 
