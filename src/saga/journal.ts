@@ -29,9 +29,22 @@ export interface RunHeader {
   readonly createdMs: number;
   /** The queue that must admit the run before it starts. */
   readonly queue?: string | undefined;
+  /** Runs with one key start in order, under the key's limits. Without a queue: one at a time, for each saga. */
+  readonly key?: string | undefined;
+  /** Its queue admits runs with a higher priority first. Absent: 0. */
+  readonly priority?: number | undefined;
+  /** The wall time before which the run does not start. */
+  readonly startMs?: number | undefined;
+  /** The run that waits for this one as its child. */
+  readonly parent?: string | undefined;
   /** The user who started the run through a node. Absent: a worker or an embedded node started it. */
   readonly startedBy?: string | undefined;
+  /** The starter has not validated the input, so the worker does (`run/unchecked-input.ts`). Only in the keyspace. */
+  readonly isUnchecked?: true | undefined;
 }
+
+/** The version of a run whose starter has named none. The first worker that claims it sets its own highest one. */
+export const LATEST_VERSION = 0;
 
 export const SEED_MARK = "~";
 /** The part of the seed that `ctx.random()` uses. A fork inherits it, and appends its own suffix. */
