@@ -2,6 +2,8 @@
 import { civilOfDays, daysInMonth, daysOfCivil } from "../base/civil-days.ts";
 
 const DAY_SECONDS = 86_400;
+/** From 1970 to the epoch of `civil-days.ts`. */
+const DAYS_TO_2000 = 10_957;
 /** The infinities, as DuckDB and PostgreSQL store them. */
 const DATE_MAX = 2 ** 31 - 1;
 export const TIMESTAMP_MAX: bigint = 2n ** 63n - 1n;
@@ -34,7 +36,7 @@ export function dateText(days: number): string {
 }
 
 function dayText(days: number, time: string): string {
-  const { year, month, day } = civilOfDays(days);
+  const { year, month, day } = civilOfDays(days - DAYS_TO_2000);
   return `${pad(year > 0 ? year : 1 - year, 4)}-${pad(month, 2)}-${pad(day, 2)}${time}${year > 0 ? "" : " BC"}`;
 }
 
@@ -61,7 +63,7 @@ export function parseDate(text: string): number | undefined {
   if (digits === undefined) return undefined;
   const [y, m, d] = [era === undefined ? Number(digits) : 1 - Number(digits), Number(month), Number(day)];
   if (m < 1 || m > 12 || d < 1 || d > daysInMonth(y, m)) return undefined;
-  const days = daysOfCivil(y, m, d);
+  const days = daysOfCivil(y, m, d) + DAYS_TO_2000;
   return Math.abs(days) < DATE_MAX ? days : undefined;
 }
 

@@ -1,10 +1,9 @@
 /** The bytes of an input file, decompressed if necessary. */
-import { pipeline, Readable, type Transform } from "node:stream";
-import { createGunzip, createZstdDecompress } from "node:zlib";
-import { AlthingError, messageOf } from "../base/errors.ts";
-import { hasFrames, isCompressed, type JobStorage, type StoredFile } from "../mapreduce/job-storage.ts";
+import { createZstdDecompress } from "node:zlib";
+import { through, unpackError, unpacked } from "../host/unpacked.ts";
+import { zstdFrames } from "../host/zstd-frames.ts";
+import { isCompressed, type JobStorage, type StoredFile } from "../mapreduce/job-storage.ts";
 import type { FrameStart } from "../mapreduce/master/task-messages.ts";
-import { zstdFrames } from "./zstd-frames.ts";
 
 type Reading = Pick<JobStorage, "read">;
 
@@ -29,19 +28,6 @@ async function* skipBytes(
   for await (const page of pages) {
     if (left < page.length) yield page.subarray(left);
     left = Math.max(0, left - page.length);
-  }
-}
-
-async function* unpacked(
-  path: string,
-  pages: AsyncIterable<Uint8Array>,
-  offset: number,
-): AsyncGenerator<Uint8Array, void, undefined> {
-  try {
-    if (!hasFrames(path)) yield* through(createGunzip(), copiesOf(pages));
-    else for await (const { chunks } of zstdFrames(pages, offset)) yield* through(createZstdDecompress(), chunks);
-  } catch (error) {
-    throw unpackError(path, error);
   }
 }
 
@@ -79,16 +65,3 @@ export async function framesAt(
   }
 }
 
-function unpackError(path: string, error: unknown): AlthingError {
-  if (error instanceof AlthingError) return error;
-  return new AlthingError("JOB_FAILED", `Cannot unpack ${path}: ${messageOf(error)}`, { cause: error });
-}
-
-/** Errors from the source also reach the reader. */
-const through = (unpacker: Transform, chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> =>
-  pipeline(Readable.from(chunks), unpacker, () => undefined);
-
-/** Copies pages, because the decompressor keeps reading on another thread while the storage refills its page. */
-async function* copiesOf(pages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
-  for await (const page of pages) yield page.slice();
-}

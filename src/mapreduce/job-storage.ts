@@ -66,9 +66,9 @@ export const TABLE = "table:";
 export const inputChanged = (path: string, cause?: unknown): AlthingError =>
   new AlthingError("JOB_FAILED", `Cannot read ${path}: it has changed or vanished since the job began`, { cause });
 
-export const isCompressed = (path: string): boolean => /\.(gz|zst)$/.test(path);
+export const isCompressed = (path: string): boolean => /\.(gz|zst|bz2)$/.test(path);
 
-/** A zstd file can be decompressed from any frame, a gzip file only from its start. */
+/** A zstd file can be decompressed from any frame, gzip and bzip2 only from their start. */
 export const hasFrames = (path: string): boolean => path.endsWith(".zst");
 
 /**

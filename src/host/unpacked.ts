@@ -1,0 +1,39 @@
+/** Decompresses a file as a stream, by the suffix of its name. */
+import { pipeline, Readable, type Transform } from "node:stream";
+import { createGunzip, createZstdDecompress } from "node:zlib";
+import { AlthingError, messageOf } from "../base/errors.ts";
+import { FormatError } from "../formats/format-error.ts";
+import { zstdFrames } from "./zstd-frames.ts";
+
+/**
+ * Files other than `.gz`, `.zst` and `.bz2` are passed through. Each page is valid until the next one, and may be
+ * empty. `offset` is the position of the first page, which must start a zstd frame if it is not 0.
+ */
+export async function* unpacked(
+  path: string,
+  pages: AsyncIterable<Uint8Array>,
+  offset = 0,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  try {
+    if (path.endsWith(".gz")) yield* through(createGunzip(), copiesOf(pages));
+    else if (path.endsWith(".bz2")) yield* (await import("../formats/bzip2.ts")).unpackBzip2(path, pages);
+    else if (!path.endsWith(".zst")) yield* pages;
+    else for await (const { chunks } of zstdFrames(pages, offset)) yield* through(createZstdDecompress(), chunks);
+  } catch (error) {
+    throw unpackError(path, error);
+  }
+}
+
+export function unpackError(path: string, error: unknown): AlthingError {
+  if (error instanceof AlthingError) return error;
+  return new FormatError(`Cannot unpack ${path}: ${messageOf(error)}`, error);
+}
+
+/** Errors from the source also reach the reader. */
+export const through = (unpacker: Transform, chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> =>
+  pipeline(Readable.from(chunks), unpacker, () => undefined);
+
+/** Copies pages, because the decompressor keeps reading on another thread while the storage refills its page. */
+async function* copiesOf(pages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+  for await (const page of pages) yield new Uint8Array(page);
+}
