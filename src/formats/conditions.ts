@@ -28,7 +28,8 @@ export function holds(operator: Operator, sign: number): boolean {
 
 function rankOf(type: ColumnType, value: unknown): number | bigint | undefined {
   const isNumber = typeof value === "number" || typeof value === "bigint";
-  if (type.type === "decimal") return isNumber || typeof value === "string" ? parseDecimal(String(value), type.scale + 20) : undefined;
+  if (type.type === "decimal")
+    return isNumber || typeof value === "string" ? parseDecimal(String(value), type.scale + 20) : undefined;
   if (isNumber) return ["int32", "int64", "float", "double"].includes(type.type) ? value : undefined;
   if (typeof value === "boolean") return type.type === "boolean" ? Number(value) : undefined;
   if (typeof value !== "string") return undefined;

@@ -53,7 +53,10 @@ export function timestampText(ticks: number | bigint, digits: number, isUtc: boo
   const perDay = DAY_SECONDS * 10 ** digits;
   const rest = typeof ticks === "number" ? ticks % perDay : Number(ticks % BigInt(perDay));
   const days = typeof ticks === "number" ? (ticks - rest) / perDay : Number(ticks / BigInt(perDay));
-  return dayText(rest < 0 ? days - 1 : days, `T${timeText(rest < 0 ? rest + perDay : rest, digits)}${isUtc ? "Z" : ""}`);
+  return dayText(
+    rest < 0 ? days - 1 : days,
+    `T${timeText(rest < 0 ? rest + perDay : rest, digits)}${isUtc ? "Z" : ""}`,
+  );
 }
 
 /** Days since 1970. */

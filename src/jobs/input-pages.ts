@@ -64,4 +64,3 @@ export async function framesAt(
     throw unpackError(file.path, error);
   }
 }
-

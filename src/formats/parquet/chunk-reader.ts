@@ -201,7 +201,8 @@ export class ChunkReader {
     this.#repetitions = levels(this.leaf.maxRepetition, header[6]);
     this.#definitions = levels(this.leaf.maxDefinition, header[5]);
     const rest = packed.subarray(input.at);
-    const bytes = header[7] === false ? rest : await this.#unpack(rest, countOf(size - input.at, "the size of the page"));
+    const bytes =
+      header[7] === false ? rest : await this.#unpack(rest, countOf(size - input.at, "the size of the page"));
     this.#start(header[1], header[4], new Cursor(bytes));
   }
 

@@ -114,7 +114,9 @@ function chunkOf(chunk: Struct, dataEnd: number): Chunk {
   if (to > dataEnd) throw new RangeError(`a column ends at byte ${to}, after the data`);
   const valueCount = countOf(meta[5], "the number of values");
   // Only the fields that are used, so that their size is known.
-  const statistics = structOf(meta[12]).slice(0, 7).map((field) => (Array.isArray(field) ? undefined : field));
+  const statistics = structOf(meta[12])
+    .slice(0, 7)
+    .map((field) => (Array.isArray(field) ? undefined : field));
   return { from, to, codec: countOf(meta[4], "the compression"), valueCount, statistics };
 }
 
@@ -125,7 +127,12 @@ class OpenFile implements ParquetFile {
   readonly #fields: ReadonlyMap<string, Field>;
   readonly #options: Required<ParquetOptions>;
 
-  constructor(source: FileSource, fields: readonly Field[], groups: readonly StoredGroup[], options: Required<ParquetOptions>) {
+  constructor(
+    source: FileSource,
+    fields: readonly Field[],
+    groups: readonly StoredGroup[],
+    options: Required<ParquetOptions>,
+  ) {
     this.columns = fields.map(({ name, type }) => ({ name, type }));
     this.rowGroups = groups;
     this.#source = source;
@@ -207,7 +214,9 @@ class OpenFile implements ParquetFile {
 
   #noColumn(name: string): never {
     const known = this.columns.slice(0, 50).map((column) => column.name);
-    throw new FormatError(`Cannot read ${this.#source.path}: it has no column "${name}"; choose from ${known.join(", ")}`);
+    throw new FormatError(
+      `Cannot read ${this.#source.path}: it has no column "${name}"; choose from ${known.join(", ")}`,
+    );
   }
 }
 

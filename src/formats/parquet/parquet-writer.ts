@@ -98,14 +98,17 @@ function elementsOf(name: string, type: ColumnType, isKey = false): readonly Ele
   }
   if (type.type === "timestamp") {
     const logical = { type: "TIMESTAMP", isAdjustedToUTC: type.isUtc, unit: "MICROS" } as const;
-    return [{ ...own, type: "INT64", logical_type: logical, ...(type.isUtc && { converted_type: "TIMESTAMP_MICROS" }) }];
+    return [
+      { ...own, type: "INT64", logical_type: logical, ...(type.isUtc && { converted_type: "TIMESTAMP_MICROS" }) },
+    ];
   }
   if (type.type !== "decimal") return [{ ...own, ...simple[type.type] }];
   const { precision, scale } = type;
   if (!(precision >= 1 && precision <= 1_000 && scale >= 0 && scale <= precision))
     throw new FormatError(`Cannot write the column "${name}": Parquet has no type ${typeName(type)}`);
   const length = Math.ceil((precision * Math.log2(10) + 1) / 8);
-  const physical = precision <= 18 ? ({ type: "INT64" } as const) : ({ type: "FIXED_LEN_BYTE_ARRAY", type_length: length } as const);
+  const physical =
+    precision <= 18 ? ({ type: "INT64" } as const) : ({ type: "FIXED_LEN_BYTE_ARRAY", type_length: length } as const);
   const logical = { type: "DECIMAL", precision, scale } as const;
   return [{ ...own, ...physical, converted_type: "DECIMAL", precision, scale, logical_type: logical }];
 }
@@ -115,11 +118,16 @@ function stored(name: string, type: ColumnType, value: unknown, size: { bytes: n
   size.bytes += VALUE_BYTES + (typeof value === "string" || value instanceof Uint8Array ? value.length : 0);
   if (value === null || value === undefined) return null;
   const isObject = typeof value === "object" && !Array.isArray(value);
-  if (type.type === "list" && Array.isArray(value)) return Array.from(value, (one) => stored(name, type.element, one, size));
+  if (type.type === "list" && Array.isArray(value))
+    return Array.from(value, (one) => stored(name, type.element, one, size));
   if (type.type === "struct" && isObject) {
     const given = new Map(Object.entries(value));
-    const fields = type.fields.map((field) => [field.name, stored(`${name}.${field.name}`, field.type, given.get(field.name), size)]);
-    if ([...given.keys()].every((key) => type.fields.some((field) => field.name === key))) return Object.fromEntries(fields);
+    const fields = type.fields.map((field) => [
+      field.name,
+      stored(`${name}.${field.name}`, field.type, given.get(field.name), size),
+    ]);
+    if ([...given.keys()].every((key) => type.fields.some((field) => field.name === key)))
+      return Object.fromEntries(fields);
   }
   if (type.type === "map" && isObject) {
     const isNumeric = ["int32", "int64", "float", "double"].includes(type.key.type);
@@ -143,7 +151,9 @@ const int64Of = (value: bigint): bigint | undefined => (BigInt.asIntN(64, value)
 function scalar(type: ColumnType, value: unknown): unknown {
   if (type.type === "decimal" && ["number", "bigint", "string"].includes(typeof value)) {
     const unscaled = parseDecimal(String(value), type.scale);
-    return unscaled !== undefined && String(unscaled < 0 ? -unscaled : unscaled).length <= type.precision ? unscaled : undefined;
+    return unscaled !== undefined && String(unscaled < 0 ? -unscaled : unscaled).length <= type.precision
+      ? unscaled
+      : undefined;
   }
   if (typeof value === "number") {
     if (type.type === "int32") return (value | 0) === value ? value | 0 : undefined;
@@ -156,7 +166,8 @@ function scalar(type: ColumnType, value: unknown): unknown {
   if (typeof value !== "string") return undefined;
   if (type.type === "string") return value;
   if (type.type === "json") return utf8(value);
-  if (type.type === "uuid") return /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(value) ? value.toLowerCase() : undefined;
+  if (type.type === "uuid")
+    return /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(value) ? value.toLowerCase() : undefined;
   if (type.type === "date") return parseDate(value);
   const nanos = type.type === "time" ? parseTime(value) : type.type === "timestamp" ? parseTimestamp(value) : undefined;
   if (nanos === INFINITE_NANOS || nanos === -INFINITE_NANOS) return nanos < 0 ? -TIMESTAMP_MAX : TIMESTAMP_MAX;

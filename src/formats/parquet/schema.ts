@@ -16,7 +16,20 @@ const PRECISION_MAX = 1_000;
 const JULIAN_1970 = 2_440_588n;
 const [OPTIONAL, REPEATED] = [1, 2];
 /** The members of the union LogicalType. */
-const Logical = { string: 1, map: 2, list: 3, enum: 4, decimal: 5, date: 6, time: 7, timestamp: 8, integer: 10, json: 12, uuid: 14, float16: 15 } as const;
+const Logical = {
+  string: 1,
+  map: 2,
+  list: 3,
+  enum: 4,
+  decimal: 5,
+  date: 6,
+  time: 7,
+  timestamp: 8,
+  integer: 10,
+  json: 12,
+  uuid: 14,
+  float16: 15,
+} as const;
 
 interface Meaning {
   readonly type: ColumnType;
@@ -70,7 +83,7 @@ export function fieldsOf(elements: Struct): readonly Field[] {
       const element = structOf(elements[next++]);
       if (!(element[4] instanceof Uint8Array)) throw new RangeError("a field has no name");
       if (element[4].length > NAME_BYTES_MAX) throw new RangeError(`a name has over ${NAME_BYTES_MAX} bytes`);
- const name = fromUtf8(element[4]);
+      const name = fromUtf8(element[4]);
       const maxDefinition = definition + (element[3] === OPTIONAL || element[3] === REPEATED ? 1 : 0);
       const maxRepetition = repetition + (element[3] === REPEATED ? 1 : 0);
       const children = childrenOf(element, [...path, name], maxDefinition, maxRepetition);
@@ -190,7 +203,8 @@ function meaningOf(element: Struct, physical: string, length: number): Meaning {
   const annotation = annotationOf(element);
   const logical = structOf(element[10]);
   if (physical === "BOOLEAN") return { type: { type: "boolean" } };
-  if (physical === "FLOAT" || physical === "DOUBLE") return { type: { type: physical === "FLOAT" ? "float" : "double" } };
+  if (physical === "FLOAT" || physical === "DOUBLE")
+    return { type: { type: physical === "FLOAT" ? "float" : "double" } };
   if (physical === "INT96") return { type: { type: "timestamp", isUtc: true }, convert: int96Text, isUnsigned: true };
   if (annotation === "DECIMAL") {
     const decimal = structOf(logical[Logical.decimal]);
@@ -214,7 +228,8 @@ function meaningOf(element: Struct, physical: string, length: number): Meaning {
   }
   if (!annotation.startsWith("UINT") && structOf(logical[Logical.integer])[2] !== false)
     return { type: { type: physical === "INT32" ? "int32" : "int64" } };
-  if (physical === "INT32") return { type: { type: "int64" }, convert: (value: number) => value >>> 0, isUnsigned: true };
+  if (physical === "INT32")
+    return { type: { type: "int64" }, convert: (value: number) => value >>> 0, isUnsigned: true };
   const convert = (value: number | bigint): string => String(BigInt.asUintN(64, BigInt(value)));
   return { type: { type: "decimal", precision: 20, scale: 0 }, convert, isUnsigned: true };
 }
