@@ -12,6 +12,7 @@ import { parseArgs } from "node:util";
 import { atExit } from "../test/e2e/lib/at-exit.ts";
 import { hardware, isInMemory } from "./lib/hardware.ts";
 import { JobBench, jobBenchParts, type Measurement } from "./lib/job-bench.ts";
+import { SPARK_WHAT } from "./lib/job-spark.ts";
 
 interface Aim {
   readonly text: string;
@@ -107,6 +108,7 @@ function aimsOf(measured: readonly Measurement[]): readonly Aim[] {
   ratio("word count", "Althing, strings", "mawk", 0.5, "word count, strings: at most 0.5 × the time of mawk");
   ratio("sort", "Althing", "GNU sort", 0.7, "sort: at most 0.7 × the time of GNU sort");
   ratio("group by", "Althing", "DuckDB", 1.5, "group by over CSV: at most 1.5 × the time of DuckDB");
+  ratio(SPARK_WHAT, "Althing", "Spark SQL", 1 / 3, "word count: at most 1/3 of the time of Spark SQL");
   const start = find("ten tasks", "Althing");
   if (start !== undefined) {
     add("ten tasks from the command line: at most 1.5 s", `${start.seconds.toFixed(2)} s`, start.seconds <= 1.5);

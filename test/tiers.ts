@@ -69,6 +69,7 @@ const slow: readonly string[] = [
   "src/host/lmdb/{lmdb-conformance,lmdb-damage,lmdb-engine,lmdb-exit,lmdb-full,lmdb-reader}.test.ts",
   "src/host/network/slow-link.test.ts",
   "src/jobs/{cluster-jobs,job-executor,job-journal,keyspace-storage,record-starts,run-job,s3-storage}.test.ts",
+  "src/jobs/spark/spark-task.test.ts",
   "src/keyspace/{tablet-map,tablet-store}.test.ts",
   "src/mapreduce/{inline,row-output}.test.ts",
   "src/mapreduce/engine/sort.test.ts",
@@ -121,11 +122,11 @@ const slow: readonly string[] = [
 
 /**
  * Only with ALTHING_LONG=1: the tests of the test rig itself, an engine under 200,000 deletions, Kubernetes,
- * applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
+ * Spark, applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
  * layers above consensus are the same for both engines, and the simulator runs both under faults every time.
  */
 const long: readonly string[] = [
-  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,engine-churn,erasure,kubernetes,resize,unread-responses,upgrade}.test.ts",
+  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,engine-churn,erasure,kubernetes,resize,spark,unread-responses,upgrade}.test.ts",
 ];
 
 /** Names with which a test file registers tests only where a system package is installed. */

@@ -8,11 +8,12 @@ import type { RunJobOptions } from "../../src/jobs/job-options.ts";
 import { runJobFile } from "../../src/jobs/run-job.ts";
 import { writeSales, writeText } from "./job-data.ts";
 import { measureShuffle } from "./job-shuffle.ts";
+import { measureSpark, SPARK_WHAT } from "./job-spark.ts";
 import { installPackages } from "./npm-packages.ts";
 import { type Cost, childrenOf, costOf, peakBytesOf } from "./process-cost.ts";
 import { median } from "./stats.ts";
 
-export const jobBenchParts = ["words", "sort", "group", "start", "kill", "shuffle", "large"] as const;
+export const jobBenchParts = ["words", "sort", "group", "start", "kill", "shuffle", "spark", "large"] as const;
 export type JobBenchPart = (typeof jobBenchParts)[number];
 
 export interface Measurement extends Cost {
@@ -69,6 +70,10 @@ export class JobBench {
         return await this.#kill();
       case "shuffle":
         return await this.#shuffle();
+      case "spark":
+        return measureSpark({ ...this.#options, cli, job: jobs.strings }, (who, cost) =>
+          this.#note({ what: SPARK_WHAT, who, megabytes: this.#options.megabytes, ...cost }),
+        );
       case "large":
         return await this.#large();
     }

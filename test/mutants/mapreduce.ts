@@ -8,6 +8,34 @@ const master = "src/mapreduce/master/job-machine.test.ts";
 
 export const mapreduceMutants: readonly Mutant[] = [
   {
+    name: "async-calls-applied-as-they-finish",
+    engine: "unit",
+    invariant: "job-async/input-order",
+    test: "src/mapreduce/engine/ordered-calls.test.ts",
+    edits: [
+      {
+        file: "src/mapreduce/engine/ordered-calls.ts",
+        find: "entry.apply = apply;",
+        replace: "apply(); entry.apply = () => undefined;",
+      },
+    ],
+    why: "the order of an async job's values depends on timing",
+  },
+  {
+    name: "async-calls-without-a-window",
+    engine: "unit",
+    invariant: "job-async/bounded",
+    test: "src/mapreduce/engine/ordered-calls.test.ts",
+    edits: [
+      {
+        file: "src/mapreduce/engine/ordered-calls.ts",
+        find: " && this.#started.length < limit * WINDOW_FACTOR",
+        replace: "",
+      },
+    ],
+    why: "the results behind one slow call fill the memory",
+  },
+  {
     name: "line-at-the-start-of-a-split-lost",
     engine: "unit",
     invariant: "job-input/line-ownership",

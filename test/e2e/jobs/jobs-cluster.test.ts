@@ -184,3 +184,14 @@ it("runs a job that no caller waits for, and cancels it", async () => {
   await expect.poll(status, { timeout: 60_000, interval: 500 }).toBe("cancelled");
   expect(await files.exists("books/never/part-00000")).toBe(false);
 });
+
+it("ends an iteration when its counter stays at zero, locally and on the nodes", async () => {
+  await files.write("books/numbers", '{"key":"é","value":2}\n');
+  const halving = fileURLToPath(new URL("../../../src/jobs/testing/halving-job.ts", import.meta.url));
+  for (const where of ["here", "nodes"] as const) {
+    const output = `books/halved-${where}`;
+    await runJobFile(halving, { input: "books/numbers", output, endpoints: cluster.endpoints, where });
+    // One round changes the value, one finds no change, and the last one writes the output.
+    expect(await files.text(`${output}/part-00000.jsonl`)).toBe('{"key":"é...","value":1}\n');
+  }
+});
