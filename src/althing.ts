@@ -11,7 +11,10 @@
  * It is the same node that `althing node` runs, with the same data directory. The guide is `docs/guide/embed.md`.
  */
 
+import { resolve } from "node:path";
+import { AlthingError } from "./base/errors.ts";
 import { clock } from "./client/clock.ts";
+import { ownerFilesByEndpoints } from "./client/credentials.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "./config/limits.ts";
 import {
   type AutoCompaction,
@@ -141,6 +144,11 @@ export interface NodeOptions extends WaitOptions {
    * loopback, and otherwise `none`, which is then the only valid value.
    */
   readonly guestAccess?: "none" | "data" | "all";
+  /**
+   * The number of MapReduce tasks that the node runs concurrently, in child processes. Every client that may submit
+   * jobs can then run code on this machine. Default 0.
+   */
+  readonly jobSlots?: number;
   readonly limits?: Partial<Limits>;
   readonly timings?: Partial<Timings>;
   readonly autoCompaction?: AutoCompaction;
@@ -164,6 +172,10 @@ export interface NodeOptions extends WaitOptions {
  */
 export async function start(options: StartOptions): Promise<EmbeddedNode> {
   checkStartOptions(options);
+  if ((options.jobSlots ?? 0) > 0 && process.platform === "win32") {
+    const message = "Cannot start the node: on Windows it cannot run jobs, which need Unix sockets; remove jobSlots";
+    throw new AlthingError("CONFIG_INVALID", message, { details: { field: "jobSlots" } });
+  }
   const { cluster } = options;
   const quorums = typeof options.quorums === "string" ? parseQuorums(options.quorums) : options.quorums;
   const { insecure = false, certsDir, publicCertFile, publicKeyFile, clientCaFile } = options;
@@ -196,6 +208,7 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     domains: options.domains,
     trustedProxies: options.trustedProxies,
     guestAccess: options.guestAccess,
+    jobSlots: options.jobSlots ?? 0,
     version,
     processMetrics: false,
     loadsOnDemand: options.listen === undefined,
@@ -203,6 +216,10 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
   };
   const deadline = new Deadline(clock, "start the node", options);
   const opened = await openNode(server, options).finally(() => deadline.close());
+  if (options.dir !== undefined) {
+    const caFile = certsDir === undefined || publicCertFile !== undefined ? undefined : resolve(certsDir, "ca.crt");
+    ownerFilesByEndpoints.set(opened.endpoints, { tokenFile: resolve(options.dir, "admin.token"), caFile });
+  }
   if (!deadline.signal.aborted) return opened;
   await opened.close();
   throw deadline.signal.reason;

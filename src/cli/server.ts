@@ -1,11 +1,12 @@
 /** Runs the server of `server/server.ts` with the settings and hooks of the command line. */
 
-import type { Confinement } from "../host/job-sandbox.ts";
 import { LogObserver } from "../host/observers/log-observer.ts";
+import type { JobHost } from "../jobs/cluster/job-host.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { DevControl } from "../protocols/console/dev-control.ts";
 import type { NodeSettings } from "../server/config/node-config.ts";
-import { openServer as open, type Server } from "../server/server.ts";
+import { confinementProbe, openJobHost } from "../server/job-hosting.ts";
+import { openServer as open, type Server, type ServerOptions } from "../server/server.ts";
 import { invocation } from "./invocation.ts";
 import { setSqlFlags } from "./v8-flags.ts";
 import { VERSION } from "./version.ts";
@@ -23,16 +24,14 @@ export interface RunningServer {
   readonly server: Server;
   /** The node's log, for events of the process around it. */
   readonly log: Observer;
-  /** The first call starts a process, so the node's start does not call it. */
-  readonly confinement: () => Promise<Confinement>;
+  /** Undefined: the node runs no jobs. */
+  readonly openJobs: () => Promise<JobHost | undefined>;
 }
 
 /** Fails as `openServer` of `server/server.ts` does. */
 export async function openServer(settings: NodeSettings, hooks: ServerHooks): Promise<RunningServer> {
   const log = new LogObserver({ level: settings.logLevel, base: { node: settings.node.id } });
-  let probed: Promise<Confinement> | undefined;
-  const confinement = (): Promise<Confinement> => (probed ??= confinementOf(settings));
-  const server = await open({
+  const options: ServerOptions = {
     node: settings.node,
     dir: settings.dir,
     blobDirs: settings.blobDirs,
@@ -48,14 +47,15 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
     adminTokenFile: settings.adminTokenFile,
     masterKeyFile: settings.masterKeyFile,
     jobSlots: settings.jobSlots,
-    jobConfinement: settings.jobSlots === 0 ? undefined : confinement,
+    jobConfinement: settings.jobSlots === 0 ? undefined : confinementProbe(settings.jobConfinement),
     observer: log,
     version: VERSION,
     processMetrics: true,
     beforeSql: setSqlFlags,
     invocation: invocation(),
     ...(hooks.dev === undefined ? {} : { dev: hooks.dev }),
-  });
+  };
+  const server = await open(options);
   const { group } = server.node;
   let last = -1;
   let lastTerm = 0;
@@ -69,10 +69,5 @@ export async function openServer(settings: NodeSettings, hooks: ServerHooks): Pr
   };
   group.onChange(notify);
   notify();
-  return { server, log, confinement };
-}
-
-async function confinementOf({ jobConfinement }: NodeSettings): Promise<Confinement> {
-  if (jobConfinement === "off") return { type: "none", reason: "its setting jobConfinement is off" };
-  return await (await import("../host/job-sandbox.ts")).probeConfinement();
+  return { server, log, openJobs: () => openJobHost(server, options) };
 }

@@ -32,3 +32,12 @@ export function bearerOf(credentials?: Credentials): string | undefined {
 
 /** By `Client.endpoints`. They are not a property of the client, because applications log such objects. */
 export const credentialsByEndpoints: WeakMap<readonly string[], Credentials> = new WeakMap();
+
+/** The files with which the application of an embedded node authenticates on that node's port. */
+export interface OwnerFiles {
+  readonly tokenFile: string;
+  readonly caFile: string | undefined;
+}
+
+/** By `EmbeddedNode.endpoints`. Absent for a node in memory. */
+export const ownerFilesByEndpoints: WeakMap<readonly string[], OwnerFiles> = new WeakMap();

@@ -76,6 +76,7 @@ const serverFields = {
   clientCaFile: optional(isPath),
   masterKeyFile: optional(isPath),
   domains: optional(isListOf(isDomain)),
+  jobSlots: optional(isIntegerFrom(0, MAX_JOB_SLOTS)),
   trustedProxies: optional(isListOf(isNetwork)),
   autoCompaction: optional(hasFields({ mode: isOneOf(["off", "revision", "periodic"]), keep: isIntegerFrom(0) })),
 };
@@ -114,7 +115,6 @@ export const processFields: Readonly<Record<string, Check>> = {
   logLevel: optional(isOneOf(["debug", "info", "warn", "error"])),
   shutdownDelayMs: optional(isIntegerFrom(0, MAX_SHUTDOWN_MS)),
   shutdownGraceMs: optional(isIntegerFrom(0, MAX_SHUTDOWN_MS)),
-  jobSlots: optional(isIntegerFrom(0, MAX_JOB_SLOTS)),
   jobConfinement: optional(isOneOf(["auto", "off"])),
   snapshotBytesPerSecond: optional(isIntegerFrom(1)),
   walSegmentBytes: optional(isIntegerFrom(64 * 1024)),
@@ -170,7 +170,9 @@ const startFields = hasFields({
 /** `dir` is required unless `memory` is set, so that omitting it cannot silently disable persistence. */
 const startOptions: Check = (value, at) => {
   startFields(value, at);
-  const { dir, blobDirs, memory, cluster } = value as Readonly<Record<string, unknown>>; // checked above
+  const { dir, blobDirs, memory, cluster, listen, jobSlots = 0 } = value as Readonly<Record<string, unknown>>; // checked above
+  if (jobSlots !== 0 && (memory === true || listen === false))
+    throw new OptionError("jobSlots", "a node that runs jobs needs dir and a public port");
   if (memory !== true) return isPath(dir, "dir");
   if (dir !== undefined) {
     throw new OptionError("dir", "dir and memory exclude each other: a node in memory has no data directory");

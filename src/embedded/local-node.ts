@@ -4,7 +4,8 @@ import { Files } from "../fs/files/files.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
-import { openServer, type ServerOptions } from "../server/server.ts";
+import type { ServerOptions } from "../server/server.ts";
+import { openEmbeddedServer } from "./embedded-server.ts";
 import { embeddedHandles } from "./inode-calls.ts";
 import { callAdmin } from "./keyspace-services.ts";
 import { localSqlSessions } from "./local-sql.ts";
@@ -13,7 +14,7 @@ import type { NodeServices } from "./services.ts";
 
 /** Fails as `openServer` does. */
 export async function openLocalNode(options: ServerOptions): Promise<NodeServices> {
-  const server = await openServer(options);
+  const { server, close } = await openEmbeddedServer(options);
   const { files, node } = server;
   const { coordination, keyspace } = node;
   assert(
@@ -34,6 +35,6 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
     pg,
     keyspace: (call) => callAdmin(admin, call),
     status: async () => server.node.status(),
-    close: () => Promise.all([sql.end(), pg.closeAll()]).then(() => server.close()),
+    close: () => Promise.all([sql.end(), pg.closeAll()]).then(close),
   };
 }

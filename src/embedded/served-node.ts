@@ -12,9 +12,10 @@ import { useWriteGate, type WriteGate } from "../host/lmdb/write-gate.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
 import { noopObserver, type Observer } from "../ports/observer.ts";
-import { openServer, type Server, type ServerOptions } from "../server/server.ts";
+import type { Server, ServerOptions } from "../server/server.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import { type CallHandler, type CallHandlers, CallServer } from "./call-port.ts";
+import { type EmbeddedServer, openEmbeddedServer } from "./embedded-server.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 import { etcdHandlers } from "./etcd-calls.ts";
 import { EventQueue } from "./event-calls.ts";
@@ -54,12 +55,13 @@ export function serveNode(): void {
   useWriteGate(writes);
   const events = new EventQueue();
   const observer = isObserved ? events : noopObserver;
-  const opening = openServer({ ...options, observer });
+  const opening = openEmbeddedServer({ ...options, observer });
   opening.catch(() => events.close()); // `open` reports the error
   const handlers: Partial<Record<NodeCallName, CallHandler>> = {
     open: (_, call) => {
-      opening.then((server) => {
-        Object.assign(handlers, handlersOf(server, events, observer)); // the application calls them after this response
+      opening.then((opened) => {
+        const { server } = opened;
+        Object.assign(handlers, handlersOf(opened, events, observer)); // the application calls them after this response
         const { limits } = keyspaceOf(server).service;
         call.respond(encodeData({ address: server.address, limits } satisfies OpenedNode));
       }, call.fail);
@@ -75,7 +77,7 @@ function keyspaceOf({ node }: Server): Keyspace {
 }
 
 function handlersOf(
-  server: Server,
+  { server, close }: EmbeddedServer,
   events: EventQueue,
   observer: Observer,
 ): CallHandlers<Exclude<NodeCallName, "open" | "events">> {
@@ -117,7 +119,7 @@ function handlersOf(
       transactions.close();
       sessions.close();
       Promise.all([sqlSessions.end(), pg.closeAll()])
-        .then(() => server.close())
+        .then(close)
         .finally(() => events.close())
         .then(() => call.respond(EMPTY_BYTES), call.fail);
     },

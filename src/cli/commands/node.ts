@@ -3,14 +3,8 @@
  * `--exit-with-parent` when stdin closes. After a fatal error it exits with that error.
  */
 
-import { rm } from "node:fs/promises";
-import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { notifySystemd, startWatchdog } from "../../host/sd-notify.ts";
-import { localAuthorityDirectories } from "../../host/tls/local-authority.ts";
-import { KEY_FILE } from "../../host/tls/node-certificates.ts";
-import type { JobHost } from "../../jobs/cluster/job-host.ts";
-import { RUNS_DIRECTORY, WORK_DIRECTORY } from "../../node/jobs/job-directories.ts";
 import {
   completeSettings,
   configFromEnvironment,
@@ -25,7 +19,6 @@ import type { NodeAction, NodeEvent } from "../dev/node-events.ts";
 import { SupervisorLink } from "../dev/supervisor-link.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { type CliFailure, toFailure } from "../failure.ts";
-import type { RunningServer } from "../server.ts";
 import { StopRequests } from "../stop-signal.ts";
 import { setHeapFlags } from "../v8-flags.ts";
 import { VERSION } from "../version.ts";
@@ -138,7 +131,7 @@ async function serve(
       ...(exitWithParent ? { dev: new SupervisorLink(process.stdin, request) } : {}),
     });
     const { server, log } = running;
-    const jobs = await openJobs(settings, running);
+    const jobs = await running.openJobs();
     let closingJobs: Promise<void> | undefined;
     const closeJobs = async (): Promise<void> => await (closingJobs ??= jobs?.close());
     try {
@@ -183,52 +176,6 @@ async function serve(
     stop.release();
   }
 }
-
-/** A node without job slots runs no user code. An acceptor has no data, and runs no jobs either. */
-async function openJobs(
-  {
-    node: { id, limits },
-    dir,
-    blobDirs,
-    jobSlots: slots,
-    adminTokenFile,
-    masterKeyFile,
-    administrator,
-    certificates,
-  }: NodeSettings,
-  { server, log: observer, confinement }: RunningServer,
-): Promise<JobHost | undefined> {
-  const { keyspace, access } = server.node;
-  const directories = { directory: path.join(dir, WORK_DIRECTORY), runsDirectory: path.join(dir, RUNS_DIRECTORY) };
-  if (keyspace === undefined || slots === 0) {
-    // Removes the files of tasks from when the node still had slots. This can be slow, so the node does not wait.
-    for (const directory of Object.values(directories))
-      rm(directory, { recursive: true, force: true }).catch(() => undefined);
-    return undefined;
-  }
-  const { JobHost } = await import("../../jobs/cluster/job-host.ts");
-  const { certsDir, publicKeyFile } = certificates;
-  // The key separately, because it may be a link to another directory.
-  const keys = certsDir === undefined ? localAuthorityDirectories() : [certsDir, path.join(certsDir, KEY_FILE)];
-  const hidden = [
-    dir,
-    ...blobDirs,
-    ...keys,
-    publicKeyFile,
-    adminTokenFile,
-    masterKeyFile,
-    administrator?.passwordFile,
-  ].filter((one) => one !== undefined);
-  const reserveBytes = JOB_RESERVES * limits.diskReserveBytes;
-  return new JobHost({
-    ...{ node: id, slots, hidden, ...directories, reserveBytes },
-    ...{ keyspace, access, confinement, observer },
-    serve: (socket) => server.serveApi(socket),
-  });
-}
-
-/** Tasks leave this multiple of the disk reserve free. Below half of that, the node starts to reject row writes. */
-const JOB_RESERVES = 16;
 
 function exitAfterGrace(): void {
   setTimeout(exitNow, EXIT_GRACE_MS).unref();
