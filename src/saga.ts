@@ -28,6 +28,7 @@ import { AlthingError } from "./base/errors.ts";
 import type { NodeId } from "./base/ids.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
 import { credentialsByEndpoints } from "./client/credentials.ts";
+import { loadTracing } from "./client/sagas/open-telemetry.ts";
 import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-heartbeat.ts";
 import { internalDatabase } from "./database/database.ts";
 import type { Database } from "./database/database-api.ts";
@@ -38,6 +39,7 @@ import { NodeProcesses } from "./host/node-processes.ts";
 import { NodeRandom } from "./host/node-random.ts";
 import { NodeOutbound, type NodeOutboundOptions } from "./host/outbound/node-outbound.ts";
 import { PgLink } from "./host/postgres/pg-link.ts";
+import { SagaJobs } from "./jobs/cluster/saga-jobs.ts";
 import type { Clock } from "./ports/clock.ts";
 import { type WaitOptions, waitOptionNames, withDeadline } from "./ports/deadline.ts";
 import type * as api from "./saga/engine/engine-api.ts";
@@ -58,6 +60,7 @@ import { prepareTables } from "./saga/journals/postgres/tables.ts";
 import { checkNamespace, DEFAULT_NAMESPACE } from "./saga/namespace.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
+export type { AttributeChanges, Attributes } from "./saga/attributes.ts";
 export type {
   Action,
   Approval,
@@ -78,10 +81,13 @@ export type {
 export type { ListRunsOptions, SagaEngine } from "./saga/engine/engine-api.ts";
 export type { QueueOptions, SagaEvent, Schedule, StartRunOptions } from "./saga/engine/engine-options.ts";
 export type { ForkOptions } from "./saga/engine/fork.ts";
+export type { RunFilter } from "./saga/engine/run-filter.ts";
 export type { ApprovalDecision, Run } from "./saga/engine/run-handle.ts";
+export type { RunUpdate, StreamOptions } from "./saga/engine/run-stream.ts";
 export type { Entry } from "./saga/entry.ts";
 export { Cancelled, RetryLater, SagaAbort, StepFailed } from "./saga/failure.ts";
 export type { RunView } from "./saga/journal.ts";
+export type { JobStepOptions, JobStepResult } from "./saga/run/job-step.ts";
 export type { RunStatus } from "./saga/run/run-events.ts";
 export { type SagaOptions, saga } from "./saga/saga.ts";
 export type { ListedStep, StepResults } from "./saga/step-list.ts";
@@ -112,6 +118,8 @@ export interface EngineOptions extends Partial<Omit<EngineSettings, "onAttempt" 
    * cluster. Default `default`.
    */
   readonly namespace?: string;
+  /** Creates OpenTelemetry spans, if `@opentelemetry/api` is installed. Default true. */
+  readonly tracing?: boolean;
 }
 
 const known = [
@@ -124,6 +132,7 @@ const known = [
   "schedules",
   "http",
   "namespace",
+  "tracing",
   ...waitOptionNames,
 ] as const satisfies readonly (keyof EngineOptions)[];
 const RUNS_MAX = 10_000;
@@ -166,6 +175,9 @@ async function open(
       "REQUEST_INVALID",
       "Cannot open the engine: shutdownTimeoutMs must be a number of at least 0",
     );
+  if (!["boolean", "undefined"].includes(typeof settings.tracing))
+    throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: tracing must be true or false");
+  const tracing = settings.tracing === false ? undefined : await loadTracing();
   checkQueues(queues);
   const calendar = schedules.length === 0 ? undefined : (await import("./host/cron-calendar.ts")).cronCalendar;
   const { namespace = DEFAULT_NAMESPACE } = settings;
@@ -173,8 +185,11 @@ async function open(
   const isWorker = sagas.length > 0;
   const home = isWorker && namespace === DEFAULT_NAMESPACE ? await homeOf(source, clock, onEvent) : undefined;
   const journal = await journalOf(source, { home, namespace, isWorker });
+  const cluster = typeof source === "string" ? undefined : addressOf(source, namespace);
   const services = {
-    participants: new Participants(new NodeOutbound(http), clock, http.secrets),
+    participants: new Participants(new NodeOutbound(http), clock, http.secrets, tracing),
+    jobs: cluster === undefined || "postgres" in cluster ? undefined : new SagaJobs(cluster),
+    tracing,
     attempts: attemptScope,
     expectRejection,
   };

@@ -69,6 +69,8 @@ const slow: readonly string[] = [
   "src/host/lmdb/{lmdb-conformance,lmdb-damage,lmdb-engine,lmdb-exit,lmdb-full,lmdb-reader}.test.ts",
   "src/host/network/slow-link.test.ts",
   "src/jobs/{cluster-jobs,job-executor,job-journal,keyspace-storage,record-starts,run-job,s3-storage}.test.ts",
+  "src/jobs/cluster/saga-jobs.test.ts",
+  "src/saga/run/job-step.test.ts",
   "src/keyspace/{tablet-map,tablet-store}.test.ts",
   "src/mapreduce/{inline,row-output}.test.ts",
   "src/mapreduce/engine/sort.test.ts",

@@ -69,6 +69,11 @@ export interface RunJobOptions {
   readonly onEvent?: (event: JobRunEvent) => void;
 }
 
+export interface SubmitOptions extends RunJobOptions {
+  /** For a job on the nodes that must be submitted only once. Default: a random id. */
+  readonly id?: string;
+}
+
 export type JobRunEvent =
   | {
       readonly type: "stage";

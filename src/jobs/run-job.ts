@@ -37,7 +37,7 @@ import { WORK } from "./executor-messages.ts";
 import { ExecutorPool } from "./executor-pool.ts";
 import { JobJournal } from "./job-journal.ts";
 import { checkFree, inputsOf, type JobInputs, lastAsRows, outputLocation } from "./job-locations.ts";
-import type { JobResult, RunJobOptions } from "./job-options.ts";
+import type { JobResult, RunJobOptions, SubmitOptions } from "./job-options.ts";
 import { type PackedProgram, packCommands, type StreamingCommands } from "./shipped-commands.ts";
 import { hashOf } from "./shipped-program.ts";
 import { withSideFiles } from "./side-files.ts";
@@ -66,7 +66,7 @@ const DISK_FACTOR = 2.1;
  */
 export async function runJobFile(
   program: string | StreamingCommands,
-  options: RunJobOptions & { readonly credentials?: Credentials } = {},
+  options: SubmitOptions & { readonly credentials?: Credentials } = {},
 ): Promise<JobResult> {
   checkSettings(options);
   checkEngine(options);
@@ -329,7 +329,8 @@ class JobRun {
       return runLocally("neither input nor output is in a bucket, where the nodes could store intermediate files");
     const { followJob, submitJob } = await import("./cluster/submitted-job.ts");
     const jobs = await this.#jobs();
-    if (!(await jobs.areJobsRun())) return runLocally("no node runs jobs; start them with --job-slots");
+    if (!(await jobs.areJobsRun()))
+      return runLocally("no node runs jobs; start them with --job-slots, or an embedded node with jobSlots");
     const storage = await this.#storages.at("cluster");
     const job = await submitJob(jobs, storage, { stages, inputs, output, program: packed.text, s3 }, this.#options);
     this.#pool.close();

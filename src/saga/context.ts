@@ -5,6 +5,9 @@
  */
 import type { DatabaseTransaction } from "../database/database-api.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
+import type { AttributeChanges } from "./attributes.ts";
+import type { ErrorClass } from "./error-record.ts";
+import type { JobStepOptions, JobStepResult } from "./run/job-step.ts";
 
 /** One attempt of an action or compensation. */
 export interface Attempt {
@@ -188,6 +191,12 @@ export interface CommonContext {
   random(): number;
   /** Returns a random UUID. A replay returns the same value. */
   uuid(): string;
+  /** Sets attributes by which the run can be found. The others keep their values. Not allowed inside a step. */
+  setAttributes(changes: AttributeChanges): void;
+  /** Publishes the state of the run, for `run.state()` and `run.stream()`. A replay does not publish it again. */
+  setState(state: unknown): void;
+  /** Adds a report to `run.stream()`. A replay does not add it again, but each attempt of a step that calls it does. */
+  progress(report: unknown): void;
 }
 
 export interface SagaContext<I = unknown> extends CommonContext {
@@ -240,6 +249,11 @@ export interface SagaContext<I = unknown> extends CommonContext {
    * may execute in another process. Cancelling this run also cancels the child.
    */
   child<J, O>(name: string, saga: Saga<J, O>, input: J, options?: Pick<StepOptions<O, I>, "compensate">): Promise<O>;
+  /**
+   * Submits the MapReduce job that `file` exports to the nodes, once, and waits for its result across crashes. Throws
+   * `SagaAbort` if the job fails. Cancelling this run also cancels the job.
+   */
+  job(name: string, file: string | URL, options?: JobStepOptions<I>): Promise<JobStepResult>;
   /** Runs branches concurrently and returns their results by name. If one fails, cancels the others and rethrows. */
   all<B extends Branches<SagaContext<I>>>(branches: B): Promise<BranchResults<B>>;
   /** Returns the first branch that succeeds. The others are cancelled and compensated. */
@@ -314,5 +328,6 @@ export interface Saga<I, O> {
   readonly version: number;
   readonly deadlineMs: number | undefined;
   readonly schema: StandardSchema<I> | undefined;
+  readonly errors?: readonly ErrorClass[];
   readonly run: SagaFunction<I, O>;
 }

@@ -34,6 +34,8 @@ export type Entry =
       readonly owes?: true;
       readonly pivot?: true;
       readonly child?: true;
+      /** The child is a MapReduce job. */
+      readonly job?: true;
       /** The limit of the step's retry policy, if any. Crash recovery needs it before the replay. */
       readonly maxAttempts?: number;
     }
@@ -63,6 +65,8 @@ export type Entry =
   | { readonly type: "failed"; readonly path: string; readonly failure: Failure }
   /** `notStarted`: no attempt has begun, so there is nothing to compensate. */
   | { readonly type: "cancelled"; readonly path: string; readonly notStarted?: true }
+  /** The run has set attributes, or has published the update with the id `update`. `call`: see `publisher.ts`. */
+  | { readonly type: "published"; readonly call?: string; readonly update?: number }
   /** From here on, everything is compensated. */
   | { readonly type: "unwinding"; readonly failure: Failure }
   /** `skipped`: an operator decided that no compensation is needed, or performed it manually. */
@@ -75,6 +79,8 @@ export type Entry =
       readonly type: "checkpoint";
       readonly number: number;
       readonly received: readonly string[];
+      /** The id of the last update that the run has published. */
+      readonly updates?: number;
       readonly data: JsonValue;
     }
   /** The run needs an operator. A replay resumes where it stopped. */
@@ -110,9 +116,10 @@ const isFailure = objectOf({
   message: isString,
 });
 const flag = optional(oneOf(true));
+const isEntryNumber: Check = (number) => isCount(number) && Number(number) < 2 ** 30;
 const retry = { path: isString, attempt: isCount, dueMs: isNumber, reason: isString };
 const shapes: Readonly<Record<Entry["type"], Shape>> = {
-  step: { path: isString, owes: flag, pivot: flag, child: flag, maxAttempts: optional(isNumber) },
+  step: { path: isString, owes: flag, pivot: flag, child: flag, job: flag, maxAttempts: optional(isNumber) },
   sleep: { path: isString, untilMs: isNumber },
   signal: { path: isString, untilMs: optional(isNumber) },
   value: { path: isString },
@@ -121,10 +128,11 @@ const shapes: Readonly<Record<Entry["type"], Shape>> = {
   done: { path: isString, message: optional(isString), user: optional(isString) },
   failed: { path: isString, failure: isFailure },
   cancelled: { path: isString, notStarted: flag },
+  published: { call: optional(isString), update: optional(isEntryNumber) },
   unwinding: { failure: isFailure },
   "undo-retry": retry,
   undone: { path: isString, skipped: flag },
-  checkpoint: { number: (number) => isCount(number) && Number(number) < 2 ** 30, received: arrayOf(isString) },
+  checkpoint: { number: isEntryNumber, received: arrayOf(isString), updates: optional(isEntryNumber) },
   parked: { reason: isString },
   ended: {},
 };

@@ -5,6 +5,9 @@
  */
 import { AlthingError } from "../base/errors.ts";
 import { type JsonCompatible, jsonText } from "../database/value-codec.ts";
+import { cut, type ErrorClass, type ErrorRecord, recordOf, restored } from "./error-record.ts";
+
+export { cut };
 
 /**
  * A business failure, such as a declined card. It is never retried. Unless the saga catches it, the run is compensated.
@@ -15,11 +18,17 @@ import { type JsonCompatible, jsonText } from "../database/value-codec.ts";
  */
 export class SagaAbort extends Error {
   readonly details: JsonCompatible | undefined;
+  declare readonly code?: string | number;
 
-  constructor(reason: string, details?: JsonCompatible) {
-    super(reason);
+  constructor(
+    reason: string,
+    details?: JsonCompatible,
+    { code, cause }: { readonly code?: string | number | undefined; readonly cause?: unknown } = {},
+  ) {
+    super(reason, cause === undefined ? undefined : { cause });
     this.name = "SagaAbort";
     this.details = details;
+    if (code !== undefined) this.code = code;
   }
 }
 
@@ -37,8 +46,13 @@ export class RetryLater extends Error {
 /** A programming error in a step. No retry can fix it, so the run is parked. */
 export class UsageError extends Error {}
 
-/** A step has exhausted its `retry.maxAttempts`. Unless the saga catches this error, the run is compensated. */
+/**
+ * A step has exhausted its `retry.maxAttempts`. `cause` is the error of the last attempt, and `code` is its code. Unless
+ * the saga catches this error, the run is compensated.
+ */
 export class StepFailed extends Error {
+  declare readonly code?: string | number;
+
   constructor(message: string) {
     super(message);
     this.name = "StepFailed";
@@ -62,18 +76,13 @@ export class Cancelled extends Error {
  */
 export type FailureType = "abort" | "step-failed" | "transient" | "bug" | "cancelled";
 
-export interface Failure {
+export interface Failure extends ErrorRecord {
   readonly type: FailureType;
-  readonly message: string;
-  /** The name of the error's class, for display. */
-  readonly name?: string;
   readonly details?: JsonCompatible;
   /** For `transient`: the delay before the retry. Default: the normal backoff. */
   readonly afterMs?: number;
 }
 
-/** Longer messages are truncated: an error can contain a whole HTML page. */
-const MESSAGE_MAX = 4_096;
 const CAUSES_MAX = 16;
 /** In characters of JSON. Details are written repeatedly, and an oversized write would block all local runs. */
 const DETAILS_MAX = 100_000;
@@ -95,7 +104,7 @@ export function failureOfProgram(error: unknown, level = 0): Failure {
     if (at instanceof StepFailed) return { type: "step-failed", ...describeError(error) };
     if (at instanceof Cancelled) return { type: "cancelled", ...describeError(error) };
     const abort = abortIn(at);
-    if (abort !== undefined) return { ...abort, message: describeError(error).message };
+    if (abort !== undefined) return at === error ? abort : { ...abort, message: describeError(error).message };
   }
   return { type: "bug", ...describeError(error) };
 }
@@ -114,16 +123,17 @@ function failureOfAll({ errors, name }: AggregateError, level: number): Failure 
   };
 }
 
-/** The error that the saga's function sees. */
-export function errorOf(failure: Failure): Error {
+/** The error that the saga's function sees. `declared`: the classes that it may have besides the built-in ones. */
+export function errorOf(failure: Failure, declared: readonly ErrorClass[] = []): Error {
+  const restore = (error: Error): Error => restored(error, failure, [...declared, SagaAbort, StepFailed, Cancelled]);
   switch (failure.type) {
     case "abort":
-      return new SagaAbort(failure.message, failure.details);
+      return restore(new SagaAbort(failure.message, failure.details));
     case "cancelled":
       return new Cancelled(failure.message);
     case "step-failed":
     case "transient":
-      return new StepFailed(failure.message);
+      return restore(new StepFailed(failure.message));
     case "bug":
       return new AlthingError("REQUEST_INVALID", failure.message);
   }
@@ -132,7 +142,8 @@ export function errorOf(failure: Failure): Error {
 function abortIn(error: unknown): Failure | undefined {
   if (!(error instanceof SagaAbort)) return undefined;
   const { details } = error;
-  return { type: "abort", ...describeError(error), ...(details === undefined ? {} : { details: plain(details) }) };
+  const record = recordOf(error, "details");
+  return { type: "abort", ...record, ...(details === undefined ? {} : { details: plain(details) }) };
 }
 
 /** Drops details that the journal cannot store: recording a failure must not itself fail. */
@@ -146,25 +157,13 @@ function plain(details: JsonCompatible): JsonCompatible {
   }
 }
 
-function describeError(error: unknown): Pick<Failure, "message" | "name"> {
-  if (!(error instanceof Error)) return { message: cut(textOf(error)) };
+function describeError(error: unknown): ErrorRecord {
+  const record = recordOf(error);
+  const { message, cause } = record;
   // Fetch reports the reason only in `cause`
-  const cause = error.cause instanceof Error ? ` (${error.cause.message})` : "";
-  return { message: cut(`${error.message}${cause}`), name: error.name };
-}
-
-/** `String` fails for an object without a prototype. */
-function textOf(thrown: unknown): string {
-  try {
-    return String(thrown);
-  } catch {
-    return "an object that is not an Error";
-  }
+  if (cause?.name === undefined || message.includes(cause.message)) return record;
+  return { ...record, message: cut(`${message} (${cause.message})`) };
 }
 
 export const invalid = (doing: string, reason: string): AlthingError =>
   new AlthingError("REQUEST_INVALID", `Cannot ${doing}: ${reason}`);
-
-/** Short enough for the note of a run. */
-export const cut = (text: string): string =>
-  text.length <= MESSAGE_MAX ? text : `${text.slice(0, MESSAGE_MAX)}…`.toWellFormed();

@@ -17,6 +17,7 @@ import type { Attributes } from "./attributes.ts";
 import type { JsonValue } from "./entry.ts";
 import type { RunStatus } from "./run/run-events.ts";
 import type { SharedRows } from "./shared-rows.ts";
+import type { StoredUpdate, UpdatesQuery } from "./updates.ts";
 
 /** The immutable fields of a run. */
 export interface RunHeader {
@@ -39,6 +40,8 @@ export interface RunHeader {
   readonly parent?: string | undefined;
   /** The user who started the run through a node. Absent: a worker or an embedded node started it. */
   readonly startedBy?: string | undefined;
+  /** The trace context of its start (`tracing.ts`). */
+  readonly traceparent?: string | undefined;
   /** The starter has not validated the input, so the worker does (`run/unchecked-input.ts`). Only in the keyspace. */
   readonly isUnchecked?: true | undefined;
 }
@@ -110,6 +113,8 @@ export interface JournalChange {
   readonly entries: string;
   readonly received: readonly string[];
   readonly status?: Omit<RunState, "owner"> | undefined;
+  /** The updates that these entries record. */
+  readonly updates?: readonly StoredUpdate[] | undefined;
   /** The wall time at which the run ended. */
   readonly endedMs: number | undefined;
   /** The worker releases the run: it has ended, or waits for an operator. */
@@ -161,7 +166,7 @@ export interface Resumption {
 }
 
 /** The part of a journal that the handle of a run uses. */
-export type RunStore = Pick<Journal, "payloadMax" | "views" | "entries" | "deployed" | "send" | "resume">;
+export type RunStore = Pick<Journal, "payloadMax" | "views" | "entries" | "updates" | "deployed" | "send" | "resume">;
 
 /** Methods fail with AlthingError SESSION_EXPIRED when the calling worker has been ended. */
 export interface Journal {
@@ -220,6 +225,8 @@ export interface Journal {
   purge(beforeMs: number, limit: number): Promise<boolean>;
   /** The whole journal of a run, in order. */
   entries(run: string): Promise<readonly string[]>;
+  /** One page of the updates that a run has published, in order. Empty if there is no such run. */
+  updates(run: string, query: UpdatesQuery): Promise<readonly StoredUpdate[]>;
   /** Makes a suspended run claimable, or applies `decide`. Fails with NOT_FOUND, or CONFLICT for another status. */
   resume(run: string, decide?: Resumption): Promise<void>;
   /** Lists runs in id order, starting after `from`. Long inputs and results may be omitted. */

@@ -35,6 +35,15 @@ export function decodePayload<T = unknown>(text: JsonValue): T {
   return (text.includes(QUOTED_TAG) ? JSON.parse(text, (_, value) => revived(value)) : JSON.parse(text)) as T;
 }
 
+/**
+ * The value as plain JSON data, for readers in other languages: a `Date` is an ISO 8601 string, a `bigint` a decimal
+ * string, bytes are base64, and undefined is null. Throws like `decodePayload`.
+ */
+export function plainPayload(text: JsonValue): unknown {
+  if (text === undefined) return null;
+  return text.includes(QUOTED_TAG) ? JSON.parse(text, (_, value) => untagged(value)) : JSON.parse(text);
+}
+
 /** Whether two payloads are equal, apart from the order of properties. */
 export function isSamePayload(a: JsonValue, b: JsonValue): boolean {
   if (a === b || a === undefined || b === undefined) return a === b;
@@ -97,6 +106,13 @@ function dataOf(value: object): object | undefined {
   if (typeof toPostgres === "function" && typeof toISO === "function") return value; // an interval
   if (command === undefined || !Array.isArray(rows) || !Array.isArray(fields)) return undefined;
   return { command, rowCount, oid, rows, fields: fields.map((field: object) => ({ ...field })) };
+}
+
+function untagged(stored: unknown): unknown {
+  if (!isObject(stored) || !Object.hasOwn(stored, TAG)) return stored;
+  const { [TAG]: type, value } = stored as Readonly<Record<string, unknown>>;
+  if (type === "Date") return new DateClass(Number(value)).toJSON();
+  return type === "rows" || type === "Object" ? revived(stored) : value;
 }
 
 function revived(stored: unknown): unknown {

@@ -5,6 +5,7 @@
 
 import { checkKnownOptions } from "../base/known-options.ts";
 import type { Saga, SagaFunction, StandardSchema } from "./context.ts";
+import type { ErrorClass } from "./error-record.ts";
 import { invalid } from "./failure.ts";
 import { retryOf } from "./run/retry-rule.ts";
 import { functionOf, type ListedStep, type StepResults } from "./step-list.ts";
@@ -19,6 +20,11 @@ export interface SagaOptions<I> {
   readonly input?: StandardSchema<I>;
   /** The time in milliseconds after which a run is cancelled, unless it has passed its pivot. Default: none. */
   readonly deadlineMs?: number;
+  /**
+   * Error classes that `instanceof` must recognize in errors that come from the journal. They are matched by their
+   * names, and restored without calling their constructors.
+   */
+  readonly errors?: readonly ErrorClass[];
 }
 
 /** Any saga, where its types do not matter. */
@@ -28,7 +34,7 @@ export type AnySaga = Saga<any, unknown>;
 export const NAME_MAX = 128;
 /** PostgreSQL's `integer`. */
 const VERSION_MAX = 2 ** 31 - 1;
-const options = ["version", "input", "deadlineMs"] as const satisfies readonly (keyof SagaOptions<unknown>)[];
+const options = ["version", "input", "deadlineMs", "errors"] as const satisfies readonly (keyof SagaOptions<unknown>)[];
 
 /**
  * Defines a durable workflow. After a crash the function is replayed from the beginning, and completed steps return
@@ -61,14 +67,18 @@ export function saga<I>(
   const program = isList(process) ? listed(doing, process) : process;
   if (typeof program !== "function") throw invalid(doing, "its last argument must be the function, or a list of steps");
   checkKnownOptions(doing, chosen, options);
-  const { version = 1, input, deadlineMs } = chosen;
+  const { version = 1, input, deadlineMs, errors = [] } = chosen;
   if (!Number.isInteger(version) || version < 1 || version > VERSION_MAX) {
     throw invalid(doing, `version must be an integer from 1 to ${VERSION_MAX}`);
   }
   if (deadlineMs !== undefined && !(deadlineMs > 0)) throw invalid(doing, "deadlineMs must be a number above 0");
-  return { name, version, deadlineMs, schema: input, run: program };
+  if (!Array.isArray(errors) || !errors.every(isErrorClass)) throw invalid(doing, "errors must list classes of Error");
+  if (new Set(errors.map((one: ErrorClass) => one.name)).size < new Set(errors).size)
+    throw invalid(doing, "two classes in errors have the same name");
+  return { name, version, errors, deadlineMs, schema: input, run: program };
 }
 
+const isErrorClass = (given: unknown): boolean => typeof given === "function" && given.prototype instanceof Error;
 const isList = (given: unknown): given is readonly ListedStep<never>[] => Array.isArray(given);
 
 function listed<I>(doing: string, steps: readonly ListedStep<I>[]): SagaFunction<I, StepResults> {

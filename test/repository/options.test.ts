@@ -218,7 +218,7 @@ const probes: Probes = {
     {
       "approve reject cancel pause skip": ["a", unknown],
       signal: ["a", null, unknown],
-      "result retry resume status entries timeline": [unknown],
+      "result retry resume state status stream entries timeline": [unknown],
     },
     run,
   ),
@@ -229,6 +229,7 @@ const probes: Probes = {
       ...forward,
       pivot: ["a", nothing, unknown],
       lock: ["a", unknown],
+      job: ["a", "job.ts", unknown],
       child: ["a", waiting, null, unknown],
       tx: ["a", nothing, unknown],
     },

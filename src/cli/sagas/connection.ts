@@ -10,6 +10,7 @@ import { expectRejection } from "../../host/expected-rejections.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { NodeOutbound } from "../../host/outbound/node-outbound.ts";
 import { PgLink } from "../../host/postgres/pg-link.ts";
+import { SagaJobs } from "../../jobs/cluster/saga-jobs.ts";
 import type { Random } from "../../ports/random.ts";
 import { RETENTION_MS, type SagaEvent } from "../../saga/engine/engine-options.ts";
 import { SagaEngine } from "../../saga/engine/saga-engine.ts";
@@ -47,8 +48,9 @@ export async function withSagas(
     if (event.type === "run-stuck") context.output.note(`${event.run} is stuck: ${event.reason}`);
   };
   const standby = sagas.length === 0 ? undefined : standbyHeartbeat(address, onEvent);
+  const jobs = "postgres" in address ? undefined : new SagaJobs(address);
   const engine = new SagaEngine(
-    { journal, standby, clock, random, services: { participants, attempts: attemptScope, expectRejection } },
+    { journal, standby, clock, random, services: { participants, jobs, attempts: attemptScope, expectRejection } },
     { sagas, maxRuns: RUNS_MAX, retentionMs: RETENTION_MS, onEvent },
   );
   // Ctrl-C ends the wait for a result. Closing the engine releases its runs.

@@ -8,6 +8,7 @@ import * as v from "valibot";
 import type { Database } from "../../database/database.ts";
 import type { InboxMessage, Resumption, RunHeader, RunView, Served } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
+import type { StoredUpdate, UpdatesQuery } from "../../saga/updates.ts";
 import type { Credentials } from "../credentials.ts";
 import { ApiClient } from "../http/api-client.ts";
 
@@ -78,6 +79,12 @@ export class NodeJournal extends DatabaseJournal {
   override async entries(run: string): Promise<readonly string[]> {
     if (await this.#mayReadRows()) return await super.entries(run);
     return (await this.#call("entries", { run }, v.object({ entries: v.array(v.string()) }), READS)).entries;
+  }
+
+  override async updates(run: string, query: UpdatesQuery): Promise<readonly StoredUpdate[]> {
+    if (await this.#mayReadRows()) return await super.updates(run, query);
+    const response = v.object({ updates: v.array(trusted<StoredUpdate>()) });
+    return (await this.#call("updates", { run, query }, response, READS)).updates;
   }
 
   override async list(options: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]> {

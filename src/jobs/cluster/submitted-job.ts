@@ -13,7 +13,7 @@ import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts
 import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
 import type { SideFile, StageDescription } from "../../mapreduce/master/task-messages.ts";
 import { type JobInputs, lastAsRows } from "../job-locations.ts";
-import type { JobResult, JobRunEvent, RunJobOptions } from "../job-options.ts";
+import type { JobResult, JobRunEvent, SubmitOptions } from "../job-options.ts";
 import { hashOf } from "../shipped-program.ts";
 import type { JobClient } from "./job-client.ts";
 
@@ -56,11 +56,11 @@ export async function submitJob(
   jobs: JobClient,
   storage: JobStorage,
   { stages, inputs, output, program, s3 }: JobToSubmit,
-  options: RunJobOptions,
+  options: SubmitOptions,
 ): Promise<string> {
   const { params = {}, partitions, splitMb, memoryMb = 512, maxAttempts, taskTimeoutMs } = options;
   const { priority = 1, compress = false, pointer, queue, network = false } = options;
-  const id = randomBytes(6).toString("hex");
+  const { id = randomBytes(6).toString("hex") } = options;
   const isRows = output.type === "keyspace";
   const bucket =
     inputs
@@ -103,7 +103,8 @@ export async function submitJob(
     return id;
   } catch (error) {
     // The first error is reported. A worker removes whatever remains (job-submit/abandoned-upload).
-    if (!hasCode(error, "OUTCOME_UNKNOWN") && !hasCode(error, "TIMEOUT")) {
+    // With a given id, the folder may belong to the job of another attempt.
+    if (options.id === undefined && !hasCode(error, "OUTCOME_UNKNOWN") && !hasCode(error, "TIMEOUT")) {
       await storage
         .removeFolder(staging)
         .then(() => jobs.deleteUpload(id))

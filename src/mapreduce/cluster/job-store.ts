@@ -68,7 +68,12 @@ export class JobStore {
     user = "",
   ): Promise<void> {
     const upload: Upload = { staging, createdMs, isAbandoned: false, user };
-    await retryIdempotent(() => this.#db.put(key("upload", id), pack(upload)));
+    await this.#transact(async (tx) => {
+      // The upload would replace the program of that job, and its folder would later be removed as abandoned.
+      if ((await tx.get(key("job", id))) !== undefined)
+        throw new AlthingError("ALREADY_EXISTS", `Cannot submit the job: another one has the id ${id}`);
+      tx.put(key("upload", id), pack(upload));
+    });
   }
 
   /** The uploads that this user has begun, the oldest first. */

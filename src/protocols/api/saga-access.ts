@@ -15,18 +15,25 @@ import type { Authorizer } from "../../access/authorizer.ts";
 import type { ActionOn, Principal } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
+import { matchesFilter, type RunFilter } from "../../saga/engine/run-filter.ts";
+import { withEffectiveStatus } from "../../saga/engine/unserved.ts";
 import type { InboxMessage, Resumption, RunHeader, RunStore, RunView, Served } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { journalRows } from "../../saga/journals/journal-rows.ts";
 import { PAYLOAD_CHARS_MAX, unknownRunError } from "../../saga/journals/journal-rules.ts";
 import { readNewestEntries } from "../../saga/journals/run-histories.ts";
 import { checkNamespace, DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
+import { isSamePayload } from "../../saga/payload.ts";
+import type { StoredUpdate, UpdatesQuery } from "../../saga/updates.ts";
 
 type SagaAction = ActionOn<"saga">;
 
 /** Limits how much of a journal one request reads. A journal can exceed the node's memory. */
 const READ_LIMITS = { rows: 2_000, chars: 8_000_000 };
 const JOURNALS_MAX = 100;
+const PAGE_RUNS = 100;
+/** Bounds the cost of a request with a selective filter. */
+const SCANNED_PAGES_MAX = 10;
 
 /** Whether the principal may do this with every saga of the namespace. */
 export function allowsNamespace(
@@ -58,6 +65,11 @@ export class SagaAccess {
     this.#journals.set(namespace, journal);
     return new PermittedRuns({ db: this.#db, access: this.#access, journal, principal, namespace });
   }
+}
+
+export interface RunPage {
+  readonly runs: readonly RunView[];
+  readonly next: string | null;
 }
 
 interface RunsOptions {
@@ -93,6 +105,19 @@ export class PermittedRuns implements RunStore {
     return await this.#journal.create({ ...header, startedBy: this.#options.principal.user });
   }
 
+  /** Like `start`, but fails with CONFLICT if the other run has another saga or input. */
+  async startOnce(header: RunHeader): Promise<boolean> {
+    const { id, saga, input } = header;
+    if (await this.start(header)) return true;
+    const [other] = await this.#journal.views([id]);
+    if (other?.saga === saga && isSamePayload(other.input, input)) return false;
+    const what = other?.saga === saga ? "with another input" : "of another saga"; // saga-access/by-name
+    const reason = `the id ${id} belongs to a run ${what}; nothing was started; use another id`;
+    throw new AlthingError("CONFLICT", `Cannot start the saga ${saga}: ${reason}`, {
+      details: { reason: "id-reused" },
+    });
+  }
+
   async send(run: string, message: InboxMessage): Promise<void> {
     await this.#requireSignal(run);
     await this.#journal.send(run, { ...message, user: this.#options.principal.user }); // saga-access/recorded-user
@@ -115,10 +140,7 @@ export class PermittedRuns implements RunStore {
    * Scans pages of `limit` runs until one has a readable run. `next`: the id of the last readable run, because other
    * ids must not be revealed (saga-access/by-name), or null at the end.
    */
-  async page(
-    from: string | undefined,
-    limit: number,
-  ): Promise<{ readonly runs: readonly RunView[]; readonly next: string | null }> {
+  async page(from: string | undefined, limit: number): Promise<RunPage> {
     await this.#catchUp();
     const { access, principal } = this.#options;
     const readsSome = (action: SagaAction): boolean => access.allowPart(principal, "saga", { action });
@@ -136,6 +158,20 @@ export class PermittedRuns implements RunStore {
     }
   }
 
+  /** Matching runs with their effective status. There may be more after `next`, even if there are none here. */
+  async matching(query: RunFilter & { readonly from?: string; readonly limit?: number }): Promise<RunPage> {
+    const { limit = PAGE_RUNS } = query;
+    const runs: RunView[] = [];
+    let next = query.from ?? null;
+    for (let pages = 0; pages < SCANNED_PAGES_MAX && runs.length < limit; pages++) {
+      const page = await this.page(next ?? undefined, PAGE_RUNS);
+      for (const run of await withEffectiveStatus(this, page.runs)) if (matchesFilter(run, query)) runs.push(run);
+      next = page.next;
+      if (next === null) break;
+    }
+    return runs.length > limit ? { runs: runs.slice(0, limit), next: runs[limit - 1]?.id ?? null } : { runs, next };
+  }
+
   async newestEntries(run: string): Promise<{ readonly entries: readonly string[]; readonly isTruncated: boolean }> {
     const [view] = await this.views([run], true);
     if (view === undefined) return { entries: [], isTruncated: false };
@@ -149,6 +185,12 @@ export class PermittedRuns implements RunStore {
     if (!isTruncated) return entries;
     const next = `a client with the permission read on the sagas ${this.#options.namespace}/* can read it`;
     throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the run ${run}: its history is too long; ${next}`);
+  }
+
+  async updates(run: string, query: UpdatesQuery): Promise<readonly StoredUpdate[]> {
+    const updates = await this.#journal.updates(run, query);
+    const isHidden = updates.length > 0 && (await this.views([run], true))[0] === undefined;
+    return isHidden ? [] : updates; // saga-access/by-name
   }
 
   async deployed(): Promise<readonly Served[]> {

@@ -10,6 +10,7 @@ import { byOperator, toBeUndone } from "../../saga/engine/queue-slots.ts";
 import { PAYLOAD_CHARS_MAX } from "../../saga/journals/journal-rules.ts";
 import { checkName } from "../../saga/saga.ts";
 import { isId } from "../../saga/stored-data.ts";
+import { isTraceparent } from "../../saga/tracing.ts";
 import { fields, flag, integer, oneOf, parseRequest, type Schema, text } from "./fields.ts";
 import type { ApiRoute } from "./route.ts";
 import type { PermittedRuns, SagaAccess } from "./saga-access.ts";
@@ -33,6 +34,7 @@ const payload = v.exactOptional(
 
 const startFields = fields({
   ...{ namespace, id: text, saga: text, version: integer(0), input: payload, createdMs: time },
+  traceparent: v.exactOptional(v.custom<string>(isTraceparent, "must be a W3C traceparent")),
   seed: v.pipe(text, v.regex(/^[0-9a-f]{1,64}$/, "must be hexadecimal")),
   queue: v.exactOptional(text),
 });
@@ -47,6 +49,7 @@ const viewsFields = fields({
   runs: v.pipe(v.array(text, "must be a list"), v.maxLength(PAGE_RUNS, `must have at most ${PAGE_RUNS} ids`)),
 });
 const runFields = fields({ namespace, run: text });
+const updatesFields = fields({ namespace, run: id, query: v.union([oneOf(["state"]), integer(0)], "must be an id") });
 const listFields = fields({ namespace, from: v.exactOptional(text) });
 const plainFields = fields({ namespace });
 
@@ -87,6 +90,7 @@ export function sagaRoutes(sagas: SagaAccess, random: Pick<Random, "bytes">): re
       return { runs: (await runs.views(ids, isBrief)).map((run) => run ?? null) };
     }),
     route("entries", runFields, async (runs, { run }) => ({ entries: await runs.entries(run) })),
+    route("updates", updatesFields, async (runs, { run, query }) => ({ updates: await runs.updates(run, query) })),
     route("list", listFields, (runs, { from }) => runs.page(from, PAGE_RUNS)),
     route("deployed", plainFields, async (runs) => ({ served: await runs.deployed() })),
     route("access", plainFields, (runs) => Promise.resolve({ readsAll: runs.readsAll })),

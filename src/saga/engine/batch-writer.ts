@@ -13,6 +13,7 @@ import { joinEntries } from "../entry.ts";
 import type { JournalChange, RunHeader } from "../journal.ts";
 import { hasEnded, isSuspended } from "../journals/journal-rules.ts";
 import type { LiveRun, RunChange } from "../run/live-run.ts";
+import type { StoredUpdate } from "../updates.ts";
 import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent, sizesOf } from "./engine-options.ts";
 
 /** Size limits of one row and of one write, in characters. A single change may be larger. */
@@ -61,8 +62,11 @@ export class BatchWriter {
   }
 
   /** `beginning`: the run begins with this change. */
-  append(run: LiveRun, change: RunChange, beginning?: RunBeginning): void {
+  append(run: LiveRun, given: RunChange, beginning?: RunBeginning): void {
     if (this.#isClosed) return;
+    // A status replaces the whole state
+    const { attributes } = run;
+    const change = given.status && attributes ? { ...given, status: { ...given.status, attributes } } : given;
     this.#pending.push({ change, run, beginning, from: run.recorded - change.entries.length });
     if (this.#isWriting) return;
     this.#isWriting = true;
@@ -109,6 +113,7 @@ export class BatchWriter {
     for (const { change, beginning } of this.#pending) {
       for (const entry of change.entries) chars += entry.length;
       chars += (beginning?.header.input?.length ?? 0) + (change.status?.data?.length ?? 0);
+      chars += change.update?.data?.length ?? 0;
       if (count > 0 && (chars > WRITE_CHARS || count >= written)) break;
       count++;
     }
@@ -145,6 +150,7 @@ interface Group {
   chars: number;
   beginning: RunBeginning | undefined;
   status: RunChange["status"];
+  updates?: StoredUpdate[];
 }
 
 /** Merges adjacent changes of a run into one row. */
@@ -161,11 +167,12 @@ function changesOf(batch: readonly Pending[], nowMs: number): readonly JournalCh
     }
     for (const entry of change.entries) group.entries.push(entry);
     for (const message of change.received) group.received.push(message);
+    if (change.update !== undefined) (group.updates ??= []).push(change.update);
     group.chars += size;
     group.beginning ??= beginning;
     group.status = change.status ?? group.status;
   }
-  return groups.map(({ id, from, entries, received, beginning, status }) => ({
+  return groups.map(({ id, from, entries, received, beginning, status, updates }) => ({
     id,
     header: beginning?.header,
     isNewId: beginning?.isNewId,
@@ -173,6 +180,7 @@ function changesOf(batch: readonly Pending[], nowMs: number): readonly JournalCh
     entries: joinEntries(entries),
     received,
     status,
+    updates,
     endedMs: status !== undefined && hasEnded(status.status) ? nowMs : undefined,
     releases: status !== undefined && (hasEnded(status.status) || isSuspended(status.status)),
   }));

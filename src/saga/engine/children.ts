@@ -5,7 +5,7 @@
 import { utf8 } from "../../base/bytes.ts";
 import { type ErrorCode, hasCode } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
-import { SagaAbort, UsageError } from "../failure.ts";
+import { SagaAbort, StepFailed, UsageError } from "../failure.ts";
 import type { ChildId } from "../run/live-run.ts";
 import { type CallOutcome, cancelled } from "../run/outcome.ts";
 import type { AnySaga } from "../saga.ts";
@@ -50,7 +50,10 @@ export class Children {
     } catch (error) {
       if (isPermanent(error)) throw new UsageError(error.message);
       if (!hasCode(error, "SAGA_ABORTED")) throw error; // parked: the retry waits again
-      throw new SagaAbort(`${saga.name}: ${String(error.details["reason"])}`);
+      const message = `${saga.name}: ${String(error.details["reason"])}`;
+      const { cause } = error;
+      if (cause instanceof SagaAbort) throw Object.assign(cause, { message });
+      throw new SagaAbort(message, undefined, { cause, code: cause instanceof StepFailed ? cause.code : undefined });
     }
   }
 

@@ -4,9 +4,10 @@ import type { Saga } from "../context.ts";
 import type { RunView } from "../journal.ts";
 import type { StartRunOptions } from "./engine-options.ts";
 import type { ForkOptions } from "./fork.ts";
+import type { RunFilter } from "./run-filter.ts";
 import type { Run } from "./run-handle.ts";
 
-export interface ListRunsOptions extends WaitOptions {
+export interface ListRunsOptions extends RunFilter, WaitOptions {
   /** Lists the runs after this id, for pagination. */
   readonly from?: string;
   /** The maximum number of runs. Default 100. */
@@ -29,7 +30,7 @@ export interface SagaEngine extends AsyncDisposable {
    * with `AlthingError` NOT_FOUND, or CONFLICT if the other run is executing or the new id exists.
    */
   fork(from: string, options?: ForkOptions): Promise<Run>;
-  /** Lists runs in id order. Large inputs and results may be omitted; `run(id).status()` returns them. */
+  /** Lists matching runs in id order. Large inputs and results may be omitted; `run(id).status()` returns them. */
   list(options?: ListRunsOptions): Promise<readonly RunView[]>;
   /**
    * Starts no more attempts, and waits until the running ones have ended and are recorded. After `shutdownTimeoutMs`

@@ -64,7 +64,7 @@ function copiedPrefix(entries: readonly RecordedEntry[], before: string | undefi
   }
   return entries
     .slice(0, end < 0 ? entries.length : end)
-    .filter(({ type }) => type !== "parked")
+    .filter(({ type }) => type !== "parked" && type !== "published") // the replay publishes them for the new run
     .map((entry) => {
       if (entry.type !== "step") return entry;
       const { owes: _, ...rest } = entry; // saga-fork/no-compensation

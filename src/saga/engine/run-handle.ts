@@ -3,19 +3,21 @@ import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { type WaitOptions, waitOptionNames, withDeadline } from "../../ports/deadline.ts";
+import { Deadline, type WaitOptions, waitOptionNames, withDeadline } from "../../ports/deadline.ts";
 import { decodeEntries, type JsonValue, type RecordedEntry } from "../entry.ts";
-import { cut, type Failure, UsageError } from "../failure.ts";
+import type { ErrorClass } from "../error-record.ts";
+import { cut, errorOf, type Failure, invalid, UsageError } from "../failure.ts";
 import type { InboxMessage, RunStore, RunView } from "../journal.ts";
 import { isSuspended, unknownRunError } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
 import { beginningOf } from "../run/beginning.ts";
 import { RunRecord } from "../run/run-record.ts";
 import { checkName } from "../saga.ts";
-import { ID_BYTES_MAX, isId } from "../stored-data.ts";
+import { ID_BYTES_MAX, isCount, isId } from "../stored-data.ts";
 import { type TimelineRow, timelineOf } from "../timeline.ts";
 import { byOperator, resumeToUndo } from "./queue-slots.ts";
 import type { RunEnd } from "./results.ts";
+import { type RunUpdate, type StreamOptions, updatePages } from "./run-stream.ts";
 import { isFree, withEffectiveStatus } from "./unserved.ts";
 
 export interface RunAccess {
@@ -29,6 +31,10 @@ export interface RunAccess {
   newId(): string;
   /** Wall time, strictly increasing across calls. */
   sentMs(): number;
+  /** The classes that the error of an aborted run may have. */
+  readonly errors?: readonly ErrorClass[];
+  /** Throws CLOSED if the engine was closed. */
+  checkOpen?(): void;
 }
 
 export interface ApprovalDecision {
@@ -41,7 +47,7 @@ export function publicCall<T>(
   clock: Clock,
   action: string,
   options: WaitOptions,
-  work: () => Promise<T>,
+  work: (signal: AbortSignal | undefined) => Promise<T>,
   known: readonly string[] = [],
 ): Promise<T> {
   checkKnownOptions(action, options, [...known, ...waitOptionNames]);
@@ -66,9 +72,9 @@ export class Run<O = unknown> {
   }
 
   /**
-   * Waits for the result of the saga. Fails with `AlthingError` SAGA_ABORTED if the run failed and was compensated,
-   * SAGA_PARKED if it needs an operator or no worker has registered its version for a minute, or NOT_FOUND. `timeoutMs`
-   * and `signal` end only the wait, with TIMEOUT and ABORTED.
+   * Waits for the result of the saga. Fails with `AlthingError` SAGA_ABORTED, whose `cause` is the saga's error, if
+   * the run failed and was compensated; SAGA_PARKED if it needs an operator or no worker has registered its version for
+   * a minute; or NOT_FOUND. `timeoutMs` and `signal` end only the wait, with TIMEOUT and ABORTED.
    */
   async result(options: WaitOptions = {}): Promise<O> {
     const current = this.#access.currentRun();
@@ -77,7 +83,7 @@ export class Run<O = unknown> {
     }
     const { status, data, note, isUnserved } = await this.#call("wait for", options, () => this.#ended());
     if (status === "completed") return decodePayload<O>(data);
-    if (status === "aborted") throw abortedError(this.id, data);
+    if (status === "aborted") throw abortedError(this.id, data, this.#access.errors);
     const next = isUnserved === true ? "" : "; fix the cause, then resume the run";
     throw new AlthingError("SAGA_PARKED", `Cannot continue the run ${this.id}: ${note ?? "it is parked"}${next}`, {
       details: { run: this.id },
@@ -209,6 +215,37 @@ export class Run<O = unknown> {
     });
   }
 
+  /**
+   * Returns the last value of `ctx.setState`, or undefined. No worker is involved, and it also works after the end. `T`
+   * is an unchecked assertion by the caller. Fails with `AlthingError` NOT_FOUND.
+   */
+  async state<T = unknown>(options: WaitOptions = {}): Promise<T | undefined> {
+    return await this.#call("read", options, async () => {
+      const [state] = await this.#access.journal.updates(this.id, "state");
+      if (state === undefined) await this.#stored();
+      return decodePayload<T | undefined>(state?.data);
+    });
+  }
+
+  /**
+   * Yields what the run has published with `ctx.setState` and `ctx.progress`, in order, until the run has ended. Fails
+   * with `AlthingError` NOT_FOUND, or with SNAPSHOT_TOO_OLD if the next update is no longer retained.
+   */
+  async *stream<T = unknown>(options: StreamOptions = {}): AsyncGenerator<RunUpdate<T>, void> {
+    const action = `read the stream of the run ${this.id}`;
+    checkKnownOptions(action, options, ["after", ...waitOptionNames]);
+    if (options.after !== undefined && !isCount(options.after)) throw invalid(action, "after must be an update's id");
+    const deadline = new Deadline(this.#access.clock, action, options);
+    const pages = updatePages(this.#access, this.id, options.after, deadline.signal);
+    try {
+      for (let page; (page = await deadline.race(pages.next())).done !== true; ) {
+        for (const { id, type, data } of page.value) yield { id, type, data: decodePayload<T>(data) };
+      }
+    } finally {
+      deadline.close();
+    }
+  }
+
   async #stored(): Promise<RunView> {
     const [view] = await this.#access.journal.views([this.id]);
     if (view === undefined) throw unknownRunError(this.id);
@@ -241,10 +278,13 @@ export class Run<O = unknown> {
   }
 }
 
-function abortedError(run: string, data: JsonValue): AlthingError {
+function abortedError(run: string, data: JsonValue, errors: RunAccess["errors"]): AlthingError {
   const failure = JSON.parse(data ?? "null") as Failure | null; // written by the run machine
   const reason = failure?.message ?? "it was aborted";
   const details = { run, reason, ...(failure?.details === undefined ? {} : { details: failure.details }) };
   const message = `Cannot complete the run ${run}: ${reason}; everything it did was compensated`;
-  return new AlthingError("SAGA_ABORTED", message, { details });
+  return new AlthingError("SAGA_ABORTED", message, {
+    details,
+    cause: failure === null ? undefined : errorOf(failure, errors),
+  });
 }

@@ -11,11 +11,12 @@ import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
 import { retry } from "../../ports/retry.ts";
 import type { Saga } from "../context.ts";
-import { invalid } from "../failure.ts";
+import { failureOfProgram, invalid } from "../failure.ts";
 import { type RunHeader, type RunView, SEED_MARK } from "../journal.ts";
 import { encodePayload, isSamePayload } from "../payload.ts";
 import type { RunServices } from "../run/run-services.ts";
 import { type AnySaga, checkedInput, checkName } from "../saga.ts";
+import { startSpan } from "../tracing.ts";
 import { Children } from "./children.ts";
 import type * as api from "./engine-api.ts";
 import {
@@ -29,9 +30,9 @@ import { type ForkOptions, forkRun } from "./fork.ts";
 import { Locks } from "./locks.ts";
 import { Queues } from "./queues.ts";
 import { Results } from "./results.ts";
+import { checkRunFilter, listRuns, runFilterNames } from "./run-filter.ts";
 import { publicCall, Run, type RunAccess } from "./run-handle.ts";
 import { Schedules } from "./schedules.ts";
-import { withEffectiveStatus } from "./unserved.ts";
 import { Worker } from "./worker.ts";
 
 /** How long an engine waits for its journal when it opens. */
@@ -84,6 +85,10 @@ export class SagaEngine implements api.SagaEngine {
       ended: (run) => this.#results.of(run),
       changed: () => this.#worker?.wake(), // if the run is here, it need not wait for the next poll
       newId: () => hexOf(ports.random.bytes(12)),
+      errors: settings.sagas.flatMap(({ errors = [] }) => errors),
+      checkOpen: () => {
+        if (this.#isClosed) throw closedError();
+      },
       sentMs: () => {
         this.#sentMs = Math.max(ports.clock.wallMs(), this.#sentMs + SENT_APART_MS);
         return this.#sentMs;
@@ -141,9 +146,22 @@ export class SagaEngine implements api.SagaEngine {
     return Math.floor(clock.wallMs()).toString(16).padStart(11, "0") + hexOf(random.bytes(8));
   }
 
-  async #start<I, O>(
+  async #start<I, O>(saga: Saga<I, O>, input: I, as: StartAs): Promise<Run<O>> {
+    const span = startSpan(this.#services.tracing, { id: as.id, saga });
+    try {
+      return await this.#create(saga, input, span?.traceparent, as);
+    } catch (error) {
+      span?.end(failureOfProgram(error));
+      throw error;
+    } finally {
+      span?.end();
+    }
+  }
+
+  async #create<I, O>(
     saga: Saga<I, O>,
     input: I,
+    traceparent: string | undefined,
     { id, isNewId = false, queue, instance, comparesInput = false }: StartAs,
   ): Promise<Run<O>> {
     const header: RunHeader = {
@@ -153,15 +171,18 @@ export class SagaEngine implements api.SagaEngine {
       input: this.#json(saga.name, await checkedInput(saga, input)),
       seed: this.#access.newId() + (instance === undefined ? "" : SEED_MARK + instance),
       createdMs: this.#ports.clock.wallMs(),
+      ...(traceparent === undefined ? {} : { traceparent }),
       ...(queue === undefined ? {} : { queue }),
     };
+    const { errors = [] } = saga;
+    const access = errors.length === 0 ? this.#access : { ...this.#access, errors };
     const isInStep = (this.#access.currentRun() ?? "") !== ""; // an attempt in flight may finish during a shutdown
     if (this.#isClosed || (this.#closing !== undefined && !isInStep)) throw closedError();
     if (await this.#begin(saga, header, isNewId)) {
       const isHere = this.#worker?.owns(id) === true;
-      return new Run<O>(id, this.#access, isHere ? this.#results.of(id) : undefined);
+      return new Run<O>(id, access, isHere ? this.#results.of(id) : undefined);
     }
-    const run = new Run<O>(id, this.#access);
+    const run = new Run<O>(id, access);
     const other = await run.status();
     const isSameSaga = other.saga === saga.name;
     if (isSameSaga && (!comparesInput || isSamePayload(other.input, header.input))) return run;
@@ -194,8 +215,9 @@ export class SagaEngine implements api.SagaEngine {
     const { limit = 100 } = options;
     if (!Number.isInteger(limit) || limit < 1) throw invalid("list runs", "limit must be an integer from 1");
     const { journal, clock } = this.#ports;
-    const list = async () => await withEffectiveStatus(journal, await journal.list({ ...options, limit }));
-    return await publicCall(clock, "list runs", options, list, ["from", "limit"]);
+    checkRunFilter(options);
+    const list = (signal: AbortSignal | undefined) => listRuns(journal, { ...options, limit }, signal);
+    return await publicCall(clock, "list runs", options, list, ["from", "limit", ...runFilterNames]);
   }
 
   close(): Promise<void> {

@@ -198,8 +198,8 @@ export class Worker implements RunHost {
 
   /** `isNewId`: the id was generated randomly for this run. */
   start(saga: AnySaga, header: RunHeader, isNewId: boolean): void {
-    const { id, input, seed, createdMs } = header;
-    const run = new LiveRun(this, { id, saga, input, seed, createdMs });
+    const { id, input, seed, createdMs, traceparent } = header;
+    const run = new LiveRun(this, { id, saga, input, seed, createdMs, traceparent });
     this.#runs.set(id, run);
     this.#beginnings.set(run, { header, isNewId });
     this.append(run, { entries: [], received: [] });
@@ -370,9 +370,10 @@ export class Worker implements RunHost {
   #resume(claimed: ClaimedRun): void {
     const saga = this.#settings.sagas.find(({ name, version }) => name === claimed.saga && version === claimed.version);
     if (saga === undefined) return; // the poll requested served sagas only
-    const { id, input, seed, createdMs, status, note, messages, isUnchecked } = claimed;
+    const { id, input, seed, createdMs, status, note, messages, isUnchecked, attributes, traceparent } = claimed;
     const { entries, corruption } = historyOf(claimed);
-    const run = new LiveRun(this, { id, saga, input, seed, createdMs, entries, status, note, isUnchecked });
+    const start = { id, saga, input, seed, createdMs, entries, status, note, isUnchecked, attributes, traceparent };
+    const run = new LiveRun(this, start);
     this.#runs.set(id, run);
     this.#suspensions.receives(id, messages);
     if (corruption !== undefined) return run.park(corruption);

@@ -12,6 +12,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Outbound, OutboundResponse } from "../../ports/outbound.ts";
 import type { Attempt } from "../context.ts";
 import { RetryLater, SagaAbort, UsageError } from "../failure.ts";
+import type { Tracing } from "../tracing.ts";
 import { type Branch, branchHeaders, readResponse } from "./branch-protocol.ts";
 import { signed } from "./signature.ts";
 
@@ -30,8 +31,15 @@ export class Participants {
   readonly #clock: Pick<Clock, "wallMs">;
   /** By origin, as in `https://bank.example`. */
   readonly #secrets: Readonly<Record<string, string>>;
+  readonly #tracing: Tracing | undefined;
 
-  constructor(outbound: Outbound, clock: Pick<Clock, "wallMs">, secrets: Readonly<Record<string, string>> = {}) {
+  constructor(
+    outbound: Outbound,
+    clock: Pick<Clock, "wallMs">,
+    secrets: Readonly<Record<string, string>> = {},
+    tracing?: Tracing,
+  ) {
+    this.#tracing = tracing;
     this.#outbound = outbound;
     this.#clock = clock;
     this.#secrets = secrets;
@@ -68,11 +76,13 @@ export class Participants {
     const { url, method, headers, body, timeoutMs } = request;
     const { origin, pathname, search, href } = parsed(url);
     const text = body === undefined ? undefined : textOf(body, origin);
+    const traceparent = this.#tracing?.active();
     const own = {
       accept: "application/json",
       ...(text === undefined ? {} : { "content-type": "application/json" }),
       ...lowerCase(headers),
       ...branchHeaders(branch, key, timeoutMs),
+      ...(traceparent === undefined ? {} : { traceparent }),
     };
     const secret = Object.hasOwn(this.#secrets, origin) ? this.#secrets[origin] : undefined;
     const target = `${pathname}${search}`;

@@ -20,6 +20,7 @@
  *     worker, id                   the home and registered sagas of a live worker
  *     channel, digit               changes when workers have work (`work-notifier.ts`)
  *     once, id, path               the result of a step that was committed together with the program's data
+ *     published, id, slot          an update that the run has published (`update-rows.ts`)
  *     ended, time, id              ended runs, which are eventually deleted (`old-rows.ts`)
  * In normal operation no row has two writers: a worker writes its own runs, and its heartbeat row is read only by `end`
  * and `poll`. The rows that a poll reads are adjacent.
@@ -49,6 +50,7 @@ import { LATEST_VERSION } from "../journal.ts";
 import { DEFAULT_NAMESPACE } from "../namespace.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import { isCount, isId, objectOf, optional, parseStored } from "../stored-data.ts";
+import type { StoredUpdate, UpdatesQuery } from "../updates.ts";
 import type { Home } from "./home.ts";
 import {
   getText,
@@ -95,6 +97,7 @@ import {
 } from "./run-rows.ts";
 import { type JournalTransaction, journalTransaction, resumeIn, sendIn, sharedRows, startIn } from "./run-writes.ts";
 import { StateWatches } from "./state-watches.ts";
+import { putUpdates, readUpdates } from "./update-rows.ts";
 import { ALL_WORKERS, WorkNotifier } from "./work-notifier.ts";
 
 /** A poll reads all workers, because an expired one would otherwise never be ended. */
@@ -363,8 +366,8 @@ export class DatabaseJournal implements Journal {
     const { atHome } = this.#writer(worker);
     const home = this.#home;
     if (atHome === undefined || home?.isPlaced !== true) return await this.#write(worker, changes, isRetry);
-    const hasMore = ({ header, status, received }: JournalChange): boolean =>
-      header !== undefined || status !== undefined || received.length > 0;
+    const hasMore = ({ header, status, received, updates }: JournalChange): boolean =>
+      header !== undefined || status !== undefined || updates !== undefined || received.length > 0;
     const others = new Set(changes.filter(hasMore).map(({ id }) => id));
     const steps = changes.filter(({ id }) => !others.has(id));
     if (steps.length === 0) return await this.#write(worker, changes, isRetry);
@@ -513,6 +516,10 @@ export class DatabaseJournal implements Journal {
     return await retryIdempotent(() => this.#db.snapshot((snapshot) => readEntries(snapshot, run)));
   }
 
+  async updates(run: string, query: UpdatesQuery): Promise<readonly StoredUpdate[]> {
+    return await retryIdempotent(() => this.#db.snapshot((snapshot) => readUpdates(snapshot, run, query)));
+  }
+
   async resume(run: string, decide: Resumption = becomesFree): Promise<void> {
     await this.#db.transaction((tx) => resumeIn(this.within(tx), run, decide));
   }
@@ -576,6 +583,7 @@ function putChange(tx: Tx, worker: string, home: number | undefined, change: Jou
   if (header !== undefined)
     putHeader(tx, header, home === undefined ? { owner: worker } : { owner: worker, homes: [home] });
   if (!isLast) putEntries(tx, "history", change);
+  if (change.updates !== undefined) putUpdates(tx, id, change.updates);
   for (const message of received) tx.delete(key("history", id, "inbox", message));
   if (status !== undefined) putState(tx, id, { ...status, owner: releases ? "" : worker }, isLast ? entries : "");
 }

@@ -44,6 +44,13 @@ export const queuedIn = (queue: string): Omit<RunState, "owner"> => ({
   note: `it waits in the queue ${queue}`,
 });
 
+/** The state of a run that a `Resumption` has changed. */
+export const resumedState = ({ attributes }: RunState, decided: Omit<RunState, "owner">): RunState => ({
+  ...decided,
+  owner: "",
+  ...(attributes && { attributes }),
+});
+
 /** The state of a run whose worker has ended. */
 export const released = (state: RunState, hasCrashed: boolean): RunState =>
   hasCrashed ? { ...state, owner: "", crashes: (state.crashes ?? 0) + 1 } : { ...state, owner: "" };

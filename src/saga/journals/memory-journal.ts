@@ -15,6 +15,7 @@ import type {
   Waiting,
 } from "../journal.ts";
 import type { SharedRows } from "../shared-rows.ts";
+import { type StoredUpdate, slotChanges, slotsOf, type UpdatesQuery } from "../updates.ts";
 import {
   becomesFree,
   begun,
@@ -26,6 +27,7 @@ import {
   isClaimable,
   PAYLOAD_CHARS_MAX,
   released,
+  resumedState,
   runEndedError,
   unknownRunError,
 } from "./journal-rules.ts";
@@ -36,6 +38,8 @@ interface StoredRun {
   /** By the number of the first entry. */
   readonly entries: Map<number, string>;
   readonly inbox: Map<string, InboxMessage>;
+  /** By slot. */
+  readonly updates: Map<number, StoredUpdate>;
   isSignaled: boolean;
   endedMs: number | undefined;
 }
@@ -138,7 +142,8 @@ export class MemoryJournal implements Journal {
     return rejected;
   }
 
-  #change(worker: string, { id, header, from, entries, received, status, endedMs, releases }: JournalChange): boolean {
+  #change(worker: string, change: JournalChange): boolean {
+    const { id, header, from, entries, received, status, updates = [], endedMs, releases } = change;
     const other = this.#runs.get(id);
     if (header !== undefined && other !== undefined && other.header.seed !== header.seed) return false;
     if (header !== undefined && other === undefined) this.#add(header, { ...begun, owner: worker });
@@ -146,6 +151,10 @@ export class MemoryJournal implements Journal {
     for (const message of received) run?.inbox.delete(message);
     if (run === undefined || run.state.owner !== worker) return true; // a retried write
     if (entries !== "") run.entries.set(from, entries);
+    for (const [slot, update] of slotChanges(updates)) {
+      if (update === undefined) run.updates.delete(slot);
+      else run.updates.set(slot, update);
+    }
     run.endedMs ??= endedMs;
     if (status !== undefined) run.state = { ...status, owner: releases ? "" : worker };
     return true;
@@ -187,6 +196,13 @@ export class MemoryJournal implements Journal {
     return found === undefined ? [] : entriesOf(found);
   }
 
+  async updates(run: string, query: UpdatesQuery): Promise<readonly StoredUpdate[]> {
+    await Promise.resolve();
+    const { from, to, limit } = slotsOf(query);
+    const found = [...(this.#runs.get(run)?.updates ?? [])].filter(([slot]) => slot >= from && slot < to);
+    return found.slice(0, limit).map(([, update]) => update);
+  }
+
   async share<T>(work: (rows: SharedRows) => Promise<T>): Promise<T> {
     const before = this.#sharing;
     const transaction = async (): Promise<T> => {
@@ -219,7 +235,7 @@ export class MemoryJournal implements Journal {
     const found = this.#run(run);
     await this.share(async (rows) => {
       checkResumable(run, found.state);
-      found.state = { ...(await decide(rows, found.state.status)), owner: "" };
+      found.state = resumedState(found.state, await decide(rows, found.state.status));
     });
   }
 
@@ -235,6 +251,7 @@ export class MemoryJournal implements Journal {
       state,
       entries: new Map(),
       inbox: new Map(),
+      updates: new Map(),
       isSignaled: false,
       endedMs: undefined,
     });

@@ -92,7 +92,7 @@ async function historyOf(
   limit: number,
 ): Promise<readonly Key[]> {
   const rows: Key[] = [];
-  for (const part of [...entryParts(homes), "once"]) {
+  for (const part of [...entryParts(homes), "once", "published"]) {
     for await (const [row] of db.scan({ prefix: key(part, run), limit: limit - rows.length })) rows.push(row);
   }
   return rows;

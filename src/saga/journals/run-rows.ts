@@ -21,6 +21,7 @@ import {
   optional,
   parseStored,
 } from "../stored-data.ts";
+import { isTraceparent } from "../tracing.ts";
 import { key, OUT_OF_LINE, putText, type RowReader, type RowWriter, type Stored } from "./journal-rows.ts";
 import { BRIEF_CHARS_MAX, begun, corruptState, isStatus } from "./journal-rules.ts";
 
@@ -45,10 +46,10 @@ type StoredState = Stored<Omit<RunState, keyof Counters>> & Counters & { readonl
 export function putHeader(tx: RowWriter, header: RunHeader, location: RunLocation = {}): void {
   const { id, saga, version, seed, createdMs, queue, startedBy } = header;
   const { owner, homes } = location;
-  const { isUnchecked } = header;
+  const { isUnchecked, traceparent } = header;
   const input = shortened(tx, id, "input", header.input);
   const stored = { id, saga, version, input, seed, createdMs, queue, startedBy, owner, homes };
-  tx.put(key("run", id), JSON.stringify({ ...stored, isUnchecked, ...flowOf(header) }));
+  tx.put(key("run", id), JSON.stringify({ ...stored, isUnchecked, traceparent, ...flowOf(header) }));
 }
 
 export function putState(tx: RowWriter, id: string, state: RunState, last = ""): void {
@@ -125,6 +126,7 @@ export function runOf(id: string, headerText: string | undefined, stateText?: st
   const { saga, version, input, seed, createdMs, queue, owner = "", homes = [] } = found;
   const fixed = { id, saga, version, input: input ?? undefined, seed, createdMs, queue: queue ?? undefined };
   Object.assign(fixed, flowOf(found), found.isUnchecked === true && { isUnchecked: true });
+  if (isTraceparent(found.traceparent)) Object.assign(fixed, { traceparent: found.traceparent });
   const header = typeof found.startedBy === "string" ? { ...fixed, startedBy: found.startedBy } : fixed;
   if (stateText === undefined) return { header, state: { ...begun, owner }, homes, last: "" };
   const stored = parseStored<StoredState>(stateText, isState);

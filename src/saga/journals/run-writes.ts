@@ -29,6 +29,7 @@ import {
   createdState,
   hasEnded,
   isSuspended,
+  resumedState,
   runEndedError,
   unknownRunError,
 } from "./journal-rules.ts";
@@ -106,7 +107,7 @@ export async function resumeIn(tx: JournalTransaction, run: string, decide: Resu
   const [{ header, state } = {}] = await readRuns(tx, [run]);
   if (header === undefined || state === undefined) throw unknownRunError(run);
   checkResumable(run, state);
-  const next = { ...(await decide(sharedRows(tx), state.status)), owner: "" };
+  const next = resumedState(state, await decide(sharedRows(tx), state.status));
   if (isSuspended(next.status)) putState(tx, run, next);
   else setFree(tx, header, next);
   tx.notify(ALL_WORKERS);

@@ -25,6 +25,7 @@ import type { Journal, RunView } from "../journal.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
 import { MemoryJournal } from "../journals/memory-journal.ts";
 import { decodePayload } from "../payload.ts";
+import { type FakeJob, FakeJobs } from "./fake-jobs.ts";
 import { VirtualClock } from "./virtual-clock.ts";
 
 export interface RehearsalOptions<O> {
@@ -34,6 +35,8 @@ export interface RehearsalOptions<O> {
   readonly replay?: boolean;
   /** Responds to the requests of `ctx.http`. Throwing an error simulates an unreachable service. */
   readonly services?: (request: OutboundRequest) => ServiceReply | Promise<ServiceReply>;
+  /** Stands for the jobs of `ctx.job`. It is called once for each job. Throwing an error fails the job. */
+  readonly jobs?: FakeJob;
   /** The database for `ctx.tx`, from `memoryDatabase()`. Default: an empty one. */
   readonly db?: api.Database;
   /** Runs concurrently with the saga, to send signals or cancel it. `wait` waits in virtual time. */
@@ -85,7 +88,7 @@ export async function rehearse<I, O>(
   options: RehearsalOptions<O>,
   real: RealTime,
 ): Promise<Rehearsal<O>> {
-  checkKnownOptions("rehearse a saga", options, ["crash", "replay", "services", "db", "interact"]);
+  checkKnownOptions("rehearse a saga", options, ["crash", "replay", "services", "jobs", "db", "interact"]);
   return await new Harness(saga, options, real).execute(input);
 }
 
@@ -97,6 +100,7 @@ class Harness<I, O> {
   readonly #journal = new MemoryJournal();
   readonly #random = randomFrom(new Prng(1));
   readonly #db: Database;
+  readonly #jobs: FakeJobs;
   /** The engine that observes the run and sends signals. It never crashes. */
   readonly #client: SagaEngine;
   #engine: SagaEngine | undefined;
@@ -108,6 +112,7 @@ class Harness<I, O> {
     this.#saga = saga;
     this.#options = options;
     this.#real = real;
+    this.#jobs = new FakeJobs(options.jobs);
     this.#clock = new VirtualClock(real.afterMicrotasks);
     this.#db = internalDatabase(options.db ?? real.newDatabase());
     const ports = { journal: this.#clientJournal(), clock: this.#clock, random: this.#random };
@@ -163,7 +168,7 @@ class Harness<I, O> {
     this.#attempts = 0;
     const worker = { id: "" };
     const outbound = outboundOf(this.#options.services);
-    const services = { participants: new Participants(outbound, this.#clock) };
+    const services = { participants: new Participants(outbound, this.#clock), jobs: this.#jobs };
     const ports = { journal: this.#crashingJournal(worker), clock: this.#clock, random: this.#random, services };
     const engine = new SagaEngine(ports, {
       sagas: [this.#saga],

@@ -9,13 +9,15 @@ export function announcementOf(path: string, call: Call, nowMs: number): Entry {
       const { owes, role } = call;
       const { maxAttempts } = call.retry;
       const pivot = role === "pivot";
-      const child = role === "child";
+      const job = role === "job";
+      const child = job || role === "child";
       return {
         type: "step",
         path,
         ...(owes ? { owes } : {}),
         ...(pivot ? { pivot } : {}),
         ...(child ? { child } : {}),
+        ...(job ? { job } : {}),
         ...(Number.isFinite(maxAttempts) ? { maxAttempts } : {}),
       };
     }

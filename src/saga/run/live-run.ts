@@ -13,6 +13,7 @@ import type { DatabaseTransaction } from "../../database/database-transaction.ts
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
+import type { Attributes } from "../attributes.ts";
 import type { Attempt } from "../context.ts";
 import { type Entry, encodeEntry, type JsonValue } from "../entry.ts";
 import { cut, errorOf, type Failure, failureOfAttempt, failureOfProgram, UsageError } from "../failure.ts";
@@ -22,11 +23,15 @@ import { instanceOf, type RunHeader, randomPartOf, stepKey, UNDO_SUFFIX } from "
 import { hasEnded, isSuspended } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
 import { type AnySaga, checkedInput } from "../saga.ts";
+import { type OpenSpan, RunTrace } from "../tracing.ts";
+import type { StoredUpdate } from "../updates.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
 import { quote } from "./divergence.ts";
+import { JobSteps } from "./job-step.ts";
 import { LazyAbort } from "./lazy-abort.ts";
 import type { CallOutcome } from "./outcome.ts";
 import { BranchScope, isLock, type ProgramHost, type StepWork } from "./program.ts";
+import { type Publication, type Published, Publisher } from "./publisher.ts";
 import type { Call, Message, RunEffect, RunEvent, RunStatus, StatusChange } from "./run-events.ts";
 import { RunMachine } from "./run-machine.ts";
 import type { RunServices } from "./run-services.ts";
@@ -39,6 +44,7 @@ export interface RunChange {
   /** Ids of messages to remove from the inbox. */
   readonly received: readonly string[];
   readonly status?: StatusChange;
+  readonly update?: StoredUpdate;
   /** Called when the change is durable. */
   readonly written?: () => void;
 }
@@ -76,12 +82,14 @@ export interface RunHost {
   finished(run: LiveRun, last: StatusChange): void;
 }
 
-export interface RunStart extends Pick<RunHeader, "id" | "input" | "seed" | "createdMs" | "isUnchecked"> {
+export interface RunStart
+  extends Pick<RunHeader, "id" | "input" | "seed" | "createdMs" | "isUnchecked" | "traceparent"> {
   readonly saga: AnySaga;
   /** The journal entries, if another process started the run. */
   readonly entries?: readonly Entry[];
   readonly status?: RunStatus;
   readonly note?: string | undefined;
+  readonly attributes?: Attributes | undefined;
 }
 
 interface PendingCall {
@@ -121,6 +129,8 @@ export class LiveRun implements ProgramHost {
   readonly #beginning: Beginning;
   readonly #machine: RunMachine;
   readonly #settlements: Settlements;
+  readonly #publisher: Publisher;
+  readonly #trace: RunTrace | undefined;
   readonly #calls = new Map<string, PendingCall>();
   readonly #attempts = new Map<string, Running>();
   #timedOut: readonly Running[] | undefined;
@@ -153,6 +163,8 @@ export class LiveRun implements ProgramHost {
       random: () => host.random.unit(),
     });
     this.#settlements = new Settlements(host.clock, this.#machine.outcomes);
+    this.#publisher = new Publisher(start.entries ?? [], start.attributes);
+    this.#trace = host.services.tracing && new RunTrace(host.services.tracing, start);
     // The run may end before the replay reaches its locks. The locks of its children belong to it too.
     this.#hasLocks =
       before > 0 || entries.some((entry) => entry.type === "step" && (entry.child ?? isLock(entry.path)));
@@ -161,6 +173,10 @@ export class LiveRun implements ProgramHost {
 
   get prefix(): string {
     return this.#beginning.prefix;
+  }
+
+  get attributes(): Attributes | undefined {
+    return this.#publisher.attributes;
   }
 
   get saga(): AnySaga {
@@ -246,7 +262,8 @@ export class LiveRun implements ProgramHost {
     this.#calls.clear();
   }
 
-  dispatch(event: RunEvent): void {
+  /** `published`: what the event records. It is written with the entry of the event. */
+  dispatch(event: RunEvent, published?: Published): void {
     if (this.#isDropped) return;
     const nowMs = this.#host.clock.wallMs();
     if (event.type === "written") this.#durable = event.entries;
@@ -258,7 +275,7 @@ export class LiveRun implements ProgramHost {
       if (this.#start.entries === undefined) throw error;
       return this.park(`its journal is inconsistent: ${failureOfProgram(error).message}`);
     }
-    this.#execute(effects, Math.floor(nowMs));
+    this.#execute(effects, Math.floor(nowMs), published);
   }
 
   /** The replay has made no call for a while. Returns true if it can continue; otherwise the run may be parked. */
@@ -282,7 +299,8 @@ export class LiveRun implements ProgramHost {
         if (outcome.type === "done" && call.type === "step" && call.role === "pivot") this.hasPivoted = true;
         if (outcome.type === "done") resolve(outcome.data);
         // The end of the function cancels its timers. A rejection would be unhandled in `void ctx.sleep(ms).then(…)`.
-        else if (this.#last.status !== "completed" && !this.isReplaced) reject(errorOf(outcome.failure));
+        else if (this.#last.status !== "completed" && !this.isReplaced)
+          reject(errorOf(outcome.failure, this.saga.errors));
       };
       this.#calls.set(path, { settle, work });
       this.dispatch({ type: "call", path, call });
@@ -335,6 +353,17 @@ export class LiveRun implements ProgramHost {
     await locks.acquire(name, this.run, { step, signal, untilMs });
   }
 
+  jobs(): JobSteps {
+    return new JobSteps(this.#host.services.jobs, this.#host.clock);
+  }
+
+  publish(what: Publication, nextCall: () => string): void {
+    if (this.status === undefined) return;
+    const call = this.#host.services.attempts?.current() === this.run ? undefined : nextCall();
+    const published = this.#publisher.publish(call, what, (value) => this.#json(`the ${what.type}`, value));
+    if (published !== undefined) this.dispatch({ type: "published", entry: published.entry }, published);
+  }
+
   chosen(path: string): string | undefined {
     return this.#machine.record.chosen(path);
   }
@@ -380,12 +409,14 @@ export class LiveRun implements ProgramHost {
 
   // Effects
 
-  #execute(effects: readonly RunEffect[], atMs: number): void {
+  #execute(effects: readonly RunEffect[], atMs: number, published: Published | undefined): void {
     const entries: string[] = [];
     const received: string[] = [];
-    let status: StatusChange | undefined;
+    const update = published?.update;
+    // Attributes are part of the state, so it is written again
+    let status = published !== undefined && update === undefined ? this.#last : undefined;
     for (const effect of effects) {
-      if (effect.type === "write") entries.push(encodeEntry(effect.entry, atMs)); // saga-run/serialize-first
+      if (effect.type === "write") entries.push(encodeEntry(this.#publisher.completed(effect.entry), atMs)); // saga-run/serialize-first
       if (effect.type === "write" && effect.message !== undefined) received.push(effect.message);
       if (effect.type === "drop") received.push(effect.message);
       if (effect.type === "status") status = { status: effect.status, data: effect.data, note: effect.note };
@@ -393,7 +424,7 @@ export class LiveRun implements ProgramHost {
     if (status !== undefined) this.#last = status;
     if (entries.length > 0 || received.length > 0 || status !== undefined) {
       this.#recorded += entries.length;
-      this.#host.append(this, { entries, received, ...(status === undefined ? {} : { status }) });
+      this.#host.append(this, { entries, received, ...(status && { status }), ...(update && { update }) });
     }
     for (const effect of effects) this.#act(effect);
   }
@@ -418,7 +449,7 @@ export class LiveRun implements ProgramHost {
           ?.controller.abort(errorOf({ type: "cancelled", message: "Cannot continue: it was cancelled" }));
         return;
       case "withdraw":
-        void this.#withdraw(effect.path);
+        void (effect.job === true ? this.#withdrawJob(effect.path) : this.#withdraw(effect.path));
         return;
       case "timer": {
         const { path, timer, delayMs } = effect;
@@ -440,6 +471,7 @@ export class LiveRun implements ProgramHost {
           this.#host.services.locks?.release(this.run);
         }
         this.drop();
+        if (hasEnded(this.#last.status)) this.#trace?.ended(this.#last.status, this.#last.note);
         this.#host.finished(this, this.#last);
     }
   }
@@ -447,7 +479,8 @@ export class LiveRun implements ProgramHost {
   #begin({ checkpoint, messages, cancelled }: Extract<RunEffect, { readonly type: "restart" }>): void {
     this.isReplaced = true;
     this.drop();
-    const next = new LiveRun(this.#host, { ...this.#start, entries: [checkpoint], status: "running" });
+    const entries = [this.#publisher.completed(checkpoint)];
+    const next = new LiveRun(this.#host, { ...this.#start, entries, status: "running", attributes: this.attributes });
     this.#host.restarted(this, next);
     next.begin(messages);
     if (cancelled !== undefined) next.dispatch({ type: "cancel", failure: cancelled });
@@ -480,6 +513,18 @@ export class LiveRun implements ProgramHost {
     this.dispatch({ type: "withdrawn", path, outcome });
   }
 
+  async #withdrawJob(path: string): Promise<void> {
+    await this.#host.mayBegin(this.run);
+    try {
+      // Without a runner the step has parked the run, and has submitted nothing.
+      const jobs = this.#host.services.jobs && this.jobs();
+      const outcome = await jobs?.withdraw(stepKey(this.#start, path), () => !this.#isDropped);
+      this.dispatch({ type: "withdrawn", path, outcome });
+    } catch (error) {
+      this.park(`the job of the step ${quote(path)} cannot be cancelled: ${failureOfProgram(error).message}`);
+    }
+  }
+
   /** Always reports the end of the attempt, even if it never started, because the machine waits for it. */
   async #attempt(
     path: string,
@@ -493,7 +538,10 @@ export class LiveRun implements ProgramHost {
     const controller = new LazyAbort();
     const isWait = isAction && work.isWait;
     const running: Running = { controller, isWait, timer: undefined, activeUntilMs: Number.POSITIVE_INFINITY };
+    let span: OpenSpan | undefined;
     const end = (event: RunEvent, activeUntilMs = Number.NEGATIVE_INFINITY): void => {
+      // A wait that another execution continues has not failed
+      span?.end(event.type === "threw" && !(isWait && this.#isDropped) ? event.failure : undefined);
       running.activeUntilMs = activeUntilMs;
       if (this.#attempts.get(path) !== running) return; // it had timed out
       this.#host.attempting("end", 0);
@@ -523,9 +571,9 @@ export class LiveRun implements ProgramHost {
         },
       };
       const { attempts } = this.#host.services;
-      const value = await (attempts === undefined
-        ? act(attempt, work)
-        : attempts.within(this.run, () => act(attempt, work)));
+      span = this.#trace?.attempt(path, number, isAction); // saga-trace/effects-only
+      const traced = (): unknown => (span === undefined ? act(attempt, work) : span.within(() => act(attempt, work)));
+      const value = await (attempts === undefined ? traced() : attempts.within(this.run, traced));
       end({ type: "succeeded", path, data: isAction ? this.#json("its result", value) : undefined });
     } catch (error) {
       end({ type: "threw", path, failure: failureOfAttempt(error), notStarted: running.timer === undefined });

@@ -12,7 +12,7 @@ export const cancelled = (path: string): CallOutcome => ({
   failure: { type: "cancelled", message: `Cannot continue ${path}: it was cancelled` },
 });
 
-export const lastFailure = (path: string, attempts: number, { message }: Failure): Failure => ({
-  type: "step-failed",
-  message: `the step ${quote(path)} failed ${attempts} times: ${message}`,
-});
+export function lastFailure(path: string, attempts: number, { type: _, ...cause }: Failure): Failure {
+  const message = `the step ${quote(path)} failed ${attempts} times: ${cause.message}`;
+  return { type: "step-failed", message, ...(cause.code === undefined ? {} : { code: cause.code }), cause };
+}

@@ -15,6 +15,7 @@ import { hexOf, utf8 } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { sha256 } from "../../base/sha256.ts";
+import type { AttributeChanges } from "../attributes.ts";
 import type {
   Action,
   Approval,
@@ -46,6 +47,8 @@ import { type AnySaga, checkName } from "../saga.ts";
 import { patchPath } from "./announcement.ts";
 import { approvalOf } from "./approval.ts";
 import { httpStep } from "./http-step.ts";
+import { type JobStepOptions, type JobStepResult, type JobSteps, jobFileOf, jobSettingNames } from "./job-step.ts";
+import type { Publication } from "./publisher.ts";
 import { retryOf } from "./retry-rule.ts";
 import type { Call, StepRole } from "./run-events.ts";
 import { clusterStep, poolStep, type StepTransaction, type TxHost } from "./tx-step.ts";
@@ -55,7 +58,7 @@ export interface StepWork {
   readonly action: (attempt: Attempt) => unknown;
   readonly compensate: ((attempt: Attempt, undo: Undo<unknown, unknown>) => unknown) | undefined;
   readonly timeoutMs: number;
-  /** The action only waits for a child or a lock. */
+  /** The action only waits for a child, a job or a lock. */
   readonly isWait: boolean;
 }
 
@@ -70,6 +73,10 @@ export interface ProgramHost extends TxHost {
   now(path: string): number;
   /** Returns the result of a child saga, and starts it if necessary. */
   child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
+  /** Fails with `UsageError` if the engine cannot run jobs. */
+  jobs(): JobSteps;
+  /** `nextCall` identifies the call, and is not used inside a step. */
+  publish(what: Publication, nextCall: () => string): void;
   chosen(path: string): string | undefined;
   /** The authenticated user whose signal this operation has received. */
   senderOf(path: string): string | undefined;
@@ -119,12 +126,16 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   readonly #prefix: string;
   readonly #counts = new Map<string, number>();
   readonly #busy = new Set<string>();
+  /** The path of the last operation, and the number of publications since then (saga-publish/once). */
+  #lastPath: string;
+  #published = 0;
   /** The result of the pivot. */
   readonly output: unknown;
 
   constructor(host: ProgramHost, prefix = "", output?: unknown) {
     this.#host = host;
     this.#prefix = prefix;
+    this.#lastPath = prefix;
     this.output = output;
   }
 
@@ -171,6 +182,31 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       this.#host.child(path, saga, input, signal) as Promise<O>; // what that saga returned
     const begin = (): Promise<O> => this.#step(name, wait, { ...options, timeoutMs: SLEEP_MS_MAX }, "child");
     return checked(name, options, ["compensate"], begin);
+  }
+
+  job(name: string, file: string | URL, options: JobStepOptions<I> = {}): Promise<JobStepResult> {
+    return checked(name, options, [...jobSettingNames, "compensate"], () => {
+      const { compensate, ...settings } = options;
+      const path = jobFileOf(name, file, this.#host.hasPivoted);
+      const wait = (attempt: Attempt): Promise<JobStepResult> => this.#host.jobs().run(path, settings, attempt);
+      return this.#step(name, wait, { compensate, timeoutMs: SLEEP_MS_MAX }, "job");
+    });
+  }
+
+  setAttributes(changes: AttributeChanges): void {
+    this.#publish({ type: "attributes", changes });
+  }
+
+  setState(state: unknown): void {
+    this.#publish({ type: "state", value: state });
+  }
+
+  progress(report: unknown): void {
+    this.#publish({ type: "progress", value: report });
+  }
+
+  #publish(what: Publication): void {
+    this.#host.publish(what, () => `${this.#lastPath}/${++this.#published}`);
   }
 
   pivot<T>(
@@ -366,7 +402,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
         compensate:
           compensate === undefined ? undefined : (attempt, undo) => compensate(attempt, undo as Undo<T, I>, path),
         timeoutMs,
-        isWait: role === "child" || role === "lock",
+        isWait: role === "child" || role === "job" || role === "lock",
       };
       return decodePayload<T>(await this.#host.call(path, call, work));
     });
@@ -461,7 +497,9 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   }
 
   #path(name: string): string {
-    return `${this.#prefix}${this.#next(name)}`;
+    this.#lastPath = `${this.#prefix}${this.#next(name)}`;
+    this.#published = 0;
+    return this.#lastPath;
   }
 
   #next(name: string): string {

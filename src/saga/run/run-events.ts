@@ -1,4 +1,5 @@
 /** The events and effects of the run machine. The comment on each effect states what the driver must do. */
+import type { Attributes } from "../attributes.ts";
 import type { Entry, JsonValue } from "../entry.ts";
 import type { Failure } from "../failure.ts";
 import type { CallOutcome } from "./outcome.ts";
@@ -24,9 +25,10 @@ export interface StatusChange {
   readonly note: string | undefined;
   /** As in `RunState`. */
   readonly isolation?: number | undefined;
+  readonly attributes?: Attributes | undefined;
 }
 
-export type StepRole = "plain" | "pivot" | "child" | "lock";
+export type StepRole = "plain" | "pivot" | "child" | "job" | "lock";
 
 export type Call =
   | { readonly type: "step"; readonly owes: boolean; readonly role: StepRole; readonly retry: RetryRule }
@@ -60,6 +62,8 @@ export type RunEvent =
   /** The timer with this number has fired. */
   | { readonly type: "due"; readonly path: string; readonly timer: number }
   | { readonly type: "message"; readonly message: Message }
+  /** The program has published something. The entry is only recorded. */
+  | { readonly type: "published"; readonly entry: Entry }
   /** The tick that the machine requested. */
   | { readonly type: "tick" }
   /** A request to cancel and compensate the run. */
@@ -96,7 +100,7 @@ export type RunEffect =
   /** The attempt's result is no longer needed. Its end must still be reported. */
   | { readonly type: "stop"; readonly path: string }
   /** Cancel the child of this step, and report `withdrawn` when it has ended. */
-  | { readonly type: "withdraw"; readonly path: string }
+  | { readonly type: "withdraw"; readonly path: string; readonly job?: true }
   | { readonly type: "timer"; readonly path: string; readonly timer: number; readonly delayMs: number }
   /** Report `tick` when the program can make no more progress without waiting. */
   | { readonly type: "tick" }

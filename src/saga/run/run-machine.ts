@@ -144,6 +144,8 @@ export class RunMachine {
         return this.#due(event.path, event.timer);
       case "message":
         return this.#receive(event.message);
+      case "published":
+        return this.#ledger.write(event.entry);
       case "tick":
         return this.#match();
       case "cancel":
@@ -262,7 +264,7 @@ export class RunMachine {
       }
       operation.work = { type: "running" };
       if (this.#running.has(operation)) {
-        this.#ledger.emit({ type: "withdraw", path }); // saga/await-child
+        this.#ledger.emit({ type: "withdraw", path, ...(operation.job ? { job: true } : {}) }); // saga/await-child
         continue;
       }
       assert(

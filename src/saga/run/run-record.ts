@@ -21,6 +21,8 @@ export interface RunOperation {
   readonly type: Call["type"];
   readonly pivot: boolean;
   readonly child: boolean;
+  /** The child is a MapReduce job. */
+  readonly job: boolean;
   /** A compensation is owed if the run, or its branch, is undone. */
   owes: boolean;
   failures: number;
@@ -81,6 +83,7 @@ export class RunRecord {
         this.unwinding = entry.failure;
         return;
       case "parked":
+      case "published":
         return;
       case "checkpoint": // what comes after it is the record of another machine
       case "ended":
@@ -161,14 +164,15 @@ export class RunRecord {
   #begin(
     path: string,
     type: RunOperation["type"],
-    given: Partial<Pick<RunOperation, "owes" | "pivot" | "child" | "dueMs">> = {},
+    given: Partial<Pick<RunOperation, "owes" | "pivot" | "child" | "job" | "dueMs">> = {},
   ): RunOperation {
-    const { owes = false, pivot = false, child = false, dueMs } = given;
+    const { owes = false, pivot = false, child = false, job = false, dueMs } = given;
     const operation: RunOperation = {
       path,
       type,
       pivot,
       child,
+      job,
       owes,
       failures: 0,
       dueMs,

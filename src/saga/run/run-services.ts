@@ -1,9 +1,15 @@
 /** Optional services that steps can use besides the journal. A step that needs a missing one reports an error. */
 import type { Participants } from "../http/participants.ts";
+import type { Tracing } from "../tracing.ts";
+import type { JobRunner } from "./job-step.ts";
 
 export interface RunServices {
   /** For `ctx.http`. */
   readonly participants?: Participants | undefined;
+  /** For `ctx.job`. */
+  readonly jobs?: JobRunner | undefined;
+  /** Absent: no spans are created. */
+  readonly tracing?: Tracing | undefined;
   /** For `ctx.lock`. */
   readonly locks?: LockService | undefined;
   /** Remembers which run the code of an attempt belongs to, also after an `await`. */

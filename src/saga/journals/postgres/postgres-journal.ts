@@ -6,6 +6,7 @@
  * transactions until it is on disk. A lost notification only adds latency.
  */
 import type { PostgresLink, SqlRow } from "../../../ports/postgres.ts";
+import { type Attributes, isAttributes } from "../../attributes.ts";
 import type {
   ClaimedRun,
   InboxMessage,
@@ -23,6 +24,15 @@ import type {
 import type { RunStatus } from "../../run/run-events.ts";
 import type { SharedRows } from "../../shared-rows.ts";
 import { parseStored } from "../../stored-data.ts";
+import { isTraceparent } from "../../tracing.ts";
+import {
+  decodeUpdate,
+  encodeUpdate,
+  type StoredUpdate,
+  slotChanges,
+  slotsOf,
+  type UpdatesQuery,
+} from "../../updates.ts";
 import {
   becomesFree,
   begun,
@@ -176,8 +186,9 @@ export class PostgresJournal implements Journal {
     for (const { id, received: ids } of changes)
       if (ids.length > 0) received.set(id, [...(received.get(id) ?? []), ...ids]);
     const changed = statesOf(worker, changes);
+    const slots = slotRowsOf(changes, started);
     const rows =
-      changed.length === 0 && received.size === 0
+      changed.length === 0 && slots.length === 0 && received.size === 0
         ? await this.#link.query(sql.writeEntries, [worker, JSON.stringify(entries)])
         : await this.#link.query(sql.write, [
             worker,
@@ -188,6 +199,7 @@ export class PostgresJournal implements Journal {
             JSON.stringify(entries),
             JSON.stringify(Object.fromEntries(received)),
             changed.filter(({ owner }) => owner === "").map(({ id }) => id),
+            JSON.stringify(slots),
           ]);
     if (idsOf(rows, "fence").length === 0) throw endedError(); // saga-journal/fenced
     for (const run of idsOf(rows, "notified"))
@@ -236,6 +248,12 @@ export class PostgresJournal implements Journal {
 
   async entries(run: string): Promise<readonly string[]> {
     return (await this.#link.query(sql.entriesOfMany, [[run]])).map((row) => textOf(row, "entries"));
+  }
+
+  async updates(run: string, query: UpdatesQuery): Promise<readonly StoredUpdate[]> {
+    const { from, to, limit } = slotsOf(query);
+    const rows = await this.#link.query(sql.updates, [run, from, to, limit]);
+    return rows.map((row) => decodeUpdate(run, Number(row["slot"]), textOf(row, "value")));
   }
 
   async resume(run: string, decide: Resumption = becomesFree): Promise<void> {
@@ -297,6 +315,7 @@ interface StateRow {
   readonly owner: string;
   readonly ended_ms: number | undefined;
   readonly isolation: number | undefined;
+  readonly attributes: string | undefined;
   readonly seed?: string;
 }
 
@@ -318,9 +337,21 @@ function statesOf(worker: string, changes: readonly JournalChange[]): readonly S
       owner: releases ? "" : worker,
       ended_ms: endedMs,
       isolation: status?.isolation,
+      attributes: status?.attributes && JSON.stringify(status.attributes),
     });
   }
   return [...rows.values()];
+}
+
+/** Returns one row for each slot that changes. */
+function slotRowsOf(changes: readonly JournalChange[], started: readonly string[]): readonly object[] {
+  const publishing = changes.filter(({ updates }) => updates !== undefined);
+  return [...Map.groupBy(publishing, ({ id }) => id)].flatMap(([run, own]) =>
+    [...slotChanges(own.flatMap(({ updates = [] }) => updates))].map(([slot, update]) => ({
+      ...{ run, slot, is_new: started.includes(run) },
+      ...(update && { id: update.id, value: encodeUpdate(update) }),
+    })),
+  );
 }
 
 const textOf = (row: SqlRow, column: string): string => String(row[column]);
@@ -342,6 +373,9 @@ const stateOf = (row: SqlRow): RunState => ({
   owner: textOf(row, "owner"),
   ...(typeof row["crashes"] === "number" ? { crashes: row["crashes"] } : {}),
   ...(typeof row["isolation"] === "number" ? { isolation: row["isolation"] } : {}),
+  ...(typeof row["attributes"] === "string" && {
+    attributes: parseStored<Attributes>(row["attributes"], isAttributes),
+  }),
 });
 
 const viewOf = (row: SqlRow): RunView => ({
@@ -351,6 +385,7 @@ const viewOf = (row: SqlRow): RunView => ({
   input: textOrNone(row, "input"),
   seed: textOf(row, "seed"),
   createdMs: Number(row["created_ms"]),
+  ...(isTraceparent(row["traceparent"]) && { traceparent: row["traceparent"] }),
   ...(isStatus(row["status"]) ? stateOf(row) : corruptState),
 });
 

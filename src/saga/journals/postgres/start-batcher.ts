@@ -72,12 +72,13 @@ export class StartBatcher {
 }
 
 /** For `json_to_recordset`. */
-export const startedOf = ({ saga, version, input, seed, createdMs }: RunHeader): object => ({
+export const startedOf = ({ saga, version, input, seed, createdMs, traceparent }: RunHeader): object => ({
   saga,
   version,
   input,
   seed,
   created_ms: createdMs,
+  traceparent,
 });
 
 function rowOf(header: RunHeader): object {

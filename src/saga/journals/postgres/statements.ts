@@ -19,7 +19,7 @@ import { BRIEF_CHARS_MAX } from "../journal-rules.ts";
 const statement = (name: string, text: string): SqlStatement => ({ name: `althing-saga-${name}`, text });
 
 const fence = `fence as materialized (select 1 from althing_saga.worker where id = $1 for key share)`;
-const view = `id, saga, version, input, seed, created_ms, status, data, note, owner`;
+const view = `id, saga, version, input, seed, created_ms, status, data, note, owner, attributes, traceparent`;
 /** Omits long values. PostgreSQL stores them out of line, and knows their length without reading them. */
 const briefView = ["input", "data"].reduce(
   (columns, name) =>
@@ -124,8 +124,10 @@ select run, id, sent_ms, message from althing_saga.inbox where run = any($1::tex
 );
 
 const entryColumns = `run text, number integer, entries text, is_new boolean`;
-const headerColumns = `saga text, version integer, input text, seed text, created_ms double precision`;
-const stateColumns = `id text, status text, data text, note text, owner text, ended_ms double precision, isolation integer`;
+const slotColumns = `run text, slot integer, id integer, value text, is_new boolean`;
+const headerColumns = `saga text, version integer, input text, seed text, created_ms double precision, traceparent text`;
+const stateColumns = `id text, status text, data text, note text, owner text, ended_ms double precision, isolation integer,
+  attributes text`;
 
 /** The common case: steps start and end. */
 export const writeEntries: SqlStatement = statement(
@@ -139,7 +141,8 @@ select 'fence' as what, '' as id from fence`,
 );
 
 /**
- * $2: new runs, $3: changed runs by id, $4: entries, $5: ids of received messages by run, $6: released runs.
+ * $2: new runs, $3: changed runs by id, $4: entries, $5: ids of received messages by run, $6: released runs, $7: slots
+ * of updates, which are deleted if they have no value.
  * saga-journal/atomic-write: a retried write leaves the results of the first attempt unchanged. Another run with the
  * same id has a different seed.
  */
@@ -147,7 +150,7 @@ export const write: SqlStatement = statement(
   "write",
   `with ${fence}, started as (
   insert into althing_saga.run (${view}, ended_ms)
-  select id, saga, version, input, seed, created_ms, status, data, note, owner, ended_ms
+  select ${view}, ended_ms
   from fence, json_to_recordset($2::json) as s
     (${headerColumns}, ${stateColumns})
   order by id -- two processes that start the same runs wait for each other, and never deadlock
@@ -155,8 +158,8 @@ export const write: SqlStatement = statement(
   returning id
 ), changed as (
   update althing_saga.run
-  set (status, data, note, owner, ended_ms, isolation, crashes) = (
-    select c.status, c.data, c.note, c.owner, c.ended_ms, c.isolation, null::integer
+  set (status, data, note, owner, ended_ms, isolation, attributes, crashes) = (
+    select c.status, c.data, c.note, c.owner, c.ended_ms, c.isolation, c.attributes, null::integer
     from jsonb_to_record($3::jsonb -> run.id) as c (${stateColumns})
   )
   where exists (select from fence) and id = any(array(select jsonb_object_keys($3::jsonb))) and owner = $1
@@ -165,6 +168,17 @@ export const write: SqlStatement = statement(
   select run, number, entries from fence, json_to_recordset($4::json) as e (${entryColumns})
   where not is_new or run in (select id from started)
   on conflict do nothing
+), slots as materialized (
+  select run, slot, id, value from fence, json_to_recordset($7::json) as u (${slotColumns})
+  where not is_new or run in (select id from started)
+), stored as (
+  insert into althing_saga.published select * from slots where value is not null
+  on conflict (run, slot) do update set id = excluded.id, value = excluded.value where excluded.id > published.id
+), expired as (
+  delete from althing_saga.published
+  where run = any(array(select run from slots where value is null))
+    and slot = any(array(select slot from slots where value is null))
+    and (run, slot) in (select run, slot from slots where value is null)
 ), received as (
   delete from althing_saga.inbox
   where exists (select from fence) and run = any(array(select jsonb_object_keys($5::jsonb))) and $5::jsonb -> run ? id
@@ -199,6 +213,11 @@ export const views: SqlStatement = statement(
   `select ${view}, crashes, isolation from althing_saga.run where id = any($1::text[])`,
 );
 
+export const updates: SqlStatement = statement(
+  "updates",
+  `select slot, value from althing_saga.published where run = $1 and slot >= $2 and slot < $3 order by slot limit $4`,
+);
+
 export const briefViews: SqlStatement = statement(
   "brief-views",
   `select ${briefView}, crashes, isolation from althing_saga.run where id = any($1::text[])`,
@@ -226,6 +245,8 @@ export const purge: SqlStatement = statement(
   select id from althing_saga.run where ended_ms < $1 order by ended_ms limit $2 for update skip locked
 ), entries as (
   delete from althing_saga.entry where run = any(array(select id from old))
+), updates as (
+  delete from althing_saga.published where run = any(array(select id from old))
 ), messages as (
   delete from althing_saga.inbox where run = any(array(select id from old))
 ), awaited as (

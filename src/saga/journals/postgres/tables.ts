@@ -38,7 +38,9 @@ create table althing_saga.run (
   owner text collate "C" not null,
   ended_ms double precision,
   crashes integer,
-  isolation integer
+  isolation integer,
+  attributes text,
+  traceparent text
 );
 create index run_owned on althing_saga.run (owner, id) where owner <> '';
 create index run_free on althing_saga.run (saga, version, id)
@@ -46,6 +48,9 @@ create index run_free on althing_saga.run (saga, version, id)
 create index run_ended on althing_saga.run (ended_ms) where ended_ms is not null;
 create table althing_saga.entry (
   run text collate "C", number integer, entries text not null, primary key (run, number)
+);
+create table althing_saga.published (
+  run text collate "C", slot integer, id integer not null, value text not null, primary key (run, slot)
 );
 create table althing_saga.inbox (
   run text collate "C", id text collate "C", sent_ms double precision not null, message text not null,

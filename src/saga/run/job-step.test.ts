@@ -1,0 +1,132 @@
+/** `ctx.job` with a crash at every call of the journal and of the cluster. Real jobs: `saga-jobs.test.ts`. */
+import { expect, test } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
+import { sleep } from "../../ports/clock.ts";
+import { crashEverywhere, rehearse } from "../../saga-testing.ts";
+import type { SagaEngine } from "../engine/saga-engine.ts";
+import { saga } from "../saga.ts";
+import { intercepted, SagaRig } from "../testing/saga-rig.ts";
+import type { JobProgress, JobRunner } from "./job-step.ts";
+
+interface Trial {
+  readonly status: string;
+  /** The final states of all jobs that were submitted. */
+  readonly jobs: readonly string[];
+  /** The states of the jobs when the compensation ran, and its `output`. */
+  readonly undone: readonly string[];
+  readonly points: number;
+}
+
+/** A job takes `jobMs`, and a cancelled one a while to stop. The worker dies at the point `crash`. */
+async function trial(jobMs: number, cancelMs: number | undefined, crash: number): Promise<Trial> {
+  const rig = new SagaRig();
+  const jobs: { readonly id: string; progress: JobProgress }[] = [];
+  const states = (): readonly string[] => jobs.map(({ progress }) => progress.type);
+  const undone = new Set<string>();
+  const compensate = (_: unknown, { output }: { readonly output: unknown }): unknown =>
+    undone.add(`${states().join()} ${output === undefined ? "without" : "with"} output`);
+  const report = saga("report", async (ctx) => {
+    await ctx.job("count", "count.ts", { output: "out", compensate });
+    if (cancelMs !== undefined) await ctx.signal("never");
+  });
+  const end = (id: string, afterMs: number, progress: JobProgress): void =>
+    void rig.clock.timer(afterMs, () => {
+      for (const job of jobs) if (job.id === id && job.progress.type === "running") job.progress = progress;
+    });
+  let points = 0;
+  let worker: SagaEngine;
+  const open = (): void => {
+    const point = async (): Promise<void> => {
+      if (points++ !== crash) return;
+      worker.kill();
+      open();
+      await new Promise(() => undefined);
+    };
+    const around = async <T>(call: () => T | Promise<T>): Promise<T> => {
+      await point();
+      const result = await call();
+      await point();
+      return result;
+    };
+    // It does not deduplicate, so a second submission shows.
+    const runner: JobRunner = {
+      find: (id) => around(() => jobs.find((job) => job.id === id)?.progress),
+      cancel: (id) => around(() => end(id, 300, { type: "cancelled", reason: "cancelled" })),
+      submit: (id) =>
+        around(() => {
+          jobs.push({ id, progress: { type: "running" } });
+          end(id, jobMs, { type: "done", result: { job: id, output: "out", counters: {} } });
+        }),
+    };
+    rig.services = { jobs: runner };
+    const crashing = intercepted((name, call) => (name === "write" ? around(call) : call()));
+    worker = rig.newEngine([report], rig.clock, crashing, { timings: TIMINGS });
+    void worker.open();
+  };
+  const run = await rig.until((await rig.engine([])).start(report, undefined));
+  open();
+  if (cancelMs !== undefined) {
+    await rig.when(() => jobs.length > 0);
+    await rig.until(sleep(rig.clock, cancelMs).then(() => run.cancel()));
+  }
+  await rig.until(run.result().catch(() => undefined));
+  return { status: (await rig.until(run.status())).status, jobs: states(), undone: [...undone], points };
+}
+
+const TIMINGS = { leaseMs: 300, beatMs: 50, pollMs: 50, purgeMs: 60_000 };
+
+test.each([
+  ["completes", 400, undefined, { status: "completed", jobs: ["done"], undone: [] }],
+  ["is cancelled", 60_000, 0, { status: "aborted", jobs: ["cancelled"], undone: ["cancelled without output"] }],
+  ["ends before its cancellation", 400, 0, { status: "aborted", jobs: ["done"], undone: ["done with output"] }],
+])(
+  "saga-job/derived-id: a job that %s is submitted once, wherever the worker dies",
+  async (_, jobMs, cancelMs, end) => {
+    const { points } = await trial(jobMs, cancelMs, -1);
+    expect(points).toBeGreaterThan(10);
+    for (let crash = -1; crash < points; crash++)
+      expect(await trial(jobMs, cancelMs, crash), `point ${crash}`).toMatchObject(end);
+  },
+);
+
+test("a failed job is an abort that the saga can catch, and a rehearsal runs each job once", async () => {
+  const report = saga("report", async (ctx) => {
+    const failed = await ctx.job("count", "bad.ts").catch((error: Error & { code: string }) => error.code);
+    return [failed, (await ctx.job("count", "good.ts")).counters];
+  });
+  await crashEverywhere(async (rehearse) => {
+    const files: string[] = [];
+    const jobs = ({ file }: { readonly file: string }) => {
+      if (files.push(file) === 1) throw new Error("a bad record");
+      return { lines: 3 };
+    };
+    expect((await rehearse(report, undefined, { jobs })).output).toEqual(["JOB_FAILED", { lines: 3 }]);
+    expect(files).toEqual(["bad.ts", "good.ts"]);
+  });
+});
+
+test("a job that loses a race is cancelled before the saga continues", async () => {
+  let stop: AbortSignal | undefined;
+  const jobs = ({ signal }: { readonly signal: AbortSignal }) => new Promise<never>(() => void (stop = signal));
+  const report = saga("report", async (ctx) => {
+    const { branch } = await ctx.race({ job: (c) => c.job("count", "slow.ts"), late: (c) => c.sleep(1_000) });
+    return [branch, await ctx.step("check", () => stop?.aborted)];
+  });
+  expect((await rehearse(report, undefined, { jobs })).output).toEqual(["late", true]);
+});
+
+test.each([
+  ["NOT_FOUND", "SAGA_ABORTED"],
+  ["ACCESS_DENIED", "SAGA_PARKED"],
+  [undefined, "SAGA_PARKED"],
+] as const)("a submission that fails with %s ends in %s, and the run can be cancelled", async (code, end) => {
+  const rig = new SagaRig();
+  const none = (): Promise<undefined> => Promise.resolve(undefined);
+  if (code !== undefined)
+    rig.services = { jobs: { find: none, cancel: none, submit: () => Promise.reject(new AlthingError(code, "no")) } };
+  const report = saga("report", (ctx) => ctx.job("count", "count.ts"));
+  const run = await rig.until((await rig.engine([report])).start(report, undefined));
+  expect(await rig.failureOf(run.result())).toMatchObject({ code: end });
+  if (end === "SAGA_PARKED") await rig.until(run.cancel());
+  await rig.when(async () => (await run.status()).status === "aborted");
+});

@@ -1,0 +1,149 @@
+/**
+ * `ctx.job`: a MapReduce job on the nodes of a cluster, as a step.
+ * Leaves  submitting and waiting to a `JobRunner`, and when a job is cancelled to `run-machine.ts` (saga/await-child).
+ *
+ * saga-job/derived-id. The id of a job is derived from the idempotency key of its step. So every attempt, in any
+ *     process, finds the job of an earlier one instead of submitting another, and a cancellation needs no record of it.
+ */
+import { hexOf, utf8 } from "../../base/bytes.ts";
+import { AlthingError, type ErrorCode, hasCode, messageOf } from "../../base/errors.ts";
+import { sha256 } from "../../base/sha256.ts";
+import { type Clock, sleep } from "../../ports/clock.ts";
+import type { Attempt, StepOptions } from "../context.ts";
+import { invalid, SagaAbort, UsageError } from "../failure.ts";
+import { encodePayload } from "../payload.ts";
+import type { CallOutcome } from "./outcome.ts";
+
+/** These have the meaning that they have for `run()` of `althing/mapreduce`. */
+export interface JobSettings {
+  readonly input?: string | readonly string[];
+  readonly output?: string;
+  readonly pointer?: string;
+  readonly params?: Readonly<Record<string, string>>;
+  readonly partitions?: number;
+  readonly splitMb?: number;
+  readonly memoryMb?: number;
+  /** The attempts of one task. */
+  readonly maxAttempts?: number;
+  readonly taskTimeoutMs?: number;
+  readonly queue?: string;
+  readonly network?: boolean;
+  readonly priority?: number;
+  readonly compress?: boolean;
+}
+
+export const jobSettingNames: readonly (keyof JobSettings)[] = [
+  ...(["input", "output", "pointer", "params", "partitions", "splitMb", "memoryMb", "maxAttempts"] as const),
+  ...(["taskTimeoutMs", "queue", "network", "priority", "compress"] as const),
+];
+
+export interface JobStepOptions<I> extends JobSettings, Pick<StepOptions<JobStepResult, I>, "compensate"> {}
+
+export interface JobStepResult {
+  /** The id of the job, for `althing job show`. */
+  readonly job: string;
+  readonly output: string;
+  /** The counters of its last stage. */
+  readonly counters: Readonly<Record<string, number>>;
+}
+
+export type JobProgress =
+  | { readonly type: "running" }
+  | { readonly type: "done"; readonly result: JobStepResult }
+  | { readonly type: "failed" | "cancelled"; readonly reason: string };
+
+/** The jobs of a cluster. */
+export interface JobRunner {
+  /** Undefined: no job has this id. */
+  find(id: string): Promise<JobProgress | undefined>;
+  /** Submits the job that `file`, a path or a `file:` URL, exports. Has no effect if a job has this id. */
+  submit(id: string, file: string, settings: JobSettings, signal: AbortSignal): Promise<void>;
+  /** Asks the job to end. Has no effect if it has ended. */
+  cancel(id: string): Promise<void>;
+}
+
+const POLL_MS = 250;
+/** The data is at fault: the input is missing, or the output exists. */
+const rejections: readonly ErrorCode[] = ["NOT_FOUND", "ALREADY_EXISTS", "QUOTA_EXCEEDED"];
+/** The program or its permissions must be changed. JOB_FAILED: its file does not load. */
+const mistakes: readonly ErrorCode[] = [
+  "JOB_FAILED",
+  "UNAUTHENTICATED",
+  "REQUEST_INVALID",
+  "REQUEST_TOO_LARGE",
+  "ACCESS_DENIED",
+  "CONFIG_INVALID",
+];
+
+/** saga-job/derived-id */
+const jobIdOf = (key: string): string => hexOf(sha256(utf8(key))).slice(0, 24);
+
+/** Checks a call of `ctx.job`. Fails with AlthingError REQUEST_INVALID. */
+export function jobFileOf(name: string, file: unknown, hasPivoted: boolean): string {
+  const doing = `run the job ${name}`;
+  // Its retries would all find the same failed job.
+  if (hasPivoted) throw invalid(doing, "a job can fail, so it must come before the pivot");
+  if (file instanceof URL && file.protocol === "file:") return file.href;
+  if (typeof file === "string" && file !== "") return file;
+  throw invalid(doing, "its second argument must be the path or the file: URL of the file that exports the job");
+}
+
+export class JobSteps {
+  readonly #runner: JobRunner;
+  readonly #clock: Clock;
+
+  constructor(runner: JobRunner | undefined, clock: Clock) {
+    if (runner === undefined) {
+      const next = "open the engine with a client from connect(), or with a node that has a port";
+      throw new UsageError(`Cannot run a job: this engine has no connection to the nodes of a cluster; ${next}`);
+    }
+    this.#runner = runner;
+    this.#clock = clock;
+  }
+
+  /** One attempt of the step. Its signal ends the wait, and not the job. */
+  async run(file: string, settings: JobSettings, { key, signal }: Attempt): Promise<JobStepResult> {
+    const id = jobIdOf(key);
+    if ((await this.#runner.find(id)) === undefined) await this.#submit(id, file, settings, signal);
+    for (;;) {
+      signal.throwIfAborted();
+      const found = await this.#runner.find(id);
+      if (found === undefined) throw new Error(`the job ${id} was deleted`);
+      if (found.type === "done") return found.result;
+      if (found.type !== "running") {
+        const code = found.type === "failed" ? "JOB_FAILED" : "ABORTED";
+        throw new SagaAbort(found.reason, { job: id }, { code, cause: new AlthingError(code, found.reason) });
+      }
+      await sleep(this.#clock, POLL_MS, signal);
+    }
+  }
+
+  async #submit(id: string, file: string, settings: JobSettings, signal: AbortSignal): Promise<void> {
+    try {
+      await this.#runner.submit(id, file, settings, signal);
+    } catch (cause) {
+      // The request of a crashed process may have arrived meanwhile. Its job may even have written the output.
+      if ((await this.#runner.find(id)) !== undefined) return;
+      if (mistakes.some((code) => hasCode(cause, code))) throw new UsageError(messageOf(cause));
+      const code = rejections.find((one) => hasCode(cause, one));
+      throw code === undefined ? cause : new SagaAbort(messageOf(cause), undefined, { code, cause });
+    }
+  }
+
+  /** Cancels the job of a step, and waits for its end. Undefined: it has no output, or `isNeeded` became false. */
+  async withdraw(key: string, isNeeded: () => boolean): Promise<CallOutcome | undefined> {
+    const id = jobIdOf(key);
+    for (let isCancelled = false; isNeeded(); await sleep(this.#clock, POLL_MS)) {
+      try {
+        const found = await this.#runner.find(id);
+        if (found?.type === "done") return { type: "done", data: encodePayload(found.result) };
+        if (found?.type !== "running") return undefined;
+        if (!isCancelled) await this.#runner.cancel(id);
+        isCancelled = true;
+      } catch (error) {
+        if (mistakes.some((code) => hasCode(error, code))) throw error;
+      }
+    }
+    return undefined;
+  }
+}
