@@ -40,11 +40,29 @@ type Scope = Readonly<Record<string, string>>;
 
 function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
   const [status, setStatus] = useState("");
+  const [saga, setSaga] = useState("");
+  const [attribute, setAttribute] = useState("");
   const [starts, setStarts] = useState<readonly string[]>([""]);
   const query = new URLSearchParams(scope);
   const from = starts.at(-1) ?? "";
   if (from !== "") query.set("from", from);
   if (status !== "") query.set("status", status);
+  if (saga !== "") query.set("saga", saga);
+  const [, name, wanted = ""] = /^([^=]+)=?(.*)$/.exec(attribute) ?? [];
+  if (name !== undefined) query.set(`attributes.${name}`, wanted);
+  const textFilter = (label: string, text: string, set: (text: string) => void, placeholder: string): JSX.Element => (
+    <label>
+      {label}{" "}
+      <input
+        defaultValue={text}
+        placeholder={placeholder}
+        onChange={({ currentTarget }) => {
+          set(currentTarget.value);
+          setStarts([""]);
+        }}
+      />
+    </label>
+  );
   const { value, error } = usePolling<SagaPage>(`console/sagas?${query.toString()}`, { intervalMs: LIST_POLL_MS });
   const { runs = [], next = null } = value ?? {};
   return (
@@ -59,6 +77,8 @@ function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
             onChange={({ currentTarget }) => navigate("sagas", "", { namespace: currentTarget.value })}
           />
         </label>
+        {textFilter("Saga", saga, setSaga, "all")}
+        {textFilter("Attribute", attribute, setAttribute, "name=value")}
         <label>
           Status{" "}
           <select
@@ -77,7 +97,7 @@ function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
       </header>
       {error !== undefined && <Alert>{error}</Alert>}
       {value !== undefined && runs.length === 0 && (
-        <p class="empty">{status === "" ? "No saga runs yet." : `No ${status} runs.`}</p>
+        <p class="empty">{emptyText(status, saga !== "" || name !== undefined, next !== null)}</p>
       )}
       {runs.length > 0 && (
         <div class="scroll">
@@ -88,6 +108,7 @@ function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
                 <th>Saga</th>
                 <th>Status</th>
                 <th>Started</th>
+                <th>Attributes</th>
                 <th>Note</th>
               </tr>
             </thead>
@@ -102,6 +123,7 @@ function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
                     <State tone={tones[run.status]}>{run.status}</State>
                   </td>
                   <td>{formatTime(run.createdMs)}</td>
+                  <td class="key">{attributesOf(run)}</td>
                   <td class="key">{run.note}</td>
                 </tr>
               ))}
@@ -118,6 +140,17 @@ function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
   );
 }
 
+function emptyText(status: string, isFiltered: boolean, hasMore: boolean): string {
+  if (hasMore) return "No matching runs on this page. The next page continues the search.";
+  if (isFiltered) return "No matching runs.";
+  return status === "" ? "No saga runs yet." : `No ${status} runs.`;
+}
+
+const attributesOf = ({ attributes = {} }: SagaRun["run"]): string =>
+  Object.entries(attributes)
+    .map(([name, value]) => `${name}=${value}`)
+    .join(", ");
+
 function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }): JSX.Element {
   const path = `console/sagas/${encodeURIComponent(id)}`;
   const { value, error, refresh } = usePolling<SagaRun>(`${path}?${new URLSearchParams(scope).toString()}`, {
@@ -125,7 +158,7 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
   });
   const { isBusy, error: failure, run: runAction } = useAction();
   if (value === undefined) return error === undefined ? <p class="quiet">Loading…</p> : <Alert>{error}</Alert>;
-  const { run, timeline, isTruncated } = value;
+  const { run, state, timeline, isTruncated } = value;
   const act = (what: string, body: object = {}): void =>
     runAction(async () => {
       await request(`${path}/${what}`, { body: { ...body, ...scope } });
@@ -162,7 +195,14 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
             !hasEnded(run.status) &&
             ` · waiting for a worker that has registered ${run.saga}`}
         </p>
+        {run.attributes !== undefined && <p>Attributes: {attributesOf(run)}</p>}
       </section>
+      {state !== undefined && (
+        <section aria-label="Published state">
+          <h2>Published state</h2>
+          <pre tabIndex={0}>{pretty(state)}</pre>
+        </section>
+      )}
       <section aria-label="Steps">
         <h2>Steps</h2>
         {isTruncated && (

@@ -147,6 +147,10 @@ const rows: Readonly<Record<string, Row>> = {
     ...each("reader", "tablets nodes transactions transactions/{} tasks console/sql"),
     // These omit what the principal may not read. See `job-saga-access.test.ts`.
     ...each("tenant", "jobs console/jobs console/sagas"),
+    "saga-runs": "tenant",
+    "saga-runs/{}": ["tenant", undefined, "saga-runs/run"],
+    "saga-runs/{}/result": ["tenant", undefined, "saga-runs/run/result?timeoutMs=1"],
+    "saga-runs/{}/events": "tenant", // the stream of `run` would not end. See `saga-runs.test.ts`
     "console/sagas/{}": ["tenant", undefined, "console/sagas/run"],
     "jobs/{}": ["reader", undefined, "jobs/job"],
     "jobs/{}/log": ["reader", undefined, "jobs/job/log"],
@@ -204,8 +208,12 @@ const rows: Readonly<Record<string, Row>> = {
       resume: ["writer", { run: "run", reason: "operator" }],
       views: ["tenant", { runs: ["run"], isBrief: false }],
       entries: ["tenant", { run: "run" }],
+      updates: ["tenant", { run: "run", query: 0 }],
       ...each("tenant", "list deployed access"),
     }),
+    "saga-runs": ["writer", { saga: "aaa" }],
+    "saga-runs/{}/signal": ["writer", { name: "go" }, "saga-runs/run/signal"],
+    "saga-runs/{}/cancel": ["writer", {}, "saga-runs/run/cancel"],
     ...under("console/sagas/{}/", {
       ...each("tenant", "retry resume pause skip"), // they first read the run, and then use `send` or `resume`
       compensate: ["writer", {}, "console/sagas/run/compensate"],

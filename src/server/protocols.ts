@@ -36,6 +36,7 @@ import { JobAccess } from "../protocols/api/job-access.ts";
 import { jobRoutes } from "../protocols/api/job-routes.ts";
 import { replicationRoutes, STOP_PROBE_PATH, serveStopProbe } from "../protocols/api/replication-routes.ts";
 import { serveRunCopy } from "../protocols/api/run-copy.ts";
+import { RunRoutes } from "../protocols/api/run-routes.ts";
 import { SagaAccess } from "../protocols/api/saga-access.ts";
 import { sagaRoutes } from "../protocols/api/saga-routes.ts";
 import { scrubRoutes } from "../protocols/api/scrub-routes.ts";
@@ -180,7 +181,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
     extraRoutes: [
       ...[...jobRoutes(jobs, files?.guard), ...jobPageRoutes(jobs)],
       ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),
-      ...[...sagaRoutes(sagas, ports.random), ...sagaPageRoutes(sagas, ports)],
+      ...[...sagaRoutes(sagas, ports.random), ...new RunRoutes(sagas, ports).routes(), ...sagaPageRoutes(sagas, ports)],
       ...(backups === undefined ? [] : [...backupRoutes(backups, access), restoreRoute(backups, access)]),
       ...(inodes === undefined || files === undefined ? [] : inodeRoutes(inodes, files.guard)),
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),

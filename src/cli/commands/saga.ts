@@ -3,7 +3,7 @@ import { hasCode } from "../../base/errors.ts";
 import type { Run } from "../../saga/engine/run-handle.ts";
 import type { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import type { RunView } from "../../saga/journal.ts";
-import type { RunStatus } from "../../saga/run/run-events.ts";
+import { encodePayload, plainPayload } from "../../saga/payload.ts";
 import type { TimelineRow } from "../../saga/timeline.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
@@ -12,9 +12,7 @@ import { withSagas } from "../sagas/connection.ts";
 import { jsonOrText, matchingRuns, type RunFilter, selectRuns } from "../sagas/select-runs.ts";
 import type { Column } from "../table.ts";
 
-interface SagaListOptions extends ClientOptions {
-  readonly status?: RunStatus;
-  readonly saga?: string;
+interface SagaListOptions extends ClientOptions, RunFilter {
   readonly limit: number;
 }
 
@@ -80,13 +78,33 @@ export async function show(context: CommandContext, id: string, options: ClientO
     const run = engine.run(id);
     const view = await run.status();
     const rows = await run.timeline();
-    output.record({ ...recordOf(view), steps: rows });
+    const state = plainPayload(encodePayload(await run.state()));
+    output.record({ ...recordOf(view), state, steps: rows });
     const note = noteOf(view);
     output.line(`${view.saga}, version ${view.version}: ${view.status}${note === "" ? "" : `: ${note}`}`);
     if (view.startedBy !== undefined) output.line(`started by: ${view.startedBy}`);
+    if (view.attributes !== undefined) output.line(`attributes: ${JSON.stringify(view.attributes)}`);
+    if (state !== null) output.line(`state: ${JSON.stringify(state)}`);
     if (view.status === "completed") output.line(`result: ${view.data ?? "none"}`);
     output.line();
     output.table(stepColumns, rows.map(cellsOf));
+  });
+}
+
+export async function watch(
+  context: CommandContext,
+  id: string,
+  options: ClientOptions & { readonly after?: number },
+): Promise<void> {
+  const { output } = context;
+  await withSagas(context, options, async (engine) => {
+    const run = engine.run(id);
+    for await (const update of run.stream({ after: options.after })) {
+      const data = plainPayload(encodePayload(update.data));
+      output.record({ ...update, data });
+      output.line(`${update.id} ${update.type} ${JSON.stringify(data)}`);
+    }
+    output.note(`${id} is ${(await run.status()).status}`);
   });
 }
 
@@ -230,7 +248,8 @@ async function change(
 
 function recordOf(view: RunView): Readonly<Record<string, unknown>> {
   const { id: run, saga, version, status, createdMs, note = null, owner, input, data, startedBy } = view;
-  return { run, saga, version, status, createdMs, startedBy, note, owner, input: parsed(input), data: parsed(data) };
+  const payloads = { input: parsed(input), data: parsed(data) };
+  return { run, saga, version, status, createdMs, startedBy, note, owner, attributes: view.attributes, ...payloads };
 }
 
 function cellsOf({

@@ -1,6 +1,6 @@
 /** The grammar of `saga`: the runs of sagas. */
 import { type Command, Option } from "commander";
-import { integerIn } from "../parse.ts";
+import { collect, integerIn, pointInTime } from "../parse.ts";
 import { clientCommand, common, group, oneShot } from "./command.ts";
 
 const statuses = ["queued", "running", "compensating", "stuck", "paused", "parked", "completed", "aborted"] as const;
@@ -13,11 +13,18 @@ export function defineSaga(program: Command): void {
     .description("list runs, ordered by id")
     .addOption(new Option("--status <status>", "only runs in this state").choices(statuses))
     .option("--saga <name>", "only runs of this saga")
+    .option("--attribute <name=value>", "only runs that have set this attribute; repeatable", collect)
+    .option("--since <time>", "only runs that were started at or after this time", pointInTime)
+    .option("--until <time>", "only runs that were started before this time", pointInTime)
     .option("--limit <count>", "print at most this many runs", integerIn(1, 100_000), 100)
     .action(oneShot(async () => (await import("../commands/saga.ts")).list));
   byId("show")
     .description("show the steps of a run: completed, waiting, and to be compensated")
     .action(oneShot(async () => (await import("../commands/saga.ts")).show));
+  byId("watch")
+    .description("print the states and progress reports that a run publishes, until it ends")
+    .option("--after <id>", "continue after the update with this id", integerIn(0))
+    .action(oneShot(async () => (await import("../commands/saga.ts")).watch));
   byId("signal")
     .description("send a signal to a run")
     .argument("<name>", "the name that the saga waits for")

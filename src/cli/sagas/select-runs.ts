@@ -1,4 +1,5 @@
 /** Selects one run by id, or all runs that match a filter. */
+import { attributesIn } from "../../saga/engine/run-filter.ts";
 import type { SagaEngine } from "../../saga/engine/saga-engine.ts";
 import type { RunView } from "../../saga/journal.ts";
 import type { RunStatus } from "../../saga/run/run-events.ts";
@@ -9,6 +10,10 @@ export interface RunFilter {
   readonly all?: boolean;
   readonly status?: RunStatus;
   readonly saga?: string;
+  /** Each is `NAME=VALUE`. */
+  readonly attribute?: readonly string[];
+  readonly since?: number;
+  readonly until?: number;
 }
 
 const PAGE = 100;
@@ -28,10 +33,12 @@ export async function* selectRuns(
   else yield await engine.run(id).status();
 }
 
-export async function* matchingRuns(engine: SagaEngine, { status, saga }: RunFilter): AsyncGenerator<RunView> {
+export async function* matchingRuns(engine: SagaEngine, given: RunFilter): AsyncGenerator<RunView> {
+  const { status, saga, attribute = [], since: sinceMs, until: untilMs } = given;
+  const filter = { status, saga, attributes: attributesIn(attribute), sinceMs, untilMs };
   for (let from: string | undefined; ; ) {
-    const page = await engine.list({ limit: PAGE, ...(from === undefined ? {} : { from }) });
-    for (const run of page) if ((status ?? run.status) === run.status && (saga ?? run.saga) === run.saga) yield run;
+    const page = await engine.list({ ...filter, limit: PAGE, ...(from === undefined ? {} : { from }) });
+    yield* page;
     from = page.at(-1)?.id;
     if (page.length < PAGE) return;
   }

@@ -4,7 +4,8 @@
  * Source  RFC 9110, sections 9 and 15 (methods, statuses); RFC 8259 (JSON).
  *
  * http-api/body-limit. Each path limits the size of the request body. A larger body is rejected before it is buffered.
- * http-api/json-response. Every response is one JSON object. If the request failed, the object has the field `error`.
+ * http-api/json-response. Every response but a stream of events is one JSON object. If the request failed, the object
+ *     has the field `error`.
  * http-api/body-digest. If a request has a `Content-MD5`, or a digest in `x-amz-content-sha256`, its body is verified
  *     against it. This binds signed requests to their bodies.
  */
@@ -34,6 +35,7 @@ import { adminRoutes } from "./admin-routes.ts";
 import { receiveApiBody } from "./api-body.ts";
 import { KeyspaceAccess } from "./authorized-service.ts";
 import type { ClusterSessions } from "./cluster-sessions.ts";
+import { EventStream } from "./event-stream.ts";
 import { parseRequest } from "./fields.ts";
 import { type FileGuard, signedDigest } from "./file-guard.ts";
 import { fileRoutes } from "./file-routes.ts";
@@ -222,7 +224,8 @@ export class JsonApi {
       this.#fail(error, path, response);
       return;
     }
-    respondJson(response, 200, `${JSON.stringify(result)}\n`);
+    if (result instanceof EventStream) await result.send(response, path, this.#options.observer);
+    else respondJson(response, 200, `${JSON.stringify(result)}\n`);
   }
 
   /** http-api/json-response */

@@ -29,7 +29,7 @@ export interface ApiRoute {
   readonly isLongPoll?: boolean;
   /** Checked first (http-access/rule-first). A POST that requires `OPERATE` is recorded in the audit log. */
   readonly rule: AccessRule;
-  /** The result is serialized as JSON. */
+  /** The result is serialized as JSON, unless it is an `EventStream`. */
   handle(call: ApiCall): Promise<object>;
 }
 

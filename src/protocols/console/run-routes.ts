@@ -1,18 +1,17 @@
 /** The console's routes for jobs and sagas, equivalent to `althing job` and `althing saga`. */
 import * as v from "valibot";
-import { hexOf } from "../../base/bytes.ts";
 import { type JobSummary, type JobView, outputOf, queueOf } from "../../mapreduce/cluster/job-rows.ts";
 import type { Ports } from "../../ports/ports.ts";
-import { Run } from "../../saga/engine/run-handle.ts";
-import { withEffectiveStatus } from "../../saga/engine/unserved.ts";
+import type { Run } from "../../saga/engine/run-handle.ts";
 import { decodeEntries } from "../../saga/entry.ts";
 import type { RunView } from "../../saga/journal.ts";
-import type { RunStatus } from "../../saga/run/run-events.ts";
 import { type TimelineRow, timelineOf } from "../../saga/timeline.ts";
-import { fields, flag, integerText, none, oneOf, parseRequest, type Schema, text } from "../api/fields.ts";
+import { fields, flag, integerText, none, parseRequest, type Schema, text } from "../api/fields.ts";
 import type { JobAccess } from "../api/job-access.ts";
 import type { ApiCall, ApiRoute } from "../api/route.ts";
-import type { PermittedRuns, SagaAccess } from "../api/saga-access.ts";
+import { plainJson, runQueryOf } from "../api/run-json.ts";
+import { runHandles } from "../api/run-routes.ts";
+import type { RunPage, SagaAccess } from "../api/saga-access.ts";
 
 export interface JobRow extends Pick<JobView["state"], "status" | "reason" | "counters" | "endedMs"> {
   readonly id: string;
@@ -26,13 +25,12 @@ export interface JobRow extends Pick<JobView["state"], "status" | "reason" | "co
   readonly summary: JobSummary | null;
 }
 
-export interface SagaPage {
-  readonly runs: readonly RunView[];
-  readonly next: string | null;
-}
+export type SagaPage = RunPage;
 
 export interface SagaRun {
   readonly run: RunView;
+  /** What the run has published with `ctx.setState`, as JSON. */
+  readonly state?: string;
   readonly timeline: readonly TimelineRow[];
   /** True if older steps were omitted. */
   readonly isTruncated: boolean;
@@ -41,20 +39,13 @@ export interface SagaRun {
 const JOBS_MAX = 200;
 /** The maximum number of log lines per response. The newest lines are returned. */
 const LINES_MAX = 2_000;
-const RUNS = 100;
-/** The maximum number of runs scanned per page, which bounds the cost of a selective filter. */
-const SCANNED_MAX = 1_000;
 /** The maximum number of steps per response. The newest steps are returned. */
 const TIMELINE_MAX = 1_000;
 /** Limits how much of a job's log one request reads. It can exceed the node's memory. */
 const READ_LIMITS = { rows: 2_000, chars: 8_000_000 };
 
-const statuses = ["queued", "running", "compensating", "stuck", "paused", "parked", "completed", "aborted"] as const;
-statuses satisfies readonly RunStatus[];
-
 const jobsFields = fields({ limit: v.exactOptional(integerText(1)) });
 const namespace = v.exactOptional(text);
-const runsFields = fields({ namespace, from: v.exactOptional(text), status: v.exactOptional(oneOf(statuses)) });
 const runFields = fields({ namespace });
 const stepFields = fields({ namespace, path: text });
 const approvalFields = fields({ namespace, name: text, ok: flag });
@@ -86,17 +77,8 @@ export function jobPageRoutes(jobs: JobAccess): readonly ApiRoute[] {
   ];
 }
 
-export function sagaPageRoutes(
-  sagas: SagaAccess,
-  { clock, random }: Pick<Ports, "clock" | "random">,
-): readonly ApiRoute[] {
-  const runOf = (journal: PermittedRuns, id: string): Run =>
-    new Run(id, {
-      ...{ journal, clock, currentRun: () => undefined, changed: () => undefined },
-      ended: () => Promise.reject(new Error("the console does not wait for results")),
-      newId: () => hexOf(random.bytes(12)),
-      sentMs: () => clock.wallMs(),
-    });
+export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "random">): readonly ApiRoute[] {
+  const runOf = runHandles(ports);
   const change = <T extends { readonly namespace?: string }>(
     path: string,
     schema: Schema<T>,
@@ -117,8 +99,8 @@ export function sagaPageRoutes(
       path: "console/sagas",
       rule: "handler",
       handle: async ({ principal, input }): Promise<SagaPage> => {
-        const given = parseRequest(runsFields, input, "list the runs");
-        return await runsFrom(sagas.runsOf(principal, given.namespace), given.from, given.status);
+        const query = runQueryOf(input);
+        return await sagas.runsOf(principal, query.namespace).matching(query);
       },
     },
     {
@@ -131,7 +113,9 @@ export function sagaPageRoutes(
         const [view, newest] = await Promise.all([runOf(runs, id).status(), runs.newestEntries(id)]);
         const timeline = timelineOf(newest.entries.flatMap(decodeEntries));
         const isTruncated = newest.isTruncated || timeline.length > TIMELINE_MAX;
-        return { run: view, timeline: timeline.slice(-TIMELINE_MAX), isTruncated };
+        const [state] = await runs.updates(id, "state");
+        const published = state && { state: plainJson(state.data) };
+        return { run: view, ...published, timeline: timeline.slice(-TIMELINE_MAX), isTruncated };
       },
     },
     change("retry", runFields, (run) => run.retry()),
@@ -143,23 +127,6 @@ export function sagaPageRoutes(
       ok ? run.approve(name, { by: "the console" }) : run.reject(name, { by: "the console" }),
     ),
   ];
-}
-
-async function runsFrom(
-  permitted: PermittedRuns,
-  first: string | undefined,
-  status: RunStatus | undefined,
-): Promise<SagaPage> {
-  const runs: RunView[] = [];
-  let next = first ?? null;
-  for (let scanned = 0; scanned < SCANNED_MAX && runs.length < RUNS; scanned += RUNS) {
-    const page = await permitted.page(next ?? undefined, RUNS);
-    for (const run of await withEffectiveStatus(permitted, page.runs))
-      if ((status ?? run.status) === run.status) runs.push(run);
-    next = page.next;
-    if (next === null) break;
-  }
-  return { runs, next };
 }
 
 function jobOf({ header, state, summary }: JobView): JobRow {
