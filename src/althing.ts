@@ -35,8 +35,7 @@ import { clientUrlOf } from "./protocols/address.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from "./client/etcd/key-value.ts";
-export type { Sql, SqlOptions, SqlRows, SqlTransactionOptions } from "./client/sql/sql.ts";
-export type { SqlParameter } from "./client/sql/sql-values.ts";
+export type { Sql, SqlOptions, SqlParameter, SqlRows, SqlTransactionOptions } from "./database/sql-api.ts";
 export { EtcdError } from "./coordination/etcd-error.ts";
 export type { Database, DatabaseTransaction, SnapshotOptions } from "./database/database-api.ts";
 export type { Key } from "./database/database-key.ts";

@@ -31,6 +31,7 @@ import { credentialsByEndpoints } from "./client/credentials.ts";
 import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-heartbeat.ts";
 import { internalDatabase } from "./database/database.ts";
 import type { Database } from "./database/database-api.ts";
+import type { Sql } from "./database/sql-api.ts";
 import { attemptScope } from "./host/attempt-scope.ts";
 import { expectRejection } from "./host/expected-rejections.ts";
 import { NodeClock } from "./host/node-clock.ts";
@@ -63,6 +64,7 @@ export type {
   Approval,
   ApprovalOptions,
   Attempt,
+  ClusterSqlOptions,
   ForwardContext,
   ForwardOptions,
   HttpOptions,
@@ -91,7 +93,9 @@ export type { TimelineRow } from "./saga/timeline.ts";
  * Where the journal is stored: in the cluster of a node (`start`) or client (`connect`), or in the PostgreSQL database
  * with this URL, which requires the `pg` package.
  */
-export type JournalSource = { readonly db: Database; readonly endpoints?: readonly string[] } | string;
+export type JournalSource =
+  | { readonly db: Database; readonly sql?: Sql; readonly endpoints?: readonly string[] }
+  | string;
 
 /** The members that an embedded node has and a client lacks. */
 interface Embedded {
@@ -177,6 +181,7 @@ async function open(
     participants: new Participants(new NodeOutbound(http), clock, http.secrets),
     attempts: attemptScope,
     expectRejection,
+    cluster: typeof source === "string" ? undefined : { sql: source.sql, namespace },
   };
   const address = sagas.length === 0 ? undefined : addressOf(source, namespace);
   const standby = address === undefined ? undefined : standbyHeartbeat(address, onEvent);

@@ -19,6 +19,7 @@ import {
   type Action,
   ANONYMOUS,
   ANY,
+  GUEST,
   isUser,
   type Permission,
   type Principal,
@@ -256,6 +257,12 @@ export class Authorizer implements AccessControl {
       if (error instanceof BytesError) return ANONYMOUS;
       throw error;
     }
+  }
+
+  /** A principal with the permissions of this user, only to narrow another one. A name without a user is a guest's. */
+  principalOf(user: string): Principal {
+    const serial = this.#user(user)?.record.serial;
+    return serial === undefined ? GUEST : { ...ANONYMOUS, user, credential: { type: "certificate", serial } };
   }
 
   /** The owner of leases: the same for all credentials of a user, and different for a later user of that name. */

@@ -4,6 +4,8 @@
  *         parallel branches. The pivot, after which a saga only goes forward: Mehrotra et al. 1992.
  */
 import type { DatabaseTransaction } from "../database/database-api.ts";
+import type { IsolationOption } from "../database/isolation-level.ts";
+import type { Sql } from "../database/sql-api.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
 
 /** One attempt of an action or compensation. */
@@ -93,6 +95,11 @@ export type ClientOf<P extends SqlPool> = P["connect"] extends {
 export interface SqlStepOptions<T, I, C> extends Omit<StepOptions<T, I>, "compensate"> {
   /** Undoes the work in a transaction that takes effect exactly once. It runs only if the work has committed. */
   readonly compensate?: (client: C, undo: Undo<T, I> & { readonly output: T }) => unknown;
+}
+
+export interface ClusterSqlOptions<T, I> extends SqlStepOptions<T, I, Sql> {
+  /** The isolation level of the work and of its compensation. Default READ COMMITTED. */
+  readonly isolation?: IsolationOption;
 }
 
 export interface TxStepOptions<T, I> extends Omit<StepOptions<T, I>, "compensate"> {
@@ -220,6 +227,12 @@ export interface SagaContext<I = unknown> extends CommonContext {
     options?: SqlStepOptions<T, I, SqlClientOf<D>>,
   ): Promise<T>;
   /**
+   * Executes a SQL transaction in the cluster exactly once: it commits together with its journal record. `work` may be
+   * retried, as with `sql.transaction`. A constraint violation, an invalid value and RAISE EXCEPTION are not retried:
+   * they throw `SagaAbort`, whose `code` is the SQLSTATE. `sql.pg()` adapts the transaction to Drizzle and Kysely.
+   */
+  sql<T>(name: string, work: (sql: Sql) => T | Promise<T>, options?: ClusterSqlOptions<T, I>): Promise<T>;
+  /**
    * Calls an HTTP service as a step, and returns the response body. The request has an idempotency key, and is signed
    * if the engine has a secret for its origin. Status 409 throws `SagaAbort`, and other failures are retried;
    * `docs/guide/sagas.md` lists all statuses. `T` is an unchecked assertion by the caller.
@@ -280,6 +293,11 @@ export interface ForwardContext<P = unknown> extends CommonContext {
     database: D,
     work: (client: SqlClientOf<D>) => T | Promise<T>,
     options?: ForwardOptions,
+  ): Promise<T>;
+  sql<T>(
+    name: string,
+    work: (sql: Sql) => T | Promise<T>,
+    options?: ForwardOptions & Pick<ClusterSqlOptions<T, unknown>, "isolation">,
   ): Promise<T>;
   http<T>(
     name: string,

@@ -196,6 +196,8 @@ export interface Journal {
   create(header: RunHeader): Promise<boolean>;
   /** Like `create`, and also enqueues a run that has a queue. If present, it replaces both. */
   readonly start?: (header: RunHeader) => Promise<boolean>;
+  /** Starts a run if `tx` commits. Resolves with the run that has its id, if any. Absent: it is not in a keyspace. */
+  startIn?(tx: DatabaseTransaction<unknown>, header: RunHeader, isNewId: boolean): Promise<RunHeader | undefined>;
   /** Fails with AlthingError NOT_FOUND, or CONFLICT when the run has ended. */
   send(run: string, message: InboxMessage): Promise<void>;
   /** New messages of a run that the worker owns. */

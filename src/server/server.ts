@@ -46,6 +46,7 @@ import { CallCounts } from "../protocols/grpc/call-counts.ts";
 import { explainedStatus, type KnownProblems, removedNodeStatus } from "../protocols/grpc/status-mapping.ts";
 import { SessionCancels } from "../protocols/pg/session-cancels.ts";
 import { Traffic } from "../protocols/request-metrics.ts";
+import type { SqlSagas } from "../sql/contract/sql-sagas.ts";
 import type { MemoryPool } from "../sql/budget/memory-pool.ts";
 import type { CatalogLeaseCounts } from "../sql/catalog/catalog-leases.ts";
 import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
@@ -364,6 +365,9 @@ function dataServices(
   const nodes = () => node.group.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));
   const self = node.group.nodeId;
   const askPeers = activityCalls({ self, calls: keyspace.calls, nodes, answer: (it) => sql.answer(it) });
+  let sagas: Promise<SqlSagas> | undefined;
+  const loadSagas = async (): Promise<SqlSagas> =>
+    new (await import("../protocols/api/sql-sagas.ts")).NodeSqlSagas(keyspace.database, node.access, ports);
   const sql: LazySqlServer = scope.own(
     new LazySqlServer({
       beforeLoad: options.beforeSql,
@@ -385,6 +389,7 @@ function dataServices(
       observer,
       tasks: node.tasks,
       roles: users.sqlRoles,
+      sagas: () => (sagas ??= loadSagas()),
       placement: (range) =>
         keyspace.descriptors
           .filter((tablet) => rangesOverlap(tablet.range, range))

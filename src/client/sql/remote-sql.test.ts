@@ -4,7 +4,8 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { remoteSqlSessions } from "./remote-sql.ts";
-import { openSql, type Sql } from "./sql.ts";
+import type { Sql } from "../../database/sql-api.ts";
+import { openSql } from "./sql.ts";
 
 function message(type: string, body: string): Buffer {
   const bytes = Buffer.from(`${type}\0\0\0\0${body}`);

@@ -13,6 +13,7 @@
  * | arrays | arrays |
  */
 import { hexOf } from "../../base/bytes.ts";
+import type { Int8Type, SqlParameter } from "../../database/sql-api.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 
 /** PostgreSQL's type OIDs. */
@@ -23,8 +24,7 @@ const numbers: ReadonlySet<number> = new Set([21, 23, 26, 700, 701]);
 const json: ReadonlySet<number> = new Set([114, 3802]);
 const dates: ReadonlySet<number> = new Set([1082, 1114, 1184]);
 
-export const int8Types = ["number", "bigint", "string"] as const;
-export type Int8Type = (typeof int8Types)[number];
+export const int8Types: readonly Int8Type[] = ["number", "bigint", "string"];
 
 export interface ColumnType {
   readonly oid: number;
@@ -109,19 +109,6 @@ function arrayOf(text: string, element: number, int8: Int8Type): unknown {
   };
   return list();
 }
-
-/** The value of a parameter. Objects become JSON. */
-export type SqlParameter =
-  | null
-  | undefined
-  | boolean
-  | number
-  | bigint
-  | string
-  | Date
-  | Uint8Array
-  | readonly unknown[]
-  | object;
 
 /** The value in PostgreSQL's text format. The statement determines its type. */
 export function parameterText(value: SqlParameter): string | null {

@@ -10,72 +10,23 @@
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { CallerDeadline } from "../../database/caller-deadline.ts";
-import { type IsolationOption, isolationLevelOf } from "../../database/isolation-level.ts";
+import { isolationLevelOf } from "../../database/isolation-level.ts";
+import type {
+  Int8Type,
+  Sql,
+  SqlOptions,
+  SqlParameter,
+  SqlRows,
+  SqlTransactionOptions,
+} from "../../database/sql-api.ts";
 import { transactionRetryPolicy } from "../../database/transaction-runner.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { checkWaitOptions, type WaitOptions, withDeadline } from "../../ports/deadline.ts";
 import { Retries, type RetryPorts } from "../../ports/retry.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import { TransactionAsPg } from "./pg-adapter.ts";
 import type { SqlRequest, SqlResponse, SqlService } from "./sql-service.ts";
-import { type Int8Type, int8Types, parameterText, type SqlParameter, valueOf } from "./sql-values.ts";
-
-/** The rows of a statement, with its command tag. */
-export type SqlRows<Row> = readonly Row[] & {
-  /** The number of rows returned, or changed by INSERT, UPDATE or DELETE. */
-  readonly count: number;
-  /** The command tag, such as `UPDATE 5`. */
-  readonly command: string;
-};
-
-type AnyRow = Readonly<Record<string, unknown>>;
-
-export interface SqlOptions extends WaitOptions {
-  /**
-   * The JavaScript type of `bigint` columns, including `count(*)`. Default `"number"`, which fails with 22003 for a
-   * value outside ±(2^53 − 1).
-   */
-  readonly int8?: Int8Type | undefined;
-}
-
-export interface SqlTransactionOptions extends SqlOptions {
-  /** Default READ COMMITTED, as in PostgreSQL. */
-  readonly isolation?: IsolationOption;
-  /** Writes fail with 25006. Default false. */
-  readonly readOnly?: boolean;
-  /** Makes it a read-only transaction at this past time, as `BEGIN AS OF SYSTEM TIME` does. Default: now. */
-  readonly asOf?: Date;
-  /** The maximum number of attempts, including the first one. Default 21. */
-  readonly maxAttempts?: number;
-}
-
-/** Statements fail with `SqlError`, whose `code` is the SQLSTATE, or with AlthingError ABORTED, TIMEOUT or CLOSED. */
-export interface Sql {
-  /** Runs one statement. */
-  <Row extends object = AnyRow>(
-    text: TemplateStringsArray,
-    ...parameters: readonly SqlParameter[]
-  ): Promise<SqlRows<Row>>;
-  /** Runs one statement with the placeholders `$1`, `$2`, …. */
-  query<Row extends object = AnyRow>(
-    text: string,
-    parameters?: readonly SqlParameter[],
-    options?: SqlOptions,
-  ): Promise<SqlRows<Row>>;
-  /**
-   * Runs a script, such as a migration file, and discards its results. The script is one transaction unless it has its
-   * own BEGIN and COMMIT.
-   */
-  exec(script: string, options?: WaitOptions): Promise<void>;
-  /**
-   * Runs `work` in a transaction, which commits when `work` returns and rolls back when it throws. After a conflict
-   * (40001, 40P01) `work` is retried with backoff, so it should have no other side effects. `signal` and `timeoutMs`
-   * cover all attempts, and fail the call with ABORTED or TXN_TIMEOUT, or with OUTCOME_UNKNOWN during the commit.
-   * Inside a transaction this creates a savepoint, and takes no options.
-   */
-  transaction<T>(work: (sql: Sql) => Promise<T>, options?: SqlTransactionOptions): Promise<T>;
-  /** Returns a `Sql` whose calls have these default options: ``await sql.with({ timeoutMs: 500 })`select 1` ``. */
-  with(options: SqlOptions): Sql;
-}
+import { int8Types, parameterText, valueOf } from "./sql-values.ts";
 
 export interface SqlPorts extends RetryPorts {
   readonly clock: Clock;
@@ -143,6 +94,10 @@ function sqlOf(context: Context): Sql {
       block === undefined ? transaction(context, work, options) : savepoint(context, block, work, options),
     with: (options) =>
       sqlOf({ ...context, defaults: merged("set the SQL options", defaults, options, sqlOptionNames) }),
+    pg: <T>(): T => {
+      if (block === undefined) throw invalid("use sql.pg()", "it needs a transaction; use a pg.Pool outside of one");
+      return new TransactionAsPg((text, parameters) => run(text, parameters, defaults)) as T; // the caller's claim
+    },
   };
   return Object.assign(tagged, methods);
 }

@@ -86,29 +86,44 @@ export class PermittedRuns implements RunStore {
 
   /** Resolves with false if another run has the id. */
   async start(header: RunHeader): Promise<boolean> {
-    const { saga, queue } = header;
-    await this.#require("start", saga, `start the saga ${saga}`);
-    if (queue !== undefined) await this.#requireQueue(queue);
+    await this.requireStart(header);
     // saga-access/recorded-user
     return await this.#journal.create({ ...header, startedBy: this.#options.principal.user });
+  }
+
+  async requireStart({ saga, queue }: Pick<RunHeader, "saga" | "queue">): Promise<void> {
+    await this.#require("start", saga, `start the saga ${saga}`);
+    if (queue !== undefined) await this.#requireQueue(queue);
+  }
+
+  /** saga-access/own-namespace */
+  async requireWork(): Promise<void> {
+    const { access, principal, namespace } = this.#options;
+    await access.whenCurrent(principal, allowsNamespace(access, principal, "work", namespace));
+    access.require(principal, "work", { type: "saga", name: `${namespace}/*` }, "execute a step");
+  }
+
+  /** As `DatabaseJournal.notify`. */
+  notify(worker: string): void {
+    this.#journal.notify(worker);
   }
 
   async send(run: string, message: InboxMessage): Promise<void> {
     await this.#requireSignal(run);
     await this.#journal.send(run, { ...message, user: this.#options.principal.user }); // saga-access/recorded-user
     // Signals are application traffic. The journal records their senders.
-    if (message.type !== "signal") this.#record(message.type, run);
+    if (message.type !== "signal") this.record(message.type, run);
   }
 
   async resume(run: string, decide?: Resumption): Promise<void> {
     await this.#requireSignal(run);
     await this.#journal.resume(run, decide);
-    this.#record("resume", run);
+    this.record("resume", run);
   }
 
   async views(runs: readonly string[], isBrief = false): Promise<readonly (RunView | undefined)[]> {
-    await this.#catchUp();
-    return (await this.#journal.views(runs, isBrief)).map((run) => (this.#isReadable(run) ? run : undefined));
+    await this.catchUp();
+    return (await this.#journal.views(runs, isBrief)).map((run) => (this.isReadable(run) ? run : undefined));
   }
 
   /**
@@ -119,7 +134,7 @@ export class PermittedRuns implements RunStore {
     from: string | undefined,
     limit: number,
   ): Promise<{ readonly runs: readonly RunView[]; readonly next: string | null }> {
-    await this.#catchUp();
+    await this.catchUp();
     const { access, principal } = this.#options;
     const readsSome = (action: SagaAction): boolean => access.allowPart(principal, "saga", { action });
     if (!readsSome("read") && !readsSome("work")) throw this.#denial("read", "*", "list the runs");
@@ -128,7 +143,7 @@ export class PermittedRuns implements RunStore {
         limit,
         ...(after === undefined ? {} : { from: after }),
       });
-      const runs = scanned.filter((run) => this.#isReadable(run));
+      const runs = scanned.filter((run) => this.isReadable(run));
       if (scanned.length < limit) return { runs, next: null };
       const last = runs.at(-1);
       if (last !== undefined) return { runs, next: last.id };
@@ -152,10 +167,10 @@ export class PermittedRuns implements RunStore {
   }
 
   async deployed(): Promise<readonly Served[]> {
-    return (await this.#journal.deployed()).filter((served) => this.#isReadable(served));
+    return (await this.#journal.deployed()).filter((served) => this.isReadable(served));
   }
 
-  #isReadable(run: Served | undefined): boolean {
+  isReadable(run: Served | undefined): boolean {
     return run !== undefined && this.#allows("read", run.saga); // saga-access/by-name
   }
 
@@ -169,11 +184,15 @@ export class PermittedRuns implements RunStore {
   async #requireSignal(run: string): Promise<void> {
     const [view] = await this.#journal.views([run], true);
     if (view === undefined) throw unknownRunError(run);
+    await this.requireSignal(view);
+  }
+
+  async requireSignal(view: RunHeader): Promise<void> {
     const { access, principal } = this.#options;
-    const operation = `change the run ${run}`;
+    const operation = `change the run ${view.id}`;
     await access.whenCurrent(principal, this.#allows("signal", view.saga));
     if (this.#allows("signal", view.saga)) return;
-    if (this.#isReadable(view)) throw this.#denial("signal", view.saga, operation);
+    if (this.isReadable(view)) throw this.#denial("signal", view.saga, operation);
     throw access.denial(principal, operation, "the caller lacks the permission signal on its saga"); // without its name
   }
 
@@ -194,7 +213,7 @@ export class PermittedRuns implements RunStore {
   }
 
   /** A permission that another node has just granted must not make a run appear to be missing. */
-  async #catchUp(): Promise<void> {
+  async catchUp(): Promise<void> {
     const { access, principal } = this.#options;
     await access.whenCurrent(principal, this.readsAll);
   }
@@ -205,7 +224,7 @@ export class PermittedRuns implements RunStore {
     return access.denial(principal, operation, [action, { type: "saga", name }]);
   }
 
-  #record(verb: string, target: string): void {
+  record(verb: string, target: string): void {
     const { access, principal, namespace } = this.#options;
     const event = { category: "admin", action: `saga.${verb}`, outcome: "success" } as const;
     access.record(principal, { ...event, target, details: { namespace } });

@@ -35,6 +35,10 @@ export class SessionPermissions implements SqlPermissions {
     return isAllowed;
   }
 
+  get principal(): Principal {
+    return this.#principal;
+  }
+
   get managesUsers(): boolean {
     return this.#access.allow(this.#principal, "users", CLUSTER);
   }

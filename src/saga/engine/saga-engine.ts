@@ -31,6 +31,7 @@ import { Queues } from "./queues.ts";
 import { Results } from "./results.ts";
 import { publicCall, Run, type RunAccess } from "./run-handle.ts";
 import { Schedules } from "./schedules.ts";
+import { startInTransaction } from "./start-in-transaction.ts";
 import { withEffectiveStatus } from "./unserved.ts";
 import { Worker } from "./worker.ts";
 
@@ -48,6 +49,7 @@ interface StartAs {
   readonly instance?: string;
   /** An existing run must have the same input. Not for children and schedules: a deployment may change theirs. */
   readonly comparesInput?: boolean;
+  readonly tx?: unknown;
 }
 
 export class SagaEngine implements api.SagaEngine {
@@ -120,7 +122,7 @@ export class SagaEngine implements api.SagaEngine {
 
   async start<I, O>(saga: Saga<I, O>, input: I, options: StartRunOptions = {}): Promise<Run<O>> {
     const start = () => this.#startChecked(saga, input, options, true);
-    return await publicCall(this.#ports.clock, "start a run", options, start, ["id", "queue"]);
+    return await publicCall(this.#ports.clock, "start a run", options, start, ["id", "queue", "tx"]);
   }
 
   async #startChecked<I, O>(
@@ -129,10 +131,10 @@ export class SagaEngine implements api.SagaEngine {
     options: StartRunOptions,
     comparesInput: boolean,
   ): Promise<Run<O>> {
-    const { id = this.#newRunId(), queue } = options;
+    const { id = this.#newRunId(), queue, tx } = options;
     checkName("start a run", id, "its id");
     if (queue !== undefined) checkName("start a run", queue, "the name of its queue");
-    return await this.#start(saga, input, { id, isNewId: options.id === undefined, queue, comparesInput });
+    return await this.#start(saga, input, { id, isNewId: options.id === undefined, queue, comparesInput, tx });
   }
 
   /** Ids start with the time: adjacent rows are read and written faster, and listings start with the oldest run. */
@@ -144,7 +146,7 @@ export class SagaEngine implements api.SagaEngine {
   async #start<I, O>(
     saga: Saga<I, O>,
     input: I,
-    { id, isNewId = false, queue, instance, comparesInput = false }: StartAs,
+    { id, isNewId = false, queue, instance, comparesInput = false, tx }: StartAs,
   ): Promise<Run<O>> {
     const header: RunHeader = {
       id,
@@ -157,12 +159,14 @@ export class SagaEngine implements api.SagaEngine {
     };
     const isInStep = (this.#access.currentRun() ?? "") !== ""; // an attempt in flight may finish during a shutdown
     if (this.#isClosed || (this.#closing !== undefined && !isInStep)) throw closedError();
-    if (await this.#begin(saga, header, isNewId)) {
+    const found = tx === undefined ? undefined : await startInTransaction(this.#ports, tx, header, isNewId);
+    if (tx !== undefined && found === undefined) return new Run<O>(id, this.#access);
+    if (tx === undefined && (await this.#begin(saga, header, isNewId))) {
       const isHere = this.#worker?.owns(id) === true;
       return new Run<O>(id, this.#access, isHere ? this.#results.of(id) : undefined);
     }
     const run = new Run<O>(id, this.#access);
-    const other = await run.status();
+    const other = found ?? (await run.status());
     const isSameSaga = other.saga === saga.name;
     if (isSameSaga && (!comparesInput || isSamePayload(other.input, header.input))) return run;
     const what = isSameSaga ? "with another input" : `of ${other.saga}`;

@@ -447,6 +447,10 @@ export class DatabaseJournal implements Journal {
     return other === undefined || other.seed === header.seed;
   }
 
+  async startIn(tx: DatabaseTransaction<unknown>, header: RunHeader, isNewId: boolean): Promise<RunHeader | undefined> {
+    return await startIn(this.within(tx), header, isNewId);
+  }
+
   async send(run: string, message: InboxMessage): Promise<void> {
     await retryIdempotent(() => this.#db.transaction((tx) => sendIn(this.within(tx), run, message)));
   }

@@ -23,6 +23,8 @@ import {
   numberOf,
   OUT_OF_LINE,
   pagesOf,
+  type RowReader,
+  type RowScanner,
   scanned,
 } from "./journal-rows.ts";
 import { readRuns } from "./run-rows.ts";
@@ -99,7 +101,7 @@ export interface NewestEntries {
 
 /** Reads at most `rows` rows, and stops after the row that exceeds `chars` characters. */
 export async function readNewestEntries(
-  snapshot: Reader<string>,
+  snapshot: RowReader & RowScanner,
   id: string,
   limits: { readonly rows: number; readonly chars: number },
 ): Promise<NewestEntries> {

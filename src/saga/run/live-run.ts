@@ -30,6 +30,7 @@ import { BranchScope, isLock, type ProgramHost, type StepWork } from "./program.
 import type { Call, Message, RunEffect, RunEvent, RunStatus, StatusChange } from "./run-events.ts";
 import { RunMachine } from "./run-machine.ts";
 import type { RunServices } from "./run-services.ts";
+import type { SqlTarget } from "./cluster-sql-step.ts";
 import { type Settle, Settlements } from "./settlements.ts";
 import { INPUT_PATH, inputSource } from "./unchecked-input.ts";
 
@@ -57,6 +58,8 @@ export interface ChildRuns {
 }
 
 export interface RunHost {
+  /** The id of the worker. Absent in a replay that executes no step. */
+  readonly id?: string;
   readonly clock: Clock;
   readonly random: Random;
   /** The size limit of an input or result, in characters. */
@@ -349,6 +352,10 @@ export class LiveRun implements ProgramHost {
 
   async once(path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown> {
     return await this.#host.once(this.run, path, work);
+  }
+
+  get sqlTarget(): SqlTarget {
+    return { ...this.#host.services.cluster, worker: this.#host.id };
   }
 
   stored(value: unknown): JsonValue {

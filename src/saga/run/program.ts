@@ -15,6 +15,7 @@ import { hexOf, utf8 } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { sha256 } from "../../base/sha256.ts";
+import type { Sql } from "../../database/sql-api.ts";
 import type {
   Action,
   Approval,
@@ -22,6 +23,7 @@ import type {
   Attempt,
   Branches,
   BranchResults,
+  ClusterSqlOptions,
   First,
   ForwardContext,
   HttpOptions,
@@ -45,6 +47,7 @@ import { decodePayload } from "../payload.ts";
 import { type AnySaga, checkName } from "../saga.ts";
 import { patchPath } from "./announcement.ts";
 import { approvalOf } from "./approval.ts";
+import { clusterSqlStep, type SqlStepHost } from "./cluster-sql-step.ts";
 import { httpStep } from "./http-step.ts";
 import { retryOf } from "./retry-rule.ts";
 import type { Call, StepRole } from "./run-events.ts";
@@ -59,7 +62,7 @@ export interface StepWork {
   readonly isWait: boolean;
 }
 
-export interface ProgramHost extends TxHost {
+export interface ProgramHost extends TxHost, SqlStepHost {
   /** The seed of this run's random numbers. */
   readonly seed: string;
   readonly hasPivoted: boolean;
@@ -157,6 +160,16 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
         pool === undefined
           ? clusterStep<T, I>(this.#host, work as () => T, compensate)
           : poolStep<T, I>(this.#host, pool, work as () => T, compensate);
+      return this.#step(name, step.action, { ...rest, compensate: step.compensate });
+    });
+  }
+
+  sql<T>(name: string, work: (sql: Sql) => T | Promise<T>, options: ClusterSqlOptions<T, I> = {}): Promise<T> {
+    return checked(name, options, [...stepOptions, "isolation"], () => {
+      const { compensate, isolation, ...rest } = options;
+      if (typeof work !== "function") throw invalid(`do the step ${name}`, "its second argument must be a function");
+      checkCompensation(name, compensate);
+      const step = clusterSqlStep(this.#host, work, { timeoutMs: ATTEMPT_TIMEOUT_MS, ...rest, compensate, isolation });
       return this.#step(name, step.action, { ...rest, compensate: step.compensate });
     });
   }

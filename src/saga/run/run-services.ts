@@ -1,9 +1,12 @@
 /** Optional services that steps can use besides the journal. A step that needs a missing one reports an error. */
+import type { Sql } from "../../database/sql-api.ts";
 import type { Participants } from "../http/participants.ts";
 
 export interface RunServices {
   /** For `ctx.http`. */
   readonly participants?: Participants | undefined;
+  /** For `ctx.sql` and `engine.start(…, { tx })`. Absent: the journal is not in a cluster. */
+  readonly cluster?: { readonly sql: Sql | undefined; readonly namespace: string } | undefined;
   /** For `ctx.lock`. */
   readonly locks?: LockService | undefined;
   /** Remembers which run the code of an attempt belongs to, also after an `await`. */

@@ -41,26 +41,44 @@ function checked(path: string, recorded: unknown): string | typeof PREVENTED {
 
 const resultOf = <T>(recorded: string): T => decodePayload<T>(recorded === "" ? undefined : recorded);
 
-export function clusterStep<T, I>(
-  host: TxHost,
-  work: (tx: StepTransaction) => T | Promise<T>,
-  compensate: TxStepOptions<T, I>["compensate"],
+/** As `TxHost.once`, for a transaction of the type `X`. */
+type Once<X> = (attempt: Attempt, path: string, work: (tx: X) => unknown) => Promise<unknown>;
+
+/** A transaction that commits together with its record in the journal. */
+export function recordedStep<T, I, X>(
+  host: Pick<TxHost, "stored">,
+  once: Once<X>,
+  work: (tx: X) => T | Promise<T>,
+  compensate: ((tx: X, undo: Undo<T, I> & { readonly output: T }, attempt: Attempt) => unknown) | undefined,
 ): TxStep<T, I> {
   const undo = async (attempt: Attempt, known: Undo<T, I>, path: string): Promise<void> => {
-    const recorded = checked(path, await host.once(path, () => PREVENTED));
+    const recorded = checked(path, await once(attempt, path, () => PREVENTED));
     if (typeof recorded !== "string") return; // saga-tx/claim-action
-    await host.once(`${path}/undo`, async (tx) => {
-      await compensate?.({ ...attempt, tx }, { ...known, output: resultOf<T>(recorded) });
+    await once(attempt, `${path}/undo`, async (tx) => {
+      await compensate?.(tx, { ...known, output: resultOf<T>(recorded) }, attempt);
     });
   };
   return {
-    action: async (_, path) => {
-      const recorded = checked(path, await host.once(path, async (tx) => host.stored(await work(tx)) ?? ""));
+    action: async (attempt, path) => {
+      const recorded = checked(path, await once(attempt, path, async (tx) => host.stored(await work(tx)) ?? ""));
       if (typeof recorded === "string") return resultOf<T>(recorded);
       throw new AlthingError("SESSION_EXPIRED", `Cannot do the step ${path}: it has been compensated`);
     },
     compensate: compensate === undefined ? undefined : undo,
   };
+}
+
+export function clusterStep<T, I>(
+  host: TxHost,
+  work: (tx: StepTransaction) => T | Promise<T>,
+  compensate: TxStepOptions<T, I>["compensate"],
+): TxStep<T, I> {
+  return recordedStep<T, I, StepTransaction>(
+    host,
+    (_, path, inner) => host.once(path, inner),
+    work,
+    compensate && ((tx, undo, attempt) => compensate({ ...attempt, tx }, undo)),
+  );
 }
 
 export function poolStep<T, I>(

@@ -17,6 +17,7 @@ import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { StatementParser } from "../syntax/packed-statements.ts";
 import type { AskPeers } from "./activity.ts";
 import type { QueryThreadOptions } from "./query-threads.ts";
+import type { SqlSagas } from "./sql-sagas.ts";
 
 export interface SqlServerOptions {
   readonly transactions: TransactionService;
@@ -56,6 +57,8 @@ export interface SqlServerOptions {
   readonly queryThreads?: QueryThreadOptions | undefined;
   /** The users of the cluster. If absent, this server has roles of its own, in memory. */
   readonly roles?: SqlRoleStore;
+  /** Loads the sagas behind the schema `althing`. If absent, its functions and views fail with 0A000. */
+  readonly sagas?: (() => Promise<SqlSagas>) | undefined;
   /** Parses large SQL strings off the main thread. If absent, all parsing happens on this thread. */
   readonly parser?: StatementParser;
   /**

@@ -12,6 +12,7 @@
  * Calls run sequentially, in call order. All of them fail with `SqlError`. A method whose promise is optional returns
  * one only if it has to wait: a client sends four messages per statement, and most of them need only local state.
  */
+import type { Principal } from "../../access/principal.ts";
 import type { RoleChange } from "../../access/sql-roles.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { SqlError } from "../sql-error.ts";
@@ -52,6 +53,8 @@ export type SqlAction = "connect" | "read" | "write" | "ddl";
 
 /** The current permissions of a session's client. `execution/statement-permissions.ts` maps statements to them. */
 export interface SqlPermissions {
+  /** For permissions on resources other than databases. */
+  readonly principal: Principal;
   /** `user`: the client has proven that it is the session's user. The others may choose any name. */
   readonly client: "user" | "guest" | "node";
   /** Has the permission `users` of the cluster. */

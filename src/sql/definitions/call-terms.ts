@@ -57,7 +57,8 @@ export function callTerm(p: Printer, call: FuncCall, node: Node): Term {
 function writeCall(p: Printer, call: FuncCall, node: Node): void {
   const { args = [], agg_order: order, agg_filter: filter, over } = call;
   const e = p.trace.expressions.get(node);
-  p.write(`${p.functionName(node, nameOf(call.funcname?.at(-1)))}(`);
+  const own = e?.type === "session-call" && e.call.parameters !== undefined ? e.call.name : undefined;
+  p.write(`${own ?? p.functionName(node, nameOf(call.funcname?.at(-1)))}(`);
   if (call.agg_star === true) p.write("*");
   if (call.agg_distinct === true) p.write("DISTINCT ");
   p.list(args, (arg, i) => {

@@ -13,6 +13,7 @@ import { sendWrites } from "../dml/large-writes.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { BlockState } from "../state/transaction-block.ts";
 import type { SqlStatement } from "../storage/sql-statement.ts";
+import { discardSagaWrites } from "./saga-writes.ts";
 import type { SessionExecution } from "./session-context.ts";
 
 const statesBefore = new WeakMap<SqlStatement, BlockState>();
@@ -28,9 +29,12 @@ export function beforeNestedStatement(caller: SessionExecution): MaybePromise<vo
 }
 
 /** routines/effects-once. The statement's writes are undone separately. */
-export function undoNestedEffects({ statement, block, owner }: SessionExecution): void {
+export function undoNestedEffects(execution: SessionExecution): void {
+  const { statement, block, owner } = execution;
   const state = statesBefore.get(statement);
-  if (state === undefined) return;
-  block.state = state;
-  owner.advisoryLocks.unpin(state.advisoryPins ?? 0);
+  if (state !== undefined) {
+    block.state = state;
+    owner.advisoryLocks.unpin(state.advisoryPins ?? 0);
+  }
+  discardSagaWrites(execution);
 }

@@ -292,6 +292,7 @@ export class StatementSetup {
       catalog,
       statement,
       checked,
+      sagaWritesBefore: block.state.sagaWrites,
     };
   }
 

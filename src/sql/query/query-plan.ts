@@ -90,6 +90,8 @@ export interface SessionFunction {
   /** The extension that it belongs to, without which it does not exist. */
   readonly extension?: string | undefined;
   readonly name: string;
+  /** Only in the schema `althing`, whose functions have qualified names. An omitted argument is null. */
+  readonly parameters?: readonly { readonly name: string; readonly isOptional: boolean }[];
   readonly argumentTypes: readonly SqlType[];
   readonly resultType: SqlType;
   readonly isStrict: boolean;
@@ -100,13 +102,25 @@ export interface SessionFunction {
   readonly evaluate: (execution: Execution, ...args: readonly SqlValue[]) => SqlValue | Promise<SqlValue>;
 }
 
-/** A read-only relation whose rows are computed in memory. Like a `SessionFunction`, it needs the session. */
-export interface VirtualTable {
+/** A read-only relation whose rows are computed. Like a `SessionFunction`, it needs the session. */
+export type VirtualTable = MemoryTable | StreamedTable;
+
+interface VirtualRelation {
   readonly oid: Oid;
   readonly schema: string;
   readonly name: string;
   /** Hidden columns such as `tableoid` come last, and are not part of `*`. */
   readonly columns: readonly { readonly name: string; readonly type: SqlType; readonly isHidden: boolean }[];
+}
+
+export interface StreamedTable extends VirtualRelation {
+  /** The columns by which rows can be looked up. */
+  readonly keyColumns: readonly number[];
+  /** Yields these columns of all rows that match the keys, and possibly of others. A batch may be empty. */
+  scan(execution: Execution, keys: readonly VirtualKey[], columns: readonly number[]): AsyncIterable<readonly SqlRow[]>;
+}
+
+export interface MemoryTable extends VirtualRelation {
   /** Returns handles for `read`: of all rows that match the keys, and possibly of others. */
   find(execution: Execution, keys: readonly VirtualKey[]): MaybePromise<readonly object[]>;
   /** Computes these columns, and omits the rows that the session may not see. */

@@ -38,6 +38,7 @@ import {
   resultTypeChanged,
   shapeOf,
 } from "../execution/planned-statement.ts";
+import { applySagaWrites } from "../execution/saga-writes.ts";
 import type { RunOptions, SessionContext, SessionExecution, StatementServices } from "../execution/session-context.ts";
 import { checkStatement, checkWritable } from "../execution/statement-permissions.ts";
 import { hasSameTypes, StatementPlans } from "../execution/statement-plans.ts";
@@ -472,7 +473,8 @@ export class StatementRunner implements StatementServices {
     if (block.hasDeferredWork) yield* awaited(this.constraints.beforeCommit(block));
     const actions = runCommitActions(this, block);
     if (actions !== undefined) yield* awaited(actions);
-    const { notifications, channels } = block.state;
+    const { notifications, channels, sagaWrites } = block.state;
+    const notifyWorkers = sagaWrites && (yield* awaited(applySagaWrites(this.session, block)));
     if (channels !== undefined && channels.size > 0) yield* awaited(services.notifications.listen(this.session));
     if (notifications.length > 0)
       yield* awaited(services.notifications.write(this.session, block.transaction, notifications.all()));
@@ -485,6 +487,7 @@ export class StatementRunner implements StatementServices {
           ? block.transaction.commit()
           : this.session.roles.commitWith(roles, () => block.transaction.commit()),
       );
+      notifyWorkers?.();
       if (block.changedRows !== undefined) services.analyzer.committed(database.oid, block.changedRows);
     } finally {
       if (block.transaction.hasWritten) this.#followerReads.catchUp(); // also if the outcome is unknown

@@ -22,6 +22,7 @@ import type { DeferredEvents } from "../dml/trigger-events.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
+import type { DeferredWrites } from "./deferred-writes.ts";
 import type { PendingNotifications } from "./pending-notifications.ts";
 import { portalsCreated } from "./portal.ts";
 import type { SessionSettings } from "./settings.ts";
@@ -36,6 +37,8 @@ export interface BlockState {
   readonly temporary: TemporaryObjects;
   /** Sent after the commit, each channel and payload once. */
   readonly notifications: PendingNotifications;
+  /** Starts of runs and messages to them, which are written at commit. */
+  readonly sagaWrites?: DeferredWrites | undefined;
   /** LISTEN and UNLISTEN take effect at commit. undefined: the transaction ran neither. */
   readonly channels: ReadonlySet<string> | undefined;
   /** Keys and foreign keys that are checked at the commit. */

@@ -10,13 +10,16 @@
 import type { Catalog } from "../catalog/catalog.ts";
 import { CatalogVersion } from "../catalog/catalog-version.ts";
 import { findSystemRelation, type SystemRelation, systemRelation } from "../catalog/system-relations.ts";
+import { althingFunctions } from "../execution/althing-functions.ts";
 import type { SessionExecution, SystemServices } from "../execution/session-context.ts";
 import { sessionFunctions } from "../execution/session-functions.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import { ALTHING_SCHEMA } from "../query/bind/althing-calls.ts";
 import { stepsSpent, workSince } from "../query/bound/planning-steps.ts";
 import type { SessionFunction, VirtualTable } from "../query/query-plan.ts";
 import { functionPart } from "./function-rows.ts";
 import { IndexedRows, joined, VersionRows } from "./row-cache.ts";
+import { sagaView } from "./saga-views.ts";
 import type { SystemCall, SystemFunction, SystemPart, SystemRow } from "./system-part.ts";
 import { parts as featureParts } from "./system-parts.ts";
 import { SystemTable, typeOfColumn } from "./system-table.ts";
@@ -134,6 +137,11 @@ export const tableFunctionNames: readonly string[] = [
 ];
 
 function findTable(catalog: Catalog, name: string, schemas: readonly string[]): VirtualTable | undefined {
+  // The name is qualified: a search path has at least `pg_catalog`.
+  if (schemas.length === 1 && schemas[0] === ALTHING_SCHEMA && catalog.relation(name, schemas) === undefined) {
+    const view = sagaView(name);
+    if (view !== undefined) return view;
+  }
   if (name.endsWith("()") && schemas.includes("pg_catalog")) {
     const relation =
       name === "pg_get_keywords()" ? KEYWORDS : systemRelation("pg_catalog", FUNCTION_VIEWS.get(name) ?? "");
@@ -179,6 +187,7 @@ export const systemCatalog: SystemServices = {
     functions ??= Map.groupBy(
       [
         ...[...sessionFunctions.values()].flat(),
+        ...althingFunctions,
         ...parts.flatMap((part) => part.functions ?? []).map(sessionFunctionOf),
       ],
       ({ name }) => name,

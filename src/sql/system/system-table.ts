@@ -2,7 +2,7 @@
 import { columnsOf, type SystemRelation } from "../catalog/system-relations.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
-import type { Execution, VirtualKey, VirtualTable } from "../query/query-plan.ts";
+import type { Execution, MemoryTable, VirtualKey } from "../query/query-plan.ts";
 import { mapInOrder } from "../query/run/operator.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -50,7 +50,7 @@ function valueOf(value: Value, { type, absent }: Column): SqlValue {
   return type.kind === "array" ? new SqlArray(items) : vectorOf(items);
 }
 
-export class SystemTable implements VirtualTable {
+export class SystemTable implements MemoryTable {
   readonly oid: number;
   readonly schema: string;
   readonly name: string;

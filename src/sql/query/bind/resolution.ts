@@ -22,6 +22,7 @@ import { signatureNameOf } from "../../values/type-registry.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { SessionFunction } from "../query-plan.ts";
+import { ALTHING_SCHEMA, findAlthingFunction } from "./althing-calls.ts";
 import type { Binding } from "./binding.ts";
 import { isPostgresCall, isPostgresFunction } from "./postgres-builtins.ts";
 
@@ -114,6 +115,8 @@ export function findFunction(
   const name = names.at(-1) ?? "";
   if (name.startsWith("to_reg") || name === "format_type") binding.resolvesNames = true;
   const schema = names.at(-2);
+  const own = schema === ALTHING_SCHEMA ? findAlthingFunction(binding, name, args, form) : undefined;
+  if (own !== undefined) return { type: "session", call: own };
   const extensions = visibleExtensions(binding.catalog, binding.searchPath, schema);
   const isVisible = (extension: string | undefined): boolean =>
     extension === undefined ? !isUserSchema(binding, schema) : extensions.some((it) => it.object.name === extension);

@@ -1,6 +1,6 @@
 /**
- * Plans scans of virtual tables. Their rows are in memory, and each column of numbers or names has a hash index on
- * demand. So a scan offers the table all its equalities, and a join always uses lookups if it has one.
+ * Plans scans of virtual tables. In a `MemoryTable`, each column of numbers or names has a hash index on demand. So a
+ * scan offers the table all its equalities, and a join always uses lookups if it has one.
  */
 import type { Expression, QueryNode } from "../bound/bound-tree.ts";
 import { conjunction, conjunctsOf, hasVolatile, isVolatile, readsAny } from "../bound/expression.ts";
@@ -27,7 +27,7 @@ interface Key {
 const isPlain = ({ dataType }: Expression): boolean =>
   dataType.schema === "pg_catalog" && /^(oid|int[24]|name|text|varchar|char)$/.test(dataType.name);
 
-function keysOf({ variables }: Scan, conditions: readonly Expression[]): readonly Key[] {
+function keysOf({ variables, table }: Scan, conditions: readonly Expression[]): readonly Key[] {
   const own = idsOf(variables);
   return conditions.flatMap((condition) => {
     if (condition.type !== "call" || condition.call.name !== "=" || !condition.args.every(isPlain)) return [];
@@ -35,7 +35,7 @@ function keysOf({ variables }: Scan, conditions: readonly Expression[]): readonl
       const [id, value] = [variableIn(side)?.id, condition.args[1 - i]];
       const column = variables.findIndex((variable) => variable.id === id);
       if (column < 0 || value === undefined || readsAny(value, own) || isAsync(value) || isVolatile(value)) return [];
-      return { column, value, condition };
+      return "keyColumns" in table && !table.keyColumns.includes(column) ? [] : { column, value, condition };
     });
   });
 }

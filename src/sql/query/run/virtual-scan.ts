@@ -22,6 +22,14 @@ const BATCH_ROWS = 100;
 function* batches({ table, columns, keys }: VirtualScan, runtime: Runtime): Producer<Batch> {
   const { execution } = runtime;
   const values = keys.map(({ column, value }) => ({ column, value: value([], runtime) }));
+  if ("scan" in table) {
+    const pages = table.scan(execution, values, columns)[Symbol.asyncIterator]();
+    for (let page = yield* awaited(pages.next()); page.done !== true; page = yield* awaited(pages.next())) {
+      yield* awaited(runtime.spend(Math.max(BATCH_ROWS, page.value.length)));
+      if (page.value.length > 0) yield page.value;
+    }
+    return;
+  }
   const rows = yield* awaited(table.find(execution, values));
   for (let at = 0; at < rows.length; at += BATCH_ROWS) {
     const batch = yield* awaited(table.read(execution, rows.slice(at, at + BATCH_ROWS), columns));

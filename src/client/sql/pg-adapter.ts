@@ -1,0 +1,81 @@
+/**
+ * `sql.pg()`: an open transaction in the form of a client and a pool of the `pg` package.
+ * Source  the documentation of node-postgres: "pg.Client", "pg.Result" and "Data Types".
+ *
+ * pg-adapter/stays-open. BEGIN, COMMIT and ROLLBACK act on a savepoint, so a library cannot end the transaction.
+ */
+import { AlthingError } from "../../base/errors.ts";
+import type { PgAdapter, PgQuery, PgResult, SqlParameter } from "../../database/sql-api.ts";
+import type { SqlResponse } from "./sql-service.ts";
+import { parameterText } from "./sql-values.ts";
+
+type Run = (text: string, parameters: readonly (string | null)[] | undefined) => Promise<SqlResponse>;
+
+const CONTROL = /^\s*(begin|start\s+transaction|commit|rollback(?!\s+to\b))\b(.*?)[\s;]*$/is;
+const SAVEPOINT = "SAVEPOINT pg_adapter";
+const scripts: Readonly<Record<string, string>> = {
+  COMMIT: `RELEASE ${SAVEPOINT}`,
+  ROLLBACK: `ROLLBACK TO ${SAVEPOINT}; RELEASE ${SAVEPOINT}`,
+};
+
+let defaultTypes: Promise<NonNullable<PgQuery["types"]>> | undefined;
+
+/** Its name must not contain "Pool": Drizzle then treats it as one connection. */
+export class TransactionAsPg implements PgAdapter {
+  readonly #run: Run;
+
+  constructor(run: Run) {
+    this.#run = run;
+  }
+
+  async query(query: string | PgQuery, given?: readonly unknown[]): Promise<PgResult> {
+    const { text, values = [], rowMode, types }: PgQuery = typeof query === "string" ? { text: query } : query;
+    if (typeof query !== "string" && "submit" in query) throw invalid("it has no cursors and streams; use DECLARE");
+    const [, verb, modes] = CONTROL.exec(text) ?? [];
+    if (verb !== undefined) return await this.#control(verb.toUpperCase(), modes);
+    const parameters = (given ?? values).map((value) => parameterText(withLocalDates(value)));
+    const { columns, rows, tag } = await this.#run(text, parameters);
+    const known = types ?? (await (defaultTypes ??= import("pg").then(({ default: pg }) => pg.types)));
+    const parsers = columns.map(({ oid }) => known.getTypeParser(oid, "text"));
+    const arrays = rows.map((row) => row.map((value, i) => (value === null ? null : parsers[i]?.(value))));
+    const objectOf = (row: readonly unknown[]): object => Object.fromEntries(columns.map((it, i) => [it.name, row[i]]));
+    const count = / (\d+)$/.exec(tag)?.[1];
+    return {
+      command: tag.split(" ", 1)[0] ?? "",
+      rowCount: count === undefined ? null : Number(count),
+      rows: rowMode === "array" ? arrays : arrays.map(objectOf),
+      fields: columns.map(({ name, oid }) => ({ name, dataTypeID: oid })),
+    };
+  }
+
+  /** pg-adapter/stays-open */
+  async #control(verb: string, modes = ""): Promise<PgResult> {
+    if (modes !== "") throw invalid(`a transaction in it is a savepoint, and cannot have "${modes.trim()}"`);
+    await this.#run(scripts[verb] ?? SAVEPOINT, undefined);
+    return { command: verb in scripts ? verb : "BEGIN", rowCount: null, rows: [], fields: [] };
+  }
+
+  connect(): Promise<PgAdapter> {
+    return Promise.resolve(this);
+  }
+
+  /** The connection belongs to the transaction. */
+  release(): void {
+    return;
+  }
+
+  end(): Promise<void> {
+    return Promise.resolve();
+  }
+}
+
+const invalid = (reason: string): AlthingError => new AlthingError("REQUEST_INVALID", `Cannot use sql.pg(): ${reason}`);
+
+/** `pg` reads a timestamp without a time zone as local time, so it writes dates in local time too. */
+function withLocalDates(value: unknown): SqlParameter {
+  if (Array.isArray(value)) return value.map(withLocalDates);
+  if (!(value instanceof Date) || Number.isNaN(value.getTime())) return value as SqlParameter; // as `pg`, unchecked
+  const minutes = -value.getTimezoneOffset();
+  const offset = new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16);
+  return new Date(value.getTime() + minutes * 60_000).toISOString().replace("Z", `${minutes < 0 ? "-" : "+"}${offset}`);
+}

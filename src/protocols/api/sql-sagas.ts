@@ -1,0 +1,262 @@
+/**
+ * Sagas for SQL: starts, messages and step records that commit with a SQL transaction (ADR 170, ADR 171).
+ * Leaves  savepoints and retries to `sql/execution/saga-writes.ts`, permissions to `saga-access.ts`.
+ *
+ * sql-sagas/reserved-id. A start with a given id locks that id when it is called, as an insert locks a unique key. So
+ *     its outcome is known then, and the commit cannot find another run there.
+ * sql-sagas/both-users. A call needs the permission of the client, and that of the current user if it is another one.
+ *     Neither SET ROLE nor SECURITY DEFINER adds a permission on sagas.
+ * sql-sagas/step-once. The transaction of a step commits only together with the step's record, only if there was none,
+ *     and only while its worker is live (saga-journal/fenced).
+ */
+import type { Authorizer } from "../../access/authorizer.ts";
+import { NODE } from "../../access/principal.ts";
+import { hexOf } from "../../base/bytes.ts";
+import { AlthingError, messageOf } from "../../base/errors.ts";
+import type { Database } from "../../database/database.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Random } from "../../ports/random.ts";
+import { admissionOf } from "../../saga/admission/start-options.ts";
+import { toBeUndone } from "../../saga/engine/queue-slots.ts";
+import type { JsonValue } from "../../saga/entry.ts";
+import { cut, invalid } from "../../saga/failure.ts";
+import { type InboxMessage, LATEST_VERSION, type RunHeader } from "../../saga/journal.ts";
+import { getText, key, putText } from "../../saga/journals/journal-rows.ts";
+import {
+  endedError,
+  hasEnded,
+  isSuspended,
+  PAYLOAD_CHARS_MAX,
+  runEndedError,
+  unknownRunError,
+} from "../../saga/journals/journal-rules.ts";
+import { isCorrupt, readRuns } from "../../saga/journals/run-rows.ts";
+import { headerIn, type JournalTransaction, resumeIn, sendIn, startIn } from "../../saga/journals/run-writes.ts";
+import { DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
+import { decodePayload, encodePayload, isSamePayload } from "../../saga/payload.ts";
+import { checkName } from "../../saga/saga.ts";
+import { ID_BYTES_MAX, isId } from "../../saga/stored-data.ts";
+import type * as sql from "../../sql/contract/sql-sagas.ts";
+import { type PermittedRuns, SagaAccess } from "./saga-access.ts";
+import { committingJournal, rowReader } from "./sql-journal-rows.ts";
+import { SqlRunViews } from "./sql-run-views.ts";
+
+/** The approximate memory of a deferred write, without its payload. */
+const WRITE_BYTES = 1_500;
+/** Queues and inboxes are ordered by time, and the wall clock has only millisecond resolution. */
+const APART_MS = 2 ** -10;
+/** A record is the JSON string of a payload, in which each character may be escaped. */
+const RECORD_CHARS_MAX = 2 * PAYLOAD_CHARS_MAX + 2;
+
+interface DeferredStart extends sql.DeferredWrite {
+  readonly header: RunHeader;
+}
+
+export interface SqlSagaPorts {
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+export class NodeSqlSagas implements sql.SqlSagas {
+  readonly #sagas: SagaAccess;
+  readonly #access: Authorizer;
+  readonly #ports: SqlSagaPorts;
+  #lastMs = 0;
+
+  constructor(db: Database, access: Authorizer, ports: SqlSagaPorts) {
+    this.#sagas = new SagaAccess(db, access);
+    this.#access = access;
+    this.#ports = ports;
+  }
+
+  async start(call: sql.SagaCall, request: sql.StartRequest): Promise<string> {
+    const { namespace = DEFAULT_NAMESPACE, saga } = request;
+    const header = this.#headerOf(call, request);
+    const { id } = header;
+    const permitted = this.#permitted(call, namespace);
+    for (const runs of permitted) await runs.requireStart(header);
+    const other = request.id === undefined ? undefined : await reserved(call, namespace, id);
+    if (other !== undefined) {
+      if (other.saga === saga && isSameInput(other.input, header.input)) return id;
+      const what = other.saga === saga ? "with another input" : "of another saga";
+      const reason = `the id ${id} belongs to a run ${what}; nothing was started; use another id`;
+      throw new AlthingError("CONFLICT", `Cannot start the saga ${saga}: ${reason}`);
+    }
+    const start: DeferredStart = {
+      header,
+      name: startName(namespace, id),
+      order: `1 ${namespace} ${header.key ?? ""}\0${header.queue ?? saga}`,
+      bytes: WRITE_BYTES + 2 * (header.input?.length ?? 0),
+      apply: async (rows) => {
+        const journal = committingJournal(rows, namespace, false, (worker) => permitted[0].notify(worker));
+        await startIn(journal, header, true); // sql-sagas/reserved-id
+      },
+    };
+    call.defer(start);
+    return id;
+  }
+
+  #headerOf({ principal }: sql.SagaClient, request: sql.StartRequest): RunHeader {
+    const { saga, version, input, isEncoded } = request;
+    const createdMs = this.#now();
+    const id = request.id ?? Math.floor(createdMs).toString(16).padStart(11, "0") + this.#randomId(8);
+    checkName("start a run", saga, "the name of its saga");
+    const doing = `start the saga ${saga}`;
+    checkName(doing, id, "the id of its run");
+    if (version !== undefined && version < 1) throw invalid(doing, "version must be at least 1");
+    return {
+      id,
+      saga,
+      version: version ?? LATEST_VERSION,
+      input: payloadOf(doing, input, isEncoded),
+      seed: this.#randomId(12),
+      createdMs,
+      ...admissionOf(request, createdMs),
+      ...(principal !== undefined && { startedBy: principal.user }), // saga-access/recorded-user
+      ...(!isEncoded && { isUnchecked: true }),
+    };
+  }
+
+  async send(call: sql.SagaCall, request: sql.MessageRequest): Promise<string | undefined> {
+    const { namespace = DEFAULT_NAMESPACE, run, type } = request;
+    const permitted = this.#permitted(call, namespace);
+    const message = this.#messageOf(call, request);
+    const started = startedIn(call, namespace, run);
+    const reader = rowReader(namespace, (keys) => call.read(keys));
+    const [stored] = started !== undefined || !isId(run) ? [] : await readRuns(reader, [run]);
+    const header = started ?? stored?.header;
+    if (header === undefined) return unknownRunError(cut(run)).message;
+    for (const runs of permitted) await runs.requireSignal(header);
+    if (stored !== undefined && hasEnded(stored.state.status)) return runEndedError(run, stored.state.status).message;
+    call.defer({
+      name: `message ${this.#randomId(12)}`,
+      order: `2 ${namespace} ${run}`,
+      bytes: WRITE_BYTES + 2 * (message.data?.length ?? 0),
+      apply: async (rows) => {
+        const journal = committingJournal(rows, namespace, true, (worker) => permitted[0].notify(worker));
+        if ((await deliver(journal, header, message)) && type === "cancel")
+          rows.afterCommit(() => permitted[0].record(type, run));
+      },
+    });
+    return undefined;
+  }
+
+  #messageOf({ principal }: sql.SagaClient, request: sql.MessageRequest): InboxMessage {
+    const { type, name, data, id = this.#randomId(12) } = request;
+    if (type === "signal") checkName("send a signal", name);
+    const doing = `send the signal ${name}`;
+    if (!isId(id)) throw invalid(doing, `its id must have 1 to ${ID_BYTES_MAX} bytes`);
+    const user = principal?.user; // saga-access/recorded-user
+    return { id, type, name: cut(name), data: payloadOf(doing, data, false), sentMs: this.#now(), user };
+  }
+
+  async beginStep(call: sql.SagaCall, step: sql.StepRequest): Promise<string | undefined> {
+    const { namespace = DEFAULT_NAMESPACE, run, path, worker } = step;
+    for (const runs of this.#permitted(call, namespace)) await runs.requireWork();
+    if (!isId(run) || !isId(worker)) throw invalid("begin the step", "its run or its worker is not a valid id");
+    const row = key("once", run, path);
+    const [first] = await rowReader(namespace, (keys) => call.reserve(keys)).getMany([row]);
+    const reader = rowReader(namespace, (keys) => call.read(keys));
+    if (first !== undefined) return await getText(reader, row); // sql-sagas/step-once
+    const name = stepName(step);
+    if (call.deferred(name) !== undefined) throw invalid(`begin the step ${path}`, "it has begun in this transaction");
+    const apply = async (rows: sql.CommitRows): Promise<void> => {
+      // sql-sagas/step-once
+      if (call.deferred(`end ${name}`) === undefined)
+        throw invalid(`commit the step ${path}`, "its function has not returned; remove COMMIT from it");
+      const fences = rowReader(namespace, (keys) => rows.lock(keys, "share"));
+      const [fence] = await fences.getMany([key("dispatch", "worker", worker)]);
+      if (fence !== "live") throw endedError();
+    };
+    call.defer({ name, order: "3", bytes: WRITE_BYTES, apply });
+    return undefined;
+  }
+
+  endStep(call: sql.SagaCall, step: sql.StepRequest, record: string): void {
+    const { namespace = DEFAULT_NAMESPACE, run, path } = step;
+    const [doing, name] = [`end the step ${path}`, stepName(step)];
+    if (call.deferred(name) === undefined || call.deferred(`end ${name}`) !== undefined)
+      throw invalid(doing, "it is not open in this transaction; remove ROLLBACK from its function");
+    if (record.length > RECORD_CHARS_MAX) throw tooLarge(doing, record);
+    const apply = (rows: sql.CommitRows): Promise<void> => {
+      const journal = committingJournal(rows, namespace, false, () => undefined);
+      return Promise.resolve(putText(journal, key("once", run, path), record));
+    };
+    call.defer({ name: `end ${name}`, order: "3", bytes: 2 * record.length, apply });
+  }
+
+  views(...[client, reads, warn]: Parameters<sql.SqlSagas["views"]>): sql.RunViews {
+    return new SqlRunViews(reads, (namespace) => this.#permitted(client, namespace), warn);
+  }
+
+  /** sql-sagas/both-users. The client's own come first. */
+  #permitted({ principal = NODE, role }: sql.SagaClient, namespace: string): [PermittedRuns, ...PermittedRuns[]] {
+    const own = this.#sagas.runsOf(principal, namespace);
+    return role === undefined ? [own] : [own, this.#sagas.runsOf(this.#access.principalOf(role), namespace)];
+  }
+
+  /** The wall time, strictly increasing. */
+  #now(): number {
+    this.#lastMs = Math.max(this.#ports.clock.wallMs(), this.#lastMs + APART_MS);
+    return this.#lastMs;
+  }
+
+  #randomId(bytes: number): string {
+    return hexOf(this.#ports.random.bytes(bytes));
+  }
+}
+
+const startName = (namespace: string, id: string): string => `start ${namespace} ${id}`;
+const stepName = ({ namespace, worker, run, path }: sql.StepRequest): string =>
+  `step ${JSON.stringify([namespace, worker, run, path])}`;
+
+/** The run that this transaction has started under the id. */
+const startedIn = (call: sql.SagaCall, namespace: string, id: string): RunHeader | undefined =>
+  (call.deferred(startName(namespace, id)) as DeferredStart | undefined)?.header; // only a start has such a name
+
+/** sql-sagas/reserved-id. Resolves with the run that has the id. */
+async function reserved(call: sql.SagaCall, namespace: string, id: string): Promise<RunHeader | undefined> {
+  const started = startedIn(call, namespace, id);
+  if (started !== undefined) return started;
+  const reader = rowReader(namespace, (keys) => call.reserve(keys));
+  return await headerIn(reader, id);
+}
+
+/** False if the run has ended since the call. The message then counts as one that the run has not waited for. */
+async function deliver(journal: JournalTransaction, { id, seed }: RunHeader, message: InboxMessage): Promise<boolean> {
+  const [run] = await readRuns(journal, [id]);
+  if (run?.header.seed !== seed || hasEnded(run.state.status)) return false;
+  await sendIn(journal, id, message);
+  if (message.type !== "cancel" || isCorrupt(run)) return true;
+  const [current = run] = await readRuns(journal, [id]);
+  if (isSuspended(current.state.status)) await resumeIn(journal, id, toBeUndone(id));
+  return true;
+}
+
+/** Converts JSON to the journal's form, which escapes the property `$type`. `isEncoded`: it has that form. */
+function payloadOf(doing: string, json: string | undefined, isEncoded: boolean): JsonValue {
+  if (json === undefined) return undefined;
+  if (json.length > 2 * PAYLOAD_CHARS_MAX) throw tooLarge(doing, json); // `jsonb` is printed with spaces
+  let text: JsonValue;
+  try {
+    text = encodePayload(isEncoded ? decodePayload(json) : JSON.parse(json));
+  } catch (error) {
+    throw invalid(doing, `its JSON cannot be stored: ${messageOf(error)}`);
+  }
+  if (text !== undefined && text.length > PAYLOAD_CHARS_MAX) throw tooLarge(doing, text);
+  return text;
+}
+
+/** A stored input may be corrupt. */
+function isSameInput(stored: JsonValue, given: JsonValue): boolean {
+  try {
+    return isSamePayload(stored, given);
+  } catch {
+    return false;
+  }
+}
+
+function tooLarge(doing: string, text: string): AlthingError {
+  const reason = `its JSON has ${text.length} characters, and at most ${PAYLOAD_CHARS_MAX} are allowed`;
+  return new AlthingError("REQUEST_TOO_LARGE", `Cannot ${doing}: ${reason}`);
+}

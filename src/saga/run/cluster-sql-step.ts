@@ -1,0 +1,85 @@
+/**
+ * `ctx.sql`: a SQL transaction in the cluster that commits together with its record in the journal (ADR 171).
+ * Leaves  the record and the fence to the node (`protocols/api/sql-sagas.ts`), the compensation to `tx-step.ts`.
+ *
+ *     BEGIN
+ *     SELECT althing.begin_step(…)     locks the record; returns it if an earlier attempt has committed
+ *     …                                the work
+ *     SELECT althing.end_step(…)       the result
+ *     COMMIT                           writes the record, and fails if the worker was ended
+ */
+import { type IsolationOption, isolationLevelOf } from "../../database/isolation-level.ts";
+import type { Sql } from "../../database/sql-api.ts";
+import type { Attempt, ClusterSqlOptions } from "../context.ts";
+import { SagaAbort, UsageError } from "../failure.ts";
+import { parseStored } from "../stored-data.ts";
+import { recordedStep, type TxHost, type TxStep } from "./tx-step.ts";
+
+export interface SqlTarget {
+  readonly sql?: Sql | undefined;
+  readonly namespace?: string;
+  readonly worker: string | undefined;
+}
+
+export interface SqlStepHost extends Pick<TxHost, "run" | "stored"> {
+  readonly sqlTarget: SqlTarget;
+}
+
+interface Settings<T, I> {
+  readonly compensate: ClusterSqlOptions<T, I>["compensate"];
+  readonly isolation: IsolationOption | undefined;
+  readonly timeoutMs: number;
+}
+
+const BEGIN = "SELECT althing.begin_step($1, $2, $3, $4, $5) AS record";
+const END = "SELECT althing.end_step($1, $2, $3, $4, $5)";
+/** PostgreSQL's limit for a timeout. */
+const TIMEOUT_MS_MAX = 2 ** 31 - 1;
+/** Invalid data, a violated constraint, and RAISE EXCEPTION. The same statement would fail again. */
+const FINAL_STATES = /^(?:2[23][0-9A-Z]{3}|P0001)$/;
+const CAUSES_MAX = 8;
+
+/** Throws AlthingError REQUEST_INVALID for an invalid isolation level. */
+export function clusterSqlStep<T, I>(
+  host: SqlStepHost,
+  work: (sql: Sql) => T | Promise<T>,
+  { compensate, isolation, timeoutMs }: Settings<T, I>,
+): TxStep<T, I> {
+  if (isolation !== undefined) isolationLevelOf(isolation);
+  const once = async ({ signal }: Attempt, path: string, inner: (sql: Sql) => unknown): Promise<unknown> => {
+    const { sql: cluster, namespace, worker } = host.sqlTarget;
+    if (cluster === undefined) {
+      const next = "pass a node or a client to openEngine, or use ctx.tx(name, pool, work)";
+      throw new UsageError(
+        `Cannot begin the transaction ${path}: this engine has no SQL of an Althing cluster; ${next}`,
+      );
+    }
+    const step = [namespace, worker, host.run, path];
+    const attempt = async (sql: Sql): Promise<unknown> => {
+      const idleMs = Math.min(Math.ceil(timeoutMs), TIMEOUT_MS_MAX);
+      const [{ record = null } = {}] = await sql.query<{ record?: string | null }>(BEGIN, [...step, idleMs]);
+      if (record !== null) return record === "" ? undefined : (parseStored(record, () => true) ?? null);
+      const result = await inner(sql);
+      await sql.query(END, [...step, result === undefined ? "" : JSON.stringify(result)]);
+      return result;
+    };
+    try {
+      return await cluster.transaction(attempt, isolation === undefined ? { signal } : { signal, isolation });
+    } catch (error) {
+      throw abortOf(error) ?? error;
+    }
+  };
+  return recordedStep<T, I, Sql>(host, once, work, compensate && ((sql, undo) => compensate(sql, undo)));
+}
+
+/** Undefined: the error is not a final one of SQL. Drizzle wraps the errors of its driver. */
+function abortOf(thrown: unknown): SagaAbort | undefined {
+  let error = thrown;
+  for (let depth = 0; error instanceof Error && depth < CAUSES_MAX; error = error.cause, depth++) {
+    if (error instanceof SagaAbort) return undefined; // the work has converted it
+    const { sqlState: code, constraint, table, column, detail } = error as Partial<Record<string, string>> & Error;
+    if (!FINAL_STATES.test(code ?? "")) continue;
+    return new SagaAbort(error.message, { code, constraint, table, column, detail });
+  }
+  return undefined;
+}

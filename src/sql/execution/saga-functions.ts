@@ -1,0 +1,99 @@
+/** `althing.start`, `althing.signal` and `althing.cancel`, and the functions that an engine calls for its steps. */
+import type { MessageRequest, SagaCall, SqlSagas, StartRequest, StepRequest } from "../contract/sql-sagas.ts";
+import { SqlError } from "../sql-error.ts";
+import { Interval, type SqlValue } from "../values/sql-value.ts";
+import { type Arguments, althingFunction } from "./althing-function.ts";
+import type { SessionFunction } from "../query/query-plan.ts";
+import { warn } from "./notices.ts";
+import { sagaCallOf, sagasOf, throwAsSqlError } from "./saga-writes.ts";
+import type { SessionExecution } from "./session-context.ts";
+import { checkWritable, restricted } from "./statement-permissions.ts";
+import { changeSetting } from "./transaction-settings.ts";
+import { wallMsOf } from "./wall-micros.ts";
+
+type Work = (sagas: SqlSagas, call: SagaCall, args: Arguments, execution: SessionExecution) => Promise<SqlValue>;
+
+const sagaFunction = (signature: string, work: Work): SessionFunction =>
+  althingFunction(signature, async (execution, args) => {
+    const { owner, block } = execution;
+    const name = `althing.${signature.slice(0, signature.indexOf("("))}()`;
+    checkWritable(owner, block, name);
+    if (owner.roles.isRestricted) throw restricted(`call ${name}`);
+    return await work(await sagasOf(owner), sagaCallOf(execution), args, execution).catch(throwAsSqlError);
+  });
+
+const textOf = (value: SqlValue | undefined): string | undefined => (typeof value === "string" ? value : undefined);
+const numberOf = (value: SqlValue | undefined): number | undefined => (typeof value === "number" ? value : undefined);
+
+/** A month counts as 30 days, and a day as 24 hours. */
+const millisecondsOf = ({ months, days, micros }: Interval): number =>
+  (months * 30 + days) * 86_400_000 + Number(micros) / 1_000;
+
+function startRequestOf(args: Arguments, isEncoded: boolean): StartRequest {
+  const { saga, input, id, queue, delay, start_at: startAt, priority, key, namespace, version } = args;
+  return {
+    namespace: textOf(namespace),
+    saga: textOf(saga) ?? "",
+    version: numberOf(version),
+    input: textOf(input),
+    isEncoded,
+    id: textOf(id),
+    queue: textOf(queue),
+    key: textOf(key),
+    priority: numberOf(priority),
+    delayMs: delay instanceof Interval ? millisecondsOf(delay) : undefined,
+    startAt: typeof startAt === "bigint" ? wallMsOf(startAt) : undefined,
+  };
+}
+
+/** Like `pg_cancel_backend`, it warns and returns false if the target is gone, so that a trigger does not fail. */
+const sender =
+  (type: MessageRequest["type"]): Work =>
+  async (sagas, call, { run, name, reason, data, id, namespace }, { owner }) => {
+    const problem = await sagas.send(call, {
+      type,
+      namespace: textOf(namespace),
+      run: textOf(run) ?? "",
+      name: textOf(name ?? reason) ?? "it was cancelled",
+      data: textOf(data),
+      id: textOf(id),
+    });
+    if (problem !== undefined) warn(owner, "01000", problem);
+    return problem === undefined;
+  };
+
+const stepOf = ({ namespace, worker, run, path }: Arguments): StepRequest => ({
+  namespace: textOf(namespace),
+  worker: textOf(worker) ?? "",
+  run: textOf(run) ?? "",
+  path: textOf(path) ?? "",
+});
+
+const START_OPTIONS =
+  "id? text, queue? text, delay? interval, start_at? timestamptz, priority? int4, key? text, namespace? text, version? int4";
+const STEP = "namespace text, worker text, run text, path text";
+
+export const sagaFunctions: readonly SessionFunction[] = [
+  sagaFunction(`start(saga text, input? jsonb, ${START_OPTIONS}) text`, (sagas, call, args) =>
+    sagas.start(call, startRequestOf(args, false)),
+  ),
+  sagaFunction("signal(run text, name text, data? jsonb, id? text, namespace? text) bool", sender("signal")),
+  sagaFunction("cancel(run text, reason? text, namespace? text) bool", sender("cancel")),
+  // For `engine.start(…, { tx })`.
+  sagaFunction(`start_encoded(saga text, input? text, ${START_OPTIONS}) text`, async (sagas, call, args, { block }) => {
+    if (block.isExplicit) return await sagas.start(call, startRequestOf(args, true));
+    throw new SqlError("25P01", "the connection that was passed as tx is not in a transaction; nothing was started", {
+      hint: "Pass the transaction, not its pool or database.",
+    });
+  }),
+  // For `ctx.sql`.
+  sagaFunction(`begin_step(${STEP}, timeout_ms int4) text`, async (sagas, call, args, { owner }) => {
+    // A worker that is suspended must not keep its locks from the next owner of the run.
+    changeSetting(owner, "idle_in_transaction_session_timeout", String(numberOf(args["timeout_ms"])), true);
+    return (await sagas.beginStep(call, stepOf(args))) ?? null;
+  }),
+  sagaFunction(`end_step(${STEP}, record text) void`, async (sagas, call, args) => {
+    sagas.endStep(call, stepOf(args), textOf(args["record"]) ?? "");
+    return "";
+  }),
+];
