@@ -88,6 +88,7 @@ const slow: readonly string[] = [
   "src/ring/{placements,slot-table}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
   "src/server/{access-limits,access-matrix,access-records,inode-access,job-saga-access,protocol-server,query-thread,sql-roles}.test.ts",
+  "src/server/{sql-sagas,sql-steps}.test.ts",
   "src/server/tablet-reader-thread.test.ts",
   "src/cli/commands/session.test.ts",
   "src/sql/execution/slow-statements.test.ts",

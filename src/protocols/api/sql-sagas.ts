@@ -37,6 +37,7 @@ import { decodePayload, encodePayload, isSamePayload } from "../../saga/payload.
 import { checkName } from "../../saga/saga.ts";
 import { ID_BYTES_MAX, isId } from "../../saga/stored-data.ts";
 import type * as sql from "../../sql/contract/sql-sagas.ts";
+import { SqlError } from "../../sql/sql-error.ts";
 import { type PermittedRuns, SagaAccess } from "./saga-access.ts";
 import { committingJournal, rowReader } from "./sql-journal-rows.ts";
 import { SqlRunViews } from "./sql-run-views.ts";
@@ -162,8 +163,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
     if (call.deferred(name) !== undefined) throw invalid(`begin the step ${path}`, "it has begun in this transaction");
     const apply = async (rows: sql.CommitRows): Promise<void> => {
       // sql-sagas/step-once
-      if (call.deferred(`end ${name}`) === undefined)
-        throw invalid(`commit the step ${path}`, "its function has not returned; remove COMMIT from it");
+      if (call.deferred(`end ${name}`) === undefined) throw endedEarly(path, "COMMIT");
       const fences = rowReader(namespace, (keys) => rows.lock(keys, "share"));
       const [fence] = await fences.getMany([key("dispatch", "worker", worker)]);
       if (fence !== "live") throw endedError();
@@ -176,7 +176,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
     const { namespace = DEFAULT_NAMESPACE, run, path } = step;
     const [doing, name] = [`end the step ${path}`, stepName(step)];
     if (call.deferred(name) === undefined || call.deferred(`end ${name}`) !== undefined)
-      throw invalid(doing, "it is not open in this transaction; remove ROLLBACK from its function");
+      throw endedEarly(path, "ROLLBACK");
     if (record.length > RECORD_CHARS_MAX) throw tooLarge(doing, record);
     const apply = (rows: sql.CommitRows): Promise<void> => {
       const journal = committingJournal(rows, namespace, false, () => undefined);
@@ -255,6 +255,9 @@ function isSameInput(stored: JsonValue, given: JsonValue): boolean {
     return false;
   }
 }
+
+const endedEarly = (path: string, statement: string): SqlError =>
+  new SqlError("2D000", `Cannot commit the step ${path}: its function has ended the transaction; remove ${statement}`);
 
 function tooLarge(doing: string, text: string): AlthingError {
   const reason = `its JSON has ${text.length} characters, and at most ${PAYLOAD_CHARS_MAX} are allowed`;

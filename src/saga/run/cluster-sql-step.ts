@@ -37,6 +37,7 @@ const END = "SELECT althing.end_step($1, $2, $3, $4, $5)";
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 /** Invalid data, a violated constraint, and RAISE EXCEPTION. The same statement would fail again. */
 const FINAL_STATES = /^(?:2[23][0-9A-Z]{3}|P0001)$/;
+const TRANSACTION_ENDED = "2D000";
 const CAUSES_MAX = 8;
 
 /** Throws AlthingError REQUEST_INVALID for an invalid isolation level. */
@@ -66,18 +67,19 @@ export function clusterSqlStep<T, I>(
     try {
       return await cluster.transaction(attempt, isolation === undefined ? { signal } : { signal, isolation });
     } catch (error) {
-      throw abortOf(error) ?? error;
+      throw finalError(error) ?? error;
     }
   };
   return recordedStep<T, I, Sql>(host, once, work, compensate && ((sql, undo) => compensate(sql, undo)));
 }
 
 /** Undefined: the error is not a final one of SQL. Drizzle wraps the errors of its driver. */
-function abortOf(thrown: unknown): SagaAbort | undefined {
+function finalError(thrown: unknown): Error | undefined {
   let error = thrown;
   for (let depth = 0; error instanceof Error && depth < CAUSES_MAX; error = error.cause, depth++) {
     if (error instanceof SagaAbort) return undefined; // the work has converted it
     const { sqlState: code, constraint, table, column, detail } = error as Partial<Record<string, string>> & Error;
+    if (code === TRANSACTION_ENDED) return new UsageError(error.message);
     if (!FINAL_STATES.test(code ?? "")) continue;
     return new SagaAbort(error.message, { code, constraint, table, column, detail });
   }

@@ -1,0 +1,250 @@
+/** `ctx.sql` and `engine.start(…, { tx })` through a remote client, with real Drizzle, Kysely, pg and postgres.js. */
+import { drizzle } from "drizzle-orm/node-postgres";
+import { integer, jsonb, pgTable, text, timestamp } from "drizzle-orm/pg-core";
+import { Kysely, PostgresDialect } from "kysely";
+import pg from "pg";
+import postgres from "postgres";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { connect, type Sql } from "../client.ts";
+import { internalDatabase } from "../database/database.ts";
+import { DatabaseJournal } from "../saga/journals/database-journal.ts";
+import type { AnySaga } from "../saga/saga.ts";
+import { openEngine, SagaAbort, type SagaEngine, saga } from "../saga.ts";
+import { rehearse } from "../saga-testing.ts";
+import { PASSWORD, SecuredNode } from "./testing/secured-node.ts";
+
+const POLL = { timeout: 60_000, interval: 20 };
+vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
+
+let node: SecuredNode;
+let client: Awaited<ReturnType<typeof connect>>;
+let url: string;
+
+beforeAll(async () => {
+  node = await SecuredNode.open();
+  client = await connect(node.endpoint, {
+    token: (await node.addUser("boss", "admin")).token,
+    sql: { user: "boss", password: PASSWORD },
+  });
+  url = `postgres://boss:${encodeURIComponent(PASSWORD)}@${node.server.address}/althing`;
+  await client.sql.exec(`create table log (run text, n int check (n >= 0));
+    create table items (id int primary key, name text, at timestamp, tags jsonb)`);
+});
+afterAll(async () => {
+  await client.close();
+  await node.close();
+});
+
+async function engineOf(...sagas: readonly AnySaga[]): Promise<SagaEngine> {
+  const engine = await openEngine(client, { sagas, namespace: "steps", onEvent: () => undefined });
+  onTestFinished(() => engine.close());
+  return engine;
+}
+
+const resultOf = async (definition: AnySaga, id: string): Promise<unknown> =>
+  await (await (await engineOf(definition)).start(definition, undefined, { id })).result();
+const logOf = async (run: string): Promise<readonly number[]> =>
+  (await client.sql<{ n: number }>`select n from log where run = ${run} order by n`).map(({ n }) => n);
+const log = (sql: Sql, run: string, n: number) => sql`insert into log values (${run}, ${n}) returning n`;
+
+describe("ctx.sql", () => {
+  test("commits before and after the pivot, without a table of its own", async () => {
+    const both = saga("both", async (ctx) => {
+      const first = await ctx.sql("first", (sql) => log(sql, ctx.run, 1), { isolation: "serializable" });
+      const forward = await ctx.pivot("pay", () => undefined);
+      return [first, first.count, await forward.sql("last", (sql) => log(sql, ctx.run, 2))];
+    });
+    expect(await resultOf(both, "both")).toMatchObject([[{ n: 1 }], 1, [{ n: 2 }]]);
+    expect(await logOf("both")).toEqual([1, 2]);
+    expect(await client.sql`select from pg_namespace where nspname = 'althing_saga'`).toEqual([]);
+  });
+
+  test("a violated constraint is not retried, and only the steps that have committed are compensated", async () => {
+    let attempts = 0;
+    const violates = saga("violates", async (ctx) => {
+      await ctx.sql("good", async (sql) => (await log(sql, ctx.run, 1)).length, {
+        compensate: (sql, { output }) => log(sql, ctx.run, 10 + output),
+      });
+      const bad = async (sql: Sql) => [await log(sql, ctx.run, 1 + ++attempts), await log(sql, ctx.run, -1)];
+      await ctx.sql("bad", bad, { compensate: (sql) => log(sql, ctx.run, 99) });
+    });
+    await expect(resultOf(violates, "violates")).rejects.toMatchObject({
+      code: "SAGA_ABORTED",
+      details: { details: { code: "23514", constraint: "log_n_check" } },
+    });
+    expect([attempts, await logOf("violates")]).toEqual([1, [1, 11]]);
+  });
+
+  test("sql-sagas/step-once: the attempt after a lost response returns the first result", async () => {
+    let [calls, commits] = [0, 0];
+    const lossy = Object.assign(client.sql.with({}), {
+      transaction: async <T>(work: (sql: Sql) => Promise<T>): Promise<T> => {
+        const result = await client.sql.transaction(work);
+        if (++commits % 2 === 1) throw new Error("the connection was lost");
+        return result;
+      },
+    });
+    const lost = saga("lost", async (ctx) => {
+      const work = async (sql: Sql) => (await log(sql, ctx.run, ++calls)).length + "é".repeat(400_000);
+      const result = await ctx.sql("step", work, { compensate: (sql) => log(sql, ctx.run, 10 + ++calls) });
+      throw new SagaAbort(`it has ${result.length} characters`);
+    });
+    await using engine = await openEngine({ db: client.db, sql: lossy }, { sagas: [lost] });
+    const run = await engine.start(lost, undefined, { id: "lost" });
+    await expect(run.result()).rejects.toThrow("it has 400001 characters");
+    expect(await logOf("lost")).toEqual([1, 12]);
+  });
+
+  test("sql-sagas/step-once: the transaction of a worker that was ended does not commit", async () => {
+    const journal = new DatabaseJournal(internalDatabase(client.db), undefined, "fenced");
+    const step = (path: string, meanwhile: () => Promise<unknown>) =>
+      client.sql.transaction(async (sql) => {
+        await sql`select althing.begin_step('fenced', 'w', 'r', ${path}, 60000)`;
+        await log(sql, "fenced", path.length);
+        await sql`select althing.end_step('fenced', 'w', 'r', ${path}, '')`;
+        await meanwhile();
+      });
+    await journal.join("w");
+    await step("a", () => Promise.resolve());
+    await expect(step("bb", () => journal.end("w"))).rejects.toMatchObject({ code: "55000" });
+    expect(await logOf("fenced")).toEqual([1]);
+  });
+
+  test("a COMMIT in the function commits nothing, and parks the run", async () => {
+    const commits = saga("commits", async (ctx) => {
+      await ctx.sql("step", async (sql) => [await log(sql, ctx.run, 1), await sql`commit`]);
+    });
+    await expect(resultOf(commits, "commits")).rejects.toThrow("remove COMMIT");
+    expect(await logOf("commits")).toEqual([]);
+  });
+
+  test("the node ends the idle transaction of a suspended worker, so that the next owner gets its locks", async () => {
+    const stalled = await node.connectSql("boss");
+    await stalled.query("begin; select althing.begin_step('idle', 'w', 'r', 'step', 50)");
+    const next = await node.connectSql("boss");
+    await next.query("begin; select althing.begin_step('idle', 'w2', 'r', 'step', 60000); rollback");
+    await expect(stalled.query("select 1")).rejects.toThrow();
+  });
+
+  test("parks the run if the journal is not in a cluster", async () => {
+    const local = saga("local", (ctx) => ctx.sql("step", () => 1));
+    expect(JSON.stringify(await rehearse(local, undefined))).toContain("no SQL of an Althing cluster");
+  });
+});
+
+const items = pgTable("items", { id: integer().primaryKey(), name: text(), at: timestamp(), tags: jsonb() });
+interface Tables {
+  readonly items: { id: number; name: string | null; at: Date | null; tags: unknown };
+}
+const item = { name: "Größe 'L' \\", at: new Date("2026-02-03T04:05:06.007Z"), tags: { a: [1] } };
+const idsFrom = async (first: number): Promise<readonly unknown[]> =>
+  (await client.sql`select id from items where id / 10 = ${first / 10} order by id`).map(({ id }) => id);
+
+describe("sql.pg()", () => {
+  test("Drizzle works in a step, its transactions are savepoints, and its constraint errors abort", async () => {
+    const withDrizzle = saga("drizzle", async (ctx) => {
+      const rows = await ctx.sql("insert", async (sql) => {
+        const db = drizzle(sql.pg<pg.Client>());
+        await db.transaction((tx) => tx.insert(items).values({ id: 11 }));
+        await db.transaction((tx) => tx.insert(items).values([{ id: 12 }, { id: 11 }])).catch(() => undefined);
+        return await db
+          .insert(items)
+          .values({ id: 10, ...item })
+          .returning();
+      });
+      const again = ctx.sql("again", async (sql) => {
+        const db = drizzle(sql.pg<pg.Client>());
+        await db.transaction((tx) => tx.insert(items).values({ id: 13 })); // pg-adapter/stays-open
+        await db.insert(items).values({ id: 10 });
+      });
+      return [rows, await again.catch((error: unknown) => error instanceof SagaAbort && error.details)];
+    });
+    expect(await resultOf(withDrizzle, "drizzle")).toMatchObject([[{ id: 10, ...item }], { code: "23505" }]);
+    expect(await idsFrom(10)).toEqual([10, 11]);
+  });
+
+  test("Kysely works in a step", async () => {
+    const withKysely = saga("kysely", (ctx) =>
+      ctx.sql("insert", async (sql) => {
+        const db = new Kysely<Tables>({ dialect: new PostgresDialect({ pool: sql.pg() }) });
+        await db.transaction().execute((tx) =>
+          tx
+            .insertInto("items")
+            .values({ id: 20, ...item })
+            .execute(),
+        );
+        const { numUpdatedRows } = await db
+          .updateTable("items")
+          .set({ id: 21 })
+          .where("id", "=", 20)
+          .executeTakeFirst();
+        return [numUpdatedRows, await db.selectFrom("items").selectAll().where("id", "=", 21).execute()];
+      }),
+    );
+    expect(await resultOf(withKysely, "kysely")).toEqual([1n, [{ id: 21, ...item }]]);
+  });
+});
+
+describe("engine.start(…, { tx })", () => {
+  const echo = saga("echo", { version: 2 }, (_, input: unknown) => Promise.resolve(input));
+  const input = { ...item, text: "$1 $& '; --" };
+  const poolOf = (): pg.Pool => {
+    const pool = new pg.Pool({ connectionString: url });
+    onTestFinished(() => pool.end());
+    return pool;
+  };
+  type Work = (tx: object) => Promise<unknown>;
+  const libraries: Readonly<Record<string, (work: Work) => Promise<unknown>>> = {
+    keyspace: (work) => client.db.transaction(work),
+    "keyspace at READ COMMITTED": (work) => client.db.transaction(work, { isolation: "read-committed" }),
+    sql: (work) => client.sql.transaction(work),
+    drizzle: (work) => drizzle(poolOf()).transaction(work),
+    kysely: (work) => new Kysely({ dialect: new PostgresDialect({ pool: poolOf() }) }).transaction().execute(work),
+    "postgres.js": (work) => {
+      const sql = postgres(url);
+      return sql.begin(work).finally(() => sql.end());
+    },
+    pg: async (work) => {
+      const connection = await node.connectSql("boss");
+      await connection.query("begin");
+      await work(connection).then(
+        () => connection.query("commit"),
+        async (error: unknown) => {
+          await connection.query("rollback");
+          throw error;
+        },
+      );
+    },
+  };
+
+  test.each(Object.entries(libraries))("%s: the run starts if and only if it commits", async (id, transaction) => {
+    const engine = await engineOf(echo);
+    const rolledBack = transaction(async (tx) => {
+      await engine.start(echo, 0, { id, tx });
+      throw new Error("no");
+    });
+    await expect(rolledBack).rejects.toThrow("no");
+    await expect(engine.run(id).status()).rejects.toMatchObject({ code: "NOT_FOUND" });
+    for (const _ of [1, 2]) await transaction((tx) => engine.start(echo, input, { id, tx }));
+    expect(await engine.run(id).result()).toEqual(input);
+    await expect(transaction((tx) => engine.start(echo, 1, { id, tx }))).rejects.toThrow();
+  });
+
+  test("the start options reach the run", async () => {
+    const engine = await engineOf();
+    const options = { queue: "q", key: "clé", priority: 5 };
+    const startAt = new Date("2100-01-02T03:04:05.678Z");
+    const run = await client.sql.transaction((tx) => engine.start(echo, 1, { ...options, startAt, tx }));
+    await expect.poll(() => run.status(), POLL).toMatchObject({ ...options, startMs: startAt.getTime(), version: 2 });
+  });
+
+  test("a pool and other objects are rejected, and nothing starts", async () => {
+    const engine = await engineOf();
+    for (const tx of [poolOf(), client.sql])
+      await expect(engine.start(echo, 1, { id: "pool", tx })).rejects.toMatchObject({ code: "25P01" });
+    await expect(engine.start(echo, 1, { id: "pool", tx: client.db })).rejects.toMatchObject({
+      code: "REQUEST_INVALID",
+    });
+    await expect(engine.run("pool").status()).rejects.toMatchObject({ code: "NOT_FOUND" });
+  });
+});
