@@ -1,13 +1,10 @@
 /** The functions and views of the schema `althing`, on a complete node with a real PostgreSQL client. */
 import type pg from "pg";
 import * as v from "valibot";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { connect } from "../client.ts";
 import { type EngineOptions, openEngine, SagaAbort, type SagaEngine, saga } from "../saga.ts";
 import { SecuredNode } from "./testing/secured-node.ts";
-
-const POLL = { timeout: 60_000, interval: 20 };
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 const echo = saga("echo", async (ctx, input: unknown) => await ctx.step("répète", () => input));
 const waits = saga("waits", async (ctx) => [await ctx.signal("go"), await ctx.signal("go")]);
@@ -54,7 +51,7 @@ const valueOf = async (text: string, values: unknown[] = [], on = db): Promise<u
 const idsLike = async (pattern: string, on = db): Promise<unknown[]> =>
   (await rowsOf("select id from althing.runs where id like $1 order by id", [pattern], on)).flat();
 const untilStatus = (id: string, status: string): Promise<void> =>
-  expect.poll(() => valueOf("select status from althing.runs where id = $1", [id]), POLL).toBe(status);
+  expect.poll(() => valueOf("select status from althing.runs where id = $1", [id])).toBe(status);
 
 describe("althing.start", () => {
   test("sql-sagas/with-commit: starts a run only at the commit, and not from a savepoint that was rolled back", async () => {
@@ -93,7 +90,7 @@ describe("althing.start", () => {
     await db.query("begin");
     const update = db.query(`with started as materialized (select althing.start('echo', id => 'c-' || nextval('tries')))
       update hot set run = start from started where start is not null`);
-    await expect.poll(() => valueOf("select is_called from tries", [], other), POLL).toBe(true);
+    await expect.poll(() => valueOf("select is_called from tries", [], other)).toBe(true);
     await other.query("commit");
     await update;
     await db.query("commit");
@@ -108,7 +105,7 @@ describe("althing.start", () => {
     const waiting =
       "select count(*)::int from pg_stat_activity where state = 'active' and query like '%{\"a\": 2}'', %'";
     const watcher = await node.connectSql("boss");
-    await expect.poll(() => valueOf(waiting, [], watcher), POLL).toBeGreaterThan(0);
+    await expect.poll(() => valueOf(waiting, [], watcher)).toBeGreaterThan(0);
     await db.query("commit");
     expect(await second).toMatchObject({ code: "23505", message: expect.stringContaining("with another input") });
     expect(await valueOf(`select althing.start('echo', '{"b": 2, "a": 1}'::json, 'd')`)).toBe("d");
@@ -167,7 +164,7 @@ describe("althing.start", () => {
 
   test("a replay receives the recorded output of the schema", async () => {
     await db.query(`select althing.start('typed', '{"count": 1}', 'h-good')`);
-    await expect.poll(() => valueOf("select path from althing.steps where run = 'h-good'"), POLL).toBe("go");
+    await expect.poll(() => valueOf("select path from althing.steps where run = 'h-good'")).toBe("go");
     const serial = defaults;
     const run = engine.run("h-good");
     await run.pause();

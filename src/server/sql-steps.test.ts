@@ -4,7 +4,7 @@ import { integer, jsonb, pgTable, text, timestamp } from "drizzle-orm/pg-core";
 import { Kysely, PostgresDialect } from "kysely";
 import pg from "pg";
 import postgres from "postgres";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { connect, type Sql } from "../client.ts";
 import { internalDatabase } from "../database/database.ts";
 import { DatabaseJournal } from "../saga/journals/database-journal.ts";
@@ -12,9 +12,6 @@ import type { AnySaga } from "../saga/saga.ts";
 import { openEngine, SagaAbort, type SagaEngine, saga } from "../saga.ts";
 import { rehearse } from "../saga-testing.ts";
 import { PASSWORD, SecuredNode } from "./testing/secured-node.ts";
-
-const POLL = { timeout: 60_000, interval: 20 };
-vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
 
 let node: SecuredNode;
 let client: Awaited<ReturnType<typeof connect>>;
@@ -52,9 +49,9 @@ describe("ctx.sql", () => {
     const both = saga("both", async (ctx) => {
       const first = await ctx.sql("first", (sql) => log(sql, ctx.run, 1), { isolation: "serializable" });
       const forward = await ctx.pivot("pay", () => undefined);
-      return [first, first.count, await forward.sql("last", (sql) => log(sql, ctx.run, 2))];
+      return [first.command, ...first, ...(await forward.sql("last", (sql) => log(sql, ctx.run, 2)))];
     });
-    expect(await resultOf(both, "both")).toMatchObject([[{ n: 1 }], 1, [{ n: 2 }]]);
+    expect(await resultOf(both, "both")).toEqual(["INSERT 0 1", { n: 1 }, { n: 2 }]);
     expect(await logOf("both")).toEqual([1, 2]);
     expect(await client.sql`select from pg_namespace where nspname = 'althing_saga'`).toEqual([]);
   });
@@ -76,11 +73,12 @@ describe("ctx.sql", () => {
   });
 
   test("sql-sagas/step-once: the attempt after a lost response returns the first result", async () => {
-    let [calls, commits] = [0, 0];
+    let calls = 0;
     const lossy = Object.assign(client.sql.with({}), {
       transaction: async <T>(work: (sql: Sql) => Promise<T>): Promise<T> => {
+        const before = calls;
         const result = await client.sql.transaction(work);
-        if (++commits % 2 === 1) throw new Error("the connection was lost");
+        if (calls > before) throw new Error("the connection was lost");
         return result;
       },
     });
@@ -159,7 +157,7 @@ describe("sql.pg()", () => {
       });
       return [rows, await again.catch((error: unknown) => error instanceof SagaAbort && error.details)];
     });
-    expect(await resultOf(withDrizzle, "drizzle")).toMatchObject([[{ id: 10, ...item }], { code: "23505" }]);
+    expect(await resultOf(withDrizzle, "with-drizzle")).toMatchObject([[{ id: 10, ...item }], { code: "23505" }]);
     expect(await idsFrom(10)).toEqual([10, 11]);
   });
 
@@ -181,7 +179,7 @@ describe("sql.pg()", () => {
         return [numUpdatedRows, await db.selectFrom("items").selectAll().where("id", "=", 21).execute()];
       }),
     );
-    expect(await resultOf(withKysely, "kysely")).toEqual([1n, [{ id: 21, ...item }]]);
+    expect(await resultOf(withKysely, "with-kysely")).toEqual([1n, [{ id: 21, ...item }]]);
   });
 });
 
@@ -221,9 +219,9 @@ describe("engine.start(…, { tx })", () => {
     const engine = await engineOf(echo);
     const rolledBack = transaction(async (tx) => {
       await engine.start(echo, 0, { id, tx });
-      throw new Error("no");
+      throw new Error("changed my mind");
     });
-    await expect(rolledBack).rejects.toThrow("no");
+    await expect(rolledBack).rejects.toThrow("changed my mind");
     await expect(engine.run(id).status()).rejects.toMatchObject({ code: "NOT_FOUND" });
     for (const _ of [1, 2]) await transaction((tx) => engine.start(echo, input, { id, tx }));
     expect(await engine.run(id).result()).toEqual(input);
@@ -235,7 +233,7 @@ describe("engine.start(…, { tx })", () => {
     const options = { queue: "q", key: "clé", priority: 5 };
     const startAt = new Date("2100-01-02T03:04:05.678Z");
     const run = await client.sql.transaction((tx) => engine.start(echo, 1, { ...options, startAt, tx }));
-    await expect.poll(() => run.status(), POLL).toMatchObject({ ...options, startMs: startAt.getTime(), version: 2 });
+    await expect.poll(() => run.status()).toMatchObject({ ...options, startMs: startAt.getTime(), version: 2 });
   });
 
   test("a pool and other objects are rejected, and nothing starts", async () => {
