@@ -32,6 +32,7 @@ import { loadTracing } from "./client/sagas/open-telemetry.ts";
 import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-heartbeat.ts";
 import { internalDatabase } from "./database/database.ts";
 import type { Database } from "./database/database-api.ts";
+import type { Sql } from "./database/sql-api.ts";
 import { attemptScope } from "./host/attempt-scope.ts";
 import { expectRejection } from "./host/expected-rejections.ts";
 import { NodeClock } from "./host/node-clock.ts";
@@ -66,6 +67,7 @@ export type {
   Approval,
   ApprovalOptions,
   Attempt,
+  ClusterSqlOptions,
   ForwardContext,
   ForwardOptions,
   HttpOptions,
@@ -97,7 +99,9 @@ export type { TimelineRow } from "./saga/timeline.ts";
  * Where the journal is stored: in the cluster of a node (`start`) or client (`connect`), or in the PostgreSQL database
  * with this URL, which requires the `pg` package.
  */
-export type JournalSource = { readonly db: Database; readonly endpoints?: readonly string[] } | string;
+export type JournalSource =
+  | { readonly db: Database; readonly sql?: Sql; readonly endpoints?: readonly string[] }
+  | string;
 
 /** The members that an embedded node has and a client lacks. */
 interface Embedded {
@@ -192,6 +196,7 @@ async function open(
     tracing,
     attempts: attemptScope,
     expectRejection,
+    cluster: typeof source === "string" ? undefined : { sql: source.sql, namespace },
   };
   const address = sagas.length === 0 ? undefined : addressOf(source, namespace);
   const standby = address === undefined ? undefined : standbyHeartbeat(address, onEvent);
