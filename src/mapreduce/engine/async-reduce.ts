@@ -37,7 +37,7 @@ export async function reduceConcurrently(
     const { key } = group;
     const failure = (error: unknown): unknown =>
       isCoreError(error) ? error : functionError(`reduce the group ${JSON.stringify(key) ?? ""}`, error);
-    const values = new PrefetchedValues(group, records);
+    const values = new PrefetchedValues(group, records, heartbeat);
     const call = async (target: EmitOutput, write: TaskContext["write"]): Promise<void> => {
       try {
         await reduce(key, values, target, { ...context, write });
@@ -71,13 +71,15 @@ class PrefetchedValues implements Values<unknown> {
   readonly #group: Values<unknown>;
   readonly #rest: Iterator<unknown>;
   readonly #first: (readonly [key: unknown, value: unknown])[] = [];
+  readonly #heartbeat: (() => void) | undefined;
   #isIterated = false;
   /** Whether the whole group is in memory, so that the merge may advance. */
   readonly isComplete: boolean = false;
   key: unknown;
 
-  constructor(group: Values<unknown>, records: SortedRecords) {
+  constructor(group: Values<unknown>, records: SortedRecords, heartbeat: (() => void) | undefined) {
     this.#group = group;
+    this.#heartbeat = heartbeat;
     this.key = group.key;
     this.#rest = group[Symbol.iterator]();
     for (let bytes = 0; bytes < GROUP_BYTES_MAX; bytes += records.valueEnd - records.keyAt + RECORD_OVERHEAD_BYTES) {
@@ -92,7 +94,11 @@ class PrefetchedValues implements Values<unknown> {
     if (this.#isIterated) return this.#group[Symbol.iterator](); // throws the usual error
     this.#isIterated = true;
     const values = this.#values();
-    return { next: () => values.next() }; // without `return`, like the values of a synchronous reduce
+    const next = (): IteratorResult<unknown> => {
+      this.#heartbeat?.(); // a function that awaits for each value may take long for one group
+      return values.next();
+    };
+    return { next }; // without `return`, like the values of a synchronous reduce
   }
 
   *#values(): Generator<unknown, void, undefined> {
