@@ -69,6 +69,9 @@ const slow: readonly string[] = [
   "src/host/lmdb/{lmdb-conformance,lmdb-damage,lmdb-engine,lmdb-exit,lmdb-full,lmdb-reader}.test.ts",
   "src/host/network/slow-link.test.ts",
   "src/jobs/{cluster-jobs,job-executor,job-journal,keyspace-storage,record-starts,run-job,s3-storage}.test.ts",
+  "src/jobs/spark/spark-task.test.ts",
+  "src/jobs/cluster/saga-jobs.test.ts",
+  "src/saga/run/job-step.test.ts",
   "src/keyspace/{tablet-map,tablet-store}.test.ts",
   "src/mapreduce/{inline,row-output}.test.ts",
   "src/mapreduce/engine/sort.test.ts",
@@ -88,6 +91,7 @@ const slow: readonly string[] = [
   "src/ring/{placements,slot-table}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
   "src/server/{access-limits,access-matrix,access-records,inode-access,job-saga-access,protocol-server,query-thread,sql-roles}.test.ts",
+  "src/server/{sql-sagas,sql-steps}.test.ts",
   "src/server/tablet-reader-thread.test.ts",
   "src/cli/commands/session.test.ts",
   "src/sql/execution/slow-statements.test.ts",
@@ -121,11 +125,11 @@ const slow: readonly string[] = [
 
 /**
  * Only with ALTHING_LONG=1: the tests of the test rig itself, an engine under 200,000 deletions, Kubernetes,
- * applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
+ * Spark, applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
  * layers above consensus are the same for both engines, and the simulator runs both under faults every time.
  */
 const long: readonly string[] = [
-  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,engine-churn,erasure,kubernetes,resize,unread-responses,upgrade}.test.ts",
+  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,engine-churn,erasure,kubernetes,resize,spark,unread-responses,upgrade}.test.ts",
 ];
 
 /**

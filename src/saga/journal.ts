@@ -13,9 +13,11 @@
  */
 import type { DatabaseTransaction } from "../database/database-transaction.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
+import type { Attributes } from "./attributes.ts";
 import type { JsonValue } from "./entry.ts";
 import type { RunStatus } from "./run/run-events.ts";
 import type { SharedRows } from "./shared-rows.ts";
+import type { StoredUpdate, UpdatesQuery } from "./updates.ts";
 
 /** The immutable fields of a run. */
 export interface RunHeader {
@@ -28,9 +30,24 @@ export interface RunHeader {
   readonly createdMs: number;
   /** The queue that must admit the run before it starts. */
   readonly queue?: string | undefined;
+  /** Runs with one key start in order, under the key's limits. Without a queue: one at a time, for each saga. */
+  readonly key?: string | undefined;
+  /** Its queue admits runs with a higher priority first. Absent: 0. */
+  readonly priority?: number | undefined;
+  /** The wall time before which the run does not start. */
+  readonly startMs?: number | undefined;
+  /** The run that waits for this one as its child. */
+  readonly parent?: string | undefined;
   /** The user who started the run through a node. Absent: a worker or an embedded node started it. */
   readonly startedBy?: string | undefined;
+  /** The trace context of its start (`tracing.ts`). */
+  readonly traceparent?: string | undefined;
+  /** The starter has not validated the input, so the worker does (`run/unchecked-input.ts`). Only in the keyspace. */
+  readonly isUnchecked?: true | undefined;
 }
+
+/** The version of a run whose starter has named none. The first worker that claims it sets its own highest one. */
+export const LATEST_VERSION = 0;
 
 export const SEED_MARK = "~";
 /** The part of the seed that `ctx.random()` uses. A fork inherits it, and appends its own suffix. */
@@ -59,6 +76,8 @@ export interface RunState {
   readonly crashes?: number | undefined;
   /** The level at which the run executes as a suspect of those crashes (`engine/crash-recovery.ts`). Absent: 0. */
   readonly isolation?: number | undefined;
+  /** What the run has set with `ctx.setAttributes`. Absent: none. Only its owner changes them. */
+  readonly attributes?: Attributes | undefined;
 }
 
 export interface RunView extends RunHeader, RunState {}
@@ -94,6 +113,8 @@ export interface JournalChange {
   readonly entries: string;
   readonly received: readonly string[];
   readonly status?: Omit<RunState, "owner"> | undefined;
+  /** The updates that these entries record. */
+  readonly updates?: readonly StoredUpdate[] | undefined;
   /** The wall time at which the run ended. */
   readonly endedMs: number | undefined;
   /** The worker releases the run: it has ended, or waits for an operator. */
@@ -145,7 +166,7 @@ export interface Resumption {
 }
 
 /** The part of a journal that the handle of a run uses. */
-export type RunStore = Pick<Journal, "payloadMax" | "views" | "entries" | "deployed" | "send" | "resume">;
+export type RunStore = Pick<Journal, "payloadMax" | "views" | "entries" | "updates" | "deployed" | "send" | "resume">;
 
 /** Methods fail with AlthingError SESSION_EXPIRED when the calling worker has been ended. */
 export interface Journal {
@@ -180,6 +201,8 @@ export interface Journal {
   create(header: RunHeader): Promise<boolean>;
   /** Like `create`, and also enqueues a run that has a queue. If present, it replaces both. */
   readonly start?: (header: RunHeader) => Promise<boolean>;
+  /** Starts a run if `tx` commits. Resolves with the run that has its id, if any. Absent: it is not in a keyspace. */
+  startIn?(tx: DatabaseTransaction<unknown>, header: RunHeader, isNewId: boolean): Promise<RunHeader | undefined>;
   /** Fails with AlthingError NOT_FOUND, or CONFLICT when the run has ended. */
   send(run: string, message: InboxMessage): Promise<void>;
   /** New messages of a run that the worker owns. */
@@ -204,6 +227,8 @@ export interface Journal {
   purge(beforeMs: number, limit: number): Promise<boolean>;
   /** The whole journal of a run, in order. */
   entries(run: string): Promise<readonly string[]>;
+  /** One page of the updates that a run has published, in order. Empty if there is no such run. */
+  updates(run: string, query: UpdatesQuery): Promise<readonly StoredUpdate[]>;
   /** Makes a suspended run claimable, or applies `decide`. Fails with NOT_FOUND, or CONFLICT for another status. */
   resume(run: string, decide?: Resumption): Promise<void>;
   /** Lists runs in id order, starting after `from`. Long inputs and results may be omitted. */

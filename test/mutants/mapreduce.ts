@@ -8,13 +8,41 @@ const master = "src/mapreduce/master/job-machine.test.ts";
 
 export const mapreduceMutants: readonly Mutant[] = [
   {
+    name: "async-calls-applied-as-they-finish",
+    engine: "unit",
+    invariant: "job-async/input-order",
+    test: "src/mapreduce/engine/ordered-calls.test.ts",
+    edits: [
+      {
+        file: "src/mapreduce/engine/ordered-calls.ts",
+        find: "entry.apply = apply;",
+        replace: "apply(); entry.apply = () => undefined;",
+      },
+    ],
+    why: "the order of an async job's values depends on timing",
+  },
+  {
+    name: "async-calls-without-a-window",
+    engine: "unit",
+    invariant: "job-async/bounded",
+    test: "src/mapreduce/engine/ordered-calls.test.ts",
+    edits: [
+      {
+        file: "src/mapreduce/engine/ordered-calls.ts",
+        find: " && this.#started.length < limit * WINDOW_FACTOR",
+        replace: "",
+      },
+    ],
+    why: "the results behind one slow call fill the memory",
+  },
+  {
     name: "line-at-the-start-of-a-split-lost",
     engine: "unit",
     invariant: "job-input/line-ownership",
     test: formats,
     edits: [
       {
-        file: "src/mapreduce/formats/line-blocks.ts",
+        file: "src/formats/text/line-blocks.ts",
         find: "this.from = Math.max(0, range.start - 1);",
         replace: "this.from = range.start;",
       },
@@ -28,7 +56,7 @@ export const mapreduceMutants: readonly Mutant[] = [
     test: formats,
     edits: [
       {
-        file: "src/mapreduce/formats/line-blocks.ts",
+        file: "src/formats/text/line-blocks.ts",
         find: "const lastOwned = this.#end - 1 - this.#position;",
         replace: "const lastOwned = this.#end - this.#position;",
       },
@@ -251,7 +279,7 @@ export const mapreduceMutants: readonly Mutant[] = [
     test: formats,
     edits: [
       {
-        file: "src/mapreduce/formats/quoted-rows.ts",
+        file: "src/formats/text/quoted-rows.ts",
         find: "    this.#isOpen = isOpen;\n    return -1;",
         replace: "    return -1;",
       },

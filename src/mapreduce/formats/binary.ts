@@ -1,10 +1,11 @@
 /** Binary formats: whole files, or fixed-size records. */
 import { concatBytes } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { RecordReader, RecordSink } from "../../formats/text/record-reader.ts";
 import type { Input } from "../job.ts";
 import { inputPaths } from "../paths.ts";
 import { Slice } from "../slice.ts";
-import type { Format, RecordReader, RecordSink } from "./format.ts";
+import type { Format } from "./format.ts";
 
 export interface WholeFile {
   readonly path: string;
@@ -60,6 +61,7 @@ function input<R>(size: number, paths: readonly string[], recordAt: RecordAt<R>)
   }
   const format: Format<R> = {
     canSplit: true,
+    hasByteRecords: true,
     headBytes: 0,
     // A record belongs to the split in which its first byte lies.
     open: ({ start, end }, sink) => new FixedReader(size, Math.ceil(start / size) * size, end, sink, recordAt),

@@ -38,10 +38,10 @@ export async function forkRun(
     throw new AlthingError("CONFLICT", `Cannot fork the run ${from}: it is ${source.status}; pause it first`);
   }
   const entries = copiedPrefix((await journal.entries(from)).flatMap(decodeEntries), before);
-  const { saga, version, input } = source;
+  const { saga, version, input, isUnchecked } = source;
   // The seed yields the same random numbers but must be unique: `write` treats runs with equal seeds as the same run.
   const seed = `${randomPartOf(source.seed)}${SEED_MARK}${worker}`;
-  const header: RunHeader = { id, saga, version, input, seed, createdMs: nowMs };
+  const header: RunHeader = { id, saga, version, input, seed, createdMs: nowMs, ...(isUnchecked && { isUnchecked }) };
   await journal.join(worker);
   try {
     const rejected = await journal.write(worker, changesOf(header, entries));
@@ -64,7 +64,7 @@ function copiedPrefix(entries: readonly RecordedEntry[], before: string | undefi
   }
   return entries
     .slice(0, end < 0 ? entries.length : end)
-    .filter(({ type }) => type !== "parked")
+    .filter(({ type }) => type !== "parked" && type !== "published") // the replay publishes them for the new run
     .map((entry) => {
       if (entry.type !== "step") return entry;
       const { owes: _, ...rest } = entry; // saga-fork/no-compensation

@@ -20,6 +20,7 @@
  *     worker, id                   the home and registered sagas of a live worker
  *     channel, digit               changes when workers have work (`work-notifier.ts`)
  *     once, id, path               the result of a step that was committed together with the program's data
+ *     published, id, slot          an update that the run has published (`update-rows.ts`)
  *     ended, time, id              ended runs, which are eventually deleted (`old-rows.ts`)
  * In normal operation no row has two writers: a worker writes its own runs, and its heartbeat row is read only by `end`
  * and `poll`. The rows that a poll reads are adjacent.
@@ -45,9 +46,11 @@ import type {
   Waiting,
   WorkerView,
 } from "../journal.ts";
+import { LATEST_VERSION } from "../journal.ts";
 import { DEFAULT_NAMESPACE } from "../namespace.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import { isCount, isId, objectOf, optional, parseStored } from "../stored-data.ts";
+import type { StoredUpdate, UpdatesQuery } from "../updates.ts";
 import type { Home } from "./home.ts";
 import {
   getText,
@@ -66,24 +69,17 @@ import {
   putText,
   rowsIn,
   rowsOf,
-  type Stored,
   scanned,
   type Tx,
 } from "./journal-rows.ts";
 import {
   becomesFree,
   CLAIMED_CHARS_MAX,
-  checkResumable,
-  createdState,
   endedError,
-  hasEnded,
   isClaimable,
   isServedList,
-  isSuspended,
   PAYLOAD_CHARS_MAX,
   released,
-  runEndedError,
-  unknownRunError,
 } from "./journal-rules.ts";
 import { purgeRuns, trimEntries } from "./old-rows.ts";
 import { readEntries, readHistories, type Unread } from "./run-histories.ts";
@@ -99,7 +95,9 @@ import {
   type StoredRun,
   setFree,
 } from "./run-rows.ts";
+import { type JournalTransaction, journalTransaction, resumeIn, sendIn, sharedRows, startIn } from "./run-writes.ts";
 import { StateWatches } from "./state-watches.ts";
+import { putUpdates, readUpdates } from "./update-rows.ts";
 import { ALL_WORKERS, WorkNotifier } from "./work-notifier.ts";
 
 /** A poll reads all workers, because an expired one would otherwise never be ended. */
@@ -132,6 +130,7 @@ interface Joined {
 export class DatabaseJournal implements Journal {
   readonly payloadMax: number = PAYLOAD_CHARS_MAX;
   readonly #db: Database<string>;
+  readonly #namespace: string;
   readonly #home: Home | undefined;
   /** By worker id: one for the engine, and one for each fork that it creates. */
   readonly #writers = new Map<string, Writer>();
@@ -141,11 +140,14 @@ export class DatabaseJournal implements Journal {
   #isSubscribed = false;
   /** The rows of the unowned runs that the last poll found. */
   #free: ReadonlyMap<string, Served> = new Map();
+  /** The highest version of each saga that the last poll served. */
+  #latest: ReadonlyMap<string, number> = new Map();
   #report: (what: string) => void = () => undefined;
 
   /** The journal closes the home. Only the default namespace has homes. */
   constructor(db: Pick<Database, "withValues">, home?: Home, namespace: string = DEFAULT_NAMESPACE) {
     this.#home = home;
+    this.#namespace = namespace;
     this.#db = journalRows(db, namespace);
     this.#notifier = new WorkNotifier(this.#db);
   }
@@ -210,7 +212,9 @@ export class DatabaseJournal implements Journal {
     });
   }
 
-  async poll(worker: string, served: readonly Served[], limit: number): Promise<PollResult> {
+  async poll(worker: string, registered: readonly Served[], limit: number): Promise<PollResult> {
+    this.#latest = new Map(registered.toSorted((a, b) => a.version - b.version).map((one) => [one.saga, one.version]));
+    const served = [...registered, ...[...this.#latest.keys()].map((saga) => ({ saga, version: LATEST_VERSION }))];
     this.#isSubscribed = await this.#notifier.subscribe(worker); // subscribe before reading
     const dispatch = await scanned(this.#db, {
       prefix: key("dispatch"),
@@ -324,17 +328,20 @@ export class DatabaseJournal implements Journal {
       for (const [index, run] of runsIn(runs, values).entries()) {
         const isListed = this.#checkListing(tx, runs[index] ?? "", run);
         if (!isListed || run === undefined || !isClaimable(run.state, worker)) continue;
-        const { header, state } = run;
+        const { state } = run;
+        const isUnbound = run.header.version === LATEST_VERSION;
+        const header = isUnbound ? { ...run.header, version: this.#latest.get(run.header.saga) ?? 0 } : run.header;
+        if (header.version === LATEST_VERSION) continue;
         const { id } = header;
         const owned = { ...state, owner: worker };
         if (state.owner === "") {
           putState(tx, id, owned);
           tx.put(key("owned", worker, id), "");
-          tx.delete(key("dispatch", "free", header.saga, header.version, id));
+          tx.delete(key("dispatch", "free", header.saga, run.header.version, id));
         }
         // The header names the home before any entry is written there.
-        if (home !== undefined && !run.homes.includes(home))
-          putHeader(tx, header, { owner: worker, homes: [...run.homes, home] });
+        const homes = home === undefined || run.homes.includes(home) ? run.homes : [...run.homes, home];
+        if (isUnbound || homes !== run.homes) putHeader(tx, header, { owner: worker, homes });
         acquired.push({ run: { ...header, ...owned }, homes: run.homes });
       }
       return acquired;
@@ -359,8 +366,8 @@ export class DatabaseJournal implements Journal {
     const { atHome } = this.#writer(worker);
     const home = this.#home;
     if (atHome === undefined || home?.isPlaced !== true) return await this.#write(worker, changes, isRetry);
-    const hasMore = ({ header, status, received }: JournalChange): boolean =>
-      header !== undefined || status !== undefined || received.length > 0;
+    const hasMore = ({ header, status, received, updates }: JournalChange): boolean =>
+      header !== undefined || status !== undefined || updates !== undefined || received.length > 0;
     const others = new Set(changes.filter(hasMore).map(({ id }) => id));
     const steps = changes.filter(({ id }) => !others.has(id));
     if (steps.length === 0) return await this.#write(worker, changes, isRetry);
@@ -427,34 +434,28 @@ export class DatabaseJournal implements Journal {
     await this.#notifier.close();
   }
 
+  /** Returns this namespace's rows in a transaction that the caller has opened, for `run-writes.ts`. */
+  within<V>(tx: DatabaseTransaction<V>): JournalTransaction {
+    return journalTransaction(tx, this.#namespace, (worker) => this.notify(worker));
+  }
+
+  /** Notifies a worker, or `ALL_WORKERS`, of committed work. */
+  notify(worker: string): void {
+    this.#notifier.notify(worker);
+  }
+
   async create(header: RunHeader): Promise<boolean> {
-    const create = async (tx: Tx): Promise<boolean> => {
-      const other = runOf(header.id, await tx.get(key("run", header.id)));
-      if (other !== undefined) return other.header.seed === header.seed;
-      putHeader(tx, header);
-      const state = createdState(header);
-      if (isSuspended(state.status)) putState(tx, header.id, state);
-      else setFree(tx, header, state);
-      return true;
-    };
-    const isCreated = await retryIdempotent(() => this.#db.transaction(create));
-    if (isCreated) this.#notifier.notify(ALL_WORKERS);
-    return isCreated;
+    const other = await retryIdempotent(() => this.#db.transaction((tx) => startIn(this.within(tx), header)));
+    if (other?.seed === header.seed) this.notify(ALL_WORKERS); // an earlier attempt has committed
+    return other === undefined || other.seed === header.seed;
+  }
+
+  async startIn(tx: DatabaseTransaction<unknown>, header: RunHeader, isNewId: boolean): Promise<RunHeader | undefined> {
+    return await startIn(this.within(tx), header, isNewId);
   }
 
   async send(run: string, message: InboxMessage): Promise<void> {
-    const send = async (tx: Tx): Promise<string> => {
-      const [{ state } = {}] = await readRuns(tx, [run]);
-      if (state === undefined) throw unknownRunError(run);
-      if (hasEnded(state.status)) throw runEndedError(run, state.status);
-      const stored: Stored<Omit<InboxMessage, "user">> = { ...message, data: message.data ?? null };
-      putText(tx, key("history", run, "inbox", message.id), JSON.stringify(stored));
-      tx.put(key("history", run, "signaled", 0), "");
-      if (state.owner !== "") tx.put(key("dispatch", "inbox", state.owner, run), "");
-      return state.owner;
-    };
-    const owner = await retryIdempotent(() => this.#db.transaction(send));
-    if (owner !== "") this.#notifier.notify(owner);
+    await retryIdempotent(() => this.#db.transaction((tx) => sendIn(this.within(tx), run, message)));
   }
 
   async inbox(worker: string, run: string): Promise<readonly InboxMessage[]> {
@@ -519,16 +520,12 @@ export class DatabaseJournal implements Journal {
     return await retryIdempotent(() => this.#db.snapshot((snapshot) => readEntries(snapshot, run)));
   }
 
+  async updates(run: string, query: UpdatesQuery): Promise<readonly StoredUpdate[]> {
+    return await retryIdempotent(() => this.#db.snapshot((snapshot) => readUpdates(snapshot, run, query)));
+  }
+
   async resume(run: string, decide: Resumption = becomesFree): Promise<void> {
-    await this.#db.transaction(async (tx) => {
-      const [{ header, state } = {}] = await readRuns(tx, [run]);
-      if (header === undefined || state === undefined) throw unknownRunError(run);
-      checkResumable(run, state);
-      const next = { ...(await decide(sharedRows(tx), state.status)), owner: "" };
-      if (isSuspended(next.status)) putState(tx, run, next);
-      else setFree(tx, header, next);
-    });
-    this.#notifier.notify(ALL_WORKERS);
+    await this.#db.transaction((tx) => resumeIn(this.within(tx), run, decide));
   }
 
   async list({ from, limit }: { readonly from?: string; readonly limit: number }): Promise<readonly RunView[]> {
@@ -590,6 +587,7 @@ function putChange(tx: Tx, worker: string, home: number | undefined, change: Jou
   if (header !== undefined)
     putHeader(tx, header, home === undefined ? { owner: worker } : { owner: worker, homes: [home] });
   if (!isLast) putEntries(tx, "history", change);
+  if (change.updates !== undefined) putUpdates(tx, id, change.updates);
   for (const message of received) tx.delete(key("history", id, "inbox", message));
   if (status !== undefined) putState(tx, id, { ...status, owner: releases ? "" : worker }, isLast ? entries : "");
 }
@@ -606,16 +604,6 @@ const joinedOf = (text: string): Joined => parseStored<Joined>(text, isJoined) ?
 
 /** A corrupt heartbeat counts as 0, so that it equals itself and its worker still expires. */
 const beatIn = (text = ""): number => (/^-?\d{1,10}$/.test(text) ? Number(text) : 0);
-
-const sharedRows = (tx: Tx): SharedRows => ({
-  get: (name) => tx.get(key("shared", name)),
-  put: (name, value) => tx.put(key("shared", name), value),
-  delete: (name) => tx.delete(key("shared", name)),
-  scan: async (prefix, limit) => {
-    const span = { from: key("shared", prefix), to: key("shared", `${prefix}\u{10ffff}`) };
-    return (await scanned(tx, { ...span, limit })).map(([row, value]) => [lastOf(row), value]);
-  },
-});
 
 /** saga-journal/fenced */
 function checkLive(fence: string | undefined): void {
