@@ -60,6 +60,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchSaga } = await import("./saga.ts");
     await benchSaga(args);
   },
+  "saga-sql": async (args) => {
+    const { benchSagaSql } = await import("./saga-sql.ts");
+    await benchSagaSql(args);
+  },
   sql: async (args) => {
     const { benchSql } = await import("./sql.ts");
     await benchSql(args);

@@ -15,6 +15,6 @@ export function installPackages(folder: string, packages: readonly string[]): st
     timeout: INSTALL_MS,
     stdio: ["ignore", "ignore", "inherit"],
   });
-  const manifest = join(folder, "node_modules", packages[0] ?? "", "package.json");
+  const manifest = join(folder, "node_modules", packages[0]?.replace(/(?<=.)@.*/, "") ?? "", "package.json");
   return (createRequire(manifest)(manifest) as { readonly version: string }).version;
 }

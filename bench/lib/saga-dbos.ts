@@ -9,7 +9,7 @@ interface Handle<R> {
 }
 
 /** The part of `@dbos-inc/dbos-sdk` that the benchmark uses. */
-interface Dbos {
+export interface Dbos {
   setConfig(config: object): void;
   launch(): Promise<void>;
   shutdown(): Promise<void>;

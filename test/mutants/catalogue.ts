@@ -45,6 +45,7 @@ import { sagaBoundaryMutants } from "./saga-boundaries.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { scaleMutants } from "./scale.ts";
 import { sqlMutants } from "./sql.ts";
+import { sqlSagaMutants } from "./sql-sagas.ts";
 import { sqlObjectMutants } from "./sql-objects.ts";
 import { threadMutants } from "./threads.ts";
 import { tlsMutants } from "./tls.ts";
@@ -76,6 +77,7 @@ export const mutants: readonly Mutant[] = [
   ...sagaMutants,
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,
+  ...sqlSagaMutants,
   ...threadMutants,
   ...unitMutants,
   ...objectMutants,

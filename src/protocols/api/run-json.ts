@@ -53,7 +53,7 @@ export function runJson(run: RunView): object {
   };
 }
 
-function failureJson(data: string): object | undefined {
+export function failureJson(data: string): object | undefined {
   const failure = parseStored<Failure>(plainJson(data), objectOf({ message: isString }));
   const errorJson = ({ message, name, classes, code, cause }: ErrorRecord): object => ({
     ...{ class: classes?.[0] ?? name, message, code },

@@ -15,11 +15,11 @@ import { getText, key, OUT_OF_LINE, type RowReader, type RowScanner } from "../.
 import { readNewestEntries } from "../../saga/journals/run-histories.ts";
 import { readRuns } from "../../saga/journals/run-rows.ts";
 import { namespaceOf, SAGA_SPACE, spaceOf } from "../../saga/namespace.ts";
-import { decodePayload } from "../../saga/payload.ts";
 import { isId } from "../../saga/stored-data.ts";
 import { type TimelineRow, timelineOf } from "../../saga/timeline.ts";
 import type { RunViews, ViewRequest, ViewRow } from "../../sql/contract/sql-sagas.ts";
 import type { StatementReads } from "../../sql/storage/statement-reads.ts";
+import { failureJson, plainJson } from "./run-json.ts";
 import type { PermittedRuns } from "./saga-access.ts";
 import { rowReader, rowScanner } from "./sql-journal-rows.ts";
 
@@ -62,9 +62,10 @@ export class SqlRunViews implements RunViews {
         const outcome = run.status === "completed" ? "result" : run.status === "aborted" ? "error" : "";
         const whole = (part: string, text: JsonValue): JsonValue | Promise<JsonValue> =>
           text === OUT_OF_LINE ? getText(rows, key("history", run.id, part, 0)) : text;
-        const input = columns.has("input") ? plainJson(await whole("input", run.input)) : undefined;
-        const data = columns.has(outcome) ? { [outcome]: plainJson(await whole("data", run.data)) } : {};
-        page.push({ ...runRow(namespace, run), input, ...data });
+        const input = columns.has("input") ? jsonOf(await whole("input", run.input)) : undefined;
+        const data = columns.has(outcome) ? await whole("data", run.data) : undefined;
+        const json = outcome === "error" && data !== undefined ? JSON.stringify(failureJson(data)) : jsonOf(data);
+        page.push({ ...runRow(namespace, run), input, [outcome]: json });
         if (run.input !== OUT_OF_LINE && run.data !== OUT_OF_LINE) continue;
         yield page; // saga-views/bounded
         page = [];
@@ -202,12 +203,4 @@ const stepRow = (namespace: string, run: string, step: TimelineRow, index: numbe
   due_at: step.untilMs,
 });
 
-/** Removes the tags of `payload.ts`: a date becomes its ISO string, and a bigint its digits. */
-function plainJson(text: JsonValue): JsonValue {
-  if (text?.includes('"$type"') !== true) return text;
-  try {
-    return JSON.stringify(decodePayload(text), (_, value: unknown) => (typeof value === "bigint" ? `${value}` : value));
-  } catch {
-    return text; // corrupt
-  }
-}
+const jsonOf = (payload: JsonValue): JsonValue => (payload === undefined ? undefined : plainJson(payload));

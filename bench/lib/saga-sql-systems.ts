@@ -1,0 +1,115 @@
+/** The systems of `npm run bench saga-sql`. The sagas run in the process of the benchmark. */
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { start } from "../../src/althing.ts";
+import { connect } from "../../src/client.ts";
+import { PostgresServer } from "../../src/host/postgres/testing/postgres-server.ts";
+import { openEngine, saga } from "../../src/saga.ts";
+import { installPackages } from "./npm-packages.ts";
+import type { Dbos } from "./saga-dbos.ts";
+import { STEP } from "./saga-peer.ts";
+import { althingOnNodes } from "./saga-systems.ts";
+
+/** The steps of one run. Each inserts one row. */
+export const STEPS = 5;
+const TABLE = "create table orders (id int primary key, item text)";
+const INSERT = "insert into orders values ($1, $2)";
+const ITEM = "chaise à bras";
+const CONNECTIONS = 64;
+
+export interface StepSystem {
+  readonly name: string;
+  /** The processes of its servers, other than this one. */
+  servers(): readonly number[];
+  /** Starts a run of `STEPS` steps, and waits for its result. */
+  run(): Promise<unknown>;
+  close(): Promise<void>;
+}
+
+export interface AlthingSystem extends StepSystem {
+  /** A transaction that inserts a row, and then runs `statement` with the row's id. */
+  order(statement: string | undefined): Promise<void>;
+  /** The time from the response to a commit with a start until the run's first step begins. */
+  firstStepMs(): Promise<number>;
+}
+
+export async function openAlthing(folder: string, kind: "embedded" | "nodes"): Promise<AlthingSystem> {
+  const nodes = kind === "nodes" ? await althingOnNodes(folder) : undefined;
+  const source = nodes === undefined ? await start({ dir: folder, listen: false }) : await connect(nodes.url);
+  await source.sql.exec(TABLE);
+  let ids = 0;
+  let stepped = Promise.withResolvers<number>();
+  const steps = saga("steps", async (ctx) => {
+    for (let i = 0; i < STEPS; i++) await ctx.sql(STEP, async (sql) => (await sql.query(INSERT, [++ids, ITEM])).count);
+  });
+  const first = saga("first", (ctx) => ctx.step(STEP, () => stepped.resolve(performance.now())));
+  const engine = await openEngine(source, { sagas: [steps, first], onEvent: () => undefined });
+  const order = (statement: string | undefined): Promise<void> =>
+    source.sql.transaction(async (sql) => {
+      const id = ++ids;
+      await sql.query(INSERT, [id, ITEM]);
+      if (statement !== undefined) await sql.query(statement, [id]);
+    });
+  return {
+    name: nodes?.name ?? "Althing, one embedded node",
+    servers: () => nodes?.servers() ?? [],
+    run: async () => await (await engine.start(steps, undefined)).result(),
+    order,
+    firstStepMs: async () => {
+      stepped = Promise.withResolvers();
+      const id = `first-${ids + 1}`;
+      await order("select althing.start('first', id => 'first-' || $1)");
+      const committedMs = performance.now();
+      const steppedMs = await stepped.promise;
+      await engine.run(id).result();
+      return steppedMs - committedMs;
+    },
+    close: async () => {
+      await engine.close();
+      await source.close();
+      await nodes?.close();
+    },
+  };
+}
+
+/** The part of `@dbos-inc/postgres-datasource` that the benchmark uses. */
+interface DataSource {
+  readonly client: { unsafe(text: string, values?: readonly unknown[], options?: object): Promise<{ count: number }> };
+  runTransaction<T>(work: () => Promise<T>, config: { readonly name: string }): Promise<T>;
+}
+
+export async function openDbos(folder: string): Promise<StepSystem> {
+  const packages = join(folder, "packages");
+  // A data source works only with the SDK of its own major version.
+  const version = installPackages(packages, ["@dbos-inc/dbos-sdk@4", "@dbos-inc/postgres-datasource@4"]);
+  const load = createRequire(join(packages, "package.json"));
+  const { DBOS } = load("@dbos-inc/dbos-sdk") as { readonly DBOS: Dbos };
+  const { PostgresDataSource } = load("@dbos-inc/postgres-datasource") as {
+    readonly PostgresDataSource: new (name: string, options: object) => DataSource;
+  };
+  const server = await PostgresServer.start({ directory: folder, isSynced: true });
+  const { hostname: host, port, username: user, pathname } = new URL(server.url);
+  const login = { host, port: Number(port), user, database: pathname.slice(1) };
+  const source = new PostgresDataSource("orders", { ...login, max: CONNECTIONS, onnotice: () => undefined });
+  let ids = 0;
+  const insert = async (): Promise<number> =>
+    (await source.client.unsafe(INSERT, [++ids, ITEM], { prepare: true })).count;
+  const steps = DBOS.registerWorkflow(
+    async () => {
+      for (let i = 0; i < STEPS; i++) await source.runTransaction(insert, { name: STEP });
+    },
+    { name: "steps" },
+  );
+  DBOS.setConfig({ name: "bench", systemDatabaseUrl: server.url, runAdminServer: false, logLevel: "error" });
+  await DBOS.launch();
+  await source.runTransaction(() => source.client.unsafe(TABLE), { name: "table" });
+  return {
+    name: `DBOS Transact ${version}, PostgreSQL`,
+    servers: () => [server.pid],
+    run: async () => await (await DBOS.startWorkflow(steps)()).getResult(),
+    close: async () => {
+      await DBOS.shutdown();
+      await server.close();
+    },
+  };
+}

@@ -1,0 +1,132 @@
+/**
+ * `npm run bench saga-sql`: what it costs to combine sagas and SQL, beside the transaction steps of DBOS Transact in the
+ * same run. See `README.md`. Results go to stdout; progress goes to stderr.
+ */
+import { chmodSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { atExit } from "../test/e2e/lib/at-exit.ts";
+import { isInMemory } from "./lib/hardware.ts";
+import { type AlthingSystem, openAlthing, openDbos, STEPS, type StepSystem } from "./lib/saga-sql-systems.ts";
+import { cpuMsOf } from "./lib/saga-systems.ts";
+import { median } from "./lib/stats.ts";
+
+const systems = ["embedded", "nodes", "dbos"] as const;
+const concurrencies = [1, 64] as const;
+const STEP_ROW = "SQL steps";
+/** The statement between INSERT and COMMIT. */
+const starts: Readonly<Record<string, string | undefined>> = {
+  "without a start": undefined,
+  "with a start": "select althing.start('unserved', jsonb_build_object('order', $1::int))",
+  "with a start under a given id": "select althing.start('unserved', jsonb_build_object('order', $1::int), 'o-' || $1)",
+};
+
+interface Options {
+  readonly rounds: number;
+  readonly loadMs: number;
+}
+
+interface Rate {
+  readonly perSecond: number;
+  /** Of the servers and of this process, for one operation. */
+  readonly cpuMs: number;
+}
+
+/** The cells of one system, by row. */
+type Column = Map<string, string>;
+
+export async function benchSagaSql(args: readonly string[]): Promise<void> {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      rounds: { type: "string", default: "3" },
+      only: { type: "string", multiple: true, default: [...systems] },
+      quick: { type: "boolean", default: false },
+      dir: { type: "string", default: tmpdir() },
+    },
+  });
+  const options = { rounds: Number(values.rounds), loadMs: values.quick ? 100 : 1_000 };
+  if (!Number.isSafeInteger(options.rounds) || options.rounds < 1)
+    throw new Error("Cannot measure: --rounds is a number of at least 1");
+  const only = systems.filter((name) => values.only.includes(name));
+  if (only.length < values.only.length) throw new Error(`Cannot measure: --only is one of ${systems.join(", ")}`);
+  if (isInMemory(values.dir)) throw new Error(`Cannot measure in ${values.dir}: fsync costs nothing in memory`);
+  const columns = new Map<string, Column>();
+  for (const name of only) {
+    const folder = mkdtempSync(join(resolve(values.dir), "althing-bench-"));
+    chmodSync(folder, 0o755); // PostgreSQL runs as another user
+    const remove = (): void => rmSync(folder, { recursive: true, force: true });
+    const forget = atExit(remove);
+    const system = name === "dbos" ? await openDbos(folder) : await openAlthing(folder, name);
+    try {
+      process.stderr.write(`${system.name}\n`);
+      columns.set(system.name, await measure(system, options));
+    } finally {
+      await system.close();
+      forget();
+      remove();
+    }
+  }
+  const names = new Set([...columns.values()].flatMap((column) => [...column.keys()]));
+  const lines = [
+    ["", ...columns.keys()],
+    ["---", ...only.map(() => "--:")],
+    ...[...names].map((name) => [name, ...[...columns.values()].map((column) => column.get(name) ?? "–")]),
+  ];
+  process.stdout.write(lines.map((cells) => `| ${cells.join(" | ")} |\n`).join(""));
+}
+
+async function measure(system: StepSystem | AlthingSystem, options: Options): Promise<Column> {
+  const column: Column = new Map();
+  const cell = ({ perSecond, cpuMs }: Rate, size = 1): string =>
+    `${Math.round(perSecond * size).toLocaleString("en-US")}/s, ${(cpuMs / size).toFixed(2)} ms CPU`;
+  for (const atOnce of concurrencies) {
+    const [rate] = await ratesOf(system, [() => system.run()], atOnce, options);
+    if (rate !== undefined) column.set(`${STEP_ROW}, ${atOnce} concurrent`, cell(rate, STEPS));
+  }
+  if (!("order" in system)) return column;
+  const delaysMs: number[] = [];
+  for (const endMs = performance.now() + 2 * options.loadMs; performance.now() < endMs; )
+    delaysMs.push(await system.firstStepMs());
+  column.set("commit to first step (p50)", `${median(delaysMs).toFixed(1)} ms`);
+  for (const atOnce of concurrencies) {
+    const loads = Object.values(starts).map((start) => () => system.order(start));
+    const rates = await ratesOf(system, loads, atOnce, options);
+    for (const [i, rate] of rates.entries()) {
+      const ratio = i === 0 ? "" : `, ${((rates[0]?.perSecond ?? 0) / rate.perSecond).toFixed(2)} × the time`;
+      column.set(`transactions ${Object.keys(starts)[i]}, ${atOnce} concurrent`, cell(rate) + ratio);
+    }
+  }
+  return column;
+}
+
+/** The loads alternate, so that they see the same machine. The first round is a warm-up. */
+async function ratesOf(
+  system: StepSystem,
+  loads: readonly (() => Promise<unknown>)[],
+  atOnce: number,
+  { rounds, loadMs }: Options,
+): Promise<readonly Rate[]> {
+  const cpuMs = (): number => {
+    const { user, system: kernel } = process.cpuUsage();
+    return cpuMsOf(system.servers()) + (user + kernel) / 1_000;
+  };
+  const measured = loads.map((): Rate[] => []);
+  for (let round = 0; round <= rounds; round++) {
+    for (const [i, load] of loads.entries()) {
+      const [cpuBeforeMs, beganMs] = [cpuMs(), performance.now()];
+      let count = 0;
+      const repeat = async (): Promise<void> => {
+        for (; performance.now() < beganMs + loadMs; count++) await load();
+      };
+      await Promise.all(Array.from({ length: atOnce }, repeat));
+      const perSecond = (1_000 * count) / (performance.now() - beganMs);
+      if (round > 0) measured[i]?.push({ perSecond, cpuMs: (cpuMs() - cpuBeforeMs) / count });
+    }
+  }
+  return measured.map((rates) => ({
+    perSecond: median(rates.map((rate) => rate.perSecond)),
+    cpuMs: median(rates.map((rate) => rate.cpuMs)),
+  }));
+}

@@ -1,0 +1,50 @@
+/** Bugs in starts, signals and steps that commit with a SQL transaction. */
+import type { Mutant } from "./mutant.ts";
+
+const functions = "src/server/sql-sagas.test.ts";
+const steps = "src/server/sql-steps.test.ts";
+const bridge = "src/protocols/api/sql-sagas.ts";
+
+const mutant = (
+  [name, invariant, test]: readonly [string, string, string],
+  [file, find, replace]: readonly [string, string, string],
+  why: string,
+): Mutant => ({ name, engine: "unit", invariant, test, edits: [{ file, find, replace }], why });
+
+export const sqlSagaMutants: readonly Mutant[] = [
+  mutant(
+    ["start-survives-its-savepoint", "sql-sagas/with-commit", functions],
+    ["src/sql/state/deferred-writes.ts", "this.#list.splice(this.#length)", "this.#list.slice(this.#length)"],
+    "a run starts although its savepoint was rolled back",
+  ),
+  mutant(
+    ["restarted-statement-starts-twice", "sql-sagas/retry-discards", functions],
+    ["src/sql/execution/nested-effects.ts", "  discardSagaWrites(execution);\n", ""],
+    "a statement that restarts at READ COMMITTED starts a run in each attempt",
+  ),
+  mutant(
+    ["start-does-not-reserve-its-id", "sql-sagas/reserved-id", functions],
+    [bridge, "call.reserve(keys));\n  return await headerIn", "call.read(keys));\n  return await headerIn"],
+    "of two concurrent starts with one id, the second overwrites the run of the first",
+  ),
+  mutant(
+    ["definer-starts-as-its-caller", "sql-sagas/both-users", functions],
+    ["src/sql/execution/saga-writes.ts", "role: isOther ? roles.user : undefined", "role: undefined"],
+    "a SECURITY DEFINER function uses the saga permissions of the administrator who calls it",
+  ),
+  mutant(
+    ["unchecked-input-reaches-the-saga", "saga-input/checked-first", functions],
+    ["src/saga/run/unchecked-input.ts", '? "due" : "given"', '? "given" : "given"'],
+    "a saga receives an input from SQL that its schema rejects",
+  ),
+  mutant(
+    ["sql-step-ignores-its-record", "sql-sagas/step-once", steps],
+    [bridge, "if (first !== undefined) return await getText", 'if (first === "never") return await getText'],
+    "a SQL step takes effect again after the response to its commit was lost",
+  ),
+  mutant(
+    ["sql-step-of-an-ended-worker", "sql-sagas/step-once", steps],
+    [bridge, 'if (fence !== "live") throw', "if (fence === undefined) throw"],
+    "a worker that has lost its run still commits a SQL step",
+  ),
+];
