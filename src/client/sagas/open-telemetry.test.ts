@@ -5,6 +5,7 @@ import { context, SpanStatusCode, trace } from "@opentelemetry/api";
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base";
 import { beforeEach, expect, test } from "vitest";
+import { start } from "../../althing.ts";
 import type { OutboundRequest } from "../../ports/outbound.ts";
 import { Participants } from "../../saga/http/participants.ts";
 import { journalKinds, SagaRig } from "../../saga/testing/saga-rig.ts";
@@ -108,6 +109,14 @@ test.each([
   await (await engine.start(greet, undefined)).result();
   expect(tree()).toHaveLength(count);
 });
+
+test("a start inside a SQL transaction keeps the trace", async () => {
+  await using node = await start({ memory: true });
+  await using engine = await openEngine(node, { sagas: [greet] });
+  const run = await node.sql.transaction((tx) => engine.start(greet, undefined, { tx }));
+  await run.result();
+  expect(tree()).toEqual([" > start greet", "start greet > saga greet", "start greet > step hello"]);
+}, 120_000);
 
 test("sagas work where @opentelemetry/api is not installed", async () => {
   const from = (path: string): string => JSON.stringify(new URL(path, import.meta.url).href);

@@ -35,7 +35,8 @@ import { headerIn, type JournalTransaction, resumeIn, sendIn, startIn } from "..
 import { DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
 import { decodePayload, encodePayload, isSamePayload } from "../../saga/payload.ts";
 import { checkName } from "../../saga/saga.ts";
-import { ID_BYTES_MAX, isId } from "../../saga/stored-data.ts";
+import { ID_BYTES_MAX, isId, optional } from "../../saga/stored-data.ts";
+import { isTraceparent } from "../../saga/tracing.ts";
 import type * as sql from "../../sql/contract/sql-sagas.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { type PermittedRuns, SagaAccess } from "./saga-access.ts";
@@ -98,13 +99,14 @@ export class NodeSqlSagas implements sql.SqlSagas {
   }
 
   #headerOf({ principal }: sql.SagaClient, request: sql.StartRequest): RunHeader {
-    const { saga, version, input, isEncoded } = request;
+    const { saga, version, input, isEncoded, traceparent } = request;
     const createdMs = this.#now();
     const id = request.id ?? Math.floor(createdMs).toString(16).padStart(11, "0") + this.#randomId(8);
     checkName("start a run", saga, "the name of its saga");
     const doing = `start the saga ${saga}`;
     checkName(doing, id, "the id of its run");
     if (version !== undefined && version < 1) throw invalid(doing, "version must be at least 1");
+    if (!optional(isTraceparent)(traceparent)) throw invalid(doing, "traceparent must be a W3C traceparent header");
     return {
       id,
       saga,
@@ -114,6 +116,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
       createdMs,
       ...admissionOf(request, createdMs),
       ...(principal !== undefined && { startedBy: principal.user }), // saga-access/recorded-user
+      ...(traceparent !== undefined && { traceparent }),
       ...(!isEncoded && { isUnchecked: true }),
     };
   }

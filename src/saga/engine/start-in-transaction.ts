@@ -14,7 +14,7 @@ type Send = (text: string, values: Values) => unknown;
 /** The casts from text keep libraries from converting the values themselves. */
 const START = `SELECT althing.start_encoded($1::text, $2::text, id => $3::text, queue => $4::text, key => $5::text,
   priority => $6::text::int4, start_at => to_timestamp($7::text::float8 / 1000), namespace => $8::text,
-  version => $9::text::int4)`;
+  version => $9::text::int4, traceparent => $10::text)`;
 
 /**
  * Resolves with the header of the run that has the id, if a transaction of the keyspace finds one. SQL compares the two
@@ -37,7 +37,7 @@ export async function startInTransaction(
   }
   const { saga, input, id, queue, key, priority, startMs, version } = header;
   const values = [saga, input, id, queue, key, priority, startMs, services?.cluster?.namespace, version];
-  const texts = values.map((value) => (value === undefined ? null : String(value)));
+  const texts = [...values, header.traceparent].map((value) => (value === undefined ? null : String(value)));
   if (texts.some((text) => text?.includes("\0"))) throw invalid(doing, "SQL cannot send a key with the character 0");
   await send(START, texts);
   return undefined;
@@ -63,7 +63,7 @@ function senderOf(tx: unknown): Send | undefined {
 
 /** An escape string constant does not depend on `standard_conforming_strings`. */
 const withLiterals = (text: string, values: Values): string =>
-  text.replace(/\$(\d)/g, (_, number: string) => {
+  text.replace(/\$(\d+)/g, (_, number: string) => {
     const value = values[Number(number) - 1] ?? null;
     return value === null ? "NULL" : `E'${value.replace(/['\\]/g, "$&$&")}'`;
   });

@@ -81,7 +81,7 @@ function finalError(thrown: unknown): Error | undefined {
     const { sqlState: code, constraint, table, column, detail } = error as Partial<Record<string, string>> & Error;
     if (code === TRANSACTION_ENDED) return new UsageError(error.message);
     if (!FINAL_STATES.test(code ?? "")) continue;
-    return new SagaAbort(error.message, { code, constraint, table, column, detail });
+    return new SagaAbort(error.message, { code, constraint, table, column, detail }, { code, cause: error });
   }
   return undefined;
 }

@@ -68,6 +68,8 @@ export interface StartRequest extends InNamespace {
   readonly input: string | undefined;
   /** The input comes from an engine, which has validated it and encoded it for the journal. */
   readonly isEncoded: boolean;
+  /** The W3C trace context of the caller. */
+  readonly traceparent: string | undefined;
   readonly id: string | undefined;
   readonly queue: string | undefined;
   readonly key: string | undefined;

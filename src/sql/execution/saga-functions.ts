@@ -37,6 +37,7 @@ function startRequestOf(args: Arguments, isEncoded: boolean): StartRequest {
     version: numberOf(version),
     input: textOf(input),
     isEncoded,
+    traceparent: textOf(args["traceparent"]),
     id: textOf(id),
     queue: textOf(queue),
     key: textOf(key),
@@ -70,7 +71,7 @@ const stepOf = ({ namespace, worker, run, path }: Arguments): StepRequest => ({
 });
 
 const START_OPTIONS =
-  "id? text, queue? text, delay? interval, start_at? timestamptz, priority? int4, key? text, namespace? text, version? int4";
+  "id? text, queue? text, delay? interval, start_at? timestamptz, priority? int4, key? text, namespace? text, version? int4, traceparent? text";
 const STEP = "namespace text, worker text, run text, path text";
 
 export const sagaFunctions: readonly SessionFunction[] = [
