@@ -41,6 +41,7 @@ import { removalMutants } from "./removal.ts";
 import { replicationMutants } from "./replication.ts";
 import { s3Mutants } from "./s3.ts";
 import { sagaMutants } from "./saga.ts";
+import { sagaApiMutants } from "./saga-api.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { scaleMutants } from "./scale.ts";
@@ -76,6 +77,7 @@ export const mutants: readonly Mutant[] = [
   ...sagaMutants,
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,
+  ...sagaApiMutants,
   ...threadMutants,
   ...unitMutants,
   ...objectMutants,
