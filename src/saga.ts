@@ -71,6 +71,7 @@ export type {
   ForwardContext,
   ForwardOptions,
   HttpOptions,
+  JobStepOptions,
   LockOptions,
   RetryOptions,
   Saga,
@@ -88,8 +89,8 @@ export type { ApprovalDecision, Run } from "./saga/engine/run-handle.ts";
 export type { RunUpdate, StreamOptions } from "./saga/engine/run-stream.ts";
 export type { Entry } from "./saga/entry.ts";
 export { Cancelled, RetryLater, SagaAbort, StepFailed } from "./saga/failure.ts";
+export type { JobStepResult } from "./saga/job-settings.ts";
 export type { RunView } from "./saga/journal.ts";
-export type { JobStepOptions, JobStepResult } from "./saga/run/job-step.ts";
 export type { RunStatus } from "./saga/run/run-events.ts";
 export { type SagaOptions, saga } from "./saga/saga.ts";
 export type { ListedStep, StepResults } from "./saga/step-list.ts";

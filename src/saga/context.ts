@@ -9,7 +9,7 @@ import type { Sql } from "../database/sql-api.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
 import type { AttributeChanges } from "./attributes.ts";
 import type { ErrorClass } from "./error-record.ts";
-import type { JobStepOptions, JobStepResult } from "./run/job-step.ts";
+import type { JobSettings, JobStepResult } from "./job-settings.ts";
 
 /** One attempt of an action or compensation. */
 export interface Attempt {
@@ -125,6 +125,8 @@ export interface HttpOptions<T, I> extends Omit<StepOptions<T, I>, "compensate">
   /** The URL that undoes the step, which receives the same body; or a function that returns the URL and body. */
   readonly compensate?: string | ((undo: Undo<T, I>) => { readonly url: string; readonly body?: JsonCompatible });
 }
+
+export interface JobStepOptions<I> extends JobSettings, Pick<StepOptions<JobStepResult, I>, "compensate"> {}
 
 export interface LockOptions {
   /** The time in milliseconds after which the call throws `SagaAbort`. Default: no limit. */

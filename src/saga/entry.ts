@@ -9,6 +9,7 @@
  */
 import { AlthingError } from "../base/errors.ts";
 import type { Failure } from "./failure.ts";
+import type { JsonValue } from "./payload.ts";
 import {
   arrayOf,
   type Check,
@@ -23,8 +24,7 @@ import {
   type Shape,
 } from "./stored-data.ts";
 
-/** A program's value as a JSON string, or undefined for undefined, which JSON cannot represent. */
-export type JsonValue = string | undefined;
+export type { JsonValue };
 
 export type Entry =
   /** The step may begin as soon as this is durable. `owes`: it has a compensation. `child`: it is another run. */

@@ -73,7 +73,7 @@ test("a hostile error has a record of bounded size", () => {
   Object.assign(error, { cause: error, self: error });
   Object.defineProperty(error, "code", { get: thrown(error), enumerable: true });
   expect(JSON.stringify(stored(error)).length).toBeLessThan(50_000);
-  expect({ ...(errorOf(stored(error)).cause as Error) }).toEqual({ port: 80 });
+  expect(Object.entries(errorOf(stored(error)).cause as Error)).toEqual([["port", 80]]);
 });
 
 test.each([{ classes: 7 }, { fields: "{" }, { fields: '{"__proto__":null}' }, { cause: 1 }, { code: {} }, { name: 1 }])(

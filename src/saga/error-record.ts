@@ -50,7 +50,7 @@ export function recordOf(error: unknown, omitted?: string, depth = 0): ErrorReco
   return {
     message: cut(textOf(propertyOf(error, "message"))),
     name,
-    ...((classes.join() || "Error") === name ? {} : { classes }),
+    ...((classes.length === 0 ? "Error" : classes.join()) === name ? {} : { classes }),
     ...(isCode(code) ? { code } : {}),
     ...(fields === undefined ? {} : { fields }),
     ...(cause === undefined || depth === CAUSES_MAX ? {} : { cause: recordOf(cause, undefined, depth + 1) }),

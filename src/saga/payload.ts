@@ -11,7 +11,9 @@
  */
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { DEPTH_MAX, type JsonCompatible, jsonText } from "../database/value-codec.ts";
-import type { JsonValue } from "./entry.ts";
+
+/** A program's value as a JSON string, or undefined for undefined, which JSON cannot represent. */
+export type JsonValue = string | undefined;
 
 const TAG = "$type";
 const QUOTED_TAG = JSON.stringify(TAG);

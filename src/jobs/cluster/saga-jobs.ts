@@ -3,7 +3,8 @@ import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type Credentials, ownerFilesByEndpoints } from "../../client/credentials.ts";
-import type { JobProgress, JobRunner, JobSettings } from "../../saga/run/job-step.ts";
+import type { JobSettings } from "../../saga/job-settings.ts";
+import type { JobProgress, JobRunner } from "../../saga/run/job-step.ts";
 import type { JobClient, NodeEndpoints } from "./job-client.ts";
 
 /** It loads the code for jobs with the first of them. */

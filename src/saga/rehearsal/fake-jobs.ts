@@ -1,6 +1,7 @@
 /** The jobs of a rehearsal. Like those of a cluster, they outlive the process that has submitted them. */
 import { messageOf } from "../../base/errors.ts";
-import type { JobProgress, JobRunner, JobSettings, JobStepResult } from "../run/job-step.ts";
+import type { JobSettings, JobStepResult } from "../job-settings.ts";
+import type { JobProgress, JobRunner } from "../run/job-step.ts";
 
 type Counters = JobStepResult["counters"];
 

@@ -9,43 +9,11 @@ import { hexOf, utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, hasCode, messageOf } from "../../base/errors.ts";
 import { sha256 } from "../../base/sha256.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
-import type { Attempt, StepOptions } from "../context.ts";
+import type { Attempt } from "../context.ts";
 import { invalid, SagaAbort, UsageError } from "../failure.ts";
+import type { JobSettings, JobStepResult } from "../job-settings.ts";
 import { encodePayload } from "../payload.ts";
 import type { CallOutcome } from "./outcome.ts";
-
-/** These have the meaning that they have for `run()` of `althing/mapreduce`. */
-export interface JobSettings {
-  readonly input?: string | readonly string[];
-  readonly output?: string;
-  readonly pointer?: string;
-  readonly params?: Readonly<Record<string, string>>;
-  readonly partitions?: number;
-  readonly splitMb?: number;
-  readonly memoryMb?: number;
-  /** The attempts of one task. */
-  readonly maxAttempts?: number;
-  readonly taskTimeoutMs?: number;
-  readonly queue?: string;
-  readonly network?: boolean;
-  readonly priority?: number;
-  readonly compress?: boolean;
-}
-
-export const jobSettingNames: readonly (keyof JobSettings)[] = [
-  ...(["input", "output", "pointer", "params", "partitions", "splitMb", "memoryMb", "maxAttempts"] as const),
-  ...(["taskTimeoutMs", "queue", "network", "priority", "compress"] as const),
-];
-
-export interface JobStepOptions<I> extends JobSettings, Pick<StepOptions<JobStepResult, I>, "compensate"> {}
-
-export interface JobStepResult {
-  /** The id of the job, for `althing job show`. */
-  readonly job: string;
-  readonly output: string;
-  /** The counters of its last stage. */
-  readonly counters: Readonly<Record<string, number>>;
-}
 
 export type JobProgress =
   | { readonly type: "running" }

@@ -28,6 +28,7 @@ import type {
   First,
   ForwardContext,
   HttpOptions,
+  JobStepOptions,
   LockOptions,
   MapOptions,
   Saga,
@@ -44,13 +45,14 @@ import type { JsonValue } from "../entry.ts";
 import { failureOfProgram, invalid, SagaAbort } from "../failure.ts";
 import type { Branch } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
+import { type JobStepResult, jobSettingNames } from "../job-settings.ts";
 import { decodePayload } from "../payload.ts";
 import { type AnySaga, checkName } from "../saga.ts";
 import { patchPath } from "./announcement.ts";
 import { approvalOf } from "./approval.ts";
 import { clusterSqlStep, type SqlStepHost } from "./cluster-sql-step.ts";
 import { httpStep } from "./http-step.ts";
-import { type JobStepOptions, type JobStepResult, type JobSteps, jobFileOf, jobSettingNames } from "./job-step.ts";
+import { type JobSteps, jobFileOf } from "./job-step.ts";
 import type { Publication } from "./publisher.ts";
 import { retryOf } from "./retry-rule.ts";
 import type { Call, StepRole } from "./run-events.ts";
