@@ -170,7 +170,8 @@ const startFields = hasFields({
 /** `dir` is required unless `memory` is set, so that omitting it cannot silently disable persistence. */
 const startOptions: Check = (value, at) => {
   startFields(value, at);
-  const { dir, blobDirs, memory, cluster, listen, jobSlots = 0 } = value as Readonly<Record<string, unknown>>; // checked above
+  const given = value as Readonly<Record<string, unknown>>; // checked above
+  const { dir, blobDirs, memory, cluster, listen, jobSlots = 0 } = given;
   if (jobSlots !== 0 && (memory === true || listen === false))
     throw new OptionError("jobSlots", "a node that runs jobs needs dir and a public port");
   if (memory !== true) return isPath(dir, "dir");

@@ -47,8 +47,8 @@ export class RetryLater extends Error {
 export class UsageError extends Error {}
 
 /**
- * A step has exhausted its `retry.maxAttempts`. `cause` is the error of the last attempt, and `code` is its code. Unless
- * the saga catches this error, the run is compensated.
+ * A step has exhausted its `retry.maxAttempts`. `cause` is the error of the last attempt, and `code` is its code.
+ * Unless the saga catches this error, the run is compensated.
  */
 export class StepFailed extends Error {
   declare readonly code?: string | number;
