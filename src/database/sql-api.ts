@@ -1,5 +1,7 @@
 /** The `Sql` interface of `node.sql`, `connect().sql` and `ctx.sql`. Types only: `client/sql/sql.ts` implements it. */
+
 import type { WaitOptions } from "../ports/deadline.ts";
+import type { ChangeFeed, ChangeFeedOptions } from "./change-feed-api.ts";
 import type { IsolationOption } from "./isolation-level.ts";
 
 export type Int8Type = "number" | "bigint" | "string";
@@ -71,6 +73,8 @@ export interface Sql {
    * Inside a transaction this creates a savepoint, and takes no options.
    */
   transaction<T>(work: (sql: Sql) => Promise<T>, options?: SqlTransactionOptions): Promise<T>;
+  /** Iterates over the committed changes that a replication slot has recorded, in commit order. */
+  changes<Row extends object = AnyRow>(options: ChangeFeedOptions): ChangeFeed<Row>;
   /** Returns a `Sql` whose calls have these default options: ``await sql.with({ timeoutMs: 500 })`select 1` ``. */
   with(options: SqlOptions): Sql;
   /**

@@ -130,12 +130,12 @@ export class ChangeLogs {
 
   /** changes/atomic-append. A reader holds a whole entry in memory, so the caller bounds its size. */
   append(tx: AnyTransaction, log: string, entry: Uint8Array): void {
-    for (const [key, value] of this.appendRows(log, entry)) rowsOf(tx).put(key, value);
+    for (const [key, value] of entryRows(log, this.newId(), entry)) rowsOf(tx).put(key, value);
   }
 
-  /** As `append`, for a transaction of another kind. */
-  appendRows(log: string, entry: Uint8Array): readonly (readonly [Tuple, Uint8Array])[] {
-    return entryRows(log, this.#ids.next(), entry);
+  /** For a writer that calls `entryRows` itself. It may add suffixes, which then order its entries. */
+  newId(): string {
+    return this.#ids.next();
   }
 
   /**

@@ -90,6 +90,8 @@ export class CatalogVersion implements Catalog {
       case "search-configuration":
       case "search-dictionary":
       case "collation":
+      case "publication":
+      case "subscriber":
         return;
       case "routine":
         return void this.#routines.set(object.name, [...this.routines(object.name), object]);

@@ -9,6 +9,7 @@
 
 import type { DictionaryDefinition, Mappings } from "../values/text-search/search-objects.ts";
 import type { Acl, DefaultAcl } from "./acl.ts";
+import type { Publication, Subscriber } from "./publications.ts";
 import type { Routine } from "./routine.ts";
 import type { Trigger } from "./trigger.ts";
 
@@ -25,7 +26,9 @@ export type CatalogObject =
   | Extension
   | Routine
   | SearchObject
-  | UserCollation;
+  | UserCollation
+  | Publication
+  | Subscriber;
 
 export type SearchObject = SearchConfiguration | SearchDictionary;
 
@@ -167,9 +170,10 @@ export interface Table extends Relation {
   /** Withdrawn logs. Transactions open at that time may still write to them (online-ddl/log-withdrawn). */
   readonly oldLogs?: readonly number[];
   readonly triggers?: readonly Trigger[];
-  /** These three are only recorded in the catalog. An OID may be that of a dropped index. */
-  readonly clusteredIndex?: Oid | undefined;
+  /** Absent: the primary key. An OID may be that of a dropped index, also in `clusteredIndex`. */
   readonly replicaIdentity?: "full" | "nothing" | Oid | undefined;
+  /** These two are only recorded in the catalog. */
+  readonly clusteredIndex?: Oid | undefined;
   readonly extendedStatistics?: readonly ExtendedStatistics[];
   /** DISABLE TRIGGER ALL: changes of this table run no checks and actions of foreign keys. */
   readonly skipsReferences?: boolean | undefined;

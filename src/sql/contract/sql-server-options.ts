@@ -1,6 +1,8 @@
 /** The dependencies of the SQL layer on its node. Types only. */
+
 import type { SqlRoleStore } from "../../access/sql-roles.ts";
 import type { FeatureGates } from "../../config/cluster-version.ts";
+import type { PageLimits } from "../../database/changes/log-sequencer.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
@@ -73,6 +75,8 @@ export interface SqlServerOptions {
   /** Returns the current default of `log_min_duration_statement`. Default -1: no statement is logged. */
   readonly slowStatementMs?: () => number;
   readonly batchSizes?: BatchSizes;
+  /** The size of a page of a change log. For tests. */
+  readonly changePages?: PageLimits;
   /** Incremented by the sessions, for metrics. */
   readonly counts?: StatementCounts;
   readonly catalogLeases?: Partial<CatalogLeaseTuning> | undefined;

@@ -12,6 +12,7 @@
  * Calls run sequentially, in call order. All of them fail with `SqlError`. A method whose promise is optional returns
  * one only if it has to wait: a client sends four messages per statement, and most of them need only local state.
  */
+
 import type { Principal } from "../../access/principal.ts";
 import type { RoleChange } from "../../access/sql-roles.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
@@ -22,6 +23,8 @@ import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ClientConnection } from "./activity.ts";
 import type { RelationOutline } from "./outline.ts";
+import type { SqlReplication } from "./replication.ts";
+import type { TableSubscriptions } from "./table-changes.ts";
 
 export interface SqlServer {
   databases(): Promise<readonly string[]>;
@@ -99,6 +102,9 @@ export interface SqlSession {
   readonly transaction: "none" | "open" | "failed";
   /** For the text and binary formats of values, under the current settings. */
   readonly environment: SqlEnvironment;
+  readonly replication: SqlReplication;
+  /** Used outside a transaction. */
+  readonly subscriptions: TableSubscriptions;
 
   /**
    * Runs a simple query: a sequence of statements, in one transaction unless they begin their own. The caller must

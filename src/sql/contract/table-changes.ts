@@ -30,6 +30,8 @@ export interface ChangedColumn {
   readonly typmod: number;
   /** For an array, the type of its elements. */
   readonly element?: number | undefined;
+  /** The schema and the name of a type that is not built in. */
+  readonly typeName?: readonly [string, string] | undefined;
   /** Part of the replica identity: by default, of the primary key. */
   readonly isKey?: true | undefined;
   readonly isGenerated?: true | undefined;
@@ -37,6 +39,7 @@ export interface ChangedColumn {
 
 /** How a publication included the table when the rows changed. */
 export interface PublishedAs {
+  readonly oid: number;
   readonly publication: string;
   readonly actions: readonly RowChange["type"][];
   /** The positions of the published columns. Absent: all. */
@@ -48,18 +51,21 @@ export interface PublishedAs {
 /** One value for each column, in PostgreSQL's text format with DateStyle ISO and the time zone UTC. */
 export type TextRow = readonly (string | null)[];
 
-/** For a replication slot, `old` has only the key columns, and the others are null. */
+/** If the table has only replication slots, `old` has just the key columns, and the others are null. */
 export type RowChange =
   | { readonly type: "insert"; readonly new: TextRow }
   | { readonly type: "update"; readonly old: TextRow; readonly new: TextRow }
   | { readonly type: "delete"; readonly old: TextRow }
-  | { readonly type: "truncate" };
+  | { readonly type: "truncate"; readonly isCascade?: boolean; readonly restartsIdentity?: boolean };
 
 export interface ChangedTable extends TableName {
   readonly columns: readonly ChangedColumn[];
   /** As `pg_class.relreplident`. */
   readonly identity: "d" | "n" | "f" | "i";
+  /** The positions of its columns. Empty: the table has none. */
+  readonly primaryKey: readonly number[];
   readonly publications: readonly PublishedAs[];
+  readonly hasRowSecurity?: true | undefined;
 }
 
 /** Consecutive changes of one table or partition by one statement: at most 256, and usually at most 64 kB. */

@@ -12,7 +12,6 @@ const nouns: Readonly<Partial<Record<ObjectType, string>>> = {
   OBJECT_EVENT_TRIGGER: "event trigger",
   OBJECT_FDW: "foreign-data wrapper",
   OBJECT_FOREIGN_SERVER: "server",
-  OBJECT_PUBLICATION: "publication",
 };
 
 /** The error for the missing object. Undefined: objects of this kind can exist. */

@@ -8,6 +8,7 @@ import { statisticsKind } from "./extended-statistics.ts";
 import { extensionKind, extensionMemberKinds } from "./extensions.ts";
 import type { NamedKind, ObjectKind } from "./object-kind.ts";
 import { policyKind } from "./privileges/policies.ts";
+import { publicationKind, publicationKinds } from "./publications.ts";
 import {
   columnKind,
   constraintKind,
@@ -47,6 +48,7 @@ export const objectKinds: readonly ObjectKind[] = [
   extensionKind,
   ...extensionMemberKinds,
   policyKind,
+  ...publicationKinds,
 ];
 
 /** For DROP, COMMENT and ALTER. `drop.ts` and `rename.ts` themselves find relations, schemas and types. */
@@ -65,4 +67,5 @@ export const namedKinds: Readonly<Partial<Record<ObjectType, NamedKind>>> = {
   // one object type per line
   OBJECT_EXTENSION: extensionKind,
   OBJECT_POLICY: policyKind,
+  OBJECT_PUBLICATION: publicationKind,
 };

@@ -1,6 +1,6 @@
 /**
- * CLUSTER and REPLICA IDENTITY. They are validated and recorded in the catalog, so that dumps keep them. Rows are
- * always stored in the order of their primary key, and there is no logical replication.
+ * CLUSTER and REPLICA IDENTITY. CLUSTER is only validated and recorded in the catalog, so that dumps keep it: rows are
+ * always stored in the order of their primary key.
  * Source  PostgreSQL 15, ATExecReplicaIdentity() and check_index_is_clusterable(), for the messages.
  */
 import type { AlterTableCmd, ClusterStmt } from "@pgsql/types";

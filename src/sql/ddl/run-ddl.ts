@@ -23,6 +23,7 @@ import { grantRole } from "./privileges/memberships.ts";
 import { alterPolicy, createPolicy } from "./privileges/policies.ts";
 import { alterRole, alterRoleSet, createRole, dropRole } from "./privileges/role-statements.ts";
 import { dropOwned, reassignOwned } from "./privileges/role-uses.ts";
+import { alterPublication, createPublication, lockNewlyCaptured } from "./publications.ts";
 import { createRange } from "./range-types.ts";
 import { cluster } from "./recorded-options.ts";
 import { reindex } from "./reindex.ts";
@@ -68,6 +69,7 @@ const statements: DdlStatements = {
   AlterObjectSchemaStmt: ["ALTER %", setSchema],
   AlterOwnerStmt: ["ALTER %", changeOwner],
   AlterPolicyStmt: ["ALTER POLICY", alterPolicy],
+  AlterPublicationStmt: ["ALTER PUBLICATION", alterPublication],
   AlterRoleSetStmt: ["ALTER ROLE", alterRoleSet],
   AlterRoleStmt: ["ALTER ROLE", alterRole],
   AlterSeqStmt: ["ALTER SEQUENCE", alterSequence],
@@ -82,6 +84,7 @@ const statements: DdlStatements = {
   CreateEnumStmt: ["CREATE TYPE", createEnum],
   CreateExtensionStmt: ["CREATE EXTENSION", createExtension],
   CreatePolicyStmt: ["CREATE POLICY", createPolicy],
+  CreatePublicationStmt: ["CREATE PUBLICATION", createPublication],
   CreateRangeStmt: ["CREATE TYPE", createRange],
   CreateFunctionStmt: ["CREATE FUNCTION", createRoutine],
   CreateRoleStmt: ["CREATE ROLE", createRole],
@@ -129,6 +132,7 @@ export async function preservingReferences<T>(ddl: DdlContext, work: (ddl: DdlCo
   await inheritTriggers(ddl, before);
   freezeTimeLiterals(ddl, before);
   qualifyShadowed(ddl, before);
+  await lockNewlyCaptured(ddl.change, before);
   return result;
 }
 

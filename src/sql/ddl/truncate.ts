@@ -5,7 +5,9 @@
 
 import type { TruncateStmt } from "@pgsql/types";
 import { ancestorsOf, descendantsOf } from "../catalog/partitions.ts";
+import { captureOf } from "../catalog/publications.ts";
 import type { Table } from "../catalog/relation.ts";
+import { changing } from "../dml/change-execution.ts";
 import { SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -42,11 +44,17 @@ export async function truncate(ddl: DdlContext, statement: TruncateStmt): Promis
     }
   }
   if (ddl.mayTruncate?.([...tables.values()]) === false) return "TRUNCATE TABLE";
+  const [execution, restartsIdentity] = [changing(ddl.execution), statement.restart_seqs === true];
+  for (const table of tables.values()) {
+    const capture = captureOf(ddl.change.catalog, table);
+    if (capture !== undefined)
+      execution.session.capturedChanges(execution).truncate(capture, { isCascade, restartsIdentity });
+  }
   for (const table of tables.values()) {
     await ddl.change.lockTable(table.rows);
     ddl.change.discardStorage(...new Set([table.rows.storage, ...table.indexes.map(({ storage }) => storage)]));
     ddl.change.put(await withNewStorage(ddl, table));
-    if (statement.restart_seqs !== true) continue;
+    if (!restartsIdentity) continue;
     for (const sequence of ddl.change.catalog.objects()) {
       if (sequence.kind !== "sequence" || sequence.ownedBy?.table !== table.oid) continue;
       ddl.authority.requireOwner(sequence);

@@ -1,5 +1,6 @@
 /** The execution context of INSERT, UPDATE or DELETE, which extends that of a query. */
 
+import type { TableCapture } from "../catalog/publications.ts";
 import type { Table } from "../catalog/relation.ts";
 import type { Execution, TableLocks } from "../query/query-plan.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
@@ -17,6 +18,12 @@ export interface ChangeExecution extends Execution {
   readonly work: ChangeWork;
 }
 
+/** Records the changes of a statement for subscribers. */
+export interface RowRecorder {
+  add(capture: TableCapture, before: SqlRow | undefined, after: SqlRow | undefined): void;
+  truncate(capture: TableCapture, options: { readonly isCascade: boolean; readonly restartsIdentity: boolean }): void;
+}
+
 /** The session services that DML needs. */
 export interface ChangeSession extends TableLocks {
   readonly batchSizes: BatchSizes;
@@ -30,6 +37,7 @@ export interface ChangeSession extends TableLocks {
   rowNumbers(count: number): { readonly first: bigint; readonly step: number };
   /** Returns the key of this transaction's next entry in a change log (`change-log.ts`). */
   logKey(log: number): Uint8Array;
+  capturedChanges(execution: ChangeExecution): RowRecorder;
   nextValue(sequence: number): bigint | Promise<bigint>;
   /** Accounts for a batch of changed rows. Returns a promise if the statement should yield to the event loop. */
   spend(rows: number): Promise<void> | undefined;

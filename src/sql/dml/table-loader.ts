@@ -98,6 +98,7 @@ export class TableLoader {
     this.#hasParents = referencesOf(table).length > 0;
     this.acceptsStoredRows =
       (where ?? table.changeLog ?? table.announced ?? table.partitioning ?? this.#writer.triggers) === undefined &&
+      this.#writer.capture === undefined &&
       table.columns.every(
         (it) => this.columns.includes(it) || (it.default ?? it.generated ?? it.identity) === undefined,
       ) &&

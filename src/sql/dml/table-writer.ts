@@ -17,6 +17,7 @@ import { keyName } from "../../txn/key-name.ts";
 import { BATCH_BYTES } from "../budget/budget.ts";
 import { ExclusionLayout } from "../catalog/exclusion-entries.ts";
 import { GIN_VALUE, ginEncoder } from "../catalog/gin-entries.ts";
+import { captureOf, type TableCapture } from "../catalog/publications.ts";
 import {
   type Column,
   type Constraint,
@@ -44,6 +45,7 @@ import { NOT_LOADED, RowEncoder, removeChunks } from "./large-rows.ts";
 import { planPartitionCheck } from "./partition-keys.ts";
 import { PartitionRouter } from "./partition-router.ts";
 import { RelationTriggers } from "./relation-triggers.ts";
+import { captureRow } from "./row-capture.ts";
 import { areIdentical, isSame } from "./same-value.ts";
 
 interface IndexPartWriter {
@@ -80,6 +82,8 @@ export class TableWriter {
   readonly referablePositions: readonly number[];
   readonly encoder: RowEncoder;
   readonly triggers: RelationTriggers | undefined;
+  /** Set if the table has subscribers. Every row must then pass through this class. */
+  readonly capture: TableCapture | undefined;
   /** Set for a partitioned table. The methods that take or write a row then delegate to it. */
   readonly partitions: PartitionRouter<TableWriter> | undefined;
   /** A BEFORE ROW trigger may read the table, or one of its partitions. */
@@ -102,6 +106,7 @@ export class TableWriter {
   constructor(context: PlanContext, table: Table, assigned?: readonly string[]) {
     this.table = table;
     this.triggers = RelationTriggers.of(context, table, assigned);
+    this.capture = captureOf(context.catalog, table);
     this.partitions =
       table.partitioning &&
       new PartitionRouter<TableWriter>(context, this, (inner, leaf) => new TableWriter(inner, leaf, assigned));
@@ -184,7 +189,7 @@ export class TableWriter {
     isUpdate: boolean,
   ): Promise<void> {
     if (this.partitions !== undefined) return; // the scans of its partitions load all values
-    const isEvaluated = this.triggers !== undefined || (isUpdate && this.#hasRowExpressions);
+    const isEvaluated = (this.triggers ?? this.capture) !== undefined || (isUpdate && this.#hasRowExpressions);
     await this.loader(isEvaluated ? "all" : "entries").load(stored, values, execution);
     for (const { position } of this.loader("all").missing(stored)) values[position] ??= NOT_LOADED;
   }
@@ -321,6 +326,7 @@ export class TableWriter {
       if (!writes.insert(key, bytes)) throw work.duplicateOf(key);
     }
     this.#log(key, execution);
+    if (this.capture !== undefined) captureRow(this.capture, undefined, values, execution);
     const insertAll = (entries: readonly TableEntry[]): Uint8Array => {
       for (const entry of entries) if (entry.index.state !== "delete-only") this.#insertEntry(entry, execution);
       work.recordInsert(this.table, values);
@@ -339,7 +345,9 @@ export class TableWriter {
   /** True if `update` would change nothing but the stored row, and record no check. */
   changesOnlyRow(before: SqlRow, after: SqlRow): boolean {
     return (
-      this.table.changeLog === undefined && !this.#hasExpressions && areIdentical(this.#usedPositions, before, after)
+      (this.table.changeLog ?? this.capture) === undefined &&
+      !this.#hasExpressions &&
+      areIdentical(this.#usedPositions, before, after)
     );
   }
 
@@ -410,6 +418,7 @@ export class TableWriter {
     }
     this.#log(key, execution);
     if (isMoved) this.#log(newKey, execution);
+    if (this.capture !== undefined) captureRow(this.capture, before, after, execution);
     if (this.changesOnlyRow(before, after)) return;
     if (this.#indexes.length === 0) return work.recordUpdate(this.table, before, after, this);
     return runCoroutine(this.#updateEntries({ key, newKey }, before, after, execution));
@@ -479,6 +488,7 @@ export class TableWriter {
     if (stored !== undefined && isLargeRow(stored)) removeChunks(stored, execution);
     execution.work.changedRows?.add(key);
     this.#log(key, execution);
+    if (this.capture !== undefined) captureRow(this.capture, values, undefined, execution);
     if (this.#indexes.length === 0 && this.triggers === undefined)
       return execution.work.recordDelete(this.table, values, movedTo);
     return runCoroutine(this.#remove(key, values, execution, movedTo));

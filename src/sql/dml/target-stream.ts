@@ -75,7 +75,7 @@ export class TargetStream {
   readonly #emit: Parameters<ChangeRun>[1];
   /** DELETE has nothing more to do for a row than to delete it. */
   readonly #isRowAlone: boolean;
-  /** AFTER ROW triggers or transition tables need each row. */
+  /** Subscribers, AFTER ROW triggers or transition tables need each row. */
   readonly #isWatched: boolean;
   #batch: Batch | undefined;
   /** The batch in flight. The next one is computed meanwhile. */
@@ -91,7 +91,9 @@ export class TargetStream {
     this.#plan = plan;
     this.#execution = execution;
     this.#emit = emit;
-    this.#isWatched = plan.writer.triggers?.watches(plan.assign === undefined ? "DELETE" : "UPDATE") === true;
+    this.#isWatched =
+      plan.writer.capture !== undefined ||
+      plan.writer.triggers?.watches(plan.assign === undefined ? "DELETE" : "UPDATE") === true;
     const hasEntries = table.indexes.some(({ storage }) => storage !== table.rows.storage);
     this.#isRowAlone = !hasEntries && table.changeLog === undefined && !execution.work.isReferenced(table);
   }

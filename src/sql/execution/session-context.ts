@@ -3,6 +3,7 @@
 import type { Node, RangeVar } from "@pgsql/types";
 import type { SqlRoleStore } from "../../access/sql-roles.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
+import type { ChangeLogs } from "../../database/changes/change-logs.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
 import type { Budget } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
@@ -60,6 +61,7 @@ export interface SharedServices extends SqlServerOptions {
   readonly sequences: SequenceValues;
   readonly rowNumbers: RowNumbers;
   readonly logLanes: LogLanes;
+  readonly changeLogs: ChangeLogs;
   readonly notifications: Notifications;
   readonly activity: NodeActivity;
   readonly threads: HeavyQueries | undefined;

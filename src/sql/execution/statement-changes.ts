@@ -6,7 +6,7 @@ import type { RowLockState } from "../../txn/transaction-service.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { partitionOfStorage } from "../catalog/partitions.ts";
 import type { Table } from "../catalog/relation.ts";
-import type { ChangeSession } from "../dml/change-execution.ts";
+import type { ChangeExecution, ChangeSession } from "../dml/change-execution.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { mapInOrder } from "../query/run/operator.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
@@ -15,6 +15,7 @@ import { storageOfKey } from "../storage/row-keys.ts";
 import type { LockWait } from "../storage/statement-reads.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import { CapturedChanges } from "./captured-changes.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { SessionContext, SharedServices } from "./session-context.ts";
 
@@ -81,6 +82,16 @@ export class StatementChanges implements ChangeSession {
 
   logKey(log: number): Uint8Array {
     return this.#services.logLanes.nextKey(log, this.#scope.block.transaction);
+  }
+
+  capturedChanges({ statement: { writes }, environment }: ChangeExecution): CapturedChanges {
+    if (writes.pending instanceof CapturedChanges) return writes.pending;
+    return (writes.pending = new CapturedChanges(
+      writes,
+      this.#scope.catalog,
+      environment,
+      this.#services.changeLogs.newId(),
+    ));
   }
 
   nextValue(oid: number): bigint | Promise<bigint> {

@@ -14,6 +14,7 @@ import { integerFunctions } from "./integer-functions.ts";
 import { jsonFunctions } from "./json-functions.ts";
 import { jsonRecordFunctions } from "./json-records.ts";
 import { jsonpathFunctions } from "./jsonpath-functions.ts";
+import { lsnFunctions } from "./lsn-functions.ts";
 import { moneyFunctions } from "./money-functions.ts";
 import { networkFunctions } from "./network-functions.ts";
 import { numberFunctions } from "./number-functions.ts";
@@ -61,6 +62,7 @@ const families: readonly (() => readonly FunctionDefinition[])[] = [
   textSearchFunctions,
   aclFunctions,
   moneyFunctions,
+  lsnFunctions,
   unicodeEscapeFunctions,
   supportFunctions,
   () => operatorFunctions(all.flat()),

@@ -14,6 +14,7 @@ import type { Volatility } from "../functions/resolved-call.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { LockWait, StatementReads, StatementWrites, StoredRow } from "../storage/statement-reads.ts";
+import type { CompositeField } from "../values/record-type.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -99,6 +100,8 @@ export interface SessionFunction {
   readonly routine?: { readonly oid: Oid; readonly volatility: Volatility };
   /** Users can observe how often it is called, as with `nextval` and advisory locks. */
   readonly hasSideEffects?: boolean;
+  /** Set for a function that returns a set of records. `evaluate` returns them as an array, without their types. */
+  readonly fields?: readonly CompositeField[] | undefined;
   readonly evaluate: (execution: Execution, ...args: readonly SqlValue[]) => SqlValue | Promise<SqlValue>;
 }
 

@@ -5,6 +5,7 @@
  * sql-restore/atomic. One transaction adds the objects to the catalog and ends the restore's state. Another one lists
  *     the storages as garbage and ends that state. So the restore appears completely, or leaves nothing.
  */
+
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { RestoreControl, RestoreSource } from "../../database/restore-source.ts";
@@ -23,6 +24,7 @@ import {
   type SqlDatabase,
 } from "../catalog/catalog-store.ts";
 import { CatalogVersion } from "../catalog/catalog-version.ts";
+import { isCopied } from "../catalog/publications.ts";
 import { type CatalogObject, TEMPORARY_SCHEMA_OID } from "../catalog/relation.ts";
 import { withStorages } from "../catalog/storage-copy.ts";
 import type { SqlRestoreRequest, SqlRestoreResult, SqlRestorer } from "../contract/sql-restore.ts";
@@ -144,7 +146,7 @@ export class SqlRestore implements SqlRestorer {
     source: RestoreSource,
   ): Promise<RestorePlan> {
     const { store } = this.#services;
-    const objects = [...old.objects()];
+    const objects = [...old.objects()].filter(isCopied);
     const headers: Uint8Array[] = [];
     for await (const page of source.pages({ from: headerKey(oid), to: successor(headerKey(oid)) }))
       headers.push(...page.map(([, value]) => value));

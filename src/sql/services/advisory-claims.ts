@@ -47,7 +47,7 @@ export function advisoryNameOf(key: Uint8Array): string | undefined {
 
 export const idOf = ({ holder, number }: Claim): string => `${holder} ${number}`;
 
-const claimsIn = (row: Uint8Array | undefined): readonly Claim[] =>
+export const claimsIn = (row: Uint8Array | undefined): readonly Claim[] =>
   row === undefined ? [] : decodeCatalogValue<readonly Claim[]>(row);
 
 /** advisory/exclusive-claim: commits the claim in place of `expired`, or returns the conflicting ones. Idempotent. */

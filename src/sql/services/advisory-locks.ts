@@ -31,6 +31,7 @@ import {
   addClaim,
   advisoryKey,
   type Claim,
+  claimsIn,
   idOf,
   missingClaims,
   removeClaim,
@@ -112,6 +113,16 @@ export class AdvisoryLocks implements SessionWaits {
 
   get held(): Iterable<AdvisoryLock> {
     return this.#held.values();
+  }
+
+  /** The process id of a session that has claimed the lock. Its node may have died since. */
+  async holderOf({ key }: AdvisoryLock): Promise<number | undefined> {
+    const [row] = await runAndEnd(
+      this.#inBackground(),
+      async (reader) => await reader.statement().get([this.#key(`claims ${key}`)]),
+    );
+    const [claim] = claimsIn(row);
+    return claim && Number.parseInt(claim.holder, 10);
   }
 
   newKey(): Uint8Array {

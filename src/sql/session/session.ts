@@ -28,6 +28,7 @@ import { internalError } from "../execution/notices.ts";
 import { SessionActivity } from "../execution/session-activity.ts";
 import type { RunOptions, SessionContext, SharedServices } from "../execution/session-context.ts";
 import { SessionRoles } from "../execution/session-roles.ts";
+import { dropTemporarySlots } from "../feed/session-slots.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { AdvisoryLocks } from "../services/advisory-locks.ts";
@@ -45,6 +46,7 @@ import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { ResultColumn, SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { bindPortal, isChargedPortal, portalColumns, prepareStatement, resumePortal } from "./extended-query.ts";
+import { replicationOf, subscriptionsOf } from "./session-replication.ts";
 import { SimpleQueries } from "./simple-queries.ts";
 import { type DirectStatement, StatementRunner } from "./statement-runner.ts";
 
@@ -145,6 +147,14 @@ export class Session implements SqlSession, SessionContext {
 
   get environment(): SqlEnvironment {
     return this.runner.setup.environment(this.#block);
+  }
+
+  get replication(): SqlSession["replication"] {
+    return replicationOf(this, async (work) => await this.#call(work));
+  }
+
+  get subscriptions(): SqlSession["subscriptions"] {
+    return subscriptionsOf(this, async (work) => await this.#call(work));
   }
 
   get idleLimitMs(): number {
@@ -644,6 +654,7 @@ export class Session implements SqlSession, SessionContext {
     this.budget.release();
     this.budget.strings.clear();
     this.#memory.close();
+    await dropTemporarySlots(this);
     await this.advisoryLocks.settled();
   }
 }

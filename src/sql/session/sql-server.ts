@@ -5,6 +5,7 @@
  */
 
 import { isCoreError } from "../../base/errors.ts";
+import { ChangeLogs } from "../../database/changes/change-logs.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
 import type { BackgroundTask } from "../../ports/background-task.ts";
 import { withdrawAbandoned } from "../catalog/announced-checks.ts";
@@ -92,6 +93,7 @@ export class LocalSqlServer implements SqlServer {
       sequences: new SequenceValues(transactions),
       rowNumbers: new RowNumbers(clock, options.random),
       logLanes: new LogLanes(options.node, random),
+      changeLogs: new ChangeLogs(transactions, options, options.changePages),
       threads: this.#threads,
       system: systemCatalog,
       temporaryFiles: () => this.#temporaryFiles,

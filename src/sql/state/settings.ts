@@ -63,7 +63,7 @@ const messages = [
 
 const SLOW_LOG = "log_min_duration_statement";
 /** Only administrators may change these. */
-const restrictedKeys: readonly string[] = ["session_replication_role", SLOW_LOG];
+const restrictedKeys: readonly string[] = ["session_replication_role", "max_slot_wal_keep_size", SLOW_LOG];
 /** The value of `SLOW_LOG` while it follows the cluster setting, which can change during the session. */
 const FROM_CLUSTER = "";
 
@@ -152,6 +152,8 @@ const definitions: readonly Definition[] = [
   define("max_identifier_length", integer(0, INT_MAX), "63", "Longer names are truncated.", fixed),
   define("max_index_keys", integer(32, 32), "32", "Columns of an index.", fixed),
   define("max_prepared_transactions", integer(0, 0), "0", "PREPARE TRANSACTION is not supported.", fixed),
+  define("max_replication_slots", integer(32, 32), "32", "Replication slots of one database.", fixed),
+  define("max_slot_wal_keep_size", integer(1, INT_MAX, "kB"), "1048576", "The size limit of new replication slots."),
   define("password_encryption", text, "scram-sha-256", "Always scram-sha-256."),
   define("role", text, "none", "The current user, if it is not the session user."),
   define(
@@ -180,6 +182,14 @@ const definitions: readonly Definition[] = [
   define("transaction_deferrable", boolean, "off"),
   define("transaction_isolation", choice(...levels), "read committed", "The level of this transaction."),
   define("transaction_read_only", boolean, "off", "This transaction is read-only."),
+  define(
+    "wal_level",
+    choice("minimal", "replica", "logical"),
+    "logical",
+    "Logical replication is always available.",
+    fixed,
+  ),
+  define("wal_sender_timeout", integer(0, INT_MAX, "ms"), "60000", "Disconnects a silent subscriber; 0: never."),
   define("work_mem", integer(64, INT_MAX, "kB"), "65536", "Memory for sorting and hashing in one query."),
   define("xmloption", choice("content", "document"), "content"),
   ...hints(boolean, "on", "enable_bitmapscan enable_hashagg enable_hashjoin enable_indexonlyscan enable_indexscan"),

@@ -47,6 +47,11 @@ export type SnapshotSource = (key: Uint8Array) => Promise<{ readonly at: Timesta
  */
 export type WriteMode = "sorted" | "early";
 
+/** Writes that a statement collects, and adds to its write set before that is sent. */
+export interface PendingWrites {
+  write(): void;
+}
+
 interface Change {
   readonly key: Uint8Array;
   /** The new value; undefined: there is none. */
@@ -63,6 +68,7 @@ interface Change {
 /** Methods that send return the key of an inserted entry that already exists. The statement has then failed. */
 export class WriteSet {
   mode: WriteMode = "sorted";
+  pending: PendingWrites | undefined;
   readonly #context: WriteContext;
   readonly #snapshot: SnapshotSource;
   readonly #changes = new Map<string, Change>();
@@ -91,7 +97,7 @@ export class WriteSet {
 
   /** True if `flush` may have something to send. */
   get hasBuffered(): boolean {
-    return this.#changes.size > 0 || this.#stream !== undefined;
+    return this.#changes.size > 0 || this.#stream !== undefined || this.pending !== undefined;
   }
 
   /** Makes `undo` also undo what other statements write from this position on. */
@@ -176,6 +182,7 @@ export class WriteSet {
 
   /** Sends the writes so far, so that reads without a snapshot see them. */
   async flush(): Promise<Uint8Array | undefined> {
+    this.#addPending();
     const [first] = this.#changes.values();
     if (first !== undefined) await this.#beforeWrites(first.key);
     return await this.finish();
@@ -218,7 +225,13 @@ export class WriteSet {
   close(): void {
     this.#stream?.close();
     this.#stream = undefined;
+    this.pending = undefined;
     this.#clear();
+  }
+
+  #addPending(): void {
+    this.pending?.write();
+    this.pending = undefined;
   }
 
   #clear(): void {
@@ -228,6 +241,7 @@ export class WriteSet {
 
   /** Sends all writes. Waits for transactions that are inserting or removing the same entries. */
   finish(): MaybePromise<Uint8Array | undefined> {
+    this.#addPending();
     if (this.#stream !== undefined) return this.#finishStream(this.#stream);
     const changes = [...this.#changes.values()];
     if (changes.length === 0) return undefined;

@@ -4,8 +4,9 @@
  * saga-views/one-snapshot. They read the journal at the statement's snapshot, so a join sees a row together with the
  *     run that its transaction has started.
  */
-import type { RunViews, ViewRow } from "../contract/sql-sagas.ts";
+
 import { columnsOf } from "../catalog/system-relations.ts";
+import type { RunViews, ViewRow } from "../contract/sql-sagas.ts";
 import { warn } from "../execution/notices.ts";
 import { sagaClientOf, sagasOf, throwAsSqlError } from "../execution/saga-writes.ts";
 import type { SessionExecution } from "../execution/session-context.ts";

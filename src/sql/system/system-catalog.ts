@@ -164,6 +164,11 @@ function sessionFunctionOf(definition: SystemFunction): SessionFunction {
     resultType: typeOfColumn(result),
     extension: definition.extension,
     isStrict: definition.isStrict ?? true,
+    hasSideEffects: definition.hasSideEffects ?? false,
+    fields: definition.columns?.split(", ").map((column) => {
+      const [field = "", type = ""] = column.split(" ");
+      return { name: field, type: typeOfColumn(type), typmod: -1 };
+    }),
     evaluate: (execution, ...args) =>
       // The cast is safe: the session creates every execution.
       andThen(verified(execution as SessionExecution), (call) => {

@@ -1,9 +1,11 @@
 /** How a feature describes its rows and functions in the system catalog. `system-catalog.ts` lists the parts. */
+
 import type { Catalog } from "../catalog/catalog.ts";
 import type { SystemRelation } from "../catalog/system-relations.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
-import type { MaybePromise } from "../maybe-promise.ts";
-import type { SqlValue } from "../values/sql-value.ts";
+import { andThen, type MaybePromise } from "../maybe-promise.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import { SqlArray, SqlRecord, type SqlValue } from "../values/sql-value.ts";
 
 /** A list stands for an array or a vector, and a number also serves for an int8. */
 export type Value = SqlValue | undefined | readonly SqlValue[];
@@ -41,6 +43,9 @@ export interface SystemFunction {
   readonly extension?: string;
   /** Default: true. */
   readonly isStrict?: boolean;
+  readonly hasSideEffects?: boolean;
+  /** For a set-returning function: `a int4, b text`. `evaluate` then returns an array of records. */
+  readonly columns?: string;
   /** The catalog has been verified for the statement's snapshot. Arguments may be declared with their exact types. */
   evaluate(call: SystemCall, ...args: readonly SqlValue[]): MaybePromise<SqlValue | undefined>;
 }
@@ -75,3 +80,14 @@ export const systemFunction = (
   evaluate: SystemFunction["evaluate"],
   isStrict = true,
 ): SystemFunction => ({ signature, evaluate, isStrict });
+
+interface TableFunction {
+  rows(call: SystemCall, ...args: readonly SqlValue[]): MaybePromise<readonly SqlRow[]>;
+}
+
+/** `call`: the signature without a result type. */
+export const tableFunction = (call: string, columns: string, rows: TableFunction["rows"]): SystemFunction => ({
+  signature: `${call} record`,
+  columns,
+  evaluate: (...args) => andThen(rows(...args), (all) => new SqlArray(all.map((row) => new SqlRecord(row, [])))),
+});

@@ -15,6 +15,7 @@ import { extensionPart } from "./extension-rows.ts";
 import { objectPart } from "./object-functions.ts";
 import { partitionPart } from "./partition-rows.ts";
 import { privilegePart } from "./privilege-rows.ts";
+import { publicationPart } from "./publication-rows.ts";
 import { rolePart } from "./role-rows.ts";
 import { routinePart } from "./routine-rows.ts";
 import { settingPart } from "./setting-rows.ts";
@@ -47,6 +48,7 @@ export const parts: readonly SystemPart[] = [
   partitionPart,
   objectPart,
   privilegePart,
+  publicationPart,
   rolePart,
   routinePart,
   statementPart,

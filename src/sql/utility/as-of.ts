@@ -2,14 +2,16 @@
  * AS OF SYSTEM TIME: replaces the session's unused transaction by a read-only one at a past time.
  * Leaves  the reads to `database/past-reads.ts`, and privileges to `catalog/past-catalog.ts`.
  */
+
 import { hasCode } from "../../base/errors.ts";
-import type { Timestamp } from "../../base/timestamp.ts";
+import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { pastTimestamp, timeText } from "../../database/past-reads.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import { pastCatalog } from "../catalog/past-catalog.ts";
 import type { StatementDescription } from "../contract/sql-session.ts";
 import type { RunOptions, SessionContext } from "../execution/session-context.ts";
 import { microsOfTimestamp } from "../execution/wall-micros.ts";
+import { issuedBefore } from "../feed/lsn.ts";
 import { addToInstant } from "../functions/interval-arithmetic.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import type { StatementRun } from "../state/portal.ts";
@@ -17,6 +19,7 @@ import type { AsOfStmt } from "../syntax/as-of-clause.ts";
 import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
 import { timestamptzType } from "../values/date-types.ts";
 import { parseIntervalAs } from "../values/interval-typmod.ts";
+import { parseLsn } from "../values/lsn-type.ts";
 
 export async function runAsOf(
   session: SessionContext,
@@ -74,12 +77,33 @@ const notAlone = (): SqlError =>
   });
 
 async function enterPast(session: SessionContext, time: string, isOfStatement: boolean): Promise<void> {
-  const { transactions, clock, store } = session.services;
+  const { transactions, clock } = session.services;
   const at = await pastTimestamp(transactions, clock, microsOf(session, time)).catch((error: unknown) => {
     throw hasCode(error, "REQUEST_INVALID") ? new SqlError("22023", error.message, { cause: error }) : error;
   });
+  await enterSnapshot(session, at, isOfStatement);
+}
+
+/** SET TRANSACTION SNAPSHOT. The name of a snapshot is the LSN of a replication slot or of a commit. */
+export async function setSnapshot(session: SessionContext, name: string): Promise<StatementRun> {
+  checkSnapshotSettable(session, "SET TRANSACTION SNAPSHOT");
+  if (!/^[\da-f]{1,8}\/[\da-f]{1,8}$/i.test(name))
+    throw new SqlError("22023", `invalid snapshot identifier: "${name}"`);
+  await enterSnapshot(session, timestamp(await issuedBefore(session.services.transactions, parseLsn(name))));
+  return { type: "done", tag: "SET" };
+}
+
+export function checkSnapshotSettable({ block, runner }: SessionContext, what: string): void {
+  if (block?.isExplicit !== true || block.level === "read-committed" || runner.routines.isRunning)
+    throw new SqlError("25001", `${what} must be called in a transaction at REPEATABLE READ or SERIALIZABLE`);
+  if (block.isUsed || block.isFailed || block.hasSavepoints || block.transaction.holder !== undefined)
+    throw new SqlError("25001", `${what} must be called before any query`);
+}
+
+/** The session's transaction continues at `at`, and is read-only. */
+export async function enterSnapshot(session: SessionContext, at: Timestamp, isOfStatement = false): Promise<void> {
   // The current catalog is loaded first, so that the past one does not enter the node's cache.
-  const current = await store.current(session.database.oid);
+  const current = await session.services.store.current(session.database.oid);
   const catalog = pastCatalog(await catalogAt(session, at), current);
   session.check();
   session.restartBlock("repeatable-read", { at, catalog, isOfStatement });

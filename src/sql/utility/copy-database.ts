@@ -12,6 +12,7 @@ import {
   type SqlDatabase,
   storageIdsOf,
 } from "../catalog/catalog-store.ts";
+import { isCopied } from "../catalog/publications.ts";
 import type { CatalogObject } from "../catalog/relation.ts";
 import { inStorageOf, withChunksIn, withStorages } from "../catalog/storage-copy.ts";
 import type { SessionContext } from "../execution/session-context.ts";
@@ -51,7 +52,7 @@ async function copyContents(
   const [header] = await statement.get([headerKey(oid)]);
   if (header === undefined) throw new SqlError("3D000", `template database "${name}" does not exist`);
   const objects: CatalogObject[] = [];
-  for (const object of (await store.load(oid, statement)).objects()) {
+  for (const object of [...(await store.load(oid, statement)).objects()].filter(isCopied)) {
     const ids = new Map<number, number>();
     for (const storage of storageIdsOf(withStorages(object, (same) => same)))
       ids.set(storage, await store.allocateStorageId());

@@ -3,11 +3,14 @@
 import type { CreatedbStmt, DropdbStmt } from "@pgsql/types";
 import { ownedDatabase } from "../catalog/acl.ts";
 import { Authority, type AuthorityScope } from "../catalog/authority.ts";
+import type { CatalogChange } from "../catalog/catalog-change.ts";
+import { slotsOf } from "../catalog/publications.ts";
 import { checkRole } from "../ddl/ddl-context.ts";
 import { checkSignal, sendSignal, sessionsIn } from "../execution/cluster-activity.ts";
 import { warn } from "../execution/notices.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
+import { changeOwnSubscribers, removeSlot } from "../feed/subscribers.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { copyDatabase } from "./copy-database.ts";
@@ -102,6 +105,11 @@ export async function dropDatabase(
       detail: `There ${others === 1 ? "is 1 other session" : `are ${others} other sessions`} using the database.`,
     });
   }
+  const dropSlots = (change: CatalogChange): void => {
+    for (const slot of slotsOf(change.catalog)) removeSlot(change, slot);
+  };
+  if (slotsOf(await session.services.store.current(database.oid)).length > 0)
+    await changeOwnSubscribers(session, dropSlots, database.oid);
   await session.services.store.dropDatabase(database);
   return "DROP DATABASE";
 }

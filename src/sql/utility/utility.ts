@@ -23,7 +23,7 @@ import type { ResultColumn } from "../values/sql-row.ts";
 import { textType } from "../values/text-types.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
 import { analyzeTables } from "./analyze.ts";
-import { describeAsOf, runAsOf } from "./as-of.ts";
+import { describeAsOf, runAsOf, setSnapshot } from "./as-of.ts";
 import { copy } from "./copy.ts";
 import { createTableAs, tableAsOf } from "./create-table-as.ts";
 import { closeCursor, declareCursor, fetchRows } from "./cursor-statements.ts";
@@ -94,6 +94,8 @@ async function runOther(
   const { node } = statement;
   const bound = { parameters, parameterTypes: described?.parameterTypes.map(({ oid }) => oid) ?? [] };
   if ("VariableSetStmt" in node && isUnknownRole(session, node.VariableSetStmt)) await session.roles.refresh();
+  if ("VariableSetStmt" in node && node.VariableSetStmt.name === "TRANSACTION SNAPSHOT")
+    return await setSnapshot(session, (node.VariableSetStmt.args ?? []).map(valueOf).join());
   if ("VariableSetStmt" in node) return done(setVariable(session, node.VariableSetStmt));
   if ("VariableShowStmt" in node) return show(session, node.VariableShowStmt.name ?? "");
   if ("DiscardStmt" in node) return done(await discard(session, node.DiscardStmt.target));
@@ -142,7 +144,7 @@ const statementNames: Readonly<Record<string, string>> = {
   RuleStmt: "CREATE RULE",
 };
 
-/** `CreatePublicationStmt` is CREATE PUBLICATION. */
+/** `CreateSubscriptionStmt` is CREATE SUBSCRIPTION. */
 function nameOfStatement(node: Node): string {
   const tag = tagOf(node);
   return (

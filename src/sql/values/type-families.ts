@@ -5,6 +5,7 @@
 
 import { bitTypes } from "./bit-types.ts";
 import { jsonpathTypes } from "./jsonpath-type.ts";
+import { lsnTypes } from "./lsn-type.ts";
 import { macTypes } from "./mac-types.ts";
 import { moneyTypes } from "./money-type.ts";
 import { networkTypes } from "./network-types.ts";
@@ -24,6 +25,7 @@ export const typeFamilies: readonly (() => readonly SqlType[])[] = [
   jsonpathTypes,
   // One family per line.
   tidTypes,
+  lsnTypes,
   moneyTypes,
   () => [tsvectorType(), tsqueryType()],
   systemTypes,

@@ -51,6 +51,7 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["threads"],
     ["schema-change"],
     ["restore"],
+    ["feed"],
     ["system"],
     ["utility"],
     ["routines"],

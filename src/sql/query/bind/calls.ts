@@ -21,6 +21,7 @@ import { type FoundRoutine, findFunction } from "./resolution.ts";
 import { routineExpression, routineSet } from "./routine-calls.ts";
 import { type ResolvedRoutine, resolveRoutine } from "./routine-resolution.ts";
 import type { Clause, NameScope } from "./scope.ts";
+import { sessionSet } from "./session-sets.ts";
 import { checkSortable, keyOfSort, sortKey } from "./sort-keys.ts";
 import { findType } from "./type-names.ts";
 import { aggregateOf } from "./user-aggregates.ts";
@@ -85,6 +86,8 @@ function bindRoutine(
       return callOf(binding, routine.call, args, location);
     case "session": {
       const { call } = routine;
+      if (call.fields !== undefined)
+        return bindSet(binding, scope, sessionSet(binding, call, call.fields, args, location), location);
       const converted = convertArguments(binding, call, args, location);
       return { type: "session-call", call, args: converted, dataType: call.resultType, typmod: -1, location };
     }

@@ -24,6 +24,7 @@ import { definedSet, routineInFrom, scalarSet, transitionRows, withFields } from
 import { findFunction } from "./resolution.ts";
 import { barrier, readableRows } from "./row-security.ts";
 import { type Clause, NameScope, type ScopeColumn, type ScopeTable } from "./scope.ts";
+import { sessionSet } from "./session-sets.ts";
 
 export interface FromItem {
   readonly node: QueryNode;
@@ -385,6 +386,8 @@ function builtinFunctions(
   const bind = (list: readonly Expression[]): SetFunction | ScopeColumn => {
     const found = node && binding.at(node.location, () => findFunction(binding, names, list, form));
     if (found?.type === "set") return setFunction(binding, found, list, node?.location, false);
+    if (found?.type === "session" && found.call.fields !== undefined)
+      return sessionSet(binding, found.call, found.call.fields, list, node?.location);
     return {
       name: columnName(call),
       expression: resolveUnknown(binding, binding.binders.expression(binding, scope, call)),

@@ -1,0 +1,163 @@
+/**
+ * Publications and subscribers, and what they require of the writers of each table (ADR 173).
+ * Source  PostgreSQL's documentation, chapter 31 and CREATE PUBLICATION.
+ *
+ * feed/no-subscriber-no-cost. A table without subscribers has no capture, and its writers do no additional work.
+ */
+import type { Catalog } from "./catalog.ts";
+import { ancestorsOf, mapColumns } from "./partitions.ts";
+import { type CatalogObject, isTemporary, type Oid, type Relation, type Table } from "./relation.ts";
+
+export const publicationActions = ["insert", "update", "delete", "truncate"] as const;
+export type PublicationAction = (typeof publicationActions)[number];
+
+/** `schema` is 0: it belongs to none. */
+export interface Publication extends Pick<Relation, "oid" | "schema" | "name" | "owner" | "comment"> {
+  readonly kind: "publication";
+  readonly actions: readonly PublicationAction[];
+  readonly isAllTables: boolean;
+  /** `publish_via_partition_root` */
+  readonly isViaRoot: boolean;
+  readonly members: readonly PublicationMember[];
+}
+
+/** A table, or all tables of a schema. */
+export interface PublicationMember {
+  readonly oid: Oid;
+  readonly publication: Oid;
+  readonly type: "table" | "schema";
+  readonly target: Oid;
+  /** The numbers of the published columns, ascending. Absent: all. */
+  readonly columns?: readonly number[] | undefined;
+}
+
+/** The reader of a change log: a replication slot, which receives all published tables, or that of one table. */
+export interface Subscriber extends Pick<Relation, "oid" | "schema" | "name" | "owner" | "comment"> {
+  readonly kind: "subscriber";
+  readonly log: string;
+  /** Absent for a slot. The table may have been dropped. */
+  readonly table?: Oid;
+  /** The slot ends with its session. */
+  readonly isTemporarySlot?: boolean;
+}
+
+/** How a publication includes a table. */
+export interface Membership {
+  readonly publication: Publication;
+  /** The table itself, or the ancestor under whose name its changes are published. */
+  readonly publishedAs: Table;
+  /** Numbers of the table's own columns. Undefined: all. */
+  readonly columns: readonly number[] | undefined;
+}
+
+export interface TableCapture {
+  readonly table: Table;
+  readonly memberships: readonly Membership[];
+  /** The logs of slots, and those of the subscribers of this table or its ancestors. */
+  readonly slotLogs: readonly string[];
+  readonly tableLogs: readonly string[];
+  /** The numbers of the columns of the replica identity. Empty: it has none. */
+  readonly identity: readonly number[];
+  /** The actions that are published, although subscribers could not identify the row. */
+  readonly unidentified: readonly PublicationAction[];
+}
+
+interface Feeds {
+  readonly publications: readonly Publication[];
+  readonly subscribers: readonly Subscriber[];
+  readonly captures: Map<Table, TableCapture | undefined>;
+}
+
+const cache = new WeakMap<Catalog, Feeds>();
+
+function feedsOf(catalog: Catalog): Feeds {
+  let feeds = cache.get(catalog);
+  if (feeds !== undefined) return feeds;
+  const objects = [...catalog.objects()];
+  const publications = objects.filter((it) => it.kind === "publication");
+  feeds = { publications, subscribers: objects.filter((it) => it.kind === "subscriber"), captures: new Map() };
+  cache.set(catalog, feeds);
+  return feeds;
+}
+
+export const publicationsOf = (catalog: Catalog): readonly Publication[] => feedsOf(catalog).publications;
+export const subscribersOf = (catalog: Catalog): readonly Subscriber[] => feedsOf(catalog).subscribers;
+export const slotsOf = (catalog: Catalog): readonly Subscriber[] =>
+  subscribersOf(catalog).filter(({ table }) => table === undefined);
+
+/** A copy of a database must not append to the logs of the original. */
+export const isCopied = ({ kind }: CatalogObject): boolean => kind !== "subscriber";
+
+export const isPublishable = (table: Table): boolean =>
+  !isTemporary(table) && table.isUnlogged !== true && table.materialized === undefined;
+
+export function membershipOf(catalog: Catalog, publication: Publication, table: Table): Membership | undefined {
+  const { isAllTables, isViaRoot, members } = publication;
+  const memberOf = (oid: Oid): PublicationMember | undefined => members.find(({ target }) => target === oid);
+  const isImplied = (it: Table): boolean => isPublishable(it) && (isAllTables || memberOf(it.schema) !== undefined);
+  const topmost = [table, ...ancestorsOf(catalog, table)].findLast(
+    (it) => isImplied(it) || memberOf(it.oid) !== undefined,
+  );
+  if (topmost === undefined) return undefined;
+  const publishedAs = isViaRoot ? topmost : table;
+  const listed = isImplied(publishedAs) ? undefined : memberOf(publishedAs.oid)?.columns;
+  return { publication, publishedAs, columns: listed && mapColumns(publishedAs, table, listed) };
+}
+
+/** The tables under whose names a publication sends changes. */
+export const publishedTables = (catalog: Catalog, publication: Publication): readonly Membership[] =>
+  catalog.tables().flatMap((table) => {
+    const membership = membershipOf(catalog, publication, table);
+    const isSent = membership?.publishedAs === table && (publication.isViaRoot || table.partitioning === undefined);
+    return isSent ? membership : [];
+  });
+
+/** The index that identifies rows for subscribers. */
+export function identityIndex({ indexes, replicaIdentity }: Table): Table["indexes"][number] | undefined {
+  if (replicaIdentity !== undefined) return indexes.find(({ oid }) => oid === replicaIdentity);
+  return indexes.find(({ isPrimary, isDeferrable }) => isPrimary && isDeferrable !== true);
+}
+
+/** feed/no-subscriber-no-cost: undefined if writers have nothing to record or to reject. */
+export function captureOf(catalog: Catalog, table: Table): TableCapture | undefined {
+  const { publications, subscribers, captures } = feedsOf(catalog);
+  if (publications.length + subscribers.length === 0) return undefined;
+  if (!captures.has(table)) captures.set(table, newCapture(catalog, table));
+  return captures.get(table);
+}
+
+function newCapture(catalog: Catalog, table: Table): TableCapture | undefined {
+  const memberships = publicationsOf(catalog).flatMap((it) => membershipOf(catalog, it, table) ?? []);
+  const oids = [table, ...ancestorsOf(catalog, table)].map(({ oid }) => oid);
+  const slotLogs = memberships.length === 0 ? [] : slotsOf(catalog).map(({ log }) => log);
+  const tableLogs = [...new Set(subscribersOf(catalog).flatMap((it) => (oids.includes(it.table ?? 0) ? it.log : [])))];
+  const identity =
+    table.replicaIdentity === "full"
+      ? table.columns.map(({ number }) => number)
+      : (identityIndex(table)?.key.flatMap(({ column }) => column ?? []) ?? []);
+  const lacksIdentity = ({ columns }: Membership): boolean =>
+    identity.length === 0 || (columns !== undefined && !identity.every((number) => columns.includes(number)));
+  const unidentified = memberships
+    .filter(lacksIdentity)
+    .flatMap(({ publication }) => publication.actions.filter((it) => it === "update" || it === "delete"));
+  if (slotLogs.length + tableLogs.length + unidentified.length === 0) return undefined;
+  return { table, memberships, slotLogs, tableLogs, identity, unidentified };
+}
+
+/** The tables whose writers have to record something in `after` that they did not record in `before`. */
+export function newlyCaptured(before: Catalog, after: Catalog): readonly Table[] {
+  if (subscribersOf(after).length === 0) return [];
+  const recorded = (capture: TableCapture | undefined): readonly string[] => {
+    const { tableLogs = [], slotLogs = [], memberships = [] } = capture ?? {};
+    const published = memberships.map(({ publication: { oid, actions }, publishedAs, columns }) =>
+      JSON.stringify([oid, actions, publishedAs.oid, columns]),
+    );
+    return [...tableLogs, ...slotLogs, ...(slotLogs.length > 0 ? published : [])];
+  };
+  return after.tables().filter((table) => {
+    const old = before.tableOf(table.oid);
+    if (old === undefined || table.partitioning !== undefined) return false;
+    const known = recorded(captureOf(before, old));
+    return recorded(captureOf(after, table)).some((it) => !known.includes(it));
+  });
+}

@@ -1,0 +1,268 @@
+/** Capture, publications and slots on in-memory tablets. Real subscribers are in `test/e2e/sql/change-feed.test.ts`. */
+import { describe, expect, it } from "vitest";
+import { utf8 } from "../../base/bytes.ts";
+import { ChangeLogs } from "../../database/changes/change-logs.ts";
+import { CHANGE_ROWS } from "../../database/changes/log-rows.ts";
+import { collected } from "../../database/testing/memory-database.ts";
+import { byteValues } from "../../database/value-codec.ts";
+import type { FeedPage } from "../contract/feed-pages.ts";
+import type { SqlServerOptions } from "../contract/sql-server-options.ts";
+import { decodeTableChanges, rowAsJson } from "../contract/table-changes.ts";
+import {
+  eagerLeases,
+  eightTablets,
+  MemoryServer,
+  type TestSession,
+  withBatchesOf,
+} from "../session/testing/memory-server.ts";
+import { testEnvironment } from "../values/testing/test-environment.ts";
+import { changeLsn, commitLsn, committedBefore, endLsn } from "./lsn.ts";
+import { FeedReplica } from "./testing/feed-replica.ts";
+
+const createSlot = (name: string): string =>
+  `select lsn from pg_create_logical_replication_slot('${name}', 'pgoutput')`;
+const peek = (publications: string, verb = "peek"): string =>
+  `select string_agg(chr(get_byte(data, 0)), '') from pg_logical_slot_${verb}_binary_changes('s', null, null,
+   'proto_version', '1', 'publication_names', '${publications}')`;
+
+async function setUp(schema: string, options: Partial<SqlServerOptions> = {}) {
+  const server = new MemoryServer(eightTablets, { changePages: { rows: 3, bytes: 10_000 }, ...options });
+  const [session, reader] = [await server.connect(), await server.connect()];
+  const last = async (text: string, on: TestSession = session): Promise<string> => (await on.run(text)).at(-1) ?? "";
+  const ok = async (text: string): Promise<string> => {
+    const result = await last(text);
+    expect(result, text).not.toMatch(/^[\dX][\dA-Z]{4} [a-zA-Z]/);
+    return result;
+  };
+  await ok(schema);
+  const { cluster } = server;
+  const logs = new ChangeLogs(cluster.gateway, { clock: cluster.link.clock, random: testEnvironment().random });
+  const storedRows = async (): Promise<number> => {
+    await server.until(logs.maintain((error) => expect.fail(String(error))));
+    return (await server.until(collected(cluster.db.withValues(byteValues).scan({ prefix: [CHANGE_ROWS] })))).length;
+  };
+  const replica = new FeedReplica();
+  const expectEqual = async (table: string, columns: string, message = ""): Promise<void> => {
+    while (replica.add(await last(replica.query("s", "p"), reader)));
+    const copy = replica.rows(table).map((row) =>
+      columns
+        .split(", ")
+        .map((name) => row[name] ?? "∅")
+        .join("|"),
+    );
+    const own = (await ok(`select ${columns} from ${table}`)).split("\n").filter((line) => line !== "");
+    expect(copy.sort(), message).toEqual(own.sort());
+  };
+  return { server, session, reader, last, ok, logs, storedRows, replica, expectEqual };
+}
+
+const SCHEMA = `create table t (id int primary key, "größe" text, n int default 0);
+  create table child (id int primary key, t int references t on update cascade on delete cascade);
+  create table plain (id int primary key, n int);
+  create table parts (id int primary key, v text) partition by range (id);
+  create table low partition of parts for values from (minvalue) to (100);
+  create table high (v text, id int not null); alter table parts attach partition high default;
+  create function bump() returns trigger language plpgsql as
+    $$ begin update t set n = n + 1 where id = new.t; return new; end $$;
+  create trigger bump after insert on child for each row execute function bump();
+  create publication p for all tables with (publish_via_partition_root)`;
+
+const STATEMENTS = [
+  `insert into t select g, 'ü' || g from generate_series(1, 300) g`,
+  `insert into child select g, g from generate_series(1, 9) g`,
+  `update t set n = n + 1`,
+  `update t set id = 1001 where id = 1`,
+  `insert into plain select g, g from generate_series(1, 300) g`,
+  `update plain set id = 41 - id where id in (20, 21)`,
+  `update plain set id = id + 1`,
+  `merge into plain using (values (0), (2)) s (id) on plain.id = s.id
+     when not matched then insert values (2, -1) when matched then update set id = -2`,
+  `delete from plain where id > 100`,
+  `insert into t values (2, 'x'), (500, null) on conflict (id) do update set n = 50`,
+  `merge into t using (values (3, 0), (4, 1), (600, 2)) s (id, op) on t.id = s.id
+     when matched and op = 0 then delete when matched then update set n = 7 when not matched then insert values (s.id)`,
+  `with gone as (delete from t where id = 500) insert into t values (501)`,
+  `update t set "größe" = repeat('ß', 3000) where id = 5; update t set n = 99 where id = 5`,
+  `begin; savepoint a; delete from t; rollback to a; update t set n = -1 where id = 6; commit`,
+  `begin; delete from t; rollback`,
+  `insert into parts select g, 'v' from generate_series(90, 110) g`,
+  `update parts set id = id + 5`,
+  `alter table t add column later int; update t set later = 1 where id < 5`,
+  `alter table t alter column n type bigint; delete from t where id % 2 = 0`,
+  `create table top partition of parts for values from (1000) to (2000); insert into top values (1500, 'new')`,
+  `truncate parts; insert into parts values (1, 'again')`,
+  `insert into t values (7000); truncate t cascade; insert into t values (7000, 'last')`,
+];
+
+describe("the change feed", () => {
+  it.each([
+    ["small statements", eagerLeases],
+    ["large statements and values", withBatchesOf(16, 1_000)],
+  ])(
+    "feed/every-write, feed/applicable-order, feed/statement-order, feed/whole-transactions: equals the tables, with %s",
+    async (_, options) => {
+      const { server, session, ok, expectEqual } = await setUp(SCHEMA, options);
+      await ok(createSlot("s"));
+      const copy = async (): Promise<void> => {
+        for await (const result of session.session.query("copy t from stdin")) {
+          if (result.type !== "copy-in") continue;
+          await result.write(utf8(Array.from({ length: 40 }, (_, i) => `${2_000 + i}\té\t1\n`).join("")));
+          await result.finish();
+        }
+      };
+      await server.until(copy());
+      for (const statement of STATEMENTS) {
+        await ok(statement);
+        await expectEqual("t", "id, größe, n", statement);
+        await expectEqual("plain", "id, n", statement);
+        await expectEqual("child", "id, t", statement);
+        await expectEqual("parts", "id, v", statement);
+      }
+    },
+  );
+
+  it("feed/no-missed-writer, feed/consistent-point: a new slot and its snapshot include an open writer once", async () => {
+    const { server, reader, ok, last, replica, expectEqual } = await setUp(SCHEMA);
+    await ok("insert into t values (1); begin; insert into t values (2)");
+    const creating = reader.start(createSlot("s"));
+    await server.cluster.pass(100);
+    await ok("commit");
+    const [lsn] = await server.until(creating);
+    await ok("insert into t values (3)");
+    const ids = await last(
+      `begin isolation level repeatable read; set transaction snapshot '${lsn}'; select id from t`,
+    );
+    await ok("commit");
+    replica.load(
+      "t",
+      ["id"],
+      ids.split("\n").map((id) => ({ id })),
+    );
+    await expectEqual("t", "id");
+  });
+
+  it("feed/no-missed-writer: adding a table waits for its writers", async () => {
+    const { server, reader, ok } = await setUp("create table t (id int primary key); create publication p");
+    await ok(createSlot("s"));
+    await ok("begin; insert into t values (1)");
+    let tags: readonly string[] | undefined;
+    const adding = reader.start("alter publication p add table t").then((result) => (tags = result));
+    await server.cluster.pass(500);
+    expect(tags).toBeUndefined();
+    await ok("commit");
+    expect(await server.until(adding)).toEqual(["ALTER PUBLICATION"]);
+  });
+
+  it("feed/no-subscriber-no-cost: writes no entry without a slot, or for a table that is not published", async () => {
+    const { ok, storedRows } = await setUp(
+      "create table t (id int); create table u (id int); create publication p for table t",
+    );
+    await ok("insert into t values (1)");
+    await ok(createSlot("s"));
+    await ok("insert into u values (1)");
+    expect(await storedRows()).toBe(2);
+    await ok("insert into t values (1)");
+    expect(await storedRows()).toBe(3);
+    await ok("create database copy template althing");
+    await ok("select pg_drop_replication_slot('s')");
+    expect(await storedRows()).toBe(0);
+  });
+
+  it("follows the actions, the column lists and the replica identity", async () => {
+    const { ok, last, replica } =
+      await setUp(`create table t (id int primary key, a int, secret int); create table bare (a int);
+      create publication p for table t (id, a), bare with (publish = 'update, delete'); create publication q for table t`);
+    await ok(createSlot("s"));
+    expect(await last("insert into bare values (1); delete from bare")).toMatch(
+      /^55000 cannot delete from table "bare"/,
+    );
+    await ok("alter table bare replica identity full; insert into bare values (1); delete from bare");
+    await ok("insert into t values (1, 2, 3); update t set id = 4");
+    const { items } = JSON.parse(await ok(replica.query("s", "p"))) as FeedPage;
+    expect(items).toMatchObject([{ table: "bare", changes: [{ type: "delete", old: ["1"] }] }, { type: "commit" }]);
+    expect(await ok(peek("p"))).toBe("BRDCBRUC");
+    expect(await ok(peek("q", "get"))).toBe("BRIUC");
+    expect(await ok(peek("q"))).toBe("∅");
+    expect(await last(`delete from t; ${peek("nothing")}`)).toBe('42704 publication "nothing" does not exist');
+    await ok("delete from t");
+    expect(await last(peek("p, q"))).toMatch(/^0A000 cannot use different column lists/);
+    expect(await ok("select pubname, tablename, attnames from pg_publication_tables order by 1, 2")).toBe(
+      "p|bare|{a}\np|t|{id,a}\nq|t|{id,a,secret}",
+    );
+    expect(await last("alter table t drop column a")).toMatch(/^2BP01/);
+    await ok(
+      "alter table t drop column a cascade; drop table bare; alter publication q rename to r; drop publication r",
+    );
+    expect(await ok("select pubname, (select count(*) from pg_publication_rel) from pg_publication")).toBe("p|0");
+  });
+
+  it("feed/one-consumer: a slot has one reader, and a temporary one ends with its session", async () => {
+    const { server, reader, ok, last, replica, storedRows } = await setUp(SCHEMA);
+    await last("select pg_create_logical_replication_slot('s', 'pgoutput', true)", reader);
+    for (const text of [replica.query("s", "p"), "select pg_drop_replication_slot('s')"])
+      expect(await last(text)).toBe(`55006 replication slot "s" is active for PID ${reader.session.processId}`);
+    expect(await ok("select slot_name, temporary, active from pg_replication_slots")).toBe("s|t|t");
+    await server.until(reader.session.close());
+    expect(await ok("select count(*) from pg_replication_slots")).toBe("0");
+    expect(await storedRows()).toBe(0);
+  });
+
+  it("invalidates an abandoned slot, and its writers continue", async () => {
+    const { ok, last, replica, storedRows } = await setUp(SCHEMA);
+    await ok(`set max_slot_wal_keep_size = '2kB'; ${createSlot("s")}`);
+    await ok("insert into t values (1, repeat('x', 3000))");
+    expect(await storedRows()).toBe(2);
+    await ok("insert into t values (2)");
+    expect(await ok("select wal_status from pg_replication_slots")).toBe("lost");
+    expect(await last(replica.query("s", "p"))).toBe('55000 can no longer get changes from replication slot "s"');
+  });
+
+  it("feed/replication-role, feed/row-security: needs REPLICATION, and BYPASSRLS for a table with policies", async () => {
+    const { server, ok, last } = await setUp(
+      `${SCHEMA}; create role ann login; grant create on database althing to ann`,
+    );
+    const ann = await server.connect(server.server, "althing", "ann");
+    await ok(createSlot("s"));
+    await ok("insert into t values (1)");
+    const denied = [createSlot("own"), peek("p"), "select pg_drop_replication_slot('s')", "drop publication p"];
+    denied.push(
+      "select althing_acknowledge_changes('s', '0/0')",
+      "select althing_read_changes('s', '{p}', '0/0', false)",
+    );
+    denied.push(
+      "create publication q for table t",
+      "create publication q for all tables",
+      "alter publication p set (publish = '')",
+    );
+    for (const text of denied) expect(await last(text, ann), text).toMatch(/^42501/);
+    await expect(server.until(ann.session.subscriptions.subscribe("t", "log"))).rejects.toMatchObject({
+      code: "42501",
+    });
+    await ok("alter role ann replication");
+    expect(await last(peek("p"), ann)).toBe("BRIC");
+    await ok("alter table t enable row level security");
+    expect(await last(peek("p"), ann)).toMatch(/^42501 .* row-level security/);
+    await ok("alter role ann bypassrls");
+    expect(await last(peek("p"), ann)).toBe("BRIC");
+  });
+
+  it("gives the subscriber of a table whole rows, also of its partitions", async () => {
+    const { server, session, ok, logs } = await setUp(SCHEMA);
+    const log = await server.until(server.cluster.db.transaction((tx) => logs.create(tx, { kind: "test", name: "t" })));
+    expect(await server.until(session.session.subscriptions.subscribe("parts", log))).toMatchObject({ name: "parts" });
+    await ok("insert into parts values (200, 'é'); delete from parts");
+    await server.until(session.session.subscriptions.unsubscribe(log));
+    await ok("insert into parts values (1)");
+    const rows = (await server.until(logs.read(log))).entries.flatMap(({ bytes }) => {
+      const { table, changes } = decodeTableChanges(bytes);
+      return changes.map((it) => [it.type, rowAsJson(table, "old" in it ? it.old : "new" in it ? it.new : [])]);
+    });
+    expect(rows).toEqual(["insert", "delete"].map((type) => [type, { id: 200, v: "é" }]));
+  });
+
+  it("feed/confirmed-after-commit: the LSN after a message confirms no unfinished or later transaction", () => {
+    const at = 1_800_000_000_000_000;
+    const lsns = [changeLsn(at) + 1n, commitLsn(at), endLsn(at), endLsn(at) + 1n];
+    expect(lsns.map(committedBefore)).toEqual([at - 1, at - 1, at, at]);
+  });
+});

@@ -1,0 +1,160 @@
+/**
+ * Reads a slot page by page, and selects what some publications include.
+ *
+ * feed/whole-transactions. The selected changes of a transaction are followed by its commit, even if they span pages. A
+ *     slot is acknowledged only up to a commit, so a new reader starts at the beginning of a transaction.
+ * feed/bounded-reader. A reader holds one page. It reads the next one only when its consumer asks for it.
+ */
+import { assert } from "../../base/assert.ts";
+import { hasCode } from "../../base/errors.ts";
+import type { LogPage } from "../../database/changes/change-logs.ts";
+import { endOfCommit, type LogPosition } from "../../database/changes/log-rows.ts";
+import type { Catalog } from "../catalog/catalog.ts";
+import type { Subscriber } from "../catalog/publications.ts";
+import {
+  type ChangedTable,
+  decodeTableChanges,
+  type PublishedAs,
+  type RowChange,
+  type TableName,
+} from "../contract/table-changes.ts";
+import { findPublication } from "../ddl/publications.ts";
+import type { SessionContext } from "../execution/session-context.ts";
+import { SqlError } from "../sql-error.ts";
+import { missingSlot, slotsOfSession } from "./session-slots.ts";
+import { checkNoPolicies, subjectToPolicies } from "./subscribers.ts";
+
+export interface PublishedChanges {
+  readonly type: "changes";
+  readonly position: LogPosition;
+  readonly table: ChangedTable;
+  readonly publishedAs: TableName;
+  /** The positions of the published columns. */
+  readonly columns: readonly number[];
+  readonly changes: readonly RowChange[];
+}
+
+export type FeedItem = PublishedChanges | { readonly type: "commit"; readonly at: number };
+
+export class SlotReader {
+  readonly #session: SessionContext;
+  readonly #slot: Subscriber;
+  readonly #names: readonly string[];
+  #after: LogPosition | undefined;
+  /** The commit timestamp of the transaction whose changes were returned, but not yet its commit. */
+  #open: number | undefined;
+  #page: LogPage | undefined;
+  /** All selected transactions up to this timestamp have been returned, or were acknowledged before. */
+  completedAt = 0;
+
+  /** The caller holds the slot. `isOpen`: it has received changes of the transaction at `after`. */
+  constructor(
+    session: SessionContext,
+    slot: Subscriber,
+    names: readonly string[],
+    after?: LogPosition,
+    isOpen = false,
+  ) {
+    this.#session = session;
+    this.#slot = slot;
+    this.#names = names;
+    this.#after = after;
+    this.#open = isOpen ? after?.at : undefined;
+  }
+
+  /** The position after the last page, and whether a commit is outstanding there. */
+  get end(): { readonly position: LogPosition | undefined; readonly isOpen: boolean } {
+    return { position: this.#after, isOpen: this.#open !== undefined };
+  }
+
+  /** False if the last page has reached the present. */
+  get hasMore(): boolean {
+    return this.#page?.hasMore ?? true;
+  }
+
+  /**
+   * Reads a page. The caller consumes all items before the next call; they are decoded one entry at a time. Fails, as
+   * does the iteration, with 42501, 42704, 55000 (the slot is invalid) and the errors of transactions.
+   */
+  async next(): Promise<Iterable<FeedItem>> {
+    const { services, database } = this.#session;
+    slotsOfSession(this.#session).authorize(); // the role may have changed
+    const [page, catalog] = await Promise.all([
+      services.changeLogs.read(this.#slot.log, { after: this.#after }).catch((error: unknown) => {
+        if (hasCode(error, "QUOTA_EXCEEDED")) throw invalidSlot(this.#slot.name);
+        throw hasCode(error, "NOT_FOUND") ? missingSlot(this.#slot.name) : error;
+      }),
+      services.store.current(database.oid),
+    ]);
+    [this.#page, this.#after] = [{ ...page, entries: [] }, page.end];
+    return this.#items(page, catalog, publicationOids(catalog, this.#names));
+  }
+
+  /** After a page without `hasMore`: resolves when there may be new changes, or after a few seconds. */
+  async wait(signal: AbortSignal): Promise<void> {
+    assert(this.#page?.hasMore === false, "feed/bounded-reader: a reader waits only at the end of its log");
+    await this.#session.services.changeLogs.wait(this.#slot.log, this.#page, signal);
+  }
+
+  *#items({ entries, end }: LogPage, catalog: Catalog, oids: readonly number[]): Generator<FeedItem> {
+    for (const { position, bytes } of entries) {
+      yield* this.#completeUpTo(position.at - 1);
+      const { table, changes: all } = decodeTableChanges(bytes);
+      // A publication may have been renamed, or dropped and created again.
+      const via = table.publications.filter((it) => oids.includes(it.oid) || this.#names.includes(it.publication));
+      const changes = all.filter(({ type }) => via.some(({ actions }) => actions.includes(type)));
+      if (changes.length === 0) continue;
+      this.#checkPolicies(catalog, table);
+      assert(position.at > this.completedAt, "feed/whole-transactions: no change follows its commit", { position });
+      this.#open = position.at;
+      const root = via.find((it) => it.root !== undefined)?.root;
+      const columns = columnsOf(
+        table,
+        via.filter((it) => it.root?.oid === root?.oid),
+      );
+      yield { type: "changes", position, table, publishedAs: root ?? table, columns, changes };
+    }
+    yield* this.#completeUpTo(end.id === endOfCommit(end.at).id ? end.at : end.at - 1);
+  }
+
+  *#completeUpTo(at: number): Generator<FeedItem> {
+    const open = this.#open;
+    if (open !== undefined && open <= at) {
+      this.#open = undefined;
+      yield { type: "commit", at: open };
+    }
+    this.completedAt = Math.max(this.completedAt, at);
+  }
+
+  #checkPolicies(catalog: Catalog, { oid, name, hasRowSecurity }: ChangedTable): void {
+    const { authority } = this.#session.roles;
+    if (authority.isSuperuser || authority.role.bypassesRowSecurity) return;
+    const table = catalog.tableOf(oid);
+    if (table !== undefined) checkNoPolicies(authority, catalog, table);
+    else if (hasRowSecurity === true) throw subjectToPolicies(name);
+  }
+}
+
+/** Fails with 42704. */
+export function publicationOids(catalog: Catalog, names: readonly string[]): readonly number[] {
+  return names.map((name) => {
+    const found = findPublication(catalog, name);
+    if (found instanceof SqlError) throw found;
+    return found.oid;
+  });
+}
+
+function columnsOf({ columns, schema, name }: ChangedTable, via: readonly PublishedAs[]): readonly number[] {
+  const [first = [], ...others] = via.map((it) => it.columns ?? columns.map((_, i) => i));
+  if (others.every((list) => list.join() === first.join())) return first;
+  throw new SqlError(
+    "0A000",
+    `cannot use different column lists for table "${schema}.${name}" in different publications`,
+  );
+}
+
+export const invalidSlot = (name: string): SqlError =>
+  new SqlError("55000", `can no longer get changes from replication slot "${name}"`, {
+    detail: "This slot has been invalidated because its unacknowledged changes exceeded max_slot_wal_keep_size.",
+    hint: "Drop the slot, create it again, and copy the tables again.",
+  });

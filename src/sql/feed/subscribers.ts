@@ -1,0 +1,138 @@
+/**
+ * Adds subscribers to the catalog and removes them. Each change is a transaction of its own, which a rollback of the
+ * session's transaction does not undo.
+ *
+ * feed/row-security. A feed applies no policies, so a role that is subject to those of a table gets none of its changes.
+ */
+import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
+import { cursorKey, stateKey } from "../../database/changes/log-rows.ts";
+import { encodeTuple } from "../../keyspace/tuple.ts";
+import type { Authority } from "../catalog/authority.ts";
+import type { Catalog } from "../catalog/catalog.ts";
+import { CatalogChange } from "../catalog/catalog-change.ts";
+import { withDdlLocks } from "../catalog/ddl-locks.ts";
+import { ancestorsOf, descendantsOf } from "../catalog/partitions.ts";
+import { type Subscriber, subscribersOf } from "../catalog/publications.ts";
+import { isTemporary, type Oid, type Table } from "../catalog/relation.ts";
+import type { TableName } from "../contract/table-changes.ts";
+import { lockNewlyCaptured } from "../ddl/publications.ts";
+import { tableNameOf } from "../execution/captured-changes.ts";
+import type { SessionContext, SharedServices } from "../execution/session-context.ts";
+import { hasState, SqlError } from "../sql-error.ts";
+import type { SqlTransaction } from "../storage/sql-transaction.ts";
+import { oidOfName } from "../values/name-types.ts";
+
+const ATTEMPTS_MAX = 10;
+
+/** feed/no-missed-writer. `work` is called again after a conflict. */
+export async function changeSubscribers<T>(
+  { store, leases }: SharedServices,
+  database: Oid,
+  begin: () => SqlTransaction,
+  work: (change: CatalogChange) => T,
+): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    const transaction = begin();
+    try {
+      const { change, result } = await withDdlLocks(
+        transaction,
+        async (lock) => {
+          const begun = await CatalogChange.begin(database, store, transaction.statement(), undefined, lock);
+          const before = begun.catalog;
+          const done = { change: begun, result: work(begun) };
+          await lockNewlyCaptured(begun, before);
+          return done;
+        },
+        (statement) => leases.revoke(database, statement),
+      );
+      await change.finish();
+      await change.statement.finish();
+      await transaction.commit();
+      const { draft } = change;
+      if (draft !== undefined) store.cacheVersion(database, draft.catalog.with(draft.committedVersion, []));
+      return result;
+    } catch (error) {
+      if (!hasState(error, "40001", "40P01") || attempt === ATTEMPTS_MAX) throw error;
+    } finally {
+      transaction.rollBack();
+    }
+  }
+}
+
+/** As `changeSubscribers`, subject to the session's timeouts and cancel requests. */
+export function changeOwnSubscribers<T>(
+  session: SessionContext,
+  work: (change: CatalogChange) => T,
+  database: Oid = session.database.oid,
+): Promise<T> {
+  const begin = (): SqlTransaction => {
+    const transaction = session.runner.setup.transaction("read-committed");
+    session.alsoCancel(transaction);
+    return transaction;
+  };
+  return changeSubscribers(session.services, database, begin, work);
+}
+
+/** Its owner is the bootstrap role, so that it does not keep its creator from being dropped. */
+export function addSubscriber(
+  change: CatalogChange,
+  fields: Omit<Subscriber, "oid" | "kind" | "schema" | "owner">,
+): Subscriber {
+  const subscriber = { ...fields, oid: change.newOid(), kind: "subscriber", schema: 0, owner: BOOTSTRAP_ROLE } as const;
+  change.put(subscriber);
+  return subscriber;
+}
+
+/** Also drops the slot's log. */
+export function removeSlot(change: CatalogChange, { oid, log }: Subscriber): void {
+  if (change.catalog.objectOf(oid) === undefined) return;
+  change.drop(oid);
+  for (const key of [stateKey(log), cursorKey(log)]) change.statement.remove(encodeTuple(key), true);
+}
+
+/** feed/row-security. Fails with 42501. */
+export function checkNoPolicies(authority: Authority, catalog: Catalog, table: Table): void {
+  const subject = [table, ...ancestorsOf(catalog, table)].find((it) => authority.isSubjectToPolicies(it));
+  if (subject !== undefined) throw subjectToPolicies(subject.name);
+}
+
+export const subjectToPolicies = (table: string): SqlError =>
+  new SqlError("42501", `permission denied for the changes of table "${table}", which has row-level security`, {
+    hint: "A change feed applies no policies. Use a role with BYPASSRLS.",
+  });
+
+/** Implements `TableSubscriptions.subscribe`. */
+export async function subscribeTable(session: SessionContext, name: string, log: string): Promise<TableName> {
+  const { roles, database, services } = session;
+  roles.requireClass("read", database.name);
+  roles.requireClass("ddl", database.name);
+  const current = await services.store.current(database.oid);
+  const oid = oidOfName("regclass", name, session.environment);
+  const checked = (catalog: Catalog): Table => {
+    const table = catalog.relationOf(oid);
+    if (table?.kind !== "table" || isTemporary(table) || table.materialized !== undefined)
+      throw new SqlError("42809", `${name} is not a permanent table`);
+    const { authority } = roles;
+    authority.requireUsage(catalog, tableNameOf(catalog, table).schema);
+    for (const privilege of ["r", "t"] as const) authority.require(table, privilege);
+    for (const each of [table, ...descendantsOf(catalog, table)]) checkNoPolicies(authority, catalog, each);
+    return table;
+  };
+  const isKnown = (catalog: Catalog): boolean =>
+    subscribersOf(catalog).some((it) => it.log === log && it.table === oid);
+  const table = checked(current);
+  if (isKnown(current)) return tableNameOf(current, table);
+  return await changeOwnSubscribers(session, (change) => {
+    const found = tableNameOf(change.catalog, checked(change.catalog));
+    if (!isKnown(change.catalog)) addSubscriber(change, { name: log, log, table: oid });
+    return found;
+  });
+}
+
+/** Implements `TableSubscriptions.unsubscribe`. */
+export async function unsubscribeTables(session: SessionContext, log: string): Promise<void> {
+  await changeOwnSubscribers(session, (change) => {
+    const own = subscribersOf(change.catalog).filter((it) => it.log === log && it.table !== undefined);
+    change.drop(...own.map(({ oid }) => oid));
+  });
+}
