@@ -54,9 +54,11 @@ import { ClientStream, Fatal, type IdleTimeout } from "./client-stream.ts";
 import { readLongText, sendLongLine, sendLongRow } from "./long-messages.ts";
 import type { PgLoad } from "./pg-load.ts";
 import { authenticate } from "./pg-login.ts";
+import { parseReplicationCommand, type ReplicationCommand } from "./replication-commands.ts";
+import { runReplicationCommand } from "./replication-sender.ts";
 import { ScramExchange } from "./scram-exchange.ts";
 import { SessionPermissions } from "./sql-permissions.ts";
-import { readStartup, type Startup, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
+import { isReplication, readStartup, type Startup, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
 import { readDirect, runOptimistically, unnamedCall } from "./unnamed-call.ts";
 
 export interface PgConnectionOptions {
@@ -101,6 +103,8 @@ export class PgConnection {
   #hasFailed = false;
   /** pg-wire/skip-until-sync */
   #skipsToSync = false;
+  /** Set for a connection that also accepts the commands of the replication protocol. */
+  #replication: "idle" | "streaming" | undefined;
   /** The client has sent Terminate. */
   #hasTerminated = false;
   /** Notifications are delivered only between transactions. */
@@ -123,9 +127,9 @@ export class PgConnection {
     return this.#isIdle && this.#stream.needsMore;
   }
 
-  /** The session is idle, and ending it would roll nothing back. */
+  /** The session is idle or streams a slot, and ending it would roll nothing back. */
   get isBetweenTransactions(): boolean {
-    return this.isIdle && this.#session?.transaction === "none";
+    return (this.isIdle || this.#replication === "streaming") && this.#session?.transaction === "none";
   }
 
   /** Resolves when the connection is closed. Never fails. */
@@ -186,9 +190,7 @@ export class PgConnection {
     const user = parameters.get("user");
     if (user === undefined || user === "")
       throw new SqlError("28000", "no PostgreSQL user name specified in startup packet");
-    if (parameters.has("replication") && parameters.get("replication") !== "false") {
-      throw new SqlError("0A000", "replication connections are not supported");
-    }
+    if (isReplication(parameters)) this.#replication = "idle";
     const unknown = [...parameters.keys()].filter((name) => name.startsWith("_pq_."));
     if (minor > LATEST_MINOR || unknown.length > 0)
       this.#stream.writer.negotiateVersion(Math.min(minor, LATEST_MINOR), unknown);
@@ -215,6 +217,7 @@ export class PgConnection {
       },
     });
     this.#session = session;
+    if (this.#replication !== undefined) session.replication.authorize();
     this.#stream.acceptsProbes = true;
     this.#stream.writer.backendKey(session.processId, session.cancelKey);
     await this.#ready(session);
@@ -426,7 +429,20 @@ export class PgConnection {
     }
   }
 
+  async #replicate(command: ReplicationCommand, session: SqlSession): Promise<void> {
+    this.#beganMs = undefined; // a stream has no latency
+    if (command.type === "start") this.#replication = "streaming";
+    try {
+      await runReplicationCommand(command, session, this.#stream, (error) => this.#sqlErrorOf(error));
+    } finally {
+      this.#replication = "idle";
+    }
+    await this.#ready(session);
+  }
+
   #query(text: string, session: SqlSession): MaybePromise<void> {
+    const command = this.#replication && parseReplicationCommand(text);
+    if (command !== undefined) return this.#replicate(command, session);
     return andThen(session.queryCached(text) ?? session.query(text), (results) =>
       andThen("type" in results ? this.#send(results, []) : this.#sendAll(results), () => this.#ready(session)),
     );

@@ -247,7 +247,7 @@ export class MessageWriter {
     this.#begin("C").#text(tag).#end();
   }
 
-  copyResponse(typeCode: "G" | "H", isBinary: boolean, columnCount: number): void {
+  copyResponse(typeCode: "G" | "H" | "W", isBinary: boolean, columnCount: number): void {
     const format = isBinary ? 1 : 0;
     this.#begin(typeCode).#u8(format).#i16(columnCount);
     for (let i = 0; i < columnCount; i++) this.#i16(format);

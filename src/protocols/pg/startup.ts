@@ -3,8 +3,11 @@
  * Source  PostgreSQL's documentation, sections 55.2.1 and 55.2.11 (encryption requests), 55.7 (StartupMessage,
  *         CancelRequest).
  */
+
 import { SqlError } from "../../sql/sql-error.ts";
+import { booleanOf } from "../../sql/values/number-types.ts";
 import { textOfBytes } from "../../sql/values/text-types.ts";
+import { physicalReplication } from "./replication-commands.ts";
 
 export type Startup =
   | { readonly type: "incomplete" }
@@ -64,6 +67,13 @@ function parametersOf(bytes: Buffer): ReadonlyMap<string, string> {
   for (let name = text(); name !== ""; name = text()) parameters.set(name, text());
   if (at !== bytes.length) throw invalid();
   return parameters;
+}
+
+/** Whether the client requests a connection for logical replication. Fails with 0A000 for physical replication. */
+export function isReplication(parameters: ReadonlyMap<string, string>): boolean {
+  const value = parameters.get("replication") ?? "false";
+  if (value !== "database" && booleanOf(value) !== false) throw physicalReplication();
+  return value === "database";
 }
 
 /** `-c search_path=app -c statement_timeout=5s`, as psql sends PGOPTIONS. */
