@@ -38,12 +38,13 @@ import { clientUrlOf } from "./protocols/address.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export type { KeyValue, KvEntry, KvEvent, KvPutOptions, KvWatchOptions } from "./client/etcd/key-value.ts";
-export type { Sql, SqlOptions, SqlParameter, SqlRows, SqlTransactionOptions } from "./database/sql-api.ts";
 export { EtcdError } from "./coordination/etcd-error.ts";
+export type { Change, ChangeFeed, ChangeFeedOptions } from "./database/change-feed-api.ts";
 export type { Database, DatabaseTransaction, SnapshotOptions } from "./database/database-api.ts";
 export type { Key } from "./database/database-key.ts";
 export type { LockOptions, Reader, ScanOptions } from "./database/database-transaction.ts";
 export type { KeyChange, KeyWatch } from "./database/key-watch.ts";
+export type { Sql, SqlOptions, SqlParameter, SqlRows, SqlTransactionOptions } from "./database/sql-api.ts";
 export type { TransactionOptions } from "./database/transaction-runner.ts";
 export { byteValues, jsonOf, textValues, type ValueCodec } from "./database/value-codec.ts";
 export type { EmbeddedNode } from "./embedded/embedded-node.ts";

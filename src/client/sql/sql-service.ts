@@ -7,6 +7,8 @@ export interface SqlRequest {
   readonly text: string;
   /** Undefined: `text` is a script of any number of statements, and its results are discarded. */
   readonly parameters: readonly (string | null)[] | undefined;
+  /** The session belongs to a change feed, which never finishes. It ends when the client closes. */
+  readonly isBackground?: boolean;
 }
 
 export interface SqlResponse {

@@ -30,6 +30,7 @@ interface Reserved {
   last: Promise<unknown>;
   /** BEGIN has run. The transaction has ended if the connection has no transaction afterwards. */
   hasBegun: boolean;
+  isBackground?: boolean;
 }
 
 export class SqlSessions implements SqlService {
@@ -65,6 +66,7 @@ export class SqlSessions implements SqlService {
     if (session === undefined) return await this.#runAutocommit(request, signal);
     const reserved = this.#reserved.get(session);
     if (reserved === undefined) throw transactionEnded();
+    if (request.isBackground === true) reserved.isBackground = true;
     return await inOrder(reserved, async () => {
       const { connection } = reserved;
       if (!this.#reserved.has(session) || (reserved.hasBegun && !connection.inTransaction)) throw transactionEnded();
@@ -78,6 +80,7 @@ export class SqlSessions implements SqlService {
   async end(): Promise<void> {
     this.#isClosed = true;
     for (const resolve of this.#waiting.splice(0)) resolve(this.#acquire());
+    for (const [number, { isBackground }] of this.#reserved) if (isBackground === true) void this.close(number);
     await Promise.all(this.#idle.splice(0).map((connection) => connection.close()));
   }
 

@@ -7,6 +7,7 @@
  *
  * Each `${…}` is sent as a parameter and never becomes SQL text, which prevents SQL injection.
  */
+
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { CallerDeadline } from "../../database/caller-deadline.ts";
@@ -24,6 +25,7 @@ import type { Clock } from "../../ports/clock.ts";
 import { checkWaitOptions, type WaitOptions, withDeadline } from "../../ports/deadline.ts";
 import { Retries, type RetryPorts } from "../../ports/retry.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import { openChangeFeed } from "./changes.ts";
 import { TransactionAsPg } from "./pg-adapter.ts";
 import type { SqlRequest, SqlResponse, SqlService } from "./sql-service.ts";
 import { int8Types, parameterText, valueOf } from "./sql-values.ts";
@@ -92,6 +94,10 @@ function sqlOf(context: Context): Sql {
     },
     transaction: (work, options) =>
       block === undefined ? transaction(context, work, options) : savepoint(context, block, work, options),
+    changes: (options) => {
+      if (block !== undefined) throw invalid("read the changes", "a change feed cannot be part of a transaction");
+      return openChangeFeed(context, options);
+    },
     with: (options) =>
       sqlOf({ ...context, defaults: merged("set the SQL options", defaults, options, sqlOptionNames) }),
     pg: <T>(): T => {

@@ -1,0 +1,182 @@
+/**
+ * `sql.changes()`: the change feed of a replication slot as an async iterator (docs/guide/change-feed.md).
+ *
+ * sql-changes/acknowledged-after-use. A transaction is acknowledged automatically only when the loop has continued past
+ *     its commit. So a consumer that crashes receives it again.
+ * sql-changes/seamless-reconnect. After a lost connection the iterator continues at its own position, on any node. It
+ *     neither repeats nor skips an item.
+ */
+
+import { AlthingError, hasCode } from "../../base/errors.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
+import type { Change, ChangeFeed, ChangeFeedOptions } from "../../database/change-feed-api.ts";
+import type { Int8Type, SqlOptions, SqlParameter } from "../../database/sql-api.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { checkWaitOptions, withDeadline } from "../../ports/deadline.ts";
+import { Retries, type RetryPolicy, type RetryPorts } from "../../ports/retry.ts";
+import type { FeedChanges, FeedPage } from "../../sql/contract/feed-pages.ts";
+import type { TextRow } from "../../sql/contract/table-changes.ts";
+import { SqlError } from "../../sql/sql-error.ts";
+import type { SqlService } from "./sql-service.ts";
+import { parameterText, valueOf } from "./sql-values.ts";
+
+interface FeedContext {
+  readonly service: SqlService;
+  readonly ports: RetryPorts & { readonly clock: Clock };
+  readonly defaults: SqlOptions;
+}
+
+const ACTION = "read the changes";
+/** A node responds after a few seconds even without changes. */
+const CALL_MS = 30_000;
+const RELEASE_MS = 2_000;
+/** How often a slot advances while its publications have no changes. */
+const IDLE_ACKNOWLEDGE_MS = 10_000;
+const RECONNECT: RetryPolicy = {
+  maxAttempts: 1_000,
+  timeoutMs: 60_000,
+  initialDelayMs: 50,
+  maxDelayMs: 1_000,
+  jitter: 1,
+};
+
+/** Throws REQUEST_INVALID. */
+export function openChangeFeed<Row>(context: FeedContext, options: ChangeFeedOptions): ChangeFeed<Row> {
+  checkKnownOptions(ACTION, options, ["slot", "publications", "after", "autoAcknowledge", "signal"]);
+  const { slot, publications, after = "0/0", autoAcknowledge = true, signal = context.defaults.signal } = options;
+  checkWaitOptions(ACTION, { signal });
+  const invalid = (reason: string): Error => new AlthingError("REQUEST_INVALID", `Cannot ${ACTION}: ${reason}`);
+  if (typeof slot !== "string" || typeof after !== "string") throw invalid("slot and after must be strings");
+  if (!Array.isArray(publications) || publications.length === 0 || publications.some((it) => typeof it !== "string"))
+    throw invalid("publications must be an array of at least one name");
+  if (typeof autoAcknowledge !== "boolean") throw invalid("autoAcknowledge must be true or false");
+  const settings = { slot, publications, after, autoAcknowledge, signal };
+  return {
+    [Symbol.asyncIterator]: () => changesOf<Row>(context, settings),
+    acknowledge: (position) => new FeedConnection(context, settings).acknowledge(position),
+  };
+}
+
+async function* changesOf<Row>(context: FeedContext, options: ChangeFeedOptions): AsyncGenerator<Change<Row>> {
+  const { clock } = context.ports;
+  const connection = new FeedConnection(context, options);
+  let acknowledgedMs = clock.monotonicMs();
+  /** The last commit that the loop has passed, until it is acknowledged. */
+  let passed: string | undefined;
+  try {
+    for (let after = options.after ?? ""; ; ) {
+      const page = await connection.read(after);
+      for (const item of page.items) {
+        if (item.type === "changes") yield* rowChanges<Row>(item, context.defaults.int8 ?? "number");
+        else {
+          yield { type: "commit", position: item.position, time: new Date(item.timeMs) };
+          passed = item.position; // sql-changes/acknowledged-after-use
+        }
+      }
+      after = page.next;
+      if (options.autoAcknowledge !== true) continue;
+      if (passed === undefined && clock.monotonicMs() - acknowledgedMs < IDLE_ACKNOWLEDGE_MS) continue;
+      await connection.acknowledge(page.completed);
+      [passed, acknowledgedMs] = [undefined, clock.monotonicMs()];
+    }
+  } finally {
+    await connection.close(options.autoAcknowledge === true ? passed : undefined);
+  }
+}
+
+function* rowChanges<Row>({ schema, table, columns, changes }: FeedChanges, int8: Int8Type): Generator<Change<Row>> {
+  const types = columns.map(({ type, element }) => ({ oid: type, element }));
+  const rowOf = (row: TextRow, isOld: boolean): Row => {
+    const entries: [string, unknown][] = [];
+    for (const [i, { name, isKey }] of columns.entries())
+      if (!isOld || isKey === true) entries.push([name, valueOf(row[i] ?? null, types[i] ?? { oid: 0 }, int8)]);
+    return Object.fromEntries(entries) as Row; // the caller declares the columns
+  };
+  for (const change of changes) {
+    if (change.type === "insert") yield { type: "insert", schema, table, new: rowOf(change.new, false) };
+    else if (change.type === "delete") yield { type: "delete", schema, table, old: rowOf(change.old, true) };
+    else if (change.type === "truncate") yield { type: "truncate", schema, table };
+    else yield { type: "update", schema, table, old: rowOf(change.old, true), new: rowOf(change.new, false) };
+  }
+}
+
+/** The session that holds the slot. It is replaced after a failure. */
+class FeedConnection {
+  readonly #context: FeedContext;
+  readonly #options: ChangeFeedOptions;
+  #session: Promise<number> | undefined;
+  /** Before the first page an error is final, so that a wrong address or a second consumer is reported at once. */
+  #hasRead = false;
+
+  constructor(context: FeedContext, options: ChangeFeedOptions) {
+    this.#context = context;
+    this.#options = options;
+  }
+
+  async read(after: string): Promise<FeedPage> {
+    const { slot, publications, signal } = this.#options;
+    const text = await this.#retried(async () => {
+      const session = (this.#session ??= this.#context.service.open(signal));
+      try {
+        const parameters = [slot, publications, after, this.#hasRead];
+        return await this.#run(session, "althing_read_changes($1, $2, $3, $4)", parameters, CALL_MS, signal);
+      } catch (error) {
+        await this.close(undefined);
+        throw error;
+      }
+    });
+    this.#hasRead = true;
+    return JSON.parse(text) as FeedPage; // as the function returns it
+  }
+
+  async acknowledge(position: string): Promise<void> {
+    const { slot, signal } = this.#options;
+    await this.#retried(() => this.#run(undefined, ACKNOWLEDGE, [slot, position], CALL_MS, signal));
+  }
+
+  /** Never fails: a lost acknowledgment only repeats transactions, and a lost session frees its slot. */
+  async close(passed: string | undefined): Promise<void> {
+    const [session, { slot }] = [this.#session, this.#options];
+    this.#session = undefined;
+    if (passed !== undefined) await this.#run(undefined, ACKNOWLEDGE, [slot, passed], RELEASE_MS).catch(ignore);
+    if (session === undefined) return;
+    await this.#run(session, "althing_release_slot($1)", [slot], RELEASE_MS).catch(ignore);
+    session.then((number) => this.#context.service.close(number)).catch(ignore);
+  }
+
+  #run(
+    session: Promise<number> | undefined,
+    call: string,
+    values: readonly SqlParameter[],
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ): Promise<string> {
+    const { service, ports } = this.#context;
+    const request = { text: `SELECT pg_catalog.${call}`, parameters: values.map(parameterText), isBackground: true };
+    return withDeadline(ports.clock, ACTION, { timeoutMs, signal }, async (deadline) => {
+      const { rows } = await service.run({ ...request, session: await session }, deadline);
+      return rows[0]?.[0] ?? "";
+    });
+  }
+
+  /** sql-changes/seamless-reconnect */
+  async #retried(call: () => Promise<string>): Promise<string> {
+    for (const retries = new Retries(this.#context.ports, RECONNECT); ; ) {
+      try {
+        return await call();
+      } catch (error) {
+        if (!this.#hasRead || !isTransient(error) || !(await retries.wait())) throw error;
+      }
+    }
+  }
+}
+
+const ACKNOWLEDGE = "althing_acknowledge_changes($1, $2)";
+
+const ignore = (): undefined => undefined;
+
+/** A lost connection or session, an unavailable cluster, or a slot that the lost session still holds. */
+function isTransient(error: unknown): boolean {
+  if (error instanceof SqlError) return /^(08|40|57|25P01|53300|55006)/.test(error.sqlState);
+  return hasCode(error, "UNREACHABLE") || hasCode(error, "TIMEOUT") || hasCode(error, "OUTCOME_UNKNOWN");
+}
