@@ -283,6 +283,26 @@ tests:
       - expr: count by (job) (ALERTS{alertname="AlthingJobFailed",alertstate="firing"})
         eval_time: 5m
         exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingChangeLogGrowing
+    interval: 1m
+    input_series:
+      - { series: 'althing_change_log_bytes{job="althing-bad",subscriber="a"}', values: 600x10 }
+      - { series: 'althing_change_log_limit_bytes{job="althing-bad",subscriber="a"}', values: 1000x10 }
+      - { series: 'althing_change_log_bytes{job="althing-ok",subscriber="a"}', values: 400x10 }
+      - { series: 'althing_change_log_limit_bytes{job="althing-ok",subscriber="a"}', values: 1000x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingChangeLogGrowing",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingChangeLogInvalid
+    interval: 1m
+    input_series:
+      - { series: 'althing_change_log_invalid{job="althing-bad",subscriber="a"}', values: 1x10 }
+      - { series: 'althing_change_log_invalid{job="althing-ok",subscriber="a"}', values: 0x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingChangeLogInvalid",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
   - name: AlthingCertificateExpiring
     interval: 1m
     input_series:

@@ -209,6 +209,19 @@ groups:
         annotations:
           summary: "A MapReduce job has failed in the last 15 minutes."
           runbook: docs/guide/runbook.md#althingjobfailed
+      - alert: AlthingChangeLogGrowing
+        expr: max by (job, namespace, kind, subscriber) (althing_change_log_bytes / althing_change_log_limit_bytes) > 0.5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.subscriber }} has used {{ $value | humanizePercentage }} of its size limit."
+          runbook: docs/guide/runbook.md#althingchangeloggrowing
+      - alert: AlthingChangeLogInvalid
+        expr: max by (job, namespace, kind, subscriber) (althing_change_log_invalid) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The changes for {{ $labels.kind }} {{ $labels.subscriber }} have been discarded."
+          runbook: docs/guide/runbook.md#althingchangeloginvalid
   - name: althing-maintenance
     rules:
       - alert: AlthingCertificateExpiring

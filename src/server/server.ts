@@ -46,9 +46,9 @@ import { CallCounts } from "../protocols/grpc/call-counts.ts";
 import { explainedStatus, type KnownProblems, removedNodeStatus } from "../protocols/grpc/status-mapping.ts";
 import { SessionCancels } from "../protocols/pg/session-cancels.ts";
 import { Traffic } from "../protocols/request-metrics.ts";
-import type { SqlSagas } from "../sql/contract/sql-sagas.ts";
 import type { MemoryPool } from "../sql/budget/memory-pool.ts";
 import type { CatalogLeaseCounts } from "../sql/catalog/catalog-leases.ts";
+import type { SqlSagas } from "../sql/contract/sql-sagas.ts";
 import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
@@ -62,6 +62,7 @@ import { diskMetrics } from "./disk-metrics.ts";
 import { encryptionMetrics } from "./encryption-metrics.ts";
 import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
+import { ChangeLogUpkeep } from "./monitoring/change-log-upkeep.ts";
 import { workloadReader } from "./monitoring/workload.ts";
 import { workloadMetrics } from "./monitoring/workload-metrics.ts";
 import {
@@ -301,6 +302,11 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   metrics.addSource(() => accessMetrics(node.audit.counts, node.access.counts));
   if (data !== undefined) {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
+    // A read would create the keyspace.
+    const isResponsible = (): boolean => node.group.leader === node.group.nodeId && keyspace.tabletCount !== 0;
+    const changeLogs = new ChangeLogUpkeep({ ...ports, tasks: node.tasks }, keyspace.service, isResponsible);
+    scope.defer(() => changeLogs.task.stop());
+    metrics.addSource(() => changeLogs.metrics());
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
     metrics.addSource(() => replicationMetrics(data.replication.controller));
     metrics.addSource(() => diskMetrics(node.files?.local.disks ?? []));

@@ -19,6 +19,7 @@ import { backupMetrics } from "../../src/server/backup-metrics.ts";
 import { certificateMetrics } from "../../src/server/certificates.ts";
 import { diskMetrics } from "../../src/server/disk-metrics.ts";
 import { encryptionMetrics } from "../../src/server/encryption-metrics.ts";
+import { changeLogMetrics } from "../../src/server/monitoring/change-log-upkeep.ts";
 import { workloadMetrics } from "../../src/server/monitoring/workload-metrics.ts";
 import {
   accessMetrics,
@@ -97,6 +98,7 @@ describe("undocumentedMetrics()", () => {
     ...replicationMetrics({ report: undefined, moves: { repair: 0, zone: 0, disk: 0, load: 0, bytes: 0, leaders: 0 } }),
     ...backupMetrics({ state: undefined, ended: new Map() }, { writtenBytes: 0 }, 0),
     ...workloadMetrics({}),
+    ...changeLogMetrics([]),
     ...encryptionMetrics({ failures: 0 }),
     ...scrubMetrics({ running: null, last: null }, {}),
     ...certificateMetrics({ certificates: [], reloadError: undefined }),

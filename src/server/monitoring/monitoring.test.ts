@@ -115,6 +115,14 @@ describe("the metrics", () => {
     });
   });
 
+  test("show a replication slot that has exceeded its limit", async () => {
+    await sql.query("create table fed (v text); create publication p for table fed");
+    await sql.query("set max_slot_wal_keep_size = '1kB'; select pg_create_logical_replication_slot('s', 'pgoutput')");
+    await sql.query("insert into fed values (repeat('x', 2000))");
+    const labels = '{kind="slot",subscriber="althing/s"}';
+    await expectSamples({ [`althing_change_log_invalid${labels}`]: 1, [`althing_change_log_bytes${labels}`]: 0 });
+  });
+
   test("have as many series with 10,000 tablets as with one", async () => {
     const linesWith = async (tablets: number): Promise<number> => {
       const metrics = new MetricsObserver({ processMetrics: false });
