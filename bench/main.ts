@@ -64,6 +64,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchSql } = await import("./sql.ts");
     await benchSql(args);
   },
+  feed: async (args) => {
+    const { benchFeed } = await import("./feed.ts");
+    await benchFeed(args);
+  },
   console: async (args) => {
     const { benchConsole } = await import("./console.ts");
     await benchConsole(args);

@@ -5,6 +5,7 @@ import { auditMutants } from "./audit.ts";
 import { availabilityMutants } from "./availability.ts";
 import { backupMutants } from "./backups.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
+import { changeFeedMutants } from "./change-feed.ts";
 import { confinementMutants } from "./confinement.ts";
 import { diskMutants } from "./disks.ts";
 import { encryptionMutants } from "./encryption.ts";
@@ -69,6 +70,7 @@ export const mutants: readonly Mutant[] = [
   ...plannerMutants,
   ...largeStatementMutants,
   ...largeValueMutants,
+  ...changeFeedMutants,
   ...keyspaceMutants,
   ...livenessMutants,
   ...nodeMutants,

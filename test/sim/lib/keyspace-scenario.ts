@@ -62,7 +62,7 @@ export const operations = ["split", "move", "drain", "merge"] as const;
 export type Operation = (typeof operations)[number] | "gather";
 
 export interface KeyspaceRunOptions
-  extends Pick<SqlServerOptions, "batchSizes" | "catalogLeases" | "catalogLeaseCounts"> {
+  extends Pick<SqlServerOptions, "batchSizes" | "changePages" | "catalogLeases" | "catalogLeaseCounts"> {
   readonly consensus: ConsensusEngine;
   readonly nodes?: number;
   readonly durationMs?: number;
@@ -511,6 +511,7 @@ async function startNode(
     plainRows: 1,
     analyzeMs: 1_000,
     backfillBatchRows: 1,
+    ...(options.changePages && { changePages: options.changePages }),
     ...(options.batchSizes && { batchSizes: options.batchSizes, disk: ports.disk }),
     catalogLeases: options.catalogLeases,
     catalogLeaseCounts: options.catalogLeaseCounts,
