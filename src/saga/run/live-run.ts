@@ -423,7 +423,8 @@ export class LiveRun implements ProgramHost {
     // Attributes are part of the state, so it is written again
     let status = published !== undefined && update === undefined ? this.#last : undefined;
     for (const effect of effects) {
-      if (effect.type === "write") entries.push(encodeEntry(this.#publisher.completed(effect.entry), atMs)); // saga-run/serialize-first
+      // saga-run/serialize-first
+      if (effect.type === "write") entries.push(encodeEntry(this.#publisher.completed(effect.entry), atMs));
       if (effect.type === "write" && effect.message !== undefined) received.push(effect.message);
       if (effect.type === "drop") received.push(effect.message);
       if (effect.type === "status") status = { status: effect.status, data: effect.data, note: effect.note };

@@ -170,7 +170,7 @@ export const write: SqlStatement = statement(
   on conflict do nothing
 ), slots as materialized (
   select run, slot, id, value from fence, json_to_recordset($7::json) as u (${slotColumns})
-  where not is_new or run in (select id from started)
+  where not u.is_new or u.run in (select id from started)
 ), stored as (
   insert into althing_saga.published select * from slots where value is not null
   on conflict (run, slot) do update set id = excluded.id, value = excluded.value where excluded.id > published.id
