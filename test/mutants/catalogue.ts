@@ -5,6 +5,7 @@ import { auditMutants } from "./audit.ts";
 import { availabilityMutants } from "./availability.ts";
 import { backupMutants } from "./backups.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
+import { changeFeedMutants } from "./change-feed.ts";
 import { confinementMutants } from "./confinement.ts";
 import { diskMutants } from "./disks.ts";
 import { encryptionMutants } from "./encryption.ts";
@@ -41,6 +42,7 @@ import { removalMutants } from "./removal.ts";
 import { replicationMutants } from "./replication.ts";
 import { s3Mutants } from "./s3.ts";
 import { sagaMutants } from "./saga.ts";
+import { sagaApiMutants } from "./saga-api.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { scaleMutants } from "./scale.ts";
@@ -70,6 +72,7 @@ export const mutants: readonly Mutant[] = [
   ...plannerMutants,
   ...largeStatementMutants,
   ...largeValueMutants,
+  ...changeFeedMutants,
   ...keyspaceMutants,
   ...livenessMutants,
   ...nodeMutants,
@@ -78,6 +81,7 @@ export const mutants: readonly Mutant[] = [
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,
   ...sqlSagaMutants,
+  ...sagaApiMutants,
   ...threadMutants,
   ...unitMutants,
   ...objectMutants,
