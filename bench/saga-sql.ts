@@ -15,11 +15,12 @@ import { median } from "./lib/stats.ts";
 const systems = ["embedded", "nodes", "dbos"] as const;
 const concurrencies = [1, 64] as const;
 const STEP_ROW = "SQL steps";
+const START = "select althing.start('order', jsonb_build_object('order', $1::int), namespace => 'idle'";
 /** The statement between INSERT and COMMIT. */
 const starts: Readonly<Record<string, string | undefined>> = {
   "without a start": undefined,
-  "with a start": "select althing.start('unserved', jsonb_build_object('order', $1::int))",
-  "with a start under a given id": "select althing.start('unserved', jsonb_build_object('order', $1::int), 'o-' || $1)",
+  "with a start": `${START})`,
+  "with a start under a given id": `${START}, id => 'o-' || $1)`,
 };
 
 interface Options {

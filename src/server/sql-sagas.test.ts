@@ -207,6 +207,8 @@ describe("althing.start", () => {
     const printed = "select column_default from information_schema.columns where table_name = 'jobs'";
     expect(await valueOf(printed)).toBe("althing.start('echo'::text, queue => 'nobody'::text)");
     const id = await valueOf("insert into jobs default values returning run");
+    const added = db.query("alter table jobs add column other text default althing.start('echo')");
+    await expect(added).rejects.toMatchObject({ code: expect.stringMatching(/^(?:0A000|42501)$/) });
     await db.query("create view queued as select id from althing.runs where status = 'queued'");
     expect(await valueOf("select id from queued where id = $1", [id])).toBe(id);
   });

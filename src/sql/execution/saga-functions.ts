@@ -1,6 +1,6 @@
 /** `althing.start`, `althing.signal` and `althing.cancel`, and the functions that an engine calls for its steps. */
 import type { MessageRequest, SagaCall, SqlSagas, StartRequest, StepRequest } from "../contract/sql-sagas.ts";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { Interval, type SqlValue } from "../values/sql-value.ts";
 import { type Arguments, althingFunction } from "./althing-function.ts";
 import type { SessionFunction } from "../query/query-plan.ts";
@@ -18,6 +18,8 @@ const sagaFunction = (signature: string, work: Work): SessionFunction =>
     const { owner, block } = execution;
     const name = `althing.${signature.slice(0, signature.indexOf("("))}()`;
     checkWritable(owner, block, name);
+    // A schema change may evaluate an expression several times for one row.
+    if (execution.sequences !== undefined) throw notSupported(`${name} in a schema change`);
     if (owner.roles.isRestricted) throw restricted(`call ${name}`);
     return await work(await sagasOf(owner), sagaCallOf(execution), args, execution).catch(throwAsSqlError);
   });
