@@ -43,6 +43,7 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     const live = streamOf(run);
     let crashes = 0;
     for (let status = "running"; status !== "completed"; crashes++) {
+      expect(crashes, "each write must advance the run").toBeLessThan(50);
       const { promise: crashed, resolve } = Promise.withResolvers<void>();
       let id = "";
       const crashing = intercepted(async (name, call, [first]) => {
