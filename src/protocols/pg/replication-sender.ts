@@ -6,7 +6,7 @@
  * pg-replication/backpressure. The next page of a slot is read only after the socket has accepted the previous one. A
  *     subscriber that sends nothing for `wal_sender_timeout` is disconnected, which frees its slot.
  */
-import { ByteWriter } from "../../base/bytes.ts";
+import { NetworkWriter } from "../../sql/contract/network-writer.ts";
 import type { ReplicationMessage, ReplicationStream } from "../../sql/contract/replication.ts";
 import type { SqlSession } from "../../sql/contract/sql-session.ts";
 import { SqlError, transactionFailed } from "../../sql/sql-error.ts";
@@ -73,7 +73,7 @@ export async function runReplicationCommand(
 class SlotSender {
   readonly #slot: ReplicationStream;
   readonly #stream: ClientStream;
-  readonly #out = new ByteWriter(1_024);
+  readonly #out = new NetworkWriter(1_024);
   /** Ends the wait for changes. */
   #waiting = new AbortController();
   #isDone = false;

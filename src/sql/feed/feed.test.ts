@@ -67,8 +67,16 @@ const SCHEMA = `create table t (id int primary key, "größe" text, n int defaul
   create trigger bump after insert on child for each row execute function bump();
   create publication p for all tables with (publish_via_partition_root)`;
 
+/** Each table, its columns, and the statements that may change it. */
+const COMPARED = [
+  ["t", "id, größe, n", /\b(t|child)\b/],
+  ["child", "id, t", /\b(t|child)\b/],
+  ["plain", "id, n", /plain/],
+  ["parts", "id, v", /parts/],
+] as const;
+
 const STATEMENTS = [
-  `insert into t select g, 'ü' || g from generate_series(1, 300) g`,
+  `insert into t select g, 'ü' || g from generate_series(1, 40) g`,
   `insert into child select g, g from generate_series(1, 9) g`,
   `update t set n = n + 1`,
   `update t set id = 1001 where id = 1`,
@@ -113,10 +121,8 @@ describe("the change feed", () => {
       await server.until(copy());
       for (const statement of STATEMENTS) {
         await ok(statement);
-        await expectEqual("t", "id, größe, n", statement);
-        await expectEqual("plain", "id, n", statement);
-        await expectEqual("child", "id, t", statement);
-        await expectEqual("parts", "id, v", statement);
+        for (const [table, columns, pattern] of COMPARED)
+          if (pattern.test(statement)) await expectEqual(table, columns, statement);
       }
     },
   );

@@ -3,7 +3,9 @@
  * commit, so protocol versions 1 to 3 have the same messages.
  * Source  PostgreSQL's documentation, sections 55.5 and 55.9.
  */
-import { ByteWriter, utf8 } from "../../base/bytes.ts";
+
+import { utf8 } from "../../base/bytes.ts";
+import { NetworkWriter } from "../contract/network-writer.ts";
 import type { ReplicationMessage } from "../contract/replication.ts";
 import type { RowChange, TextRow } from "../contract/table-changes.ts";
 import { microsOfTimestamp } from "../execution/wall-micros.ts";
@@ -50,7 +52,7 @@ function identifiersIn(list: string): readonly string[] {
 }
 
 export class PgOutput {
-  readonly #out = new ByteWriter(1_024);
+  readonly #out = new NetworkWriter(1_024);
   /** The last description that was sent of each relation. */
   readonly #relations = new Map<number, string>();
   /** The transaction whose Begin was sent. */
@@ -65,7 +67,7 @@ export class PgOutput {
     }
   }
 
-  #begin(type: string): ByteWriter {
+  #begin(type: string): NetworkWriter {
     return this.#out.clear().u8(type.charCodeAt(0));
   }
 
