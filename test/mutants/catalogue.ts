@@ -42,6 +42,7 @@ import { removalMutants } from "./removal.ts";
 import { replicationMutants } from "./replication.ts";
 import { s3Mutants } from "./s3.ts";
 import { sagaMutants } from "./saga.ts";
+import { sagaApiMutants } from "./saga-api.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { scaleMutants } from "./scale.ts";
@@ -78,6 +79,7 @@ export const mutants: readonly Mutant[] = [
   ...sagaMutants,
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,
+  ...sagaApiMutants,
   ...threadMutants,
   ...unitMutants,
   ...objectMutants,
