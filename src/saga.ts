@@ -34,6 +34,7 @@ import { internalDatabase } from "./database/database.ts";
 import type { Database } from "./database/database-api.ts";
 import type { Sql } from "./database/sql-api.ts";
 import { attemptScope } from "./host/attempt-scope.ts";
+import { cronCalendar } from "./host/cron-calendar.ts";
 import { expectRejection } from "./host/expected-rejections.ts";
 import { NodeClock } from "./host/node-clock.ts";
 import { NodeProcesses } from "./host/node-processes.ts";
@@ -46,6 +47,7 @@ import { type WaitOptions, waitOptionNames, withDeadline } from "./ports/deadlin
 import type * as api from "./saga/engine/engine-api.ts";
 import {
   type EngineSettings,
+  EVICT_AFTER_MS,
   RETENTION_MS,
   type SagaEvent,
   SHUTDOWN_TIMEOUT_MS,
@@ -82,7 +84,7 @@ export type {
   Undo,
 } from "./saga/context.ts";
 export type { ListRunsOptions, SagaEngine } from "./saga/engine/engine-api.ts";
-export type { QueueOptions, SagaEvent, Schedule, StartRunOptions } from "./saga/engine/engine-options.ts";
+export type { Limits, QueueOptions, Rate, SagaEvent, Schedule, StartRunOptions } from "./saga/engine/engine-options.ts";
 export type { ForkOptions } from "./saga/engine/fork.ts";
 export type { RunFilter } from "./saga/engine/run-filter.ts";
 export type { ApprovalDecision, Run } from "./saga/engine/run-handle.ts";
@@ -93,6 +95,8 @@ export type { JobStepResult } from "./saga/job-settings.ts";
 export type { RunView } from "./saga/journal.ts";
 export type { RunStatus } from "./saga/run/run-events.ts";
 export { type SagaOptions, saga } from "./saga/saga.ts";
+export type { OverlapPolicy, ScheduleView } from "./saga/schedules/schedule-rows.ts";
+export type { ListSchedulesOptions, NewSchedule, ScheduleChanges, Schedules } from "./saga/schedules/schedules.ts";
 export type { ListedStep, StepResults } from "./saga/step-list.ts";
 export type { TimelineRow } from "./saga/timeline.ts";
 
@@ -130,6 +134,7 @@ export interface EngineOptions extends Partial<Omit<EngineSettings, "onAttempt" 
 const known = [
   "sagas",
   "maxRuns",
+  "evictAfterMs",
   "retentionMs",
   "shutdownTimeoutMs",
   "onEvent",
@@ -184,7 +189,9 @@ async function open(
     throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: tracing must be true or false");
   const tracing = settings.tracing === false ? undefined : await loadTracing();
   checkQueues(queues);
-  const calendar = schedules.length === 0 ? undefined : (await import("./host/cron-calendar.ts")).cronCalendar;
+  const { evictAfterMs = EVICT_AFTER_MS } = settings;
+  if (typeof evictAfterMs !== "number" || !(evictAfterMs >= 0))
+    throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: evictAfterMs must be a number of at least 0");
   const { namespace = DEFAULT_NAMESPACE } = settings;
   checkNamespace(namespace, typeof source === "string");
   const isWorker = sagas.length > 0;
@@ -207,10 +214,19 @@ async function open(
     clock,
     random: new NodeRandom(),
     processes: new NodeProcesses(),
-    calendar,
+    calendar: cronCalendar,
     services,
   };
-  const engine = new SagaEngine(ports, { sagas, maxRuns, retentionMs, shutdownTimeoutMs, onEvent, queues, schedules });
+  const engine = new SagaEngine(ports, {
+    sagas,
+    maxRuns,
+    evictAfterMs,
+    retentionMs,
+    shutdownTimeoutMs,
+    onEvent,
+    queues,
+    schedules,
+  });
   try {
     await engine.open(signal);
     signal?.throwIfAborted(); // the caller has given up, and would never close the engine

@@ -114,7 +114,7 @@ describe.each(cases)("on the %s journal with pages of %s, each of %i runs", (kin
 });
 
 describe.each(journalKinds)("on the %s journal", (kind) => {
-  const tasks = ["end", "release", "claim", "inbox", "share", "resume", "trim", "purge"] as const;
+  const tasks = ["end", "release", "claim", "inbox", "share", "admit", "trim", "purge"] as const;
 
   it.each(tasks)("a worker that crashes in the middle of its first %s leaves nothing behind", async (task) => {
     const rig = rigOf(kind, 2);

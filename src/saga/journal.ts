@@ -10,6 +10,8 @@
  * saga-journal/stable-owner. A worker loses a run only after the worker has been ended, or by releasing the run itself.
  * saga-journal/atomic-write. A write is atomic for each run, and idempotent.
  * saga-journal/signal-once. A signal is removed from the inbox by the write that records it. So it is received once.
+ * saga-journal/wake. An evicted run is not claimable until a message or `admit` wakes it. An eviction that has not seen
+ *     every message of the inbox leaves the run claimable instead.
  */
 import type { DatabaseTransaction } from "../database/database-transaction.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
@@ -72,6 +74,8 @@ export interface RunState {
   readonly note: string | undefined;
   /** The worker that owns the run, or "" if there is none. */
   readonly owner: string;
+  /** The run only waits, and was evicted from its worker. It wakes up at this wall time, or with a message. */
+  readonly wakeMs?: number | undefined;
   /** Workers that crashed while they owned the run, since its last status change. Absent: 0. */
   readonly crashes?: number | undefined;
   /** The level at which the run executes as a suspect of those crashes (`engine/crash-recovery.ts`). Absent: 0. */
@@ -84,8 +88,11 @@ export interface RunView extends RunHeader, RunState {}
 
 export interface InboxMessage {
   readonly id: string;
-  /** `signal` is for the program, and `corrupt` is unreadable. The rest are commands; `retry` skips the backoff. */
-  readonly type: "signal" | "cancel" | "skip" | "pause" | "retry" | "corrupt";
+  /**
+   * `signal` is for the program, `corrupt` is unreadable, and `wake` only ends an eviction. The rest are commands;
+   * `retry` skips the backoff.
+   */
+  readonly type: "signal" | "cancel" | "skip" | "pause" | "retry" | "wake" | "corrupt";
   /** The signal's name, the reason, or the path of the step. */
   readonly name: string;
   readonly data: JsonValue;
@@ -117,8 +124,36 @@ export interface JournalChange {
   readonly updates?: readonly StoredUpdate[] | undefined;
   /** The wall time at which the run ended. */
   readonly endedMs: number | undefined;
-  /** The worker releases the run: it has ended, or waits for an operator. */
+  /** The worker releases the run: it has ended, waits for an operator, or is evicted. */
   readonly releases: boolean;
+  /** Shared rows that change with the status. */
+  readonly writes?: readonly RowWrite[] | undefined;
+  /** Requires `status` and `releases`. */
+  readonly eviction?: Eviction | undefined;
+}
+
+/** Without a value, the row is deleted. */
+export interface RowWrite {
+  readonly key: string;
+  readonly value?: string;
+}
+
+export interface Eviction {
+  /** From `storedTime`. The journal adds a timer to the due list, unless it is `TIME_MS_MAX`. */
+  readonly wakeMs: number;
+  /** Ids of the messages that the run has seen and has left in its inbox. */
+  readonly seen: readonly string[];
+}
+
+/** Runs to make claimable. Those in another state are skipped. */
+export interface Admission {
+  /** `queued` runs. */
+  readonly begun?: readonly string[];
+  /** Evicted runs whose `wakeMs` is at most `nowMs`. */
+  readonly woken?: readonly string[];
+  readonly nowMs?: number;
+  /** Notifies the workers even if no run becomes claimable, because a due list has a new entry. */
+  readonly notifies?: boolean;
 }
 
 /** Which runs a worker can execute. */
@@ -160,7 +195,7 @@ export type JournalNotification =
 
 /** Makes a suspended run `running` or `queued`, atomically with shared rows. It may be retried, or throw to abort. */
 export interface Resumption {
-  (rows: SharedRows, status: RunStatus): Promise<Omit<RunState, "owner">>;
+  (rows: SharedRows, status: RunStatus, header: RunHeader): Promise<Omit<RunState, "owner">>;
   /** Identifies the function, so that a node can execute it for a client. */
   readonly reason?: "operator" | "cancel";
 }
@@ -197,9 +232,9 @@ export interface Journal {
   claim(worker: string, runs: readonly string[], charsMax?: number): Promise<readonly ClaimedRun[]>;
   /** Resolves with the ids of new runs whose id is taken. `isRetry`: a retry after an unknown outcome. */
   write(worker: string, changes: readonly JournalChange[], isRetry?: boolean): Promise<readonly string[]>;
-  /** Creates an unowned run. With a queue it is `queued`, and unclaimable until `resume`. False: its id is taken. */
+  /** Creates an unowned run, together with its rows in a queue if it must wait. False: its id is taken. */
   create(header: RunHeader): Promise<boolean>;
-  /** Like `create`, and also enqueues a run that has a queue. If present, it replaces both. */
+  /** Like `create`. If present, the engine starts every run with it. */
   readonly start?: (header: RunHeader) => Promise<boolean>;
   /** Starts a run if `tx` commits. Resolves with the run that has its id, if any. Absent: it is not in a keyspace. */
   startIn?(tx: DatabaseTransaction<unknown>, header: RunHeader, isNewId: boolean): Promise<RunHeader | undefined>;
@@ -221,6 +256,8 @@ export interface Journal {
   ): Promise<unknown>;
   /** A transaction on rows that all processes share: for locks and queues. */
   share<T>(work: (rows: SharedRows) => Promise<T>): Promise<T>;
+  /** Like `share`, and makes the runs that `work` returns claimable in the same transaction. */
+  admit(work: (rows: SharedRows) => Promise<Admission>): Promise<void>;
   /** Deletes entries made obsolete by the checkpoint at entry number `before`. Some may remain. */
   trim(run: string, before: number): Promise<void>;
   /** Deletes one batch of runs that ended before this wall time. Resolves with whether there may be more. */

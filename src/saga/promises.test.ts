@@ -168,7 +168,7 @@ describe("what no journal can hold does not keep the other runs of the process w
 it("a process that can take no more runs says so once", async () => {
   const rig = new SagaRig();
   const wait = saga("wait", (ctx) => ctx.signal("end"));
-  const engine = await rig.engine([wait], { maxRuns: 2 });
+  const engine = await rig.engine([wait], { maxRuns: 2, evictAfterMs: Number.POSITIVE_INFINITY });
   const runs = [];
   for (let i = 0; i < 3; i++) runs.push(await rig.until(engine.start(wait, undefined)));
   await rig.clock.advance(5_000);
@@ -221,7 +221,7 @@ describe("a step that begins another step", () => {
 it("a caller that waits for a run that no process has capacity for is notified why, once", async () => {
   const rig = new SagaRig();
   const known = saga("known", (ctx) => ctx.signal("never"));
-  const engine = await rig.engine([known], { maxRuns: 1 });
+  const engine = await rig.engine([known], { maxRuns: 1, evictAfterMs: Number.POSITIVE_INFINITY });
   await rig.until(engine.start(known, undefined));
   const run = await rig.until(engine.start(known, undefined));
   run.result().catch(() => undefined); // when the test ends

@@ -171,9 +171,10 @@ it("a run is no longer stuck when another process has made the compensation", as
     };
     await ctx.scope("by train", byTrain).catch(() => ctx.signal("never"));
   });
-  const { restart, status } = await begin([trip], new SagaRig(), 120_000);
+  const { rig, restart, status } = await begin([trip], new SagaRig(), 120_000);
   expect(await status()).toBe("stuck");
   await restart(() => Promise.resolve((isOpen = true)));
+  await rig.clock.advance(60_000); // it was evicted until its next attempt
   expect(await status()).toBe("running");
 });
 

@@ -1,16 +1,21 @@
 /**
- * Small rows that all processes share in the journal's database: the wait lists of locks and queues.
+ * Small rows that all processes share in the journal's database: locks, queues, timers and schedules.
  * Source  Papadimitriou 1979 (The Serializability of Concurrent Database Updates): serializability.
  */
 import { isId } from "./stored-data.ts";
 
 export interface SharedRows {
-  /** It is unspecified whether reads see the transaction's own writes. */
+  /** Sees the transaction's own writes. For `scan` that is unspecified. */
   get(key: string): Promise<string | undefined>;
   put(key: string, value: string): void;
   delete(key: string): void;
-  /** Rows whose keys begin with `prefix`, which ends in `/`, in the order of their UTF-8 bytes. */
-  scan(prefix: string, limit: number): Promise<readonly (readonly [key: string, value: string])[]>;
+  /** Rows whose keys begin with `prefix`, which ends in `/`, in the order of their UTF-8 bytes. `after`: a rest to skip to. */
+  scan(prefix: string, limit: number, after?: string): Promise<readonly (readonly [key: string, value: string])[]>;
+}
+
+/** The keys below the prefix, without it. */
+export async function scanKeys(rows: SharedRows, prefix: string, limit: number): Promise<readonly string[]> {
+  return (await rows.scan(prefix, limit)).map(([key]) => key.slice(prefix.length));
 }
 
 /** A serializable transaction. `work` may be retried, and throwing rolls it back. */
@@ -45,14 +50,6 @@ async function lastNumberOf(rows: SharedRows, queue: string): Promise<number> {
 
 /** A value that becomes a part of a key. A corrupt one becomes an id that no run, queue or ticket has. */
 export const idIn = (value: string): string => (isId(value) ? value : "#");
-
-/** Enqueues the run ahead of all those added by `enqueue`, whose numbers start at 1. */
-export async function enqueueFirst(rows: SharedRows, queue: string, run: string): Promise<void> {
-  await dequeue(rows, queue, run);
-  const first = `${"0".repeat(16)}-${run}`;
-  rows.put(`${queue}/waiter/${first}`, run);
-  rows.put(`${queue}/ticket/${run}`, first);
-}
 
 export async function dequeue(rows: SharedRows, queue: string, run: string): Promise<void> {
   const ticket = await rows.get(`${queue}/ticket/${run}`);

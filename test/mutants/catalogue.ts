@@ -44,6 +44,7 @@ import { s3Mutants } from "./s3.ts";
 import { sagaMutants } from "./saga.ts";
 import { sagaApiMutants } from "./saga-api.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
+import { sagaFlowMutants } from "./saga-flow.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { scaleMutants } from "./scale.ts";
 import { sqlMutants } from "./sql.ts";
@@ -79,6 +80,7 @@ export const mutants: readonly Mutant[] = [
   ...sagaMutants,
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,
+  ...sagaFlowMutants,
   ...sagaApiMutants,
   ...threadMutants,
   ...unitMutants,

@@ -116,20 +116,6 @@ export const sagaBoundaryMutants: readonly Mutant[] = [
     why: "each takeover starts the timeout of a signal again",
   },
   {
-    name: "last-queue-place-of-a-page",
-    engine: "unit",
-    invariant: "saga-queue/slot-holder-starts",
-    test: "src/saga/batch-boundaries.test.ts",
-    edits: [
-      {
-        file: "src/saga/engine/queues.ts",
-        find: "active.slice(at, at + this.#page)",
-        replace: "active.slice(at, at + this.#page - 1)",
-      },
-    ],
-    why: "the last run of each page keeps its place in the queue after its end",
-  },
-  {
     name: "outcomes-in-the-order-of-calls",
     engine: "unit",
     invariant: "saga-outcome/journal-order",

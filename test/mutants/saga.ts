@@ -236,7 +236,7 @@ export const sagaMutants: readonly Mutant[] = [
     invariant: "saga-queue/concurrency",
     test: "src/saga/engine/locks.test.ts",
     edits: [
-      { file: "src/saga/engine/queues.ts", find: "this.#concurrency - active.size)", replace: "this.#concurrency)" },
+      { file: "src/saga/admission/admitter.ts", find: "Math.min(limit - active,", replace: "Math.min(limit + active," },
     ],
     why: "a queue lets more runs in at each look",
   },
@@ -248,25 +248,31 @@ export const sagaMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/saga/engine/queue-slots.ts",
-        find: "if (queue === undefined) return begun;\n    if",
-        replace: "if (queue !== undefined || queue === undefined) return begun;\n    if",
+        find: "if (queue === undefined) return Promise.resolve(begun);",
+        replace: "if (queue !== undefined || queue === undefined) return Promise.resolve(begun);",
       },
     ],
     why: "an operator who resumes a hundred paused runs starts them all concurrently",
   },
   {
-    name: "place-of-a-resumed-run-taken-away",
+    name: "slot-for-a-cancelled-run",
     engine: "unit",
     invariant: "saga-queue/concurrency",
     test: "src/saga/engine/locks.test.ts",
-    edits: [{ file: "src/saga/engine/queues.ts", find: "if (active.get(key) !== token) continue;", replace: "" }],
-    why: "a run is resumed while a worker polls the queue, and another one begins in its place",
+    edits: [
+      {
+        file: "src/saga/admission/admitter.ts",
+        find: "if ((await rows.get(waitersOf(queue) + waiter)) === undefined) return;",
+        replace: "",
+      },
+    ],
+    why: "a run is cancelled while a worker polls the queue, and its slot is never released",
   },
   {
     name: "schedule-that-tries-for-ever",
     engine: "unit",
     invariant: "saga-schedule/skip-invalid",
-    test: "src/saga/engine/schedules.test.ts",
+    test: "src/saga/schedules/scheduler.test.ts",
     edits: [
       {
         file: "src/saga/engine/children.ts",
@@ -283,25 +289,25 @@ export const sagaMutants: readonly Mutant[] = [
     test: "src/saga/engine/locks.test.ts",
     edits: [
       {
-        file: "src/saga/engine/queues.ts",
-        find: "sinceMs + widthMs + perMs > nowMs",
-        replace: "sinceMs + perMs / 2 > nowMs",
+        file: "src/saga/admission/rate-window.ts",
+        find: "sinceMs + this.#widthMs + this.#rate.perMs",
+        replace: "sinceMs + this.#rate.perMs / 2",
       },
     ],
     why: "twice as many requests go out in a minute as the other side allows",
   },
   {
-    name: "run-that-was-let-in-and-never-began",
+    name: "paused-run-keeps-its-slot",
     engine: "unit",
-    invariant: "saga-queue/slot-holder-starts",
+    invariant: "saga-queue/slot-with-status",
     test: "src/saga/engine/locks.test.ts",
     edits: [
       {
-        file: "src/saga/engine/queues.ts",
-        find: "await this.#begin(run); // saga-queue/slot-holder-starts",
-        replace: "void run; // saga-queue/slot-holder-starts",
+        file: "src/saga/engine/queue-slots.ts",
+        find: "(hasEnded(status) || isSuspended(status))",
+        replace: "hasEnded(status)",
       },
     ],
-    why: "the process that lets a run in dies, and the run blocks its queue",
+    why: "a paused run blocks its queue",
   },
 ];

@@ -3,9 +3,8 @@
  * Leaves  permissions to `saga-access.ts`.
  */
 import * as v from "valibot";
-import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import type { Random } from "../../ports/random.ts";
+import { admissionOf } from "../../saga/admission/start-options.ts";
 import { byOperator, toBeUndone } from "../../saga/engine/queue-slots.ts";
 import { PAYLOAD_CHARS_MAX } from "../../saga/journals/journal-rules.ts";
 import { checkName } from "../../saga/saga.ts";
@@ -37,6 +36,7 @@ const startFields = fields({
   traceparent: v.exactOptional(v.custom<string>(isTraceparent, "must be a W3C traceparent")),
   seed: v.pipe(text, v.regex(/^[0-9a-f]{1,64}$/, "must be hexadecimal")),
   queue: v.exactOptional(text),
+  ...{ key: v.exactOptional(text), priority: v.exactOptional(time), startMs: v.exactOptional(time) },
 });
 const sendFields = fields({
   ...{ namespace, run: id, id, data: payload, sentMs: time },
@@ -53,7 +53,7 @@ const updatesFields = fields({ namespace, run: id, query: v.union([oneOf(["state
 const listFields = fields({ namespace, from: v.exactOptional(text) });
 const plainFields = fields({ namespace });
 
-export function sagaRoutes(sagas: SagaAccess, random: Pick<Random, "bytes">): readonly ApiRoute[] {
+export function sagaRoutes(sagas: SagaAccess): readonly ApiRoute[] {
   const route = <T extends { readonly namespace?: string }>(
     name: string,
     schema: Schema<T>,
@@ -73,7 +73,7 @@ export function sagaRoutes(sagas: SagaAccess, random: Pick<Random, "bytes">): re
       // The id of a child run contains a slash, so a client cannot create one in advance.
       checkName("start a run", header.id, "its id");
       checkName("start a run", header.saga, "the name of its saga");
-      if (header.queue !== undefined) checkName("start a run", header.queue, "the name of its queue");
+      admissionOf({ ...header, startAt: header.startMs }, 0);
       return { isNew: await runs.start({ ...header, input }) };
     }),
     route("send", sendFields, async (runs, { namespace: _, run, data, ...message }) => {
@@ -81,7 +81,7 @@ export function sagaRoutes(sagas: SagaAccess, random: Pick<Random, "bytes">): re
       return {};
     }),
     route("resume", resumeFields, async (runs, { run, reason }) => {
-      await runs.resume(run, reason === "cancel" ? toBeUndone(run) : byOperator(run, hexOf(random.bytes(12))));
+      await runs.resume(run, reason === "cancel" ? toBeUndone(run) : byOperator(run));
       return {};
     }),
     route("views", viewsFields, async (runs, { runs: ids, isBrief }) => {

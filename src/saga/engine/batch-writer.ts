@@ -150,6 +150,8 @@ interface Group {
   chars: number;
   beginning: RunBeginning | undefined;
   status: RunChange["status"];
+  /** The change that releases the run, if it has writes or an eviction. */
+  leaving?: RunChange;
   updates?: StoredUpdate[];
 }
 
@@ -171,8 +173,9 @@ function changesOf(batch: readonly Pending[], nowMs: number): readonly JournalCh
     group.chars += size;
     group.beginning ??= beginning;
     group.status = change.status ?? group.status;
+    if ((change.writes ?? change.eviction) !== undefined) group.leaving = change;
   }
-  return groups.map(({ id, from, entries, received, beginning, status, updates }) => ({
+  return groups.map(({ id, from, leaving, entries, received, beginning, status, updates }) => ({
     id,
     header: beginning?.header,
     isNewId: beginning?.isNewId,
@@ -182,6 +185,9 @@ function changesOf(batch: readonly Pending[], nowMs: number): readonly JournalCh
     status,
     updates,
     endedMs: status !== undefined && hasEnded(status.status) ? nowMs : undefined,
-    releases: status !== undefined && (hasEnded(status.status) || isSuspended(status.status)),
+    releases:
+      leaving !== undefined || (status !== undefined && (hasEnded(status.status) || isSuspended(status.status))),
+    writes: leaving?.writes,
+    eviction: leaving?.eviction,
   }));
 }

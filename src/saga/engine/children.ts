@@ -6,6 +6,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { type ErrorCode, hasCode } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
 import { SagaAbort, StepFailed, UsageError } from "../failure.ts";
+import { hasEnded } from "../journals/journal-rules.ts";
 import type { ChildId } from "../run/live-run.ts";
 import { type CallOutcome, cancelled } from "../run/outcome.ts";
 import type { AnySaga } from "../saga.ts";
@@ -55,6 +56,11 @@ export class Children {
       if (cause instanceof SagaAbort) throw Object.assign(cause, { message });
       throw new SagaAbort(message, undefined, { cause, code: cause instanceof StepFailed ? cause.code : undefined });
     }
+  }
+
+  async isPending(id: string): Promise<boolean> {
+    const [view] = await this.#ports.journal.views([id], true);
+    return view !== undefined && !hasEnded(view.status) && view.status !== "parked";
   }
 
   /** Cancels the run and waits for its end. Undefined: it does not exist, or `isNeeded` became false. Never fails. */

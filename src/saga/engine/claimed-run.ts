@@ -20,6 +20,7 @@ export function historyOf(claimed: ClaimedRun): { readonly entries: readonly Ent
 export function deliverAll(run: LiveRun, messages: readonly InboxMessage[]): void {
   const cancelled = messages.findLastIndex(({ type }) => type === "cancel");
   for (const [index, message] of messages.entries()) {
+    run.activity.delivered(message.id);
     if (message.type === "pause" && index < cancelled) run.dispatch({ type: "superseded", message: message.id });
     else deliver(run, message);
   }
@@ -39,6 +40,9 @@ function deliver(run: LiveRun, { id, type, name, data, sentMs, user }: InboxMess
       return;
     case "retry":
       run.dispatch({ type: "retry-now", message: id });
+      return;
+    case "wake":
+      run.dispatch({ type: "superseded", message: id });
       return;
     case "skip":
       run.dispatch({ type: "skip", path: name });

@@ -150,12 +150,14 @@ export class CrashRecovery {
       while (!run.isDropped && !this.#isClosed && !condition()) await this.#pause(checkMs);
     };
     const retriedMs = clock.monotonicMs() + Math.min(retryMs - clock.wallMs(), LINGER_MS) + checkMs;
+    run.activity.holds++; // an eviction would clear its level
     await this.#pause(checkMs);
     await until(() => !run.isReplaying && clock.monotonicMs() >= retriedMs);
     const { recorded } = run;
     await until(() => run.durable >= recorded); // the steps that the replay announced have begun
     const attempts = [...run.attempts(), ...run.lingering()];
     await until(() => attempts.every(({ activeUntilMs }) => activeUntilMs <= clock.monotonicMs()));
+    run.activity.holds--;
   }
 
   /** Ends early when the worker stops, so that no timer keeps the process alive. */

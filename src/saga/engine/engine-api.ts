@@ -2,6 +2,7 @@
 import { type WaitOptions } from "../../ports/deadline.ts";
 import type { Saga } from "../context.ts";
 import type { RunView } from "../journal.ts";
+import type { Schedules } from "../schedules/schedules.ts";
 import type { StartRunOptions } from "./engine-options.ts";
 import type { ForkOptions } from "./fork.ts";
 import type { RunFilter } from "./run-filter.ts";
@@ -16,6 +17,8 @@ export interface ListRunsOptions extends RunFilter, WaitOptions {
 
 /** Starts and inspects runs, and executes those whose sagas are registered in this process. */
 export interface SagaEngine extends AsyncDisposable {
+  /** Creates, changes, pauses and deletes schedules at run time. */
+  readonly schedules: Schedules;
   /**
    * Starts a run, or returns the existing run with the same id and input. When this resolves, the run is durable and
    * continues even if this process dies. Fails with `AlthingError` REQUEST_INVALID for an invalid input,

@@ -9,6 +9,7 @@ import type { Journal } from "../journal.ts";
 import type { RunStatus } from "../run/run-events.ts";
 import type { RunServices } from "../run/run-services.ts";
 import type { AnySaga } from "../saga.ts";
+import type { OverlapPolicy } from "../schedules/schedule-rows.ts";
 
 /** Events for logging and alerting. The worker that owns a parked or stuck run reports it once. */
 export type SagaEvent =
@@ -25,6 +26,19 @@ export type SagaEvent =
   | { readonly type: "run-unserved"; readonly run: string; readonly saga: string; readonly reason: string }
   /** A schedule could not start this run, and continues with its next occurrence. */
   | { readonly type: "schedule-failed"; readonly run: string; readonly saga: string; readonly reason: string }
+  /**
+   * An occurrence of a schedule started no run. `late`: it was older than `catchupWindowMs`. `overlap`: the previous run
+   * had not ended. `run` is the id that its run would have had.
+   */
+  | {
+      readonly type: "schedule-missed";
+      readonly schedule: string;
+      readonly run: string;
+      readonly saga: string;
+      readonly dueMs: number;
+      readonly cause: "late" | "overlap";
+      readonly reason: string;
+    }
   /** This worker missed its heartbeats. Other workers take over its runs, and it rejoins as a new worker. */
   | { readonly type: "worker-ended"; readonly runs: number }
   /** This worker has reached `maxRuns`, and accepts no more runs until some have ended. */
@@ -47,11 +61,22 @@ export interface StartRunOptions extends WaitOptions, AdmissionOptions {
   readonly tx?: object;
 }
 
-export interface QueueOptions {
+/** At most `count` runs start in any period of `perMs` milliseconds. */
+export interface Rate {
+  readonly count: number;
+  readonly perMs: number;
+}
+
+export interface Limits {
   /** The maximum number of concurrent runs, across all workers. Default: no limit. */
   readonly concurrency?: number;
   /** At most `count` runs start in any period of `perMs` milliseconds. Default: no limit. */
-  readonly rate?: { readonly count: number; readonly perMs: number };
+  readonly rate?: Rate;
+}
+
+export interface QueueOptions extends Limits {
+  /** The limits for the runs of each key, in addition to those of the queue. Default `{ concurrency: 1 }`. */
+  readonly perKey?: Limits;
 }
 
 export interface Schedule {
@@ -64,6 +89,8 @@ export interface Schedule {
   readonly saga: AnySaga;
   readonly input?: unknown;
   readonly queue?: string;
+  /** What an occurrence does while the previous run has not ended. Default `allow`. */
+  readonly overlap?: OverlapPolicy;
   /** A missed occurrence still starts if it is at most this many milliseconds old. Default 60,000. */
   readonly catchupWindowMs?: number;
 }
@@ -95,6 +122,11 @@ export interface EngineSettings {
   readonly sagas: readonly AnySaga[];
   /** The maximum number of runs in memory. Further runs wait in the journal. Default 10,000. */
   readonly maxRuns: number;
+  /**
+   * A run that has only waited for this many milliseconds leaves memory, unless its next timer is due within the same
+   * time. When half of `maxRuns` is in use, runs leave sooner. `Infinity` keeps all runs in memory. Default 10,000.
+   */
+  readonly evictAfterMs?: number;
   /** How long ended runs are retained, in milliseconds. Default: one week. */
   readonly retentionMs: number;
   /** How long `close()` waits for the attempts in flight, before it aborts them. Default 10,000. */
@@ -143,6 +175,7 @@ export const batchSizes: BatchSizes = { page: 100, moved: 1_000, written: 1_000 
 export const sizesOf = ({ sizes = batchSizes }: EnginePorts): BatchSizes => sizes;
 
 export const SHUTDOWN_TIMEOUT_MS = 10_000;
+export const EVICT_AFTER_MS = 10_000;
 export const RETENTION_MS: number = 7 * 86_400_000;
 /** The delay after a failed journal call. */
 export const FAILURE_PAUSE_MS = 200;

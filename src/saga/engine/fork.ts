@@ -34,7 +34,7 @@ export async function forkRun(
 ): Promise<void> {
   const [source] = await journal.views([from]);
   if (source === undefined) throw unknownRunError(from);
-  if (source.owner !== "" && !hasEnded(source.status)) {
+  if ((source.owner !== "" || source.wakeMs !== undefined) && !hasEnded(source.status)) {
     throw new AlthingError("CONFLICT", `Cannot fork the run ${from}: it is ${source.status}; pause it first`);
   }
   const entries = copiedPrefix((await journal.entries(from)).flatMap(decodeEntries), before);

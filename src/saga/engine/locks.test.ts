@@ -1,9 +1,9 @@
 /** Locks and queues of several processes. What each journal must do for them: `journals/shared-rows.test.ts`. */
 import { describe, expect, it } from "vitest";
 import { SagaAbort } from "../failure.ts";
-import type { Journal } from "../journal.ts";
 import { saga } from "../saga.ts";
-import { journalKinds, SagaRig } from "../testing/saga-rig.ts";
+import { enqueue } from "../shared-rows.ts";
+import { intercepted, journalKinds, SagaRig } from "../testing/saga-rig.ts";
 import type { QueueOptions } from "./engine-options.ts";
 import { checkQueues } from "./queues.ts";
 
@@ -31,26 +31,13 @@ describe("ctx.lock()", () => {
   it("saga-lock/ended-run: a lock ends with its run, also if it was not released", async () => {
     const rig = new SagaRig();
     const hold = saga("hold", (ctx) => ctx.lock("x"));
-    const first = await rig.engine([hold], {}, (journal) => silentAfterwards(journal));
-    await rig.until((await rig.until(first.start(hold, undefined))).result());
-    const second = await rig.engine([hold]);
-    await rig.until((await rig.until(second.start(hold, undefined))).result());
+    const engine = await rig.engine([hold]);
+    await rig.until((await rig.until(engine.start(hold, undefined, { id: "ended" }))).result());
+    await rig.clock.advance(1_000);
+    await rig.until(rig.openJournal().share((rows) => enqueue(rows, "lock/x", "ended")));
+    await rig.until((await rig.until(engine.start(hold, undefined))).result());
   });
 });
-
-/** Its transactions on shared rows fail after the first one: locks are taken, and never released. */
-function silentAfterwards<T extends object>(journal: T): T {
-  let count = 0;
-  return new Proxy(journal, {
-    get: (target, name) => {
-      const member: unknown = Reflect.get(target, name);
-      if (typeof member !== "function") return member;
-      const isShared = name === "share";
-      return (...given: readonly unknown[]) =>
-        isShared && ++count > 3 ? Promise.reject(new Error("gone")) : (member.apply(target, given) as unknown);
-    },
-  });
-}
 
 describe("ctx.lock()", () => {
   it("saga-lock/deadlock-victim: ends a deadlock: one of the two is compensated, the other continues", async () => {
@@ -168,16 +155,15 @@ describe("a queue", () => {
     }
     expect((begunMs.at(-1) ?? 0) - (begunMs[0] ?? 0)).toBeLessThan(25_000);
   });
-  it("saga-queue/slot-holder-starts: a run begins although the process died that let it in, and a paused one gives its place away", async () => {
+  it("saga-queue/slot-with-status: a run begins although the process died that let it in, and a paused one gives its place away", async () => {
     const rig = new SagaRig();
     const work = saga("work", (ctx) => ctx.signal("end", { timeoutMs: 3_600_000 }));
     const queues = { one: { concurrency: 1 } };
-    const dies = () => new Promise<never>(() => undefined); // after it has let the run in
-    const starter = await rig.engine([], { queues }, (journal) => replaced(journal, "resume", dies));
+    const starter = await rig.engine([], { queues });
     await rig.until(starter.start(work, undefined, { id: "1", queue: "one" }));
     await rig.until(starter.start(work, undefined, { id: "2", queue: "one" }));
     await rig.clock.advance(1_000);
-    expect(await rig.until(starter.run("1").status())).toMatchObject({ status: "queued" });
+    starter.kill();
     const engine = await rig.engine([work], { queues });
     await rig.clock.advance(2_000);
     expect((await rig.until(engine.list())).map(({ status }) => status)).toEqual(["running", "queued"]);
@@ -186,15 +172,6 @@ describe("a queue", () => {
     expect((await rig.until(engine.list())).map(({ status }) => status)).toEqual(["paused", "running"]);
   });
 });
-
-/** The same journal with another method of this name. */
-const replaced = (journal: Journal, method: keyof Journal, by: unknown): Journal =>
-  new Proxy(journal, {
-    get: (target, name) => {
-      const member: unknown = name === method ? by : Reflect.get(target, name);
-      return typeof member === "function" ? (member.bind(target) as unknown) : member;
-    },
-  });
 
 describe.each(journalKinds)("a run of a queue that was paused, on the %s journal", (kind) => {
   const work = saga("work", (ctx) => ctx.signal("end", { timeoutMs: 3_600_000 }));
@@ -223,7 +200,7 @@ describe.each(journalKinds)("a run of a queue that was paused, on the %s journal
     expect(await statuses()).toEqual(["running", "completed", "queued"]);
   });
 
-  it("saga-queue/concurrency: keeps its place if it is resumed at once", async () => {
+  it("saga-queue/concurrency: exceeds no limit if it is resumed at once", async () => {
     const { rig, engine, statuses } = await open();
     await rig.until(engine.run("1").pause());
     while ((await rig.until(engine.run("1").status())).status !== "paused") await rig.clock.advance(1);
@@ -231,26 +208,24 @@ describe.each(journalKinds)("a run of a queue that was paused, on the %s journal
     expect((await statuses()).filter((status) => status === "running")).toHaveLength(1);
   });
 
-  it("saga-queue/concurrency: keeps a place that another process was about to take away", async () => {
+  it("saga-queue/concurrency: is not admitted if it was cancelled after a process had read the queue", async () => {
     const rig = new SagaRig(kind);
-    const queues = { one: { concurrency: 1 } };
     const client = await rig.engine([work]);
-    let isResumed = false;
-    // The only process that serves the queue has just seen the paused run, and it is resumed.
-    const look = (journal: Journal) => async (runs: readonly string[]) => {
-      const views = await journal.views(runs);
-      if (isResumed || !views.some((view) => view?.status === "paused")) return views;
-      isResumed = true;
-      await client.run("1").resume();
-      return views;
-    };
-    const server = await rig.engine([], { queues }, (journal) => replaced(journal, "views", look(journal)));
     for (const id of ["1", "2"]) await rig.until(client.start(work, undefined, { id, queue: "one" }));
+    let isCancelled = false;
+    const cancelling = intercepted(async (name, call) => {
+      if (name !== "admit" || isCancelled) return await call();
+      isCancelled = true;
+      await client.run("1").cancel();
+      await client
+        .run("1")
+        .result()
+        .catch(() => undefined);
+      return await call();
+    });
+    const server = await rig.engine([], { queues: { one: { concurrency: 1 } } }, cancelling);
     await rig.clock.advance(4_000);
-    await rig.until(client.run("1").pause());
-    await rig.clock.advance(4_000);
-    expect(isResumed).toBe(true);
-    expect((await rig.until(client.list())).map(({ status }) => status)).toEqual(["running", "queued"]);
+    expect((await rig.until(client.list())).map(({ status }) => status)).toEqual(["aborted", "running"]);
     await rig.until(server.close());
   });
 

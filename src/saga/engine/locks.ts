@@ -6,20 +6,26 @@
  *
  * saga-lock/owned-by-run. A lock belongs to a run, not to a process. So it survives a crash, and is held until the run
  *     has ended, compensations included.
- * saga-lock/ended-run. An ended run holds no lock, even if it never released it: waiters check the holder's status.
+ * saga-lock/ended-run. An ended run holds no lock, even if it never released it. Its end adds an entry to the due
+ *     list, and waiters in memory also check the holder's status.
  * saga-lock/deadlock-victim. All runs in a deadlock cycle choose the same victim: the one with the greatest id.
  * saga-lock/shared-wait. A step that stops waiting leaves the queue only if no other step of its run, or of its
  *     children, requests or holds the lock.
+ * saga-lock/wake-next. An evicted waiter has a row `evicted/<owner>/<name>/<run>`. The transaction that makes its owner
+ *     the holder, or removes it from the queue, turns that row into a wake-up. No run in a deadlock is evicted, and
+ *     its victim is woken.
  *
  * Children share the locks of the run that started them, because otherwise it could deadlock with its own child.
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
+import { hexOf } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
 import type { Timer } from "../../ports/clock.ts";
+import { firstAndRest, wakeRow } from "../admission/due-list.ts";
 import { Cancelled, SagaAbort } from "../failure.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
 import type { LockService, LockWait } from "../run/run-services.ts";
-import { dequeue, enqueue, headOf, type Share, type SharedRows } from "../shared-rows.ts";
+import { dequeue, enqueue, headOf, type Share, type SharedRows, scanKeys } from "../shared-rows.ts";
 import { arrayOf, isString, parseStored } from "../stored-data.ts";
 import { type EnginePorts, type SagaEvent, sizesOf } from "./engine-options.ts";
 
@@ -36,6 +42,8 @@ const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000, factor: 1
 const CHECKS = 16;
 /** Limits of the deadlock search: lock queues per run, and runs per cycle. */
 const SEARCH_MAX = 100;
+/** More children of one run than this do not wait for one lock in practice. */
+const EVICTED_MAX = 100_000;
 
 const waitQueueOf = (name: string): string => `lock/${name}`;
 const ownerOf = (run: string): string => run.split("/", 1)[0] ?? run;
@@ -45,6 +53,8 @@ export class Locks implements LockService {
   readonly #page: number;
   readonly #share: Share;
   readonly #emit: (event: SagaEvent) => void;
+  /** An entry may have been added to the due list. */
+  readonly #onWake: () => void;
   readonly #waiting = new Set<Waiting>();
   #timer: Timer | undefined;
   #isPolling = false;
@@ -52,7 +62,8 @@ export class Locks implements LockService {
   #polls = 0;
   #isClosed = false;
 
-  constructor(ports: EnginePorts, share: Share, emit: (event: SagaEvent) => void) {
+  constructor(ports: EnginePorts, share: Share, emit: (event: SagaEvent) => void, onWake: () => void) {
+    this.#onWake = onWake;
     this.#ports = ports;
     this.#page = sizesOf(ports).page;
     this.#share = share;
@@ -86,20 +97,33 @@ export class Locks implements LockService {
     }
   }
 
-  release(run: string): void {
-    if (run.includes("/")) return; // its parent continues
-    const release = async (): Promise<void> => {
-      const rowsOf = (rows: SharedRows) => rows.scan(`owner/${run}/`, SEARCH_MAX);
-      for (;;) {
-        const names = (await this.#share(rowsOf)).map(([key]) => key.slice(`owner/${run}/`.length));
-        if (names.length === 0) break;
-        await this.#leave(run, names);
-      }
+  /** saga-lock/wake-next */
+  async watch(name: string, run: string): Promise<boolean> {
+    const owner = ownerOf(run);
+    const cause = hexOf(this.#ports.random.bytes(8)); // saga-due/with-cause
+    const victim = await this.#share(async (rows) => {
+      const [holder] = await headOf(rows, waitQueueOf(name), 1);
+      if (holder === owner || (await rows.get(`${waitQueueOf(name)}/ticket/${owner}`)) === undefined) return owner;
+      const greatest = (await cycleFrom(rows, owner, owner, new Set()))?.reduce((a, b) => (a > b ? a : b));
+      if (greatest === undefined) rows.put(`evicted/${owner}/${name}/${run}`, cause);
+      else await wake(rows, greatest);
+      return greatest;
+    });
+    if (victim !== undefined && victim !== owner) this.#onWake();
+    return victim === undefined;
+  }
+
+  /** saga-lock/ended-run. Has no effect if the id now belongs to a run that has not ended. */
+  async release(run: string): Promise<void> {
+    for (;;) {
+      const names = await this.#share((rows) => scanKeys(rows, `owner/${run}/`, SEARCH_MAX));
+      if (names.length === 0) return;
+      const [view] = await this.#ports.journal.views([run], true);
+      if (view !== undefined && !hasEnded(view.status)) return;
+      await this.#leave(run, names);
       this.#polls = 0;
       this.#schedulePoll(0);
-    };
-    // saga-lock/ended-run
-    release().catch((error: unknown) => this.#emit({ type: "journal-failed", operation: "release locks", error }));
+    }
   }
 
   close(): void {
@@ -114,12 +138,14 @@ export class Locks implements LockService {
       if (others.length > 0) rows.put(`owner/${owner}/${name}`, JSON.stringify(others));
       else await leave(rows, owner, name);
     });
+    this.#onWake();
   }
 
   async #leave(owner: string, names: readonly string[]): Promise<void> {
     await this.#share(async (rows) => {
       for (const name of names) await leave(rows, owner, name);
     });
+    this.#onWake();
   }
 
   #schedulePoll(delayMs: number): void {
@@ -188,8 +214,21 @@ export class Locks implements LockService {
 }
 
 async function leave(rows: SharedRows, owner: string, name: string): Promise<void> {
+  const [holder, next] = await headOf(rows, waitQueueOf(name), 2);
   await dequeue(rows, waitQueueOf(name), owner);
   rows.delete(`owner/${owner}/${name}`);
+  await wake(rows, owner, name);
+  if (holder === owner && next !== undefined) await wake(rows, next, name); // saga-lock/wake-next
+}
+
+/** Wakes the evicted runs of this owner that wait for one lock, or for any. */
+async function wake(rows: SharedRows, owner: string, name?: string): Promise<void> {
+  const prefix = name === undefined ? `evicted/${owner}/` : `evicted/${owner}/${name}/`;
+  for (const [row, cause] of await rows.scan(prefix, EVICTED_MAX)) {
+    const rest = row.slice(prefix.length);
+    rows.delete(row);
+    rows.put(wakeRow(name === undefined ? firstAndRest(rest)[1] : rest, row + cause, 0), "");
+  }
 }
 
 /** Returns the keys of the steps that request or hold the lock. */

@@ -1,72 +1,95 @@
 /**
- * The slots of runs in queues, stored in shared rows.
- * Leaves  which run is admitted, and when, to `queues.ts`.
+ * How a run enters and leaves the shared rows of its delay, its key and its queue, in this order.
+ * Leaves  which run is admitted, and when, to `admission/admitter.ts`.
  *
- *     queue/<name>/waiter/<number> waits, or waits again     `shared-rows.ts`
- *     active/<name>/<run>          holds a slot. The value is different each time
- *     queued/<run>                 the name of its queue, until it has ended
+ *     queue/<name>/<rank>/<key id or ->/<run>   waits for a slot. Of each key, only the next run is listed
+ *     active/<name>/<run>                       holds a slot
  *
- * A suspended run loses its slot when a process notices the suspension, and a resumed run needs a slot. The two can
- * race, so each slot has a distinct value:
- *
- *     process 1    reads: run 7 is paused, its slot has the value a
- *     operator     resumes run 7, which still holds the slot: the value is now b
- *     process 1    tries to release slot a, finds b, and leaves it
+ * saga-queue/slot-with-status. A slot is acquired in the transaction that starts the run, and released in the one that
+ *     ends, parks or pauses it. So no crash leaves a slot behind.
+ * saga-queue/order. The rank orders by priority, then by the start time on the starter's clock. A start without a key
+ *     reads nothing, and writes no row that another start writes.
  */
-import { AlthingError, hasCode } from "../../base/errors.ts";
-import type { Journal, Resumption } from "../journal.ts";
-import { begun, notParkedError, queuedIn } from "../journals/journal-rules.ts";
-import { NAME_MAX } from "../saga.ts";
-import { dequeue, enqueue, enqueueFirst, type SharedRows } from "../shared-rows.ts";
-import { isId } from "../stored-data.ts";
+import { hasCode } from "../../base/errors.ts";
+import { COMMON, dueRow, storedTime, wakeRow } from "../admission/due-list.ts";
+import { enterKey, keyDueRow, keyIdOf, keySlotRow, leaveKey } from "../admission/keys.ts";
+import { PRIORITY_MAX } from "../admission/start-options.ts";
+import type { Journal, Resumption, RowWrite, RunHeader, RunState } from "../journal.ts";
+import { begun, hasEnded, isSuspended, notParkedError, queuedIn } from "../journals/journal-rules.ts";
+import type { RunStatus } from "../run/run-events.ts";
+import type { SharedRows } from "../shared-rows.ts";
 
-export const waitQueueOf = (queue: string): string => `queue/${queue}`;
+export const NO_KEY = "-";
+/** The rank of a run that was resumed: it arrived before all waiting runs. */
+const FIRST = "0";
+
+export const waitersOf = (queue: string): string => `queue/${queue}/`;
 export const slotsOf = (queue: string): string => `active/${queue}/`;
+export const waiterRow = (queue: string, rank: string, keyId: string, run: string): string =>
+  `${waitersOf(queue)}${rank}/${keyId}/${run}`;
 
-/** Undefined if the run has no queue or the row is corrupt. It then resumes without a slot. */
-async function queueOf(rows: SharedRows, run: string): Promise<string | undefined> {
-  const queue = await rows.get(`queued/${run}`);
-  return isId(queue) && queue.length <= NAME_MAX ? queue : undefined;
+/** Sorts as the number does. Starts within one millisecond have fractions. */
+const sortable = (ms: number): string => Math.min(Math.max(0, ms), storedTime(ms)).toFixed(4).padStart(20, "0");
+
+/** saga-queue/order */
+const rankOf = ({ priority = 0, startMs, createdMs }: RunHeader): string =>
+  `1${String(PRIORITY_MAX - priority).padStart(4, "0")}-${sortable(startMs ?? createdMs)}`;
+
+const delayRow = ({ id, queue = COMMON, startMs = 0, createdMs }: RunHeader): string =>
+  dueRow(queue, startMs, "start", `${sortable(createdMs)}/${id}`);
+
+/** Whether the run may have to wait before it starts. */
+export const needsAdmission = ({ queue, key, startMs }: Pick<RunHeader, "queue" | "key" | "startMs">): boolean =>
+  (queue ?? key ?? startMs) !== undefined;
+
+/** Returns the state of a new run. Call it in the transaction that creates the run. */
+export async function enter(rows: SharedRows, header: RunHeader): Promise<Omit<RunState, "owner">> {
+  const { queue, key, startMs } = header;
+  if (startMs !== undefined) rows.put(delayRow(header), "");
+  else if (await enterAfterDelay(rows, header)) return begun;
+  const causes = [
+    ...(startMs === undefined ? [] : ["for its start time"]),
+    ...(key === undefined ? [] : ["for earlier runs with its key"]),
+    ...(queue === undefined ? [] : [`in the queue ${queue}`]),
+  ];
+  return { status: "queued", data: undefined, note: `it waits ${causes.join(", and ")}` };
 }
 
-/** Enqueues a new run. May be called again after a crash. */
-export async function enterQueue(rows: SharedRows, queue: string, run: string): Promise<void> {
-  if ((await rows.get(slotsOf(queue) + run)) !== undefined) return;
-  rows.put(`queued/${run}`, queue);
-  await enqueue(rows, waitQueueOf(queue), run);
+/** Resolves with true if the run is admitted at once. */
+export async function enterAfterDelay(rows: SharedRows, header: RunHeader): Promise<boolean> {
+  const { id, queue } = header;
+  const keyId = keyIdOf(header);
+  if (keyId !== undefined) return await enterKey(rows, keyId, header, rankOf(header));
+  if (queue !== undefined) rows.put(waiterRow(queue, rankOf(header), NO_KEY, id), "");
+  return queue === undefined;
 }
 
-export async function acquireSlot(rows: SharedRows, queue: string, run: string, value: string): Promise<void> {
-  await dequeue(rows, waitQueueOf(queue), run);
-  rows.put(slotsOf(queue) + run, value);
+export type Placement = Pick<RunHeader, "id" | "saga" | "queue" | "key" | "parent">;
+
+/** What a run needs of its header to leave. Undefined: nothing. */
+export const placementOf = ({ id, saga, queue, key, parent }: RunHeader): Placement | undefined =>
+  (queue ?? key ?? parent) === undefined ? undefined : { id, saga, queue, key, parent };
+
+/** saga-queue/slot-with-status, saga-due/with-cause: the writes that commit with this status. `entries`: their count. */
+export function leavingWrites(run: Placement, status: RunStatus, entries: number, nowMs: number): readonly RowWrite[] {
+  const { id, queue, parent } = run;
+  const writes: RowWrite[] = [];
+  if (queue !== undefined && (hasEnded(status) || isSuspended(status))) writes.push({ key: slotsOf(queue) + id });
+  const keyId = hasEnded(status) ? keyIdOf(run) : undefined;
+  if (keyId !== undefined)
+    writes.push({ key: keySlotRow(keyId, id) }, { key: keyDueRow(queue, keyId, `ended/${id}`, nowMs), value: "" });
+  if (parent !== undefined && (hasEnded(status) || status === "parked"))
+    writes.push({ key: wakeRow(parent, `${id}/${entries}`, nowMs), value: "" });
+  return writes;
 }
 
-/** `hasEnded`: the run will never need a slot again. */
-export function releaseSlot(rows: SharedRows, queue: string, run: string, hasEnded: boolean): void {
-  rows.delete(slotsOf(queue) + run);
-  if (hasEnded) rows.delete(`queued/${run}`);
-}
-
-/** Starts or resumes a run that was given a slot. */
-export const withSlot =
-  (queue: string, run: string): Resumption =>
-  async (rows, status) => {
-    if (status === "queued" && (await rows.get(slotsOf(queue) + run)) !== undefined) return begun;
-    throw new AlthingError("CONFLICT", `Cannot begin the run ${run}: it has no slot in the queue ${queue} any more`);
-  };
-
-/** An operator resumes a run. If it has lost its slot, it moves to the front: it arrived before all waiting runs. */
-export const byOperator = (run: string, value: string): Resumption =>
-  withReason("operator", async (rows, status) => {
-    const queue = await queueOf(rows, run);
-    if (queue === undefined) return begun;
-    if ((await rows.get(slotsOf(queue) + run)) !== undefined) {
-      rows.put(slotsOf(queue) + run, value);
-      return begun;
-    }
+/** An operator resumes a run. It has released its slot, and moves to the front of its queue. */
+export const byOperator = (run: string): Resumption =>
+  withReason("operator", (rows, status, { queue }) => {
     if (status === "queued") throw notParkedError(run, status);
-    await enqueueFirst(rows, waitQueueOf(queue), run);
-    return queuedIn(queue);
+    if (queue === undefined) return Promise.resolve(begun);
+    rows.put(waiterRow(queue, FIRST, NO_KEY, run), "");
+    return Promise.resolve(queuedIn(queue));
   });
 
 /** Resumes a suspended run that was cancelled, unless it has already been resumed. */
@@ -80,11 +103,15 @@ export async function resumeToUndo(journal: Pick<Journal, "resume">, run: string
 
 /** A cancelled run resumes without a slot: it starts nothing new, and its compensation should not have to wait. */
 export const toBeUndone = (run: string): Resumption =>
-  withReason("cancel", async (rows) => {
-    const queue = await queueOf(rows, run);
+  withReason("cancel", async (rows, status, header) => {
+    if (status !== "queued") return begun;
+    const { queue, startMs } = header;
+    const [keyId, rank] = [keyIdOf(header), rankOf(header)];
+    if (startMs !== undefined) rows.delete(delayRow(header));
+    if (keyId !== undefined) await leaveKey(rows, keyId, header, rank);
     if (queue === undefined) return begun;
-    await dequeue(rows, waitQueueOf(queue), run);
-    rows.delete(`queued/${run}`);
+    rows.delete(waiterRow(queue, rank, keyId ?? NO_KEY, run));
+    rows.delete(waiterRow(queue, FIRST, NO_KEY, run));
     return begun;
   });
 

@@ -1,256 +1,170 @@
 /**
- * Queues start runs in arrival order, under a concurrency limit and a rate limit that apply across all processes.
- * Owns    admission. Any process that serves a queue may admit runs; they coordinate by transactions on shared rows.
- * Leaves  the execution of an admitted run to any worker.
- * Source  Lamport 1974 (A New Solution of Dijkstra's Concurrent Programming Problem): ticket numbers decide the order.
- *         The rate limit is a sliding window, counted in buckets.
+ * Decides when this process serves its queues, and the due list that all workers share.
+ * Leaves  the work to `admission/admitter.ts`, and the execution of an admitted run to any worker.
  *
- * saga-queue/concurrency. At most `concurrency` runs of a queue are active. A parked or paused run releases its slot,
- *     and waits for one when it is resumed. Only a run that is cancelled while suspended continues without a slot.
- * saga-queue/rate. At most `rate.count` runs start in any period of `rate.perMs`.
- * saga-queue/slot-holder-starts. A run that holds a slot eventually starts, whichever process dies: the slot is
- *     released only after the run ends.
- *
- * The rows are those of `queue-slots.ts`, plus `rate/<name>`: admission counts over time.
+ * A process that writes an entry serves it when it is due. The others find it with a poll, in case that process dies.
  */
 
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
-import { hexOf } from "../../base/bytes.ts";
-import { hasCode } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
-import type { Timer } from "../../ports/clock.ts";
+import type { Clock, Timer } from "../../ports/clock.ts";
+import { Admitter, type AdmitterOptions } from "../admission/admitter.ts";
 import { invalid } from "../failure.ts";
-import type { RunView } from "../journal.ts";
-import { hasEnded, isSuspended } from "../journals/journal-rules.ts";
 import { checkName } from "../saga.ts";
-import { headOf, type Share, type SharedRows } from "../shared-rows.ts";
-import { arrayOf, isCount, isNumber, parseStored } from "../stored-data.ts";
-import { type EnginePorts, type QueueOptions, type SagaEvent, sizesOf } from "./engine-options.ts";
-import { acquireSlot, enterQueue, releaseSlot, slotsOf, waitQueueOf, withSlot } from "./queue-slots.ts";
+import type { EnginePorts, EngineSettings, Limits, QueueOptions } from "./engine-options.ts";
 
 const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000, factor: 1.5 };
-/** A run is enqueued before it is created. If it does not exist after this time, its starting process has died. */
-const MISSING_MS = 60_000;
-const BUCKETS = 100;
+/** A busy worker polls for runs continuously, and for entries of other processes at most this often. */
+const POLL_MS_MIN = 100;
+/** Host timers have a maximum delay, and wall clocks can be adjusted. */
+const TIMER_MS_MAX = 60_000;
 
 /** Fails with AlthingError REQUEST_INVALID. */
 export function checkQueues(queues: Readonly<Record<string, QueueOptions>>): void {
   for (const [name, options] of Object.entries(queues)) {
     const doing = `serve the queue ${name}`;
     checkName(doing, name);
-    checkKnownOptions(doing, options, ["concurrency", "rate"]);
-    const { concurrency = 1, rate = { count: 1, perMs: 1 } } = options;
-    checkKnownOptions(`${doing}: rate`, rate, ["count", "perMs"]);
-    const bounds = { concurrency, "rate.count": rate.count, "rate.perMs": rate.perMs };
-    const wrong = Object.entries(bounds).find(([, bound]) => !(bound >= 1));
-    if (wrong !== undefined) throw invalid(doing, `${wrong[0]} must be a number of at least 1`);
+    checkLimits(doing, options, ["perKey"]);
+    if (options.perKey !== undefined) checkLimits(`${doing}: perKey`, options.perKey, []);
   }
 }
+
+function checkLimits(doing: string, limits: Limits, others: readonly string[]): void {
+  checkKnownOptions(doing, limits, ["concurrency", "rate", ...others]);
+  const { concurrency = 1, rate = { count: 1, perMs: 1 } } = limits;
+  checkKnownOptions(`${doing}: rate`, rate, ["count", "perMs"]);
+  const bounds = { concurrency, "rate.count": rate.count, "rate.perMs": rate.perMs };
+  const wrong = Object.entries(bounds).find(([, bound]) => !(bound >= 1));
+  if (wrong !== undefined) throw invalid(doing, `${wrong[0]} must be a number of at least 1`);
+}
+
+/** Infinity is no limit, and the journals read at most this many rows. */
+const finite = ({ concurrency, rate }: Limits): Limits => ({
+  ...(concurrency !== undefined && concurrency < 2 ** 31 ? { concurrency } : {}),
+  ...(rate === undefined ? {} : { rate }),
+});
 
 export class Queues {
-  readonly #ports: EnginePorts;
-  readonly #share: Share;
-  readonly #served: readonly ServedQueue[];
+  readonly #served: ReadonlyMap<string, Rounds>;
+  /** Undefined: this process has no sagas. */
+  readonly #common: Rounds | undefined;
 
-  constructor(
-    ports: EnginePorts,
-    share: Share,
-    served: Readonly<Record<string, QueueOptions>>,
-    emit: (event: SagaEvent) => void,
-  ) {
-    this.#ports = ports;
-    this.#share = share;
-    this.#served = Object.entries(served).map(([name, options]) => new ServedQueue(ports, share, name, options, emit));
+  constructor(ports: EnginePorts, settings: EngineSettings, host: Pick<AdmitterOptions, "handlers" | "onWork">) {
+    const { queues = {}, sagas, onEvent: emit } = settings;
+    const roundsOf = (queue: string | undefined, options: QueueOptions): Rounds => {
+      const limits = { ...finite(options), ...(options.perKey && { perKey: finite(options.perKey) }) };
+      const operation = queue === undefined ? "serve timers and keys" : `serve the queue ${queue}`;
+      const failed = (error: unknown): void => emit({ type: "journal-failed", operation, error });
+      return new Rounds(
+        ports.clock,
+        new Admitter(ports, { ...host, queue, limits, emit }),
+        queue !== undefined,
+        failed,
+      );
+    };
+    this.#served = new Map(Object.entries(queues).map(([name, options]) => [name, roundsOf(name, options)]));
+    this.#common = sagas.length === 0 ? undefined : roundsOf(undefined, {});
   }
 
-  /** Enqueues the run that `create` creates. It starts when it is admitted. */
-  async enter(name: string, run: string, create: () => Promise<boolean>): Promise<boolean> {
-    const [known] = await this.#ports.journal.views([run], true);
-    if (known !== undefined && known.status !== "queued") return false;
-    const { clock } = this.#ports;
-    const beganMs = clock.monotonicMs();
-    const enter = (rows: SharedRows) => enterQueue(rows, name, run);
-    await this.#share(enter);
-    const isNew = await create();
-    if (clock.monotonicMs() - beganMs > MISSING_MS / 2) await this.#share(enter); // another process may have removed it
-    this.changed();
-    return isNew;
+  /** Called at startup, and when a run has left a queue or entered it. */
+  changed(queue?: string): void {
+    for (const [name, rounds] of this.#served) if (name === (queue ?? name)) rounds.expect(0);
   }
 
-  /** Called at startup, and when a run has ended or was enqueued. */
-  changed(): void {
-    for (const queue of this.#served) queue.pollNow();
+  /** This process has written an entry of the common list with this wall time. */
+  expect(atMs: number): void {
+    this.#common?.expect(atMs);
+  }
+
+  /** Another process may have written an entry of the common list. */
+  poll(): void {
+    this.#common?.poll(POLL_MS_MIN);
+  }
+
+  /** Another process has started a run, perhaps in a queue. */
+  notified(): void {
+    for (const rounds of this.#served.values()) rounds.poll(POLL_MS_MIN);
   }
 
   close(): void {
-    for (const queue of this.#served) queue.close();
+    for (const rounds of this.#served.values()) rounds.close();
+    this.#common?.close();
   }
 }
 
-/** A run that no longer needs its slot. */
-interface StaleSlot {
-  readonly run: string;
-  readonly token: string;
-  readonly hasEnded: boolean;
-}
-
-class ServedQueue {
-  readonly #ports: EnginePorts;
-  readonly #share: Share;
-  readonly #page: number;
-  readonly #name: string;
-  readonly #options: QueueOptions;
-  readonly #emit: (event: SagaEvent) => void;
-  /** When each run that holds a slot was first found missing. */
-  readonly #missing = new Map<string, number>();
+/** Runs the rounds of one list, one at a time. */
+class Rounds {
+  readonly #clock: Clock;
+  readonly #admitter: Admitter;
+  readonly #pollsItself: boolean;
+  readonly #failed: (error: unknown) => void;
   #timer: Timer | undefined;
-  /** Polls since the last change. */
+  /** The monotonic time of the next round. */
+  #nextMs = Number.POSITIVE_INFINITY;
+  #lastMs = Number.NEGATIVE_INFINITY;
+  /** The wall time of the earliest entry that is known. */
+  #expectedMs = Number.POSITIVE_INFINITY;
+  /** Rounds since the last change. */
   #polls = 0;
-  #isBusy = false;
-  #isClosed = false;
+  #state: "waiting" | "busy" | "closed" = "waiting";
 
-  constructor(ports: EnginePorts, share: Share, name: string, options: QueueOptions, emit: (event: SagaEvent) => void) {
-    this.#ports = ports;
-    this.#share = share;
-    this.#page = sizesOf(ports).page;
-    this.#name = name;
-    this.#options = options;
-    this.#emit = emit;
+  constructor(clock: Clock, admitter: Admitter, pollsItself: boolean, failed: (error: unknown) => void) {
+    this.#clock = clock;
+    this.#admitter = admitter;
+    this.#pollsItself = pollsItself;
+    this.#failed = failed;
   }
 
-  pollNow(): void {
-    this.#polls = 0;
-    if (!this.#isBusy) this.#arm(0);
+  expect(atMs: number): void {
+    if (atMs === 0) this.#polls = 0;
+    if (atMs === Number.POSITIVE_INFINITY) return;
+    this.#expectedMs = Math.min(this.#expectedMs, atMs);
+    this.#arm(Math.min(atMs - this.#clock.wallMs(), TIMER_MS_MAX));
+  }
+
+  poll(intervalMs: number): void {
+    this.#arm(this.#lastMs + intervalMs - this.#clock.monotonicMs());
   }
 
   close(): void {
-    this.#isClosed = true;
+    this.#state = "closed";
     this.#timer?.cancel();
   }
 
   #arm(delayMs: number): void {
+    const atMs = this.#clock.monotonicMs() + Math.max(0, delayMs);
+    if (atMs >= this.#nextMs) return;
+    this.#nextMs = atMs;
+    this.#setTimer();
+  }
+
+  #setTimer(): void {
+    if (this.#state !== "waiting" || this.#nextMs === Number.POSITIVE_INFINITY) return;
     this.#timer?.cancel();
-    if (!this.#isClosed) this.#timer = this.#ports.clock.timer(delayMs, () => void this.#serve());
+    const delayMs = Math.max(0, Math.ceil(this.#nextMs - this.#clock.monotonicMs()));
+    this.#timer = this.#clock.timer(delayMs, () => void this.#round());
   }
 
-  async #serve(): Promise<void> {
-    this.#isBusy = true;
+  async #round(): Promise<void> {
+    const isExpected = this.#expectedMs <= this.#clock.wallMs();
+    this.#state = "busy";
+    this.#lastMs = this.#clock.monotonicMs();
+    this.#nextMs = Number.POSITIVE_INFINITY;
+    this.#expectedMs = Number.POSITIVE_INFINITY;
+    let hasFailed = false;
     try {
-      const stale = await this.#staleSlots();
-      const begun = await this.#share((rows) => this.#admit(rows, stale));
-      for (const run of begun) await this.#begin(run);
-      if (begun.length > 0) this.#polls = 0;
+      this.expect(await this.#admitter.round(isExpected));
     } catch (error) {
-      this.#emit({ type: "journal-failed", operation: `serve the queue ${this.#name}`, error });
+      hasFailed = true;
+      if (this.#isOpen) this.#failed(error);
     }
-    this.#isBusy = false;
-    this.#arm(backoffMs(POLL_BACKOFF, ++this.#polls));
+    if (!this.#isOpen) return;
+    if (this.#pollsItself || hasFailed) this.#arm(backoffMs(POLL_BACKOFF, ++this.#polls));
+    this.#state = "waiting";
+    this.#setTimer();
   }
 
-  async #staleSlots(): Promise<readonly StaleSlot[]> {
-    const prefix = slotsOf(this.#name);
-    const stale: StaleSlot[] = [];
-    const active = await this.#share((shared) => shared.scan(prefix, this.#concurrency));
-    for (let at = 0; at < active.length; at += this.#page) {
-      const page = active.slice(at, at + this.#page).map(([key, token]) => ({ run: key.slice(prefix.length), token }));
-      const views = await this.#ports.journal.views(
-        page.map(({ run }) => run),
-        true,
-      );
-      for (const [index, { run, token }] of page.entries()) {
-        const view = views[index];
-        if (view?.status === "queued")
-          await this.#begin(run); // saga-queue/slot-holder-starts: the process that admitted it died before starting it
-        else if (this.#isStale(run, view)) stale.push({ run, token, hasEnded: !(view && isSuspended(view.status)) });
-      }
-    }
-    return stale;
-  }
-
-  #isStale(run: string, view: RunView | undefined): boolean {
-    const nowMs = this.#ports.clock.monotonicMs();
-    if (view !== undefined) {
-      this.#missing.delete(run);
-      return hasEnded(view.status) || isSuspended(view.status);
-    }
-    const sinceMs = this.#missing.get(run) ?? nowMs;
-    this.#missing.set(run, sinceMs);
-    if (nowMs - sinceMs < MISSING_MS) return false;
-    this.#missing.delete(run);
-    return true;
-  }
-
-  async #begin(run: string): Promise<void> {
-    try {
-      await this.#ports.journal.resume(run, withSlot(this.#name, run));
-    } catch (error) {
-      // It will be created soon, or has started
-      if (!hasCode(error, "NOT_FOUND") && !hasCode(error, "CONFLICT")) throw error;
-    }
-  }
-
-  async #admit(rows: SharedRows, stale: readonly StaleSlot[]): Promise<readonly string[]> {
-    const { rate } = this.#options;
-    const name = this.#name;
-    const active = new Map(await rows.scan(slotsOf(name), this.#concurrency + stale.length));
-    for (const { run, token, hasEnded } of stale) {
-      const key = slotsOf(name) + run;
-      if (active.get(key) !== token) continue; // it was resumed meanwhile
-      releaseSlot(rows, name, run, hasEnded);
-      active.delete(key);
-    }
-    const capacity = Math.min(this.#page, this.#concurrency - active.size);
-    const window =
-      rate === undefined ? undefined : new Window(await this.#buckets(rows), rate, this.#ports.clock.wallMs());
-    const next = await headOf(rows, waitQueueOf(name), Math.max(0, Math.min(capacity, window?.left ?? capacity)));
-    const token = hexOf(this.#ports.random.bytes(8));
-    for (const run of next) await acquireSlot(rows, name, run, token);
-    if (window !== undefined && next.length > 0) rows.put(`rate/${name}`, window.with(next.length));
-    return next;
-  }
-
-  async #buckets(rows: SharedRows): Promise<readonly Bucket[]> {
-    const buckets = parseStored<readonly Bucket[]>((await rows.get(`rate/${this.#name}`)) ?? "[]", isBuckets);
-    if (buckets !== undefined) return buckets;
-    this.#emit({ type: "journal-corrupt", message: `the rate of the queue ${this.#name}; its period starts again` });
-    rows.delete(`rate/${this.#name}`);
-    return [];
-  }
-
-  get #concurrency(): number {
-    return this.#options.concurrency ?? CONCURRENCY_MAX;
-  }
-}
-
-/** Rows read per poll, for a queue without a limit. */
-const CONCURRENCY_MAX = 10_000;
-
-type Bucket = readonly [sinceMs: number, count: number];
-const isBuckets = arrayOf((bucket) => Array.isArray(bucket) && isNumber(bucket[0]) && isCount(bucket[1]));
-
-/** saga-queue/rate. A bucket counts until its end is one period in the past. */
-class Window {
-  readonly left: number;
-  readonly #buckets: readonly Bucket[];
-  readonly #nowMs: number;
-
-  constructor(
-    buckets: readonly Bucket[],
-    { count, perMs }: { readonly count: number; readonly perMs: number },
-    nowMs: number,
-  ) {
-    const widthMs = perMs / BUCKETS;
-    this.#buckets = buckets.filter(([sinceMs]) => sinceMs + widthMs + perMs > nowMs);
-    this.#nowMs = Math.floor(nowMs / widthMs) * widthMs;
-    this.left = Math.max(0, count - this.#buckets.reduce((sum, [, begun]) => sum + begun, 0));
-  }
-
-  with(begun: number): string {
-    const last = this.#buckets.at(-1);
-    const isSame = last !== undefined && last[0] >= this.#nowMs;
-    const buckets = isSame
-      ? [...this.#buckets.slice(0, -1), [last[0], last[1] + begun]]
-      : [...this.#buckets, [this.#nowMs, begun]];
-    return JSON.stringify(buckets);
+  get #isOpen(): boolean {
+    return this.#state !== "closed";
   }
 }

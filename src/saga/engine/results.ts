@@ -29,6 +29,8 @@ interface Awaited {
   readonly run: string;
   readonly end: Deferred<RunEnd>;
   dueMs: number;
+  /** Callers that still wait. */
+  callers: number;
   /** Polls since the last change. */
   polls: number;
   /** The journal will send a notification when the run ends. */
@@ -48,6 +50,8 @@ export class Results {
   /** Whether a run executes in this process, so that the journal need not be polled. */
   readonly #isLocal: (run: string) => boolean;
   readonly #awaited = new Map<string, Awaited>();
+  /** Runs that were started here, until they leave memory. */
+  readonly #local = new Map<string, Deferred<RunEnd | undefined>>();
   /** Saga versions that were already reported as unserved. */
   readonly #unserved = new Set<string>();
   #timer: { readonly dueMs: number; readonly timer: Timer } | undefined;
@@ -63,19 +67,44 @@ export class Results {
 
   /**
    * Resolves when the run has ended or is parked. Fails with NOT_FOUND; other errors, as in an election, are retried.
+   * `signal`: the caller no longer waits, and the promise may never settle.
    */
-  async of(run: string): Promise<RunEnd> {
+  async of(run: string, signal?: AbortSignal): Promise<RunEnd> {
+    signal?.throwIfAborted();
     let awaited = this.#awaited.get(run);
     if (awaited === undefined) {
-      const schedule = { dueMs: 0, polls: 0, isSubscribed: false, isNotified: false };
+      const schedule = { callers: 0, dueMs: 0, polls: 0, isSubscribed: false, isNotified: false };
       awaited = { run, end: new Deferred(), ...schedule, freeSinceMs: undefined, unservedSinceMs: undefined };
       this.#awaited.set(run, awaited);
     }
     this.#pollNow(awaited);
-    return await awaited.end.promise;
+    const own = awaited;
+    own.callers++;
+    const leave = (): void => {
+      if (--own.callers === 0 && this.#awaited.get(run) === own) this.#remove(run);
+    };
+    signal?.addEventListener("abort", leave, { once: true });
+    return await own.end.promise;
+  }
+
+  /** Resolves when a run in this process ends or is parked, or with undefined when it leaves. It is never polled. */
+  ofLocal(run: string): Promise<RunEnd | undefined> {
+    const end = this.#local.get(run) ?? new Deferred();
+    this.#local.set(run, end);
+    return end.promise;
+  }
+
+  /** The run, or every run, has left this process. */
+  left(run?: string): void {
+    for (const id of run === undefined ? this.#local.keys() : [run]) {
+      this.#local.get(id)?.resolve(undefined);
+      this.#local.delete(id);
+    }
   }
 
   ended(run: string, last: RunEnd): void {
+    this.#local.get(run)?.resolve(last);
+    this.#local.delete(run);
     this.#awaited.get(run)?.end.resolve(last);
     this.#remove(run);
   }
@@ -105,6 +134,8 @@ export class Results {
     this.#timer?.timer.cancel();
     for (const { end } of this.#awaited.values()) end.reject(error);
     this.#awaited.clear();
+    for (const end of this.#local.values()) end.reject(error);
+    this.#local.clear();
   }
 
   #pollNow(awaited: Awaited): void {
@@ -177,7 +208,7 @@ export class Results {
       const view = views[index];
       if (view === undefined) {
         end.reject(unknownRunError(run)); // there is no end to wait for
-        this.#remove(run);
+        if (this.#awaited.get(run) === awaited) this.#remove(run);
         continue;
       }
       if (this.#isUnclaimed(awaited, view)) {
@@ -212,6 +243,10 @@ export class Results {
   /** Reports an unowned run, whose caller would otherwise wait without a reason. `note`: no process has its version. */
   #reportUnclaimed(awaited: Awaited, view: RunView, note: string | undefined): void {
     const { id: run, saga } = view;
+    if (note === undefined && view.wakeMs !== undefined) {
+      awaited.freeSinceMs = undefined; // it is evicted, and needs no worker yet
+      return;
+    }
     const name = nameOf(view);
     const reason = note ?? `no process that has registered ${name} has capacity for it`;
     if (!this.#unserved.has(name)) this.#emit({ type: "run-unserved", run, saga, reason });

@@ -25,7 +25,8 @@ export interface RunAccess {
   readonly clock: Clock;
   /** The run whose step is executing the calling code. */
   currentRun(): string | undefined;
-  ended(run: string): Promise<RunEnd>;
+  /** `signal`: the caller no longer waits. */
+  ended(run: string, signal?: AbortSignal): Promise<RunEnd>;
   /** The run has a new inbox message, or is unowned. */
   changed(run: string): void;
   newId(): string;
@@ -61,10 +62,10 @@ export function publicCall<T>(
 export class Run<O = unknown> {
   readonly id: string;
   readonly #access: RunAccess;
-  /** Set for a run that this process executes. It resolves without querying the journal. */
-  readonly #end: Promise<RunEnd> | undefined;
+  /** Set for a run that this process executes. It resolves without querying the journal, if the run stays here. */
+  readonly #end: Promise<RunEnd | undefined> | undefined;
 
-  constructor(id: string, access: RunAccess, end?: Promise<RunEnd>) {
+  constructor(id: string, access: RunAccess, end?: Promise<RunEnd | undefined>) {
     this.id = id;
     this.#access = access;
     this.#end = end;
@@ -81,7 +82,7 @@ export class Run<O = unknown> {
     if (current === this.id || current?.startsWith(`${this.id}/`) === true) {
       throw new UsageError(`a step of the run ${this.id} waits for the result of its own run, which would never come`);
     }
-    const { status, data, note, isUnserved } = await this.#call("wait for", options, () => this.#ended());
+    const { status, data, note, isUnserved } = await this.#call("wait for", options, (signal) => this.#ended(signal));
     if (status === "completed") return decodePayload<O>(data);
     if (status === "aborted") throw abortedError(this.id, data, this.#access.errors);
     const next = isUnserved === true ? "" : "; fix the cause, then resume the run";
@@ -90,10 +91,10 @@ export class Run<O = unknown> {
     });
   }
 
-  async #ended(): Promise<RunEnd> {
+  async #ended(signal: AbortSignal | undefined): Promise<RunEnd> {
     const first = await this.#end;
     if (first !== undefined && first.status !== "parked") return first;
-    return await this.#access.ended(this.id); // it may have been resumed
+    return await this.#access.ended(this.id, signal); // it may have been resumed
   }
 
   /**
@@ -202,7 +203,7 @@ export class Run<O = unknown> {
         details: { run: this.id, status: effective.status },
       });
     }
-    await this.#access.journal.resume(this.id, byOperator(this.id, this.#access.newId()));
+    await this.#access.journal.resume(this.id, byOperator(this.id));
     this.#access.changed(this.id);
   }
 
@@ -262,7 +263,12 @@ export class Run<O = unknown> {
     return timelineOf(await this.entries(options));
   }
 
-  #call<T>(verb: string, options: WaitOptions, work: () => Promise<T>, known?: readonly string[]): Promise<T> {
+  #call<T>(
+    verb: string,
+    options: WaitOptions,
+    work: (signal: AbortSignal | undefined) => Promise<T>,
+    known?: readonly string[],
+  ): Promise<T> {
     return publicCall(this.#access.clock, `${verb} the run ${this.id}`, options, work, known);
   }
 

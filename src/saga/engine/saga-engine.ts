@@ -10,29 +10,27 @@ import { Deferred } from "../../base/deferred.ts";
 import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
 import { retry } from "../../ports/retry.ts";
+import { keyIdOf } from "../admission/keys.ts";
+import { type AdmissionOptions, admissionOf, admissionOptionNames } from "../admission/start-options.ts";
 import type { Saga } from "../context.ts";
 import { failureOfProgram, invalid } from "../failure.ts";
 import { type RunHeader, type RunView, SEED_MARK } from "../journal.ts";
 import { encodePayload, isSamePayload } from "../payload.ts";
 import type { RunServices } from "../run/run-services.ts";
 import { type AnySaga, checkedInput, checkName } from "../saga.ts";
+import { Scheduler } from "../schedules/scheduler.ts";
+import { Schedules } from "../schedules/schedules.ts";
 import { startSpan } from "../tracing.ts";
 import { Children } from "./children.ts";
 import type * as api from "./engine-api.ts";
-import {
-  type EnginePorts,
-  type EngineSettings,
-  FAILURE_PAUSE_MS,
-  type Schedule,
-  type StartRunOptions,
-} from "./engine-options.ts";
+import { type EnginePorts, type EngineSettings, FAILURE_PAUSE_MS, type StartRunOptions } from "./engine-options.ts";
 import { type ForkOptions, forkRun } from "./fork.ts";
 import { Locks } from "./locks.ts";
+import { needsAdmission } from "./queue-slots.ts";
 import { Queues } from "./queues.ts";
 import { Results } from "./results.ts";
 import { checkRunFilter, listRuns, runFilterNames } from "./run-filter.ts";
 import { publicCall, Run, type RunAccess } from "./run-handle.ts";
-import { Schedules } from "./schedules.ts";
 import { startInTransaction } from "./start-in-transaction.ts";
 import { Worker } from "./worker.ts";
 
@@ -45,7 +43,8 @@ interface StartAs {
   readonly id: string;
   /** The id was generated randomly for this run. */
   readonly isNewId?: boolean;
-  readonly queue?: string | undefined;
+  readonly admission?: AdmissionOptions;
+  readonly parent?: string;
   /** For a child run: the instance of its parent. */
   readonly instance?: string;
   /** An existing run must have the same input. Not for children and schedules: a deployment may change theirs. */
@@ -54,6 +53,7 @@ interface StartAs {
 }
 
 export class SagaEngine implements api.SagaEngine {
+  readonly schedules: Schedules;
   readonly #ports: EnginePorts;
   readonly #settings: EngineSettings;
   readonly #results: Results;
@@ -64,7 +64,9 @@ export class SagaEngine implements api.SagaEngine {
   readonly #children: Children;
   readonly #locks: Locks;
   readonly #queues: Queues;
-  #schedules: Schedules | undefined;
+  readonly #scheduler: Scheduler;
+  /** The last start of each key that is in flight. */
+  readonly #keyStarts = new Map<string, Promise<unknown>>();
   #worker: Worker | undefined;
   #sentMs = 0;
   #closing: Promise<void> | undefined;
@@ -77,14 +79,27 @@ export class SagaEngine implements api.SagaEngine {
     const { journal, services } = ports;
     const share = journal.share.bind(journal);
     const emit = settings.onEvent;
-    this.#locks = new Locks(ports, share, emit);
+    this.#locks = new Locks(ports, share, emit, () => this.#queues.expect(0));
     this.#services = { ...services, locks: this.#locks };
-    this.#queues = new Queues(ports, share, settings.queues ?? {}, emit);
+    this.#queues = new Queues(ports, settings, {
+      handlers: {
+        releaseLocks: (run) => this.#locks.release(run),
+        fireSchedule: (id, row) => this.#scheduler.fire(id, row),
+      },
+      onWork: () => this.wake(),
+    });
+    this.schedules = new Schedules(ports, (nextMs) => this.#queues.expect(nextMs));
+    this.#scheduler = new Scheduler(ports, {
+      startDeclared: ({ saga, input }, { id, ...admission }) => this.#start(saga, input, { id, admission }),
+      startStored: (run) => this.#startStored(run),
+      cancel: (run, reason) => this.run(run).cancel(reason),
+      emit,
+    });
     this.#access = {
       journal,
       clock: ports.clock,
       currentRun: () => services?.attempts?.current(),
-      ended: (run) => this.#results.of(run),
+      ended: (run, signal) => this.#results.of(run, signal),
       changed: () => this.#worker?.wake(), // if the run is here, it need not wait for the next poll
       newId: () => hexOf(ports.random.bytes(12)),
       errors: settings.sagas.flatMap(({ errors = [] }) => errors),
@@ -101,45 +116,46 @@ export class SagaEngine implements api.SagaEngine {
 
   /** Resolves when this process may own runs. Fails for an invalid schedule, or if the journal is down for a minute. */
   async open(signal?: AbortSignal): Promise<void> {
-    const schedules = await this.#checkedSchedules();
+    const { schedules = [], retentionMs } = this.#settings;
+    this.#scheduler.check(schedules, retentionMs);
+    for (const { saga, input } of schedules) this.#json(saga.name, await checkedInput(saga, input));
     this.#ports.journal.listen?.((notification) => {
       if (notification.type === "corrupt")
         return this.#settings.onEvent({ type: "journal-corrupt", message: notification.what });
       if (notification.type !== "ended") this.#worker?.wake();
+      if (notification.type === "work") this.#queues.notified();
       if (notification.type !== "work") this.#results.notify(notification);
     });
     if (this.#settings.sagas.length > 0) this.#worker = await this.#joinWithRetries(signal);
     this.#queues.changed();
-    this.#schedules?.open(schedules);
+    await this.#scheduler.open(schedules);
   }
 
-  async #checkedSchedules(): Promise<readonly Schedule[]> {
-    const { schedules = [], retentionMs, onEvent } = this.#settings;
-    const { calendar } = this.#ports;
-    if (calendar === undefined || schedules.length === 0) return [];
-    const start = (saga: AnySaga, input: unknown, options: StartRunOptions) =>
-      this.#startChecked(saga, input, options, false);
-    this.#schedules = new Schedules(this.#ports, calendar, start, onEvent);
-    this.#schedules.check(schedules, retentionMs);
-    for (const { saga, input } of schedules) this.#json(saga.name, await checkedInput(saga, input));
-    return schedules;
+  /** Starts the run of a stored schedule. This process may not have its saga, so its worker checks the input. */
+  async #startStored(run: Omit<RunHeader, "seed" | "createdMs">): Promise<void> {
+    const header = { ...run, seed: this.#access.newId(), createdMs: this.#access.sentMs(), isUnchecked: true } as const;
+    const isNew = await this.#createUnowned(header);
+    const [other] = isNew ? [] : await this.#ports.journal.views([run.id], true);
+    this.wake();
+    if (other === undefined || other.saga === run.saga) return;
+    throw new AlthingError("CONFLICT", `Cannot start the saga ${run.saga}: the id belongs to a run of ${other.saga}`);
   }
 
   async start<I, O>(saga: Saga<I, O>, input: I, options: StartRunOptions = {}): Promise<Run<O>> {
-    const start = () => this.#startChecked(saga, input, options, true);
-    return await publicCall(this.#ports.clock, "start a run", options, start, ["id", "queue", "tx"]);
+    const start = () => this.#startChecked(saga, input, options);
+    return await publicCall(this.#ports.clock, "start a run", options, start, ["id", ...admissionOptionNames, "tx"]);
   }
 
-  async #startChecked<I, O>(
-    saga: Saga<I, O>,
-    input: I,
-    options: StartRunOptions,
-    comparesInput: boolean,
-  ): Promise<Run<O>> {
-    const { id = this.#newRunId(), queue, tx } = options;
+  async #startChecked<I, O>(saga: Saga<I, O>, input: I, options: StartRunOptions): Promise<Run<O>> {
+    const { id = this.#newRunId(), tx } = options;
     checkName("start a run", id, "its id");
-    if (queue !== undefined) checkName("start a run", queue, "the name of its queue");
-    return await this.#start(saga, input, { id, isNewId: options.id === undefined, queue, comparesInput, tx });
+    return await this.#start(saga, input, {
+      id,
+      isNewId: options.id === undefined,
+      admission: options,
+      comparesInput: true,
+      tx,
+    });
   }
 
   /** Ids start with the time: adjacent rows are read and written faster, and listings start with the oldest run. */
@@ -164,17 +180,19 @@ export class SagaEngine implements api.SagaEngine {
     saga: Saga<I, O>,
     input: I,
     traceparent: string | undefined,
-    { id, isNewId = false, queue, instance, comparesInput = false, tx }: StartAs,
+    { id, isNewId = false, admission = {}, parent, instance, comparesInput = false, tx }: StartAs,
   ): Promise<Run<O>> {
+    const flow = admissionOf(admission, this.#ports.clock.wallMs());
     const header: RunHeader = {
       id,
       saga: saga.name,
       version: saga.version,
       input: this.#json(saga.name, await checkedInput(saga, input)),
       seed: this.#access.newId() + (instance === undefined ? "" : SEED_MARK + instance),
-      createdMs: this.#ports.clock.wallMs(),
+      createdMs: needsAdmission(flow) ? this.#access.sentMs() : this.#ports.clock.wallMs(), // saga-queue/order
       ...(traceparent === undefined ? {} : { traceparent }),
-      ...(queue === undefined ? {} : { queue }),
+      ...flow,
+      ...(parent === undefined ? {} : { parent }),
     };
     const { errors = [] } = saga;
     const access = errors.length === 0 ? this.#access : { ...this.#access, errors };
@@ -183,8 +201,8 @@ export class SagaEngine implements api.SagaEngine {
     const found = tx === undefined ? undefined : await startInTransaction(this.#ports, tx, header, isNewId);
     if (tx !== undefined && found === undefined) return new Run<O>(id, access);
     if (tx === undefined && (await this.#begin(saga, header, isNewId))) {
-      const isHere = this.#worker?.owns(id) === true;
-      return new Run<O>(id, access, isHere ? this.#results.of(id) : undefined);
+      const isHere = this.#worker?.has(id) === true;
+      return new Run<O>(id, access, isHere ? this.#results.ofLocal(id) : undefined);
     }
     const run = new Run<O>(id, access);
     const other = found ?? (await run.status());
@@ -231,7 +249,7 @@ export class SagaEngine implements api.SagaEngine {
 
   async #close(): Promise<void> {
     if (this.#isClosed) return;
-    this.#schedules?.close();
+    this.#scheduler.close();
     await this.#worker?.drain();
     this.#stop();
     this.#results.close(closedError());
@@ -257,7 +275,7 @@ export class SagaEngine implements api.SagaEngine {
 
   #stop(): void {
     this.#isClosed = true;
-    this.#schedules?.close();
+    this.#scheduler.close();
     this.#queues.close();
     this.#locks.close();
   }
@@ -268,11 +286,7 @@ export class SagaEngine implements api.SagaEngine {
 
   /** Resolves with false if another run has the id. */
   async #begin(saga: AnySaga, header: RunHeader, isNewId: boolean): Promise<boolean> {
-    const { queue } = header;
-    const { start } = this.#ports.journal;
-    if (start !== undefined) return await start(header).finally(() => this.#queues.changed());
-    if (queue !== undefined)
-      return await this.#queues.enter(queue, header.id, () => this.#ports.journal.create(header));
+    if (this.#ports.journal.start !== undefined || needsAdmission(header)) return await this.#createUnowned(header);
     const worker = this.#worker;
     const isServed = this.#settings.sagas.some(({ name, version }) => name === saga.name && version === saga.version);
     if (!isServed || worker?.hasCapacity !== true || worker.owns(header.id) || this.#starting.has(header.id)) {
@@ -282,6 +296,23 @@ export class SagaEngine implements api.SagaEngine {
     this.#starting.set(header.id, begun);
     worker.start(saga, header, isNewId);
     return await begun.promise;
+  }
+
+  /** The starts of one key are sent one at a time, so that they keep their order and do not conflict. */
+  async #createUnowned(header: RunHeader): Promise<boolean> {
+    const { journal } = this.#ports;
+    const create = (): Promise<boolean> => journal.start?.(header) ?? journal.create(header);
+    const keyId = keyIdOf(header);
+    const created = (keyId === undefined ? undefined : this.#keyStarts.get(keyId))?.then(create, create) ?? create();
+    if (keyId !== undefined) this.#keyStarts.set(keyId, created);
+    try {
+      return await created;
+    } finally {
+      if (keyId !== undefined && this.#keyStarts.get(keyId) === created) this.#keyStarts.delete(keyId);
+      if (header.queue !== undefined) this.#queues.changed(header.queue);
+      else if (header.startMs !== undefined) this.#queues.expect(header.startMs);
+      else this.wake();
+    }
   }
 
   #started(run: string, isNew: boolean): void {
@@ -304,10 +335,12 @@ export class SagaEngine implements api.SagaEngine {
       services: this.#services,
       begun: (run) => this.#started(run, true),
       finished: (run, last) => {
-        this.#queues.changed();
         if (last === undefined) this.#started(run, false);
         else if (last.status !== "paused") this.#results.ended(run, last);
+        this.#results.left(run);
       },
+      evicted: (run) => this.#results.left(run),
+      queues: this.#queues,
       children: this.#children,
       ended: () => void this.#rejoin(),
     });
@@ -322,6 +355,7 @@ export class SagaEngine implements api.SagaEngine {
 
   async #rejoin(): Promise<void> {
     this.#worker = undefined;
+    this.#results.left();
     for (const starting of this.#starting.values()) {
       const next = "check whether it exists, or start it again with the same id";
       starting.reject(new AlthingError("OUTCOME_UNKNOWN", `Cannot determine whether the run was started; ${next}`));

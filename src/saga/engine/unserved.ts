@@ -11,13 +11,14 @@
  *     process C starts with both                        running in C
  */
 import { type Journal, LATEST_VERSION, type RunView, type Served } from "../journal.ts";
-import { isClaimable } from "../journals/journal-rules.ts";
+import { awake, isClaimable } from "../journals/journal-rules.ts";
 import type { SagaEvent } from "./engine-options.ts";
 
 /** The maximum number of other sagas named in a note. */
 const NAMED_MAX = 10;
 
-export const isFree = (run: RunView): boolean => isClaimable(run, "");
+/** Also true for an evicted run, which needs its version when it wakes up. */
+export const isFree = (run: RunView): boolean => isClaimable(awake(run), "");
 
 export const nameOf = ({ saga, version }: Served): string =>
   version === LATEST_VERSION ? saga : `${saga}, version ${version}`;

@@ -1,6 +1,7 @@
 /**
  * The owner of this process's runs: executes them, takes over those of expired workers, and polls for new ones.
- * Leaves  rows to `journal.ts`, a run to `live-run.ts`, writing to `batch-writer.ts`, heartbeats to `presence.ts`.
+ * Leaves  rows to `journal.ts`, a run to `live-run.ts`, writing to `batch-writer.ts`, heartbeats to `presence.ts`,
+ *         waiting runs to `evictor.ts`, what a run leaves behind to `departures.ts`.
  * Source  Gray & Cheriton 1989 (Leases), section 2: the holder stops before the expiry, its successor starts after it.
  *
  * saga-worker/live-session. An attempt begins only while the worker's liveness session is valid. Other workers take
@@ -34,16 +35,21 @@ import type { AnySaga } from "../saga.ts";
 import { BatchWriter, type RunBeginning } from "./batch-writer.ts";
 import { deliverAll, historyOf } from "./claimed-run.ts";
 import { CrashRecovery } from "./crash-recovery.ts";
+import { Departures } from "./departures.ts";
 import {
   type BatchSizes,
   type EnginePorts,
   type EngineSettings,
+  EVICT_AFTER_MS,
   SHUTDOWN_TIMEOUT_MS,
   sizesOf,
   type WorkerTimings,
   workerTimings,
 } from "./engine-options.ts";
+import { Evictor } from "./evictor.ts";
 import { isIdleHeartbeat, Presence, ttlMsOf } from "./presence.ts";
+import { placementOf } from "./queue-slots.ts";
+import type { Queues } from "./queues.ts";
 import { Suspensions } from "./suspensions.ts";
 import { UnservedAlarm } from "./unserved.ts";
 
@@ -52,6 +58,10 @@ export interface WorkerHost {
   readonly children: ChildRuns;
   /** The run has ended, is parked, or was rejected (`undefined`). */
   finished(run: string, last: StatusChange | undefined): void;
+  /** The run has left memory, and has not ended. */
+  evicted(run: string): void;
+  /** Told of the entries that this worker adds to due lists, and of its polls. */
+  readonly queues: Pick<Queues, "changed" | "expect" | "poll">;
   /** The first write of a new run is durable. */
   begun(run: string): void;
   /** The runs now belong to other workers. */
@@ -102,6 +112,8 @@ export class Worker implements RunHost {
   readonly #signaled = new Set<string>();
   readonly #suspensions: Suspensions;
   readonly #recovery: CrashRecovery;
+  readonly #evictor: Evictor;
+  readonly #departures: Departures;
   #purgeTimer: Timer | undefined;
   /** When the other workers were last seen. */
   #polledMs = 0;
@@ -137,6 +149,13 @@ export class Worker implements RunHost {
       clock: this.clock,
       isAttempting: () => this.#isAttempting || [...this.#runs.values()].some((run) => run.lingering().length > 0),
       record: (run, isolation) => this.#recordIsolation(run, isolation),
+    });
+    this.#departures = new Departures(this.clock, this.#runs, host.queues);
+    this.#evictor = new Evictor({
+      ...{ clock: this.clock, runs: this.#runs, maxRuns: settings.maxRuns, page: this.#sizes.page },
+      evictAfterMs: settings.evictAfterMs ?? EVICT_AFTER_MS,
+      evict: (run, wakeMs) => this.#evict(run, wakeMs),
+      failed: (error) => this.#failed("confirm a wait", error),
     });
     this.#presence = new Presence(ports, this.#timings, this.id, {
       isIdle: () => this.#runs.size + this.#claiming.size === 0 && this.#writer.isIdle && this.#suspensions.isDone,
@@ -174,6 +193,7 @@ export class Worker implements RunHost {
   /** saga-worker/graceful-shutdown. Resolves after `shutdownTimeoutMs` at the latest. */
   async drain(): Promise<void> {
     this.#isDraining = true;
+    this.#evictor.close();
     const endMs = this.clock.monotonicMs() + (this.#settings.shutdownTimeoutMs ?? SHUTDOWN_TIMEOUT_MS);
     await new Promise<void>((resolve) => afterMicrotasks(this.clock, resolve)); // attempts that were just admitted
     while (!this.#isStopped && (this.#isAttempting || !this.#writer.isIdle) && this.clock.monotonicMs() < endMs) {
@@ -191,6 +211,11 @@ export class Worker implements RunHost {
     for (let isDeleted = false; !isDeleted; ) isDeleted = await journal.release(this.id, this.#sizes.moved);
   }
 
+  /** Whether the run is in memory. Its end, or that it leaves, will be reported. */
+  has(run: string): boolean {
+    return this.#runs.has(run);
+  }
+
   /** Also true if it is about to own the run: a duplicate start must not block the run itself. */
   owns(run: string): boolean {
     return this.#runs.has(run) || this.#claiming.has(run);
@@ -199,8 +224,9 @@ export class Worker implements RunHost {
   /** `isNewId`: the id was generated randomly for this run. */
   start(saga: AnySaga, header: RunHeader, isNewId: boolean): void {
     const { id, input, seed, createdMs, traceparent } = header;
-    const run = new LiveRun(this, { id, saga, input, seed, createdMs, traceparent });
+    const run = new LiveRun(this, { placement: placementOf(header), id, saga, input, seed, createdMs, traceparent });
     this.#runs.set(id, run);
+    this.#evictor.watch();
     this.#beginnings.set(run, { header, isNewId });
     this.append(run, { entries: [], received: [] });
     run.begin();
@@ -211,7 +237,7 @@ export class Worker implements RunHost {
   append(run: LiveRun, change: RunChange): void {
     const beginning = this.#beginnings.get(run);
     this.#beginnings.delete(run);
-    this.#writer.append(run, change, beginning);
+    this.#writer.append(run, this.#departures.withWrites(run, change), beginning);
     if (beginning !== undefined) this.#new.add(run);
     const { status, note: reason = "" } = change.status ?? {};
     const { name: saga } = run.saga;
@@ -252,12 +278,30 @@ export class Worker implements RunHost {
 
   finished(run: LiveRun, last: StatusChange): void {
     this.#runs.delete(run.run);
+    this.#departures.left(run.run);
     this.#host.finished(run.run, last);
     this.#suspensions.left(run.run, isSuspended(last.status));
     if (isSuspended(last.status)) this.wake();
     const { name: saga } = run.saga;
     if (last.status !== "parked" && last.status !== "paused")
       this.#settings.onEvent({ type: "run-ended", run: run.run, saga, status: last.status, reason: last.note });
+  }
+
+  /** The run stays in `#runs` until the write is acknowledged (saga-worker/no-reclaim). */
+  #evict(run: LiveRun, wakeMs: number): void {
+    const { status } = run;
+    if (status === undefined) return;
+    const eviction = { wakeMs, seen: run.activity.messages };
+    run.drop();
+    const written = (): void => {
+      const wasFull = !this.hasCapacity;
+      this.#runs.delete(run.run);
+      this.#suspensions.left(run.run, false);
+      this.#host.evicted(run.run);
+      this.#host.queues.expect(wakeMs);
+      if (wasFull) this.wake();
+    };
+    this.#writer.append(run, { entries: [], received: [], status, eviction, written });
   }
 
   #written(run: LiveRun, entries: number): void {
@@ -272,6 +316,7 @@ export class Worker implements RunHost {
     run.drop();
     this.#runs.get(run.run)?.drop(); // the continuation from its checkpoint
     this.#new.delete(run);
+    this.#departures.left(run.run);
     this.#suspensions.left(run.run, false);
     this.#runs.delete(run.run);
     this.#host.finished(run.run, undefined);
@@ -314,6 +359,7 @@ export class Worker implements RunHost {
   async #poll(): Promise<boolean> {
     this.#isAlone = false;
     this.#reportIfFull();
+    this.#host.queues.poll();
     const { journal } = this.#ports;
     // First, so that the poll finds the runs that this resumes
     if (!this.#suspensions.isDone) await this.#suspensions.checkOwn();
@@ -336,7 +382,7 @@ export class Worker implements RunHost {
   }
 
   /**
-   * Emits `worker-full` once until a tenth is free again, or runs that wait for a month would block others unnoticed.
+   * Emits `worker-full` once until a tenth is free again, or runs that never end would block others unnoticed.
    */
   #reportIfFull(): void {
     if (this.#isDraining) return;
@@ -373,8 +419,9 @@ export class Worker implements RunHost {
     const { id, input, seed, createdMs, status, note, messages, isUnchecked, attributes, traceparent } = claimed;
     const { entries, corruption } = historyOf(claimed);
     const start = { id, saga, input, seed, createdMs, entries, status, note, isUnchecked, attributes, traceparent };
-    const run = new LiveRun(this, start);
+    const run = new LiveRun(this, { ...start, startMs: claimed.startMs, placement: placementOf(claimed) });
     this.#runs.set(id, run);
+    this.#evictor.watch();
     this.#suspensions.receives(id, messages);
     if (corruption !== undefined) return run.park(corruption);
     this.#recovery.resume(run, claimed, entries);
@@ -435,6 +482,7 @@ export class Worker implements RunHost {
     this.#pollTimer?.cancel();
     this.#purgeTimer?.cancel();
     this.#writer.close();
+    this.#evictor.close();
     for (const run of this.#runs.values()) run.drop();
     this.#recovery.close();
   }

@@ -11,7 +11,7 @@
  *     history, id, signaled, 0     marks a run that has had signals
  *     history, id, input, 0        a long input; history, id, data, 0: a long result (`journal-rows.ts`)
  *     owned, worker, …             the worker's runs (`run-lists.ts`)
- *     shared, key                  rows that processes share: locks and queues
+ *     shared, key                  rows that processes share: locks, queues, timers and schedules
  *     dispatch, beat, id           the heartbeat counter
  *     dispatch, free, saga, version, id   unowned runs
  *     dispatch, inbox, worker, id  this run has new inbox messages
@@ -33,6 +33,7 @@ import { retryIdempotent } from "../../database/retry-idempotent.ts";
 import { type JsonCompatible, jsonText, jsonValues } from "../../database/value-codec.ts";
 import type { JsonValue } from "../entry.ts";
 import type {
+  Admission,
   ClaimedRun,
   InboxMessage,
   Journal,
@@ -51,6 +52,7 @@ import { DEFAULT_NAMESPACE } from "../namespace.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import { isCount, isId, objectOf, optional, parseStored } from "../stored-data.ts";
 import type { StoredUpdate, UpdatesQuery } from "../updates.ts";
+import { putEvictions } from "./evictions.ts";
 import type { Home } from "./home.ts";
 import {
   getText,
@@ -95,7 +97,15 @@ import {
   type StoredRun,
   setFree,
 } from "./run-rows.ts";
-import { type JournalTransaction, journalTransaction, resumeIn, sendIn, sharedRows, startIn } from "./run-writes.ts";
+import {
+  admitIn,
+  type JournalTransaction,
+  journalTransaction,
+  resumeIn,
+  sendIn,
+  sharedRows,
+  startIn,
+} from "./run-writes.ts";
 import { StateWatches } from "./state-watches.ts";
 import { putUpdates, readUpdates } from "./update-rows.ts";
 import { ALL_WORKERS, WorkNotifier } from "./work-notifier.ts";
@@ -393,8 +403,8 @@ export class DatabaseJournal implements Journal {
   }
 
   async #write(worker: string, changes: readonly JournalChange[], isRetry: boolean): Promise<readonly string[]> {
-    const mayConflict = ({ header, isNewId, releases }: JournalChange): boolean =>
-      (header !== undefined && isNewId !== true) || (releases && isRetry);
+    const mayConflict = ({ header, isNewId, releases, eviction }: JournalChange): boolean =>
+      (header !== undefined && isNewId !== true) || (releases && isRetry) || eviction !== undefined;
     const { fenced, owned } = this.#writer(worker);
     let committed: (() => void) | undefined;
     const writeAll = (tx: Tx, accepted: readonly JournalChange[], fresh: readonly JournalChange[]): void => {
@@ -407,6 +417,7 @@ export class DatabaseJournal implements Journal {
       const accepted = changes.filter(({ id }) => !rejected.has(id));
       const fresh = accepted.filter(({ id }) => !done.has(id));
       writeAll(tx, accepted, fresh);
+      await putEvictions(this.within(tx), fresh);
       return [...rejected];
     };
     let rejected: readonly string[] = [];
@@ -487,6 +498,10 @@ export class DatabaseJournal implements Journal {
 
   async share<T>(work: (rows: SharedRows) => Promise<T>): Promise<T> {
     return await this.#db.transaction(async (tx) => await work(sharedRows(tx)));
+  }
+
+  async admit(work: (rows: SharedRows) => Promise<Admission>): Promise<void> {
+    await this.#db.transaction((tx) => admitIn(this.within(tx), work));
   }
 
   async trim(run: string, before: number): Promise<void> {
@@ -589,6 +604,10 @@ function putChange(tx: Tx, worker: string, home: number | undefined, change: Jou
   if (!isLast) putEntries(tx, "history", change);
   if (change.updates !== undefined) putUpdates(tx, id, change.updates);
   for (const message of received) tx.delete(key("history", id, "inbox", message));
+  for (const { key: row, value } of change.writes ?? []) {
+    if (value === undefined) tx.delete(key("shared", row));
+    else tx.put(key("shared", row), value);
+  }
   if (status !== undefined) putState(tx, id, { ...status, owner: releases ? "" : worker }, isLast ? entries : "");
 }
 

@@ -1,6 +1,6 @@
 /** Rules shared by all journals: run ownership and errors. */
 import { AlthingError } from "../../base/errors.ts";
-import type { InboxMessage, Resumption, RunHeader, RunState } from "../journal.ts";
+import type { InboxMessage, Resumption, RunState } from "../journal.ts";
 import type { RunStatus } from "../run/run-events.ts";
 import {
   arrayOf,
@@ -33,9 +33,14 @@ export const becomesFree: Resumption = () => Promise.resolve(begun);
 export const isSuspended = (status: RunStatus): boolean =>
   status === "parked" || status === "paused" || status === "queued";
 
-/** The state of a run that has no owner yet. */
-export const createdState = ({ queue }: RunHeader): RunState =>
-  queue === undefined ? { ...begun, owner: "" } : { ...queuedIn(queue), owner: "" };
+/** The state of an evicted run that becomes claimable. */
+export const awake = ({ wakeMs: _, ...state }: RunState): RunState => state;
+
+/** The state of a run that `Journal.admit` makes claimable, or undefined if it stays as it is. */
+export function admittedState(state: RunState, isBegun: boolean, nowMs = 0): RunState | undefined {
+  if (isBegun) return state.status === "queued" ? { ...state, ...begun } : undefined;
+  return state.wakeMs !== undefined && state.wakeMs <= nowMs ? awake(state) : undefined;
+}
 
 /** The state of a run that waits in a queue to start or resume. */
 export const queuedIn = (queue: string): Omit<RunState, "owner"> => ({
@@ -56,8 +61,8 @@ export const released = (state: RunState, hasCrashed: boolean): RunState =>
   hasCrashed ? { ...state, owner: "", crashes: (state.crashes ?? 0) + 1 } : { ...state, owner: "" };
 
 /** Whether the run is unowned, or already this worker's because it is retrying a claim whose response was lost. */
-export const isClaimable = ({ status, owner }: RunState, worker: string): boolean =>
-  !hasEnded(status) && !isSuspended(status) && (owner === "" || owner === worker);
+export const isClaimable = ({ status, owner, wakeMs }: RunState, worker: string): boolean =>
+  !hasEnded(status) && !isSuspended(status) && wakeMs === undefined && (owner === "" || owner === worker);
 
 export const isStatus: Check = oneOf(
   "queued",
@@ -86,7 +91,7 @@ export function checkResumable(run: string, { status, note }: RunState): void {
 }
 
 const isMessage = objectOf({
-  type: oneOf("signal", "cancel", "skip", "pause", "retry"),
+  type: oneOf("signal", "cancel", "skip", "pause", "retry", "wake"),
   name: isString,
   data: nullable((data) => isString(data) && !data.includes("\n")), // it becomes a line of an entry
   sentMs: nullable(isNumber),

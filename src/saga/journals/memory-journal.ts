@@ -1,7 +1,11 @@
 /** The journal in memory: for tests of sagas. Several engines can share it, as processes share a database. */
 
 import { compareBytes, utf8 } from "../../base/bytes.ts";
+import { timerRow } from "../admission/due-list.ts";
+import { TIME_MS_MAX } from "../admission/start-options.ts";
+import { enter, needsAdmission } from "../engine/queue-slots.ts";
 import type {
+  Admission,
   ClaimedRun,
   InboxMessage,
   Journal,
@@ -17,11 +21,12 @@ import type {
 import type { SharedRows } from "../shared-rows.ts";
 import { type StoredUpdate, slotChanges, slotsOf, type UpdatesQuery } from "../updates.ts";
 import {
+  admittedState,
+  awake,
   becomesFree,
   begun,
   CLAIMED_CHARS_MAX,
   checkResumable,
-  createdState,
   endedError,
   hasEnded,
   isClaimable,
@@ -135,14 +140,16 @@ export class MemoryJournal implements Journal {
   }
 
   async write(worker: string, changes: readonly JournalChange[]): Promise<readonly string[]> {
+    const write = (rows?: SharedRows): Promise<readonly string[]> => {
+      this.#live(worker);
+      return Promise.resolve(changes.filter((change) => !this.#change(worker, change, rows)).map(({ id }) => id));
+    };
+    if (changes.some(({ writes, eviction }) => (writes ?? eviction) !== undefined)) return await this.share(write);
     await Promise.resolve();
-    this.#live(worker);
-    const rejected: string[] = [];
-    for (const change of changes) if (!this.#change(worker, change)) rejected.push(change.id);
-    return rejected;
+    return await write();
   }
 
-  #change(worker: string, change: JournalChange): boolean {
+  #change(worker: string, change: JournalChange, rows: SharedRows | undefined): boolean {
     const { id, header, from, entries, received, status, updates = [], endedMs, releases } = change;
     const other = this.#runs.get(id);
     if (header !== undefined && other !== undefined && other.header.seed !== header.seed) return false;
@@ -157,14 +164,30 @@ export class MemoryJournal implements Journal {
     }
     run.endedMs ??= endedMs;
     if (status !== undefined) run.state = { ...status, owner: releases ? "" : worker };
+    for (const { key, value } of change.writes ?? []) {
+      if (value === undefined) rows?.delete(key);
+      else rows?.put(key, value);
+    }
+    const { eviction } = change;
+    // saga-journal/wake
+    if (eviction === undefined || [...run.inbox.keys()].some((message) => !eviction.seen.includes(message)))
+      return true;
+    run.state = { ...run.state, wakeMs: eviction.wakeMs };
+    if (eviction.wakeMs < TIME_MS_MAX) rows?.put(timerRow(id, eviction.wakeMs), "");
     return true;
   }
 
   async create(header: RunHeader): Promise<boolean> {
+    const create = async (rows?: SharedRows): Promise<boolean> => {
+      const other = this.#runs.get(header.id);
+      if (other !== undefined) return other.header.seed === header.seed;
+      // The id is taken first, because a worker may write it meanwhile.
+      this.#add(header, { ...begun, status: rows === undefined ? "running" : "queued", owner: "" });
+      if (rows !== undefined) this.#run(header.id).state = { ...(await enter(rows, header)), owner: "" };
+      return true;
+    };
     await Promise.resolve();
-    const other = this.#runs.get(header.id);
-    if (other === undefined) this.#add(header, createdState(header));
-    return other === undefined || other.header.seed === header.seed;
+    return await (needsAdmission(header) ? this.share(create) : create());
   }
 
   async send(run: string, message: InboxMessage): Promise<void> {
@@ -173,6 +196,10 @@ export class MemoryJournal implements Journal {
     if (hasEnded(found.state.status)) throw runEndedError(run, found.state.status);
     found.inbox.set(message.id, message);
     found.isSignaled = true;
+    const { wakeMs } = found.state;
+    if (wakeMs === undefined) return;
+    found.state = awake(found.state);
+    await this.share((rows) => Promise.resolve(rows.delete(timerRow(run, wakeMs))));
   }
 
   async inbox(worker: string, run: string): Promise<readonly InboxMessage[]> {
@@ -217,6 +244,16 @@ export class MemoryJournal implements Journal {
     return await result;
   }
 
+  async admit(work: (rows: SharedRows) => Promise<Admission>): Promise<void> {
+    await this.share(async (rows) => {
+      const { begun: queued = [], woken = [], nowMs } = await work(rows);
+      for (const [index, id] of [...queued, ...woken].entries()) {
+        const run = this.#runs.get(id);
+        if (run !== undefined) run.state = admittedState(run.state, index < queued.length, nowMs) ?? run.state;
+      }
+    });
+  }
+
   async trim(run: string, before: number): Promise<void> {
     await Promise.resolve();
     const { entries } = this.#run(run);
@@ -235,7 +272,7 @@ export class MemoryJournal implements Journal {
     const found = this.#run(run);
     await this.share(async (rows) => {
       checkResumable(run, found.state);
-      found.state = resumedState(found.state, await decide(rows, found.state.status));
+      found.state = resumedState(found.state, await decide(rows, found.state.status, found.header));
     });
   }
 
@@ -274,8 +311,9 @@ const sharedRows = (rows: Map<string, string>): SharedRows => ({
   get: (key) => Promise.resolve(rows.get(key)),
   put: (key, value) => void rows.set(key, value),
   delete: (key) => void rows.delete(key),
-  scan: (prefix, limit) => {
-    const found = [...rows].filter(([key]) => key.startsWith(prefix));
+  scan: (prefix, limit, after) => {
+    const isAfter = (key: string): boolean => after === undefined || compareBytes(utf8(key), utf8(prefix + after)) > 0;
+    const found = [...rows].filter(([key]) => key.startsWith(prefix) && isAfter(key));
     return Promise.resolve(found.sort(([a], [b]) => compareBytes(utf8(a), utf8(b))).slice(0, limit));
   },
 });

@@ -40,7 +40,7 @@ export interface StoredRun {
   readonly last: string;
 }
 
-type Counters = Pick<RunState, "crashes" | "isolation" | "attributes">;
+type Counters = Pick<RunState, "wakeMs" | "crashes" | "isolation" | "attributes">;
 type StoredState = Stored<Omit<RunState, keyof Counters>> & Counters & { readonly last?: string };
 
 export function putHeader(tx: RowWriter, header: RunHeader, location: RunLocation = {}): void {
@@ -54,10 +54,20 @@ export function putHeader(tx: RowWriter, header: RunHeader, location: RunLocatio
 
 export function putState(tx: RowWriter, id: string, state: RunState, last = ""): void {
   const data = shortened(tx, id, "data", state.data);
-  const { status, note = null, owner, crashes, isolation, attributes } = state;
+  const { status, note = null, owner, wakeMs, crashes, isolation, attributes } = state;
   tx.put(
     key("state", id),
-    JSON.stringify({ status, data, note, owner, crashes, isolation, attributes, last: last === "" ? undefined : last }),
+    JSON.stringify({
+      status,
+      data,
+      note,
+      owner,
+      wakeMs,
+      crashes,
+      isolation,
+      attributes,
+      last: last === "" ? undefined : last,
+    }),
   );
 }
 
@@ -107,6 +117,7 @@ const isState = objectOf({
   data: nullable(isString),
   note: nullable(isString),
   owner: isOwner,
+  wakeMs: optional(isCount),
   crashes: optional(isCount),
   isolation: optional(isCount),
   attributes: optional(isAttributes),
@@ -134,6 +145,7 @@ export function runOf(id: string, headerText: string | undefined, stateText?: st
   const { last = "", status, data, note, crashes, isolation } = stored;
   const counters = crashes === undefined && isolation === undefined ? undefined : { crashes, isolation };
   const state = { status, data: data ?? undefined, note: note ?? undefined, owner: stored.owner, ...counters };
+  if (stored.wakeMs !== undefined) Object.assign(state, { wakeMs: stored.wakeMs });
   const { attributes } = stored;
   return { header, state: attributes === undefined ? state : { ...state, attributes }, homes, last };
 }

@@ -5,11 +5,13 @@
  * saga-start/with-commit. These functions have no effect outside the transaction. Workers are notified after its
  *     commit, and a lost notification only delays them (saga-wakeup/no-lost-work).
  * saga-start/own-rows. A start writes only rows whose keys contain the run's id, so concurrent starts do not conflict.
+ *     The exception is a run with a key, which takes the next ticket of that key.
  */
 import type { Key } from "../../database/database-key.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
-import { enterQueue } from "../engine/queue-slots.ts";
-import type { InboxMessage, Resumption, RunHeader } from "../journal.ts";
+import { timerRow } from "../admission/due-list.ts";
+import { enter } from "../engine/queue-slots.ts";
+import type { Admission, InboxMessage, Resumption, RunHeader } from "../journal.ts";
 import type { SharedRows } from "../shared-rows.ts";
 import {
   accessOf,
@@ -25,8 +27,9 @@ import {
   scanned,
 } from "./journal-rows.ts";
 import {
+  admittedState,
+  awake,
   checkResumable,
-  createdState,
   hasEnded,
   isSuspended,
   resumedState,
@@ -62,7 +65,7 @@ export function journalTransaction<V>(
 }
 
 /**
- * Creates an unowned run, and enqueues it if it has a queue. If a run has the id, nothing is written, and the result is
+ * Creates an unowned run, and enqueues it if it must wait. If a run has the id, nothing is written, and the result is
  * that run's header. `isNewId`: the id is random, so the start reads nothing.
  */
 export async function startIn(
@@ -70,14 +73,13 @@ export async function startIn(
   header: RunHeader,
   isNewId = false,
 ): Promise<RunHeader | undefined> {
-  const { id, queue } = header;
+  const { id } = header;
   const other = isNewId ? undefined : await headerIn(tx, id);
   if (other !== undefined) return other;
   putHeader(tx, header);
-  const state = createdState(header);
+  const state = { ...(await enter(sharedRows(tx), header)), owner: "" };
   if (isSuspended(state.status)) putState(tx, id, state);
   else setFree(tx, header, state);
-  if (queue !== undefined) await enterQueue(sharedRows(tx), queue, id);
   tx.notify(ALL_WORKERS);
   return undefined;
 }
@@ -91,12 +93,18 @@ export async function headerIn(tx: RowReader, id: string): Promise<RunHeader | u
 
 /** Adds a message to a run's inbox. Fails with AlthingError NOT_FOUND, or CONFLICT, and then has written nothing. */
 export async function sendIn(tx: JournalTransaction, run: string, message: InboxMessage): Promise<void> {
-  const [{ state } = {}] = await readRuns(tx, [run]);
-  if (state === undefined) throw unknownRunError(run);
+  const [{ header, state } = {}] = await readRuns(tx, [run]);
+  if (header === undefined || state === undefined) throw unknownRunError(run);
   if (hasEnded(state.status)) throw runEndedError(run, state.status);
   const stored: Stored<Omit<InboxMessage, "user">> = { ...message, data: message.data ?? null };
   putText(tx, key("history", run, "inbox", message.id), JSON.stringify(stored));
   tx.put(key("history", run, "signaled", 0), "");
+  if (state.wakeMs !== undefined) {
+    // saga-journal/wake
+    setFree(tx, header, awake(state));
+    tx.delete(key("shared", timerRow(run, state.wakeMs)));
+    tx.notify(ALL_WORKERS);
+  }
   if (state.owner === "") return;
   tx.put(key("dispatch", "inbox", state.owner, run), "");
   tx.notify(state.owner);
@@ -107,18 +115,47 @@ export async function resumeIn(tx: JournalTransaction, run: string, decide: Resu
   const [{ header, state } = {}] = await readRuns(tx, [run]);
   if (header === undefined || state === undefined) throw unknownRunError(run);
   checkResumable(run, state);
-  const next = resumedState(state, await decide(sharedRows(tx), state.status));
+  const next = resumedState(state, await decide(sharedRows(tx), state.status, header));
   if (isSuspended(next.status)) putState(tx, run, next);
   else setFree(tx, header, next);
   tx.notify(ALL_WORKERS);
 }
 
-export const sharedRows = (tx: Omit<JournalTransaction, "notify">): SharedRows => ({
-  get: async (name) => (await tx.getMany([key("shared", name)]))[0],
-  put: (name, value) => tx.put(key("shared", name), value),
-  delete: (name) => tx.delete(key("shared", name)),
-  scan: async (prefix, limit) => {
-    const span = { from: key("shared", prefix), to: key("shared", `${prefix}\u{10ffff}`) };
-    return (await scanned(tx, { ...span, limit })).map(([row, value]) => [lastOf(row), value]);
-  },
-});
+/** As `Journal.admit`. */
+export async function admitIn(tx: JournalTransaction, work: (rows: SharedRows) => Promise<Admission>): Promise<void> {
+  const { begun = [], woken = [], nowMs, notifies = false } = await work(sharedRows(tx));
+  let hasWork = notifies;
+  for (const [index, run] of (await readRuns(tx, [...begun, ...woken])).entries()) {
+    const next = run && admittedState(run.state, index < begun.length, nowMs);
+    if (run === undefined || next === undefined) continue;
+    setFree(tx, run.header, next);
+    hasWork = true;
+  }
+  if (hasWork) tx.notify(ALL_WORKERS);
+}
+
+export function sharedRows(tx: Omit<JournalTransaction, "notify">): SharedRows {
+  // A transaction makes one call at a time, so concurrent reads are combined.
+  let batch: { readonly keys: Key[]; readonly values: Promise<readonly (string | undefined)[]> } | undefined;
+  const readLater = async (keys: readonly Key[]): Promise<readonly (string | undefined)[]> => {
+    await Promise.resolve();
+    batch = undefined;
+    return await tx.getMany(keys);
+  };
+  return {
+    get: async (name) => {
+      const keys = batch?.keys ?? [];
+      batch ??= { keys, values: readLater(keys) };
+      const index = keys.push(key("shared", name)) - 1;
+      return (await batch.values)[index];
+    },
+    put: (name, value) => tx.put(key("shared", name), value),
+    delete: (name) => tx.delete(key("shared", name)),
+    scan: async (prefix, limit, after) => {
+      const from = key("shared", after === undefined ? prefix : `${prefix}${after}\u0000`);
+      const rows = await scanned(tx, { from, to: key("shared", `${prefix.slice(0, -1)}0`), limit }); // 0 follows /
+      // A key with further parts is not a shared row, and could not be deleted as one.
+      return rows.filter(([row]) => row.length === from.length).map(([row, value]) => [lastOf(row), value]);
+    },
+  };
+}

@@ -173,6 +173,7 @@ class Harness<I, O> {
     const engine = new SagaEngine(ports, {
       sagas: [this.#saga],
       maxRuns: 1,
+      evictAfterMs: Number.POSITIVE_INFINITY,
       retentionMs: YEAR_MS,
       timings,
       onEvent: () => undefined,

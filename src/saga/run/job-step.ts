@@ -31,6 +31,8 @@ export interface JobRunner {
 }
 
 const POLL_MS = 250;
+/** Below the default of `evictAfterMs`, so only a worker that needs the room delays the result of a job. */
+const EVICTED_POLL_MS = 8_000;
 /** The data is at fault: the input is missing, or the output exists. */
 const rejections: readonly ErrorCode[] = ["NOT_FOUND", "ALREADY_EXISTS", "QUOTA_EXCEEDED"];
 /** The program or its permissions must be changed. JOB_FAILED: its file does not load. */
@@ -84,6 +86,12 @@ export class JobSteps {
       }
       await sleep(this.#clock, POLL_MS, signal);
     }
+  }
+
+  /** As `ConfirmWait`. A job sends no message when it ends, so an evicted run wakes up to poll. */
+  async confirm(key: string): Promise<number | undefined> {
+    const found = await this.#runner.find(jobIdOf(key));
+    return found?.type === "running" ? this.#clock.wallMs() + EVICTED_POLL_MS : undefined;
   }
 
   async #submit(id: string, file: string, settings: JobSettings, signal: AbortSignal): Promise<void> {

@@ -15,27 +15,37 @@ import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Attributes } from "../attributes.ts";
 import type { Attempt } from "../context.ts";
+import type { Placement } from "../engine/queue-slots.ts";
 import { type Entry, encodeEntry, type JsonValue } from "../entry.ts";
 import { cut, errorOf, type Failure, failureOfAttempt, failureOfProgram, UsageError } from "../failure.ts";
 import type { Branch } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
-import { instanceOf, type RunHeader, randomPartOf, stepKey, UNDO_SUFFIX } from "../journal.ts";
+import {
+  type Eviction,
+  instanceOf,
+  type RowWrite,
+  type RunHeader,
+  randomPartOf,
+  stepKey,
+  UNDO_SUFFIX,
+} from "../journal.ts";
 import { hasEnded, isSuspended } from "../journals/journal-rules.ts";
 import { decodePayload, encodePayload } from "../payload.ts";
 import { type AnySaga, checkedInput } from "../saga.ts";
 import { type OpenSpan, RunTrace } from "../tracing.ts";
 import type { StoredUpdate } from "../updates.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
+import type { SqlTarget } from "./cluster-sql-step.ts";
 import { quote } from "./divergence.ts";
 import { JobSteps } from "./job-step.ts";
 import { LazyAbort } from "./lazy-abort.ts";
 import type { CallOutcome } from "./outcome.ts";
 import { BranchScope, isLock, type ProgramHost, type StepWork } from "./program.ts";
 import { type Publication, type Published, Publisher } from "./publisher.ts";
+import { RunActivity } from "./run-activity.ts";
 import type { Call, Message, RunEffect, RunEvent, RunStatus, StatusChange } from "./run-events.ts";
 import { RunMachine } from "./run-machine.ts";
 import type { RunServices } from "./run-services.ts";
-import type { SqlTarget } from "./cluster-sql-step.ts";
 import { type Settle, Settlements } from "./settlements.ts";
 import { INPUT_PATH, inputSource } from "./unchecked-input.ts";
 
@@ -46,12 +56,15 @@ export interface RunChange {
   readonly received: readonly string[];
   readonly status?: StatusChange;
   readonly update?: StoredUpdate;
+  readonly writes?: readonly RowWrite[];
+  readonly eviction?: Eviction;
   /** Called when the change is durable. */
   readonly written?: () => void;
 }
 
 export interface ChildId {
   readonly id: string;
+  readonly parent: string;
   /** The instance of its parent. */
   readonly instance: string;
 }
@@ -59,6 +72,8 @@ export interface ChildId {
 export interface ChildRuns {
   /** Runs another saga under this id, or waits for it if it is already running. */
   child(id: ChildId, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
+  /** Whether that run exists, and has neither ended nor been parked. */
+  isPending(id: string): Promise<boolean>;
   /** Cancels that run and waits for its end. Undefined: there is none, or `isNeeded` has become false. */
   withdraw(id: string, isNeeded: () => boolean): Promise<CallOutcome | undefined>;
 }
@@ -86,13 +101,22 @@ export interface RunHost {
 }
 
 export interface RunStart
-  extends Pick<RunHeader, "id" | "input" | "seed" | "createdMs" | "isUnchecked" | "traceparent"> {
+  extends Pick<RunHeader, "id" | "input" | "seed" | "createdMs" | "startMs" | "isUnchecked" | "traceparent"> {
   readonly saga: AnySaga;
+  readonly placement?: Placement | undefined;
   /** The journal entries, if another process started the run. */
   readonly entries?: readonly Entry[];
   readonly status?: RunStatus;
   readonly note?: string | undefined;
   readonly attributes?: Attributes | undefined;
+}
+
+/** What a run that has nothing to do waits for. */
+export interface RunWaits {
+  /** The wall time of its first timer, or infinity. */
+  readonly untilMs: number;
+  /** One for each step that waits. See `ConfirmWait`. */
+  readonly confirmations: readonly (() => Promise<number | undefined>)[];
 }
 
 interface PendingCall {
@@ -127,6 +151,7 @@ export class LiveRun implements ProgramHost {
   readonly instance: string;
   /** The program has passed its pivot. A replay starts before it again. */
   hasPivoted = false;
+  readonly activity: RunActivity;
   readonly #host: RunHost;
   readonly #start: RunStart;
   readonly #beginning: Beginning;
@@ -137,7 +162,8 @@ export class LiveRun implements ProgramHost {
   readonly #calls = new Map<string, PendingCall>();
   readonly #attempts = new Map<string, Running>();
   #timedOut: readonly Running[] | undefined;
-  readonly #timers = new Set<Timer>();
+  /** With the wall times at which they fire. */
+  readonly #timers = new Map<Timer, number>();
   readonly #patches = new Map<string, boolean>();
   #stallTimer: Timer | undefined;
   #recorded: number;
@@ -152,6 +178,7 @@ export class LiveRun implements ProgramHost {
     this.#host = host;
     this.#start = start;
     this.run = start.id;
+    this.activity = new RunActivity(host.clock.wallMs());
     this.seed = randomPartOf(start.seed);
     this.instance = instanceOf(start.seed);
     this.#beginning = beginningOf(start.entries ?? [], start.input);
@@ -184,6 +211,15 @@ export class LiveRun implements ProgramHost {
 
   get saga(): AnySaga {
     return this.#start.saga;
+  }
+
+  get placement(): Placement | undefined {
+    return this.#start.placement;
+  }
+
+  /** Whether it, or one of its children, may have requested a lock. */
+  get hasLocks(): boolean {
+    return this.#hasLocks;
   }
 
   /** The number of entries so far, including those that are not durable. */
@@ -219,6 +255,21 @@ export class LiveRun implements ProgramHost {
     return this.#timedOut?.filter(({ activeUntilMs }) => activeUntilMs > this.#host.clock.monotonicMs()) ?? [];
   }
 
+  /** Undefined unless the run only waits, and everything that it has done is durable. */
+  waiting(): RunWaits | undefined {
+    if (this.status === undefined || this.activity.holds > 0 || this.#durable < this.#recorded) return undefined;
+    if (this.#machine.waitsWith !== this.#attempts.size || !this.#settlements.isIdle) return undefined;
+    const confirmations: RunWaits["confirmations"][number][] = [];
+    for (const [path, { isWait, timer, controller }] of this.#attempts) {
+      const confirm = this.#calls.get(path)?.work?.confirm;
+      if (!isWait || timer === undefined || controller.isAborted || confirm === undefined) return undefined;
+      confirmations.push(() => confirm(path));
+    }
+    let untilMs = Number.POSITIVE_INFINITY;
+    for (const dueMs of this.#timers.values()) untilMs = Math.min(untilMs, dueMs);
+    return this.lingering().length > 0 ? undefined : { untilMs, confirmations };
+  }
+
   /** Parks the run without an entry, for a cause that the run machine cannot know or handle. */
   park(note: string): void {
     if (this.status === undefined) return;
@@ -231,10 +282,10 @@ export class LiveRun implements ProgramHost {
   begin(messages: readonly Message[] = []): void {
     if (this.#isDropped) return;
     for (const message of messages) this.dispatch({ type: "message", message });
-    const { saga, createdMs } = this.#start;
+    const { saga, createdMs, startMs = createdMs } = this.#start;
     if (saga.deadlineMs !== undefined) {
       const { deadlineMs } = saga;
-      const leftMs = Math.min(deadlineMs, createdMs + deadlineMs - this.#host.clock.wallMs());
+      const leftMs = Math.min(deadlineMs, startMs + deadlineMs - this.#host.clock.wallMs());
       const failure: Failure = {
         type: "abort",
         message: `the saga has a deadline of ${deadlineMs} ms, and it has passed`,
@@ -250,7 +301,7 @@ export class LiveRun implements ProgramHost {
   /** Drops the run without writing to the journal, because another process may own it. Aborts its attempts. */
   drop(): void {
     this.#isDropped = true;
-    for (const timer of this.#timers) timer.cancel();
+    for (const timer of this.#timers.keys()) timer.cancel();
     this.#stallTimer?.cancel();
     for (const { controller, timer } of this.#attempts.values()) {
       timer?.cancel();
@@ -269,6 +320,7 @@ export class LiveRun implements ProgramHost {
   dispatch(event: RunEvent, published?: Published): void {
     if (this.#isDropped) return;
     const nowMs = this.#host.clock.wallMs();
+    this.activity.note(nowMs);
     if (event.type === "written") this.#durable = event.entries;
     let effects: readonly RunEffect[];
     try {
@@ -367,6 +419,18 @@ export class LiveRun implements ProgramHost {
     if (published !== undefined) this.dispatch({ type: "published", entry: published.entry }, published);
   }
 
+  async confirmLock(name: string, untilMs: number = Number.POSITIVE_INFINITY): Promise<number | undefined> {
+    return (await this.#host.services.locks?.watch(name, this.run)) === true ? untilMs : undefined;
+  }
+
+  async confirmJob(path: string): Promise<number | undefined> {
+    return await this.jobs().confirm(stepKey(this.#start, path));
+  }
+
+  async confirmChild(path: string): Promise<number | undefined> {
+    return (await this.#host.children.isPending(`${this.run}/${path}`)) ? Number.POSITIVE_INFINITY : undefined;
+  }
+
   chosen(path: string): string | undefined {
     return this.#machine.record.chosen(path);
   }
@@ -393,7 +457,8 @@ export class LiveRun implements ProgramHost {
 
   async child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
     this.#hasLocks = true; // its locks are ours
-    return await this.#host.children.child({ id: `${this.run}/${path}`, instance: this.instance }, saga, input, signal);
+    const id = { id: `${this.run}/${path}`, parent: this.run, instance: this.instance };
+    return await this.#host.children.child(id, saga, input, signal);
   }
 
   async #program(): Promise<void> {
@@ -429,6 +494,7 @@ export class LiveRun implements ProgramHost {
       if (effect.type === "drop") received.push(effect.message);
       if (effect.type === "status") status = { status: effect.status, data: effect.data, note: effect.note };
     }
+    for (const message of received) this.activity.removed(message);
     if (status !== undefined) this.#last = status;
     if (entries.length > 0 || received.length > 0 || status !== undefined) {
       this.#recorded += entries.length;
@@ -475,9 +541,6 @@ export class LiveRun implements ProgramHost {
         this.#begin(effect);
         return;
       case "finish":
-        if (this.#hasLocks && this.#last.status !== "parked" && this.#last.status !== "paused") {
-          this.#host.services.locks?.release(this.run);
-        }
         this.drop();
         if (hasEnded(this.#last.status)) this.#trace?.ended(this.#last.status, this.#last.note);
         this.#host.finished(this, this.#last);
@@ -607,7 +670,7 @@ export class LiveRun implements ProgramHost {
       this.#timers.delete(timer);
       callback();
     });
-    this.#timers.add(timer);
+    this.#timers.set(timer, this.#host.clock.wallMs() + delayMs);
   }
 
   /** Each call resets the timer. */

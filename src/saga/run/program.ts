@@ -65,7 +65,14 @@ export interface StepWork {
   readonly timeoutMs: number;
   /** The action only waits for a child, a job or a lock. */
   readonly isWait: boolean;
+  readonly confirm: ConfirmWait | undefined;
 }
+
+/**
+ * Confirms that a step still waits, so that its run may be evicted (saga-evict/no-lost-wake-up). Resolves with the wall
+ * time at which the run must wake up unless a message wakes it, or with undefined if it must stay in memory.
+ */
+export type ConfirmWait = (path: string) => Promise<number | undefined>;
 
 export interface ProgramHost extends TxHost, SqlStepHost {
   /** The seed of this run's random numbers. */
@@ -82,6 +89,9 @@ export interface ProgramHost extends TxHost, SqlStepHost {
   jobs(): JobSteps;
   /** `nextCall` identifies the call, and is not used inside a step. */
   publish(what: Publication, nextCall: () => string): void;
+  confirmChild(path: string): Promise<number | undefined>;
+  confirmJob(path: string): Promise<number | undefined>;
+  confirmLock(name: string, untilMs: number | undefined): Promise<number | undefined>;
   chosen(path: string): string | undefined;
   /** The authenticated user whose signal this operation has received. */
   senderOf(path: string): string | undefined;
@@ -195,7 +205,8 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   ): Promise<O> {
     const wait = ({ signal }: Attempt, path: string): Promise<O> =>
       this.#host.child(path, saga, input, signal) as Promise<O>; // what that saga returned
-    const begin = (): Promise<O> => this.#step(name, wait, { ...options, timeoutMs: SLEEP_MS_MAX }, "child");
+    const begin = (): Promise<O> =>
+      this.#step(name, wait, { ...options, timeoutMs: SLEEP_MS_MAX }, "child", (path) => this.#host.confirmChild(path));
     return checked(name, options, ["compensate"], begin);
   }
 
@@ -204,7 +215,9 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       const { compensate, ...settings } = options;
       const path = jobFileOf(name, file, this.#host.hasPivoted);
       const wait = (attempt: Attempt): Promise<JobStepResult> => this.#host.jobs().run(path, settings, attempt);
-      return this.#step(name, wait, { compensate, timeoutMs: SLEEP_MS_MAX }, "job");
+      return this.#step(name, wait, { compensate, timeoutMs: SLEEP_MS_MAX }, "job", (step) =>
+        this.#host.confirmJob(step),
+      );
     });
   }
 
@@ -257,7 +270,9 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       const timeoutMs = timeoutOf(doing, options);
       const untilMs = timeoutMs === undefined ? undefined : this.now() + timeoutMs;
       const wait = (attempt: Attempt): Promise<void> => this.#host.lock(name, attempt, untilMs);
-      await this.#step(`${LOCK}${name}`, wait, { timeoutMs: SLEEP_MS_MAX }, "lock");
+      await this.#step(`${LOCK}${name}`, wait, { timeoutMs: SLEEP_MS_MAX }, "lock", () =>
+        this.#host.confirmLock(name, untilMs),
+      );
     };
     return this.#handled(lock());
   }
@@ -396,6 +411,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
     action: (attempt: Attempt, path: string) => T | Promise<T>,
     options: PathOptions<T, I> = {},
     role: StepRole = "plain",
+    confirm?: ConfirmWait,
   ): Promise<T> {
     return this.#exclusive("do a step", name, async (path) => {
       const doing = `do the step ${name}`;
@@ -418,6 +434,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
           compensate === undefined ? undefined : (attempt, undo) => compensate(attempt, undo as Undo<T, I>, path),
         timeoutMs,
         isWait: role === "child" || role === "job" || role === "lock",
+        confirm,
       };
       return decodePayload<T>(await this.#host.call(path, call, work));
     });

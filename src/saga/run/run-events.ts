@@ -6,7 +6,7 @@ import type { CallOutcome } from "./outcome.ts";
 import type { RetryRule } from "./retry-rule.ts";
 
 /**
- * - `queued`: waiting in a queue.
+ * - `queued`: waiting for its start time, its key or its queue.
  * - `running`: executing steps, or waiting for a timer, signal or lock.
  * - `compensating`: undoing its steps.
  * - `stuck`: a step or compensation keeps failing. It is still retried, but needs attention.
@@ -74,7 +74,7 @@ export type RunEvent =
   | { readonly type: "retry-now"; readonly message: string }
   /** `corrupt`: the message cannot be read. It may have been a signal or a cancellation, so the run is parked. */
   | { readonly type: "pause" | "corrupt"; readonly message: string; readonly reason: string }
-  /** A pause that preceded a cancellation. Its message is only removed from the inbox. */
+  /** A pause that preceded a cancellation, or a wake-up. Its message is only removed from the inbox. */
   | { readonly type: "superseded"; readonly message: string }
   /** The program has ended. `restart`: with a checkpoint, from which it restarts. */
   | { readonly type: "returned" | "restart"; readonly data: JsonValue }

@@ -98,6 +98,13 @@ export class RunMachine {
     return this.#held.length > 0 || this.#ending !== undefined;
   }
 
+  /** The number of attempts in flight, if the run waits for them, a timer or a signal and has nothing else to do. */
+  get waitsWith(): number | undefined {
+    if (this.#isOver || this.#uncalled.size > 0 || this.#ready.length > 0) return undefined;
+    const { open, owed } = this.#record;
+    return open.size > 0 || owed.some(({ work }) => work.type === "waiting") ? this.#running.size : undefined;
+  }
+
   /** As `RunLedger.outcomes`. Valid until the first event. */
   get outcomes(): ReadonlyMap<string, CallOutcome> {
     return this.#ledger.outcomes;
@@ -345,6 +352,8 @@ export class RunMachine {
   #retryNow(message: string): void {
     for (const operation of [...this.#record.open, ...this.#record.owed]) {
       const { type, work, path } = operation;
+      // The message may have woken an evicted run, whose replay has yet to reach the step.
+      if (type === "step" && operation.call === undefined) operation.dueMs = undefined;
       if (type === "step" && work.type === "waiting") this.#due(path, work.timer);
     }
     this.#ledger.emit({ type: "drop", message });

@@ -32,8 +32,8 @@ export interface LockWait {
 export interface LockService {
   /** Resolves when the run has the lock. Fails with `SagaAbort` after `untilMs`, or to end a deadlock. */
   acquire(name: string, run: string, wait: LockWait): Promise<void>;
-  /** The run has ended. */
-  release(run: string): void;
+  /** Resolves with true if the run waits for the lock, and is woken when that changes. */
+  watch(name: string, run: string): Promise<boolean>;
 }
 
 export interface AttemptScope {

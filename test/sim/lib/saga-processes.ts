@@ -17,7 +17,10 @@ export type Fault =
   | { readonly at: number; readonly type: "pause"; readonly forMs: number };
 
 /** Calls that change the journal. Each has a point before and one after: the write was lost, or only its answer. */
-const writes: ReadonlySet<string> = new Set(["write", "claim", "join", "end", "release", "share", "resume", "once"]);
+const writes: ReadonlySet<string> = new Set([
+  ...["write", "claim", "join", "end", "release", "share", "resume", "once"],
+  ...["admit", "create", "send"],
+]);
 
 export class SagaProcesses {
   readonly rig: SagaRig;

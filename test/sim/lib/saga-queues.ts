@@ -47,7 +47,7 @@ export async function runQueueSeed(seed: number, journal: JournalKind): Promise<
     if (statuses.filter((status) => status === "running").length > CONCURRENCY)
       fail("saga-queue/concurrency", statuses);
     if (statuses.every((status) => status === "completed")) break;
-    if (rig.clock.monotonicMs() > endMs) fail("saga-queue/slot-holder-starts: the runs do not end", statuses);
+    if (rig.clock.monotonicMs() > endMs) fail("saga-queue/slot-with-status: the runs do not end", statuses);
     const { id, status } = prng.pick(views);
     if (status === "completed" || !prng.chance(0.3)) continue;
     const run = client.run(id);

@@ -7,7 +7,9 @@
  */
 import type { PostgresLink, SqlRow } from "../../../ports/postgres.ts";
 import { type Attributes, isAttributes } from "../../attributes.ts";
+import { enter, needsAdmission } from "../../engine/queue-slots.ts";
 import type {
+  Admission,
   ClaimedRun,
   InboxMessage,
   Journal,
@@ -49,8 +51,9 @@ import {
   runEndedError,
   unknownRunError,
 } from "../journal-rules.ts";
+import { admit, flowIn } from "./admission.ts";
 import { type Commit, share } from "./shared-rows.ts";
-import { StartBatcher, startedOf } from "./start-batcher.ts";
+import { rowOf, StartBatcher, startedOf } from "./start-batcher.ts";
 import * as sql from "./statements.ts";
 
 const CHANNEL = "althing_saga";
@@ -60,6 +63,7 @@ const ENDED = "ended ";
 const GAP = "gap";
 /** A notification has at most 8,000 bytes. */
 const NOTIFICATION_CHARS_MAX = 1_000;
+const UNIQUE_VIOLATION = "23505";
 
 export class PostgresJournal implements Journal {
   readonly payloadMax: number = PAYLOAD_CHARS_MAX;
@@ -172,7 +176,19 @@ export class PostgresJournal implements Journal {
     }));
   }
 
+  /** An eviction is a statement of its own. Until it has committed, the worker still owns the run. */
   async write(worker: string, changes: readonly JournalChange[]): Promise<readonly string[]> {
+    const evictions = changes.flatMap(({ id, eviction }) => (eviction === undefined ? [] : [[id, eviction] as const]));
+    if (evictions.length === 0) return await this.#write(worker, changes);
+    const owned = changes.map((change) => (change.eviction === undefined ? change : { ...change, releases: false }));
+    const rejected = await this.#write(worker, owned);
+    const rows = await this.#link.query(sql.evict, [worker, JSON.stringify(Object.fromEntries(evictions))]);
+    if (idsOf(rows, "fence").length === 0) throw endedError(); // saga-journal/fenced
+    if (idsOf(rows, "free").length > 0) this.#notify(WORK);
+    return rejected;
+  }
+
+  async #write(worker: string, changes: readonly JournalChange[]): Promise<readonly string[]> {
     const started = changes.filter(({ header }) => header !== undefined).map(({ id }) => id);
     const entries = changes
       .filter((change) => change.entries !== "")
@@ -200,6 +216,7 @@ export class PostgresJournal implements Journal {
             JSON.stringify(Object.fromEntries(received)),
             changed.filter(({ owner }) => owner === "").map(({ id }) => id),
             JSON.stringify(slots),
+            JSON.stringify(changes.flatMap(({ id, writes = [] }) => writes.map((write) => ({ run: id, ...write })))),
           ]);
     if (idsOf(rows, "fence").length === 0) throw endedError(); // saga-journal/fenced
     for (const run of idsOf(rows, "notified"))
@@ -209,9 +226,28 @@ export class PostgresJournal implements Journal {
   }
 
   async create(header: RunHeader): Promise<boolean> {
-    const isCreated = await this.#starts.create(header);
+    const isCreated = await (needsAdmission(header) ? this.#createQueued(header) : this.#starts.create(header));
     this.#notify(WORK);
     return isCreated;
+  }
+
+  async #createQueued(header: RunHeader): Promise<boolean> {
+    const create = async (rows: SharedRows): Promise<RunView | Omit<RunState, "owner">> =>
+      (await this.views([header.id], true))[0] ?? (await enter(rows, header));
+    const found = await share(this.#link, create, async (state, reads, writes) => {
+      if ("seed" in state) return [{ is_committed: true }];
+      try {
+        return await this.#link.query(sql.createQueued, [JSON.stringify([rowOf(header, state)]), reads, writes]);
+      } catch (error) {
+        if ((error as { readonly code?: unknown }).code !== UNIQUE_VIOLATION) throw error;
+        return []; // the next attempt finds that run, which may be this one
+      }
+    });
+    return !("seed" in found) || found.seed === header.seed;
+  }
+
+  async admit(work: (rows: SharedRows) => Promise<Admission>): Promise<void> {
+    if (await admit(this.#link, work)) this.#notify(WORK);
   }
 
   async send(run: string, message: InboxMessage): Promise<void> {
@@ -266,7 +302,7 @@ export class PostgresJournal implements Journal {
       if (tried !== undefined && status !== tried.before && (!isSuspended(status) || status === tried.after.status))
         return;
       checkResumable(run, view);
-      tried = { before: status, after: await decide(rows, status) };
+      tried = { before: status, after: await decide(rows, status, view) };
       return tried;
     };
     const commit: Commit<Resumed | undefined> = async (resumed, reads, writes) => {
@@ -371,6 +407,7 @@ const stateOf = (row: SqlRow): RunState => ({
   data: textOrNone(row, "data"),
   note: textOrNone(row, "note"),
   owner: textOf(row, "owner"),
+  ...((row["wake_ms"] ?? null) === null ? {} : { wakeMs: Number(row["wake_ms"]) }),
   ...(typeof row["crashes"] === "number" ? { crashes: row["crashes"] } : {}),
   ...(typeof row["isolation"] === "number" ? { isolation: row["isolation"] } : {}),
   ...(typeof row["attributes"] === "string" && {
@@ -385,6 +422,7 @@ const viewOf = (row: SqlRow): RunView => ({
   input: textOrNone(row, "input"),
   seed: textOf(row, "seed"),
   createdMs: Number(row["created_ms"]),
+  ...flowIn(row["flow"]),
   ...(isTraceparent(row["traceparent"]) && { traceparent: row["traceparent"] }),
   ...(isStatus(row["status"]) ? stateOf(row) : corruptState),
 });

@@ -55,12 +55,14 @@ function rowsOf(link: PostgresLink, reads: Read[], writes: Map<string, string | 
     return lines.flatMap((key, index) => (index % 2 === 0 ? [[key, lines[index + 1] ?? ""] as const] : []));
   };
   return {
-    get: async (key) => (await read(key, `${key}\u0001`, 1))[0]?.[1],
+    get: async (key) =>
+      writes.has(key) ? (writes.get(key) ?? undefined) : (await read(key, `${key}\u0001`, 1))[0]?.[1],
     put: (key, value) => void writes.set(key, value),
     delete: (key) => void writes.set(key, null),
-    scan: async (prefix, limit) => {
+    scan: async (prefix, limit, after) => {
       assert(prefix.endsWith("/"), "a prefix is a whole part of a key", { prefix });
-      return await read(prefix, `${prefix.slice(0, -1)}0`, limit); // 0 comes after / in ASCII
+      const from = after === undefined ? prefix : `${prefix}${after}\u0001`;
+      return await read(from, `${prefix.slice(0, -1)}0`, limit); // 0 comes after / in ASCII
     },
   };
 }

@@ -5,8 +5,9 @@
  */
 import { Deferred } from "../../../base/deferred.ts";
 import type { PostgresLink } from "../../../ports/postgres.ts";
-import type { RunHeader } from "../../journal.ts";
-import { createdState } from "../journal-rules.ts";
+import type { RunHeader, RunState } from "../../journal.ts";
+import { begun } from "../journal-rules.ts";
+import { flowText } from "./admission.ts";
 import * as sql from "./statements.ts";
 
 const BATCH_MAX = 1_000;
@@ -72,16 +73,20 @@ export class StartBatcher {
 }
 
 /** For `json_to_recordset`. */
-export const startedOf = ({ saga, version, input, seed, createdMs, traceparent }: RunHeader): object => ({
-  saga,
-  version,
-  input,
-  seed,
-  created_ms: createdMs,
-  traceparent,
-});
-
-function rowOf(header: RunHeader): object {
-  const { status, note, owner } = createdState(header);
-  return { ...startedOf(header), id: header.id, status, note, owner };
+export function startedOf(header: RunHeader): object {
+  const { saga, version, input, seed, createdMs, traceparent } = header;
+  return {
+    saga,
+    version,
+    input,
+    seed,
+    created_ms: createdMs,
+    traceparent,
+    flow: flowText(header),
+  };
 }
+
+export const rowOf = (header: RunHeader, { status, note }: Omit<RunState, "owner"> = begun): object => ({
+  ...startedOf(header),
+  ...{ id: header.id, status, note, owner: "" },
+});

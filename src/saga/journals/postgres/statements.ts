@@ -5,8 +5,9 @@
  *   `end` deletes it. So they serialize: either the write commits before the worker ends, or it finds no row and writes
  *   nothing (saga-journal/fenced). Heartbeats update the row without blocking writes, because an UPDATE of an unindexed
  *   column is compatible with KEY SHARE.
- * - A signal holds a SHARE lock on its run's row, which claiming or ending the run updates. So a signal either commits
- *   before the claim reads the inbox, or is marked for the new owner.
+ * - A signal locks its run's row, which claiming, evicting or ending the run updates. So a signal either commits
+ *   before the claim or the eviction reads the inbox, or is marked for the new owner, or wakes the run.
+ * - Rows of runs are locked before `share` takes its advisory lock.
  * - `fence` is read by everything that modifies data, so it is evaluated first, and once.
  *
  * saga-pg/no-table-scan. No statement scans a whole table that grows. A statement is planned once, often while the
@@ -14,19 +15,22 @@
  *     which uses the index even then.
  */
 import type { SqlStatement } from "../../../ports/postgres.ts";
+import { TIME_MS_MAX } from "../../admission/start-options.ts";
 import { BRIEF_CHARS_MAX } from "../journal-rules.ts";
 
 const statement = (name: string, text: string): SqlStatement => ({ name: `althing-saga-${name}`, text });
 
 const fence = `fence as materialized (select 1 from althing_saga.worker where id = $1 for key share)`;
-const view = `id, saga, version, input, seed, created_ms, status, data, note, owner, attributes, traceparent`;
+const view = `id, saga, version, input, seed, created_ms, flow, status, data, note, owner, attributes, traceparent`;
 /** Omits long values. PostgreSQL stores them out of line, and knows their length without reading them. */
 const briefView = ["input", "data"].reduce(
   (columns, name) =>
     columns.replace(` ${name},`, ` case when octet_length(${name}) <= ${BRIEF_CHARS_MAX} then ${name} end as ${name},`),
   view,
 );
-const open = `status in ('running', 'compensating', 'stuck')`;
+const open = `status in ('running', 'compensating', 'stuck') and wake_ms is null`;
+/** As `timerRow`. */
+const timerKey = `'due/#/' || lpad(wake_ms::text, 15, '0') || '/timer/' || id`;
 
 /** saga-journal/stable-owner: a retry returns a row for an ended worker, not reviving it. A deleted one had no run. */
 export const join: SqlStatement = statement(
@@ -125,7 +129,7 @@ select run, id, sent_ms, message from althing_saga.inbox where run = any($1::tex
 
 const entryColumns = `run text, number integer, entries text, is_new boolean`;
 const slotColumns = `run text, slot integer, id integer, value text, is_new boolean`;
-const headerColumns = `saga text, version integer, input text, seed text, created_ms double precision, traceparent text`;
+const headerColumns = `saga text, version integer, input text, seed text, created_ms double precision, flow text, traceparent text`;
 const stateColumns = `id text, status text, data text, note text, owner text, ended_ms double precision, isolation integer,
   attributes text`;
 
@@ -143,6 +147,7 @@ select 'fence' as what, '' as id from fence`,
 /**
  * $2: new runs, $3: changed runs by id, $4: entries, $5: ids of received messages by run, $6: released runs, $7: slots
  * of updates, which are deleted if they have no value.
+ * $8: shared rows that change with the status of a run.
  * saga-journal/atomic-write: a retried write leaves the results of the first attempt unchanged. Another run with the
  * same id has a different seed.
  */
@@ -163,6 +168,14 @@ export const write: SqlStatement = statement(
     from jsonb_to_record($3::jsonb -> run.id) as c (${stateColumns})
   )
   where exists (select from fence) and id = any(array(select jsonb_object_keys($3::jsonb))) and owner = $1
+  returning id
+), writes as materialized (
+  select key, value from json_to_recordset($8::json) as w (run text, key text, value text)
+  where run in (select id from changed union all select id from started)
+), put as (
+  insert into althing_saga.shared select key, value from writes where value is not null on conflict do nothing
+), removed as (
+  delete from althing_saga.shared where key = any(array(select key from writes where value is null))
 ), added as (
   insert into althing_saga.entry (run, number, entries)
   select run, number, entries from fence, json_to_recordset($4::json) as e (${entryColumns})
@@ -198,9 +211,65 @@ on conflict (id) do update set seed = excluded.seed where run.seed = excluded.se
 returning id`,
 );
 
+/** $1: one run, $2 and $3: as in `share`. If another run gets the id meanwhile, it fails with a unique violation. */
+export const createQueued: SqlStatement = statement(
+  "create-queued",
+  `with shared as materialized (select althing_saga.share($2::json, $3::json) as is_committed), created as (
+  insert into althing_saga.run (${view})
+  select ${view} from shared, json_to_recordset($1::json) as s (${headerColumns}, ${stateColumns}) where is_committed
+)
+select is_committed from shared`,
+);
+
+/**
+ * saga-journal/wake. $2: evictions by run. `has_unseen` is volatile, so it reads the inbox as it is after the lock was
+ * acquired, and not as it was when the statement began.
+ */
+export const evict: SqlStatement = statement(
+  "evict",
+  `with ${fence}, locked as materialized (
+  select id from althing_saga.run
+  where exists (select from fence) and id = any(array(select jsonb_object_keys($2::jsonb))) and owner = $1
+  order by id for no key update
+), evicted as (
+  update althing_saga.run set owner = '', wake_ms = case
+    when not althing_saga.has_unseen(id, $2::jsonb -> id -> 'seen') then ($2::jsonb -> id ->> 'wakeMs')::bigint end
+  where id = any(array(select id from locked))
+  returning id, wake_ms
+), timers as (
+  insert into althing_saga.shared select ${timerKey}, '' from evicted where wake_ms < ${TIME_MS_MAX} on conflict do nothing
+)
+select 'free' as what, id from evicted where wake_ms is null
+union all select 'fence', '' from fence`,
+);
+
+/** $1: queued runs, $2: evicted runs, $3: the time, $4 and $5: as in `share`. */
+export const admit: SqlStatement = statement(
+  "admit",
+  `with locked as materialized (
+  select id, status, wake_ms from althing_saga.run where id = any($1::text[] || $2::text[]) order by id for no key update
+), shared as materialized (
+  select althing_saga.share($4::json, $5::json) as is_committed from (select count(*) from locked) as waited
+), admitted as (
+  update althing_saga.run set wake_ms = null,
+    note = case when status = 'queued' then null else note end,
+    status = case when status = 'queued' then 'running' else status end
+  where (select is_committed from shared) and id = any(array(
+    select id from locked where (id = any($1::text[]) and status = 'queued') or (id = any($2::text[]) and wake_ms <= $3::float8)
+  ))
+)
+select is_committed from shared`,
+);
+
 export const send: SqlStatement = statement(
   "send",
-  `with target as materialized (select id, status, owner from althing_saga.run where id = $1 for share), added as (
+  `with target as materialized (
+  select id, status, owner, wake_ms from althing_saga.run where id = $1 for no key update
+), woken as (
+  update althing_saga.run set wake_ms = null where id = $1 and exists (select from target where wake_ms is not null)
+), timer as (
+  delete from althing_saga.shared where key = any(array(select ${timerKey} from target))
+), added as (
   insert into althing_saga.inbox (run, id, sent_ms, message, unseen_by)
   select id, $2, $3, $4, owner from target where status not in ('completed', 'aborted')
   on conflict (run, id) do update set unseen_by = excluded.unseen_by
@@ -210,7 +279,7 @@ select status, owner from target`,
 
 export const views: SqlStatement = statement(
   "views",
-  `select ${view}, crashes, isolation from althing_saga.run where id = any($1::text[])`,
+  `select ${view}, wake_ms, crashes, isolation from althing_saga.run where id = any($1::text[])`,
 );
 
 export const updates: SqlStatement = statement(
@@ -220,12 +289,12 @@ export const updates: SqlStatement = statement(
 
 export const briefViews: SqlStatement = statement(
   "brief-views",
-  `select ${briefView}, crashes, isolation from althing_saga.run where id = any($1::text[])`,
+  `select ${briefView}, wake_ms, crashes, isolation from althing_saga.run where id = any($1::text[])`,
 );
 
 export const list: SqlStatement = statement(
   "list",
-  `select ${briefView}, crashes, isolation from althing_saga.run where id > $1 order by id limit $2`,
+  `select ${briefView}, wake_ms, crashes, isolation from althing_saga.run where id > $1 order by id limit $2`,
 );
 
 /** $2: the expected current status, $3 and $4: the new one, $5 and $6: as in `share`. Both change, or neither does. */

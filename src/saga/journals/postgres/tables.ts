@@ -37,6 +37,8 @@ create table althing_saga.run (
   note text,
   owner text collate "C" not null,
   ended_ms double precision,
+  flow text,
+  wake_ms bigint,
   crashes integer,
   isolation integer,
   attributes text,
@@ -44,7 +46,7 @@ create table althing_saga.run (
 );
 create index run_owned on althing_saga.run (owner, id) where owner <> '';
 create index run_free on althing_saga.run (saga, version, id)
-  where owner = '' and status in ('running', 'compensating', 'stuck');
+  where owner = '' and status in ('running', 'compensating', 'stuck') and wake_ms is null;
 create index run_ended on althing_saga.run (ended_ms) where ended_ms is not null;
 create table althing_saga.entry (
   run text collate "C", number integer, entries text not null, primary key (run, number)
@@ -67,6 +69,11 @@ create function althing_saga.shared_rows(first text, beyond text, top integer) r
   select coalesce(string_agg(translate(key, E'\\n', ' ') || E'\\n' || translate(value, E'\\n', ' '), E'\\n' order by key), '') from (
     select key, value from althing_saga.shared where key >= first collate "C" and key < beyond collate "C" order by key limit top
   ) as page
+$sql$;
+create function althing_saga.has_unseen(of_run text, seen jsonb) returns boolean volatile language plpgsql as $sql$
+begin
+  return exists (select from althing_saga.inbox where run = of_run and not seen ? id);
+end
 $sql$;
 create function althing_saga.share(reads json, writes json) returns boolean language plpgsql as $sql$
 declare

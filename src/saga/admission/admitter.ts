@@ -1,0 +1,193 @@
+/**
+ * One round of work on a due list, and on the queue that it belongs to. Any number of processes may do this at once:
+ * they find candidates in a read of their own, which conflicts with no start, and confirm them in the transaction.
+ * Leaves  when a round runs to `engine/queues.ts`, and the rows of a key to `keys.ts`.
+ *
+ * saga-queue/concurrency. At most `concurrency` runs of a queue are active. A parked or paused run releases its slot,
+ *     and waits for one when it is resumed. Only a run that is cancelled while suspended continues without a slot.
+ * saga-queue/rate. At most `rate.count` runs start in any period of `rate.perMs`.
+ * saga-delay/not-early. A delayed run is admitted no earlier than its start time, by the admitting worker's clock.
+ */
+import { hexOf } from "../../base/bytes.ts";
+import { hasCode } from "../../base/errors.ts";
+import { type EnginePorts, type Limits, type QueueOptions, type SagaEvent, sizesOf } from "../engine/engine-options.ts";
+import { enterAfterDelay, NO_KEY, slotsOf, waiterRow, waitersOf } from "../engine/queue-slots.ts";
+import { idIn, type SharedRows, scanKeys } from "../shared-rows.ts";
+import { COMMON, type DueEntry, dueEntries, firstAndRest } from "./due-list.ts";
+import { keyDueRow, keyIdOf, serveKey } from "./keys.ts";
+import { RateWindow } from "./rate-window.ts";
+
+/** The work on the list `COMMON` that belongs to other modules. Each is idempotent. */
+export interface DueHandlers {
+  releaseLocks(run: string): Promise<void>;
+  /** Deletes the entry when it is done. */
+  fireSchedule(id: string, row: string): Promise<void>;
+}
+
+export interface AdmitterOptions {
+  /** Undefined: the list `COMMON`. */
+  readonly queue: string | undefined;
+  readonly limits: QueueOptions;
+  readonly handlers: DueHandlers;
+  emit(event: SagaEvent): void;
+  /** Runs have become claimable, or have messages. */
+  onWork(): void;
+}
+
+const ONE_AT_A_TIME: Limits = { concurrency: 1 };
+
+export class Admitter {
+  readonly #ports: EnginePorts;
+  readonly #options: AdmitterOptions;
+  readonly #page: number;
+
+  constructor(ports: EnginePorts, options: AdmitterOptions) {
+    this.#ports = ports;
+    this.#options = options;
+    this.#page = sizesOf(ports).page;
+  }
+
+  /**
+   * Resolves with the wall time of the next round that has work: 0 for now, infinity if none is known.
+   * `isExpected`: something is probably due. Otherwise only one entry is read at first.
+   */
+  async round(isExpected: boolean): Promise<number> {
+    const { journal, clock } = this.#ports;
+    const { queue } = this.#options;
+    const limit = isExpected ? this.#page : 1;
+    const entries = await journal.share((rows) => dueEntries(rows, queue ?? COMMON, limit));
+    const nowMs = clock.wallMs();
+    const due = entries.filter(({ atMs }) => atMs <= nowMs); // saga-delay/not-early
+    if (due.length > 0 && limit < this.#page) return await this.round(true);
+    const parts = [...Map.groupBy(due, ({ type }) => type)].map(([type, some]) => this.#handle(type, some, nowMs));
+    await Promise.allSettled(parts);
+    const hasAdmitted = queue !== undefined && (await this.#admitWaiters(queue));
+    await Promise.all(parts);
+    if (due.length > 0 || hasAdmitted) this.#options.onWork();
+    return due.length > 0 || hasAdmitted ? 0 : (entries[0]?.atMs ?? Number.POSITIVE_INFINITY);
+  }
+
+  async #handle(type: string, entries: readonly DueEntry[], nowMs: number): Promise<void> {
+    const { journal } = this.#ports;
+    const { handlers } = this.#options;
+    if (type === "start") return await this.#startDelayed(entries);
+    if (type === "key") return await this.#serveKeys(entries);
+    if (type === "schedule") return await allOf(entries.map(({ name, row }) => handlers.fireSchedule(idIn(name), row)));
+    // saga-due/with-cause: the entries are deleted afterwards
+    if (type === "wake") await allOf(entries.map(({ name }) => this.#wake(idIn(firstAndRest(name)[1]))));
+    else if (type === "locks") await allOf(entries.map(({ name }) => handlers.releaseLocks(idIn(name))));
+    else if (type !== "timer") this.#reportCorrupt("an entry of a due list; it is deleted");
+    await journal.admit((rows) => {
+      for (const { row } of entries) rows.delete(row);
+      return Promise.resolve({ woken: type === "timer" ? entries.map(({ name }) => idIn(name)) : [], nowMs });
+    });
+  }
+
+  /** A message, and not a timer: the run may be in memory, and about to be evicted. */
+  async #wake(run: string): Promise<void> {
+    const { journal, clock, random } = this.#ports;
+    const id = hexOf(random.bytes(12));
+    try {
+      await journal.send(run, { id, type: "wake", name: "", data: undefined, sentMs: clock.wallMs() });
+    } catch (error) {
+      if (!hasCode(error, "NOT_FOUND") && !hasCode(error, "CONFLICT")) throw error; // it has ended
+    }
+  }
+
+  async #startDelayed(entries: readonly DueEntry[]): Promise<void> {
+    const { journal } = this.#ports;
+    const ids = entries.map(({ name }) => idIn(firstAndRest(name)[1]));
+    const views = await journal.views(ids, true);
+    const runs = entries.map(({ row }, index) => ({ row, view: views[index] }));
+    const groups = [...Map.groupBy(runs, ({ row, view }) => (view && keyIdOf(view)) ?? row).values()];
+    await journal.admit(async (rows) => {
+      const begun: string[] = [];
+      // Sequentially within a key, whose tickets follow the order of the entries
+      const enterAll = async (group: typeof runs): Promise<void> => {
+        for (const { row, view } of group) {
+          if ((await rows.get(row)) === undefined) continue; // it was cancelled, or another process was faster
+          rows.delete(row);
+          if (view?.status === "queued" && (await enterAfterDelay(rows, view))) begun.push(view.id);
+        }
+      };
+      await allOf(groups.map(enterAll));
+      return { begun };
+    });
+  }
+
+  /** If the queue has limits of its own, a key only lists its next run there. */
+  async #serveKeys(entries: readonly DueEntry[]): Promise<void> {
+    const { concurrency, rate } = this.#options.limits;
+    const count = concurrency === undefined && rate === undefined ? this.#page : 0;
+    const keyIds = [...new Set(entries.map(({ name }) => firstAndRest(name)[0]))];
+    await this.#ports.journal.admit(async (rows) => {
+      for (const { row } of entries) rows.delete(row);
+      const begun: string[] = [];
+      await allOf(keyIds.map(async (keyId) => void begun.push(...(await this.#serveKey(rows, keyId, count)))));
+      return this.#withSlots(rows, begun);
+    });
+  }
+
+  async #serveKey(rows: SharedRows, keyId: string, count: number): Promise<readonly string[]> {
+    const { queue, limits } = this.#options;
+    const nowMs = this.#ports.clock.wallMs();
+    const onCorrupt = (what: string): void => this.#reportCorrupt(`${what}; its period starts again`);
+    const service = { queue, limits: limits.perKey ?? ONE_AT_A_TIME, nowMs, count, onCorrupt };
+    const { admitted, next } = await serveKey(rows, keyId, service);
+    if (next === undefined) return admitted;
+    if (queue !== undefined && (limits.concurrency ?? limits.rate) !== undefined)
+      rows.put(waiterRow(queue, next.rank, keyId, next.run), "");
+    else rows.put(keyDueRow(queue, keyId, "more", Math.floor(nowMs)), "");
+    return admitted;
+  }
+
+  /** Resolves with whether a waiter has left the list. */
+  async #admitWaiters(queue: string): Promise<boolean> {
+    const { journal, clock } = this.#ports;
+    const { concurrency, rate } = this.#options.limits;
+    const waiters = await journal.share((rows) => scanKeys(rows, waitersOf(queue), this.#page));
+    if (waiters.length === 0) return false;
+    let hasChanged = false;
+    await journal.admit(async (rows) => {
+      const onCorrupt = (): void => this.#reportCorrupt(`the rate of the queue ${queue}; its period starts again`);
+      const window = rate && (await RateWindow.read(rows, `rate/${queue}`, rate, clock.wallMs(), onCorrupt));
+      const limit = Math.floor(concurrency ?? Number.POSITIVE_INFINITY);
+      const active = Number.isFinite(limit) ? (await scanKeys(rows, slotsOf(queue), limit)).length : 0;
+      const next = waiters.slice(0, Math.min(limit - active, window?.left ?? limit));
+      hasChanged = next.length > 0;
+      const begun: string[] = [];
+      const keyIds = new Set<string>();
+      const admit = async (waiter: string): Promise<void> => {
+        const [keyId, run] = firstAndRest(firstAndRest(waiter)[1]);
+        if (keyId !== NO_KEY && keyIds.has(keyId)) return;
+        keyIds.add(keyId);
+        // It may have been cancelled or admitted since the list was read
+        if ((await rows.get(waitersOf(queue) + waiter)) === undefined) return;
+        rows.delete(waitersOf(queue) + waiter);
+        begun.push(...(keyId === NO_KEY ? [run] : await this.#serveKey(rows, keyId, 1)));
+      };
+      await allOf(next.map(admit));
+      window?.add(rows, `rate/${queue}`, begun.length);
+      return this.#withSlots(rows, begun);
+    });
+    return hasChanged;
+  }
+
+  /** saga-queue/slot-with-status */
+  #withSlots(rows: SharedRows, runs: readonly string[]): { readonly begun: readonly string[] } {
+    const { queue } = this.#options;
+    const begun = runs.filter((run) => idIn(run) === run);
+    if (queue !== undefined) for (const run of begun) rows.put(slotsOf(queue) + run, "");
+    return { begun };
+  }
+
+  #reportCorrupt(message: string): void {
+    this.#options.emit({ type: "journal-corrupt", message });
+  }
+}
+
+/** Unlike `Promise.all`, it leaves no work in flight when it fails. */
+async function allOf(work: readonly Promise<void>[]): Promise<void> {
+  await Promise.allSettled(work);
+  await Promise.all(work);
+}

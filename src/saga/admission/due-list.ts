@@ -1,0 +1,62 @@
+/**
+ * Due lists: durable work that some worker must do at a time, or as soon as possible. Each declared queue has one, and
+ * all workers serve the list `COMMON`. Only the head of a list is read, so waiting entries cost nothing.
+ * Source  Varghese & Lauck 1987 (Hashed and Hierarchical Timing Wheels), scheme 2: an ordered list.
+ *
+ *     due/<list>/<time>/timer/<run>                 an evicted run has a timer
+ *     due/<list>/<time>/start/<order>/<run>         a delayed run starts
+ *     due/<list>/<time>/key/<key id>/<cause>        a key may admit a run
+ *     due/<list>/<time>/wake/<cause>/<run>          something has happened that the run waits for
+ *     due/<list>/<time>/locks/<run>                 an ended run may still hold locks
+ *     due/<list>/<time>/schedule/<id>               a schedule has an occurrence
+ *
+ * saga-due/with-cause. An entry is written in the transaction that causes the work, and deleted with or after that
+ *     work. Entries of different causes have different keys, so deleting one never deletes another.
+ */
+import { hexOf, utf8 } from "../../base/bytes.ts";
+import { sha256 } from "../../base/sha256.ts";
+import { type SharedRows, scanKeys } from "../shared-rows.ts";
+import { TIME_MS_MAX } from "./start-options.ts";
+
+/** No queue has this name. */
+export const COMMON = "#";
+
+export type DueType = "timer" | "start" | "key" | "wake" | "locks" | "schedule";
+
+export interface DueEntry {
+  readonly row: string;
+  readonly atMs: number;
+  /** Not a `DueType` if the row is corrupt. */
+  readonly type: string;
+  /** The rest of the key. */
+  readonly name: string;
+}
+
+/** A whole number of milliseconds that a key can hold. `TIME_MS_MAX` means never. */
+export const storedTime = (ms: number): number => Math.min(Math.max(0, Math.ceil(ms)), TIME_MS_MAX);
+
+export const dueRow = (list: string, atMs: number, type: DueType, name: string): string =>
+  `due/${list}/${String(storedTime(atMs)).padStart(15, "0")}/${type}/${name}`;
+
+export const timerRow = (run: string, wakeMs: number): string => dueRow(COMMON, wakeMs, "timer", run);
+
+export const wakeRow = (run: string, cause: string, atMs: number): string =>
+  dueRow(COMMON, atMs, "wake", `${digestOf(cause)}/${run}`);
+
+/** Replaces a text of any length and any characters in a key. */
+export const digestOf = (text: string): string => hexOf(sha256(utf8(JSON.stringify(text))).slice(0, 16));
+
+/** The first entries in time order. A corrupt one is due at once, so that it is deleted. */
+export async function dueEntries(rows: SharedRows, list: string, limit: number): Promise<readonly DueEntry[]> {
+  const prefix = `due/${list}/`;
+  return (await scanKeys(rows, prefix, limit)).map((rest) => {
+    const [, time = "0", type = "", name = ""] = /^(\d{15})\/([a-z]+)\/(.+)$/su.exec(rest) ?? [];
+    return { row: prefix + rest, atMs: Number(time), type, name };
+  });
+}
+
+/** Splits at the first slash. */
+export function firstAndRest(name: string): readonly [first: string, rest: string] {
+  const at = name.indexOf("/");
+  return at < 0 ? [name, ""] : [name.slice(0, at), name.slice(at + 1)];
+}

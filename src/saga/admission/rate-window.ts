@@ -1,0 +1,66 @@
+/** A rate limit: a sliding window, counted in buckets that one shared row stores. */
+import type { Rate } from "../engine/engine-options.ts";
+import type { SharedRows } from "../shared-rows.ts";
+import { arrayOf, isCount, isNumber, parseStored } from "../stored-data.ts";
+
+const BUCKETS = 100;
+
+type Bucket = readonly [sinceMs: number, count: number];
+const isBuckets = arrayOf((bucket) => Array.isArray(bucket) && isNumber(bucket[0]) && isCount(bucket[1]));
+
+/** saga-queue/rate. A bucket counts until its end is one period in the past. */
+export class RateWindow {
+  readonly #rate: Rate;
+  readonly #widthMs: number;
+  readonly #nowMs: number;
+  #buckets: readonly Bucket[];
+
+  /** A corrupt row is deleted, so its period starts again. */
+  static async read(
+    rows: SharedRows,
+    row: string,
+    rate: Rate,
+    nowMs: number,
+    onCorrupt: () => void,
+  ): Promise<RateWindow> {
+    const buckets = parseStored<readonly Bucket[]>((await rows.get(row)) ?? "[]", isBuckets);
+    if (buckets === undefined) {
+      onCorrupt();
+      rows.delete(row);
+    }
+    return new RateWindow(buckets ?? [], rate, nowMs);
+  }
+
+  private constructor(buckets: readonly Bucket[], rate: Rate, nowMs: number) {
+    this.#rate = rate;
+    this.#widthMs = rate.perMs / BUCKETS;
+    this.#nowMs = nowMs;
+    this.#buckets = buckets.filter((bucket) => this.#expiryOf(bucket) > nowMs);
+  }
+
+  /** The number of runs that may start now. */
+  get left(): number {
+    return Math.max(0, Math.floor(this.#rate.count) - this.#buckets.reduce((sum, [, begun]) => sum + begun, 0));
+  }
+
+  /** When the oldest counted start, and the newest one, leave the window. Undefined: it is empty. */
+  get expiry(): { readonly firstMs: number; readonly lastMs: number } | undefined {
+    const [first, last] = [this.#buckets[0], this.#buckets.at(-1)];
+    return first && last && { firstMs: this.#expiryOf(first), lastMs: this.#expiryOf(last) };
+  }
+
+  add(rows: SharedRows, row: string, begun: number): void {
+    if (begun === 0) return;
+    const sinceMs = Math.floor(this.#nowMs / this.#widthMs) * this.#widthMs;
+    const last = this.#buckets.at(-1);
+    this.#buckets =
+      last !== undefined && last[0] >= sinceMs
+        ? [...this.#buckets.slice(0, -1), [last[0], last[1] + begun]]
+        : [...this.#buckets, [sinceMs, begun]];
+    rows.put(row, JSON.stringify(this.#buckets));
+  }
+
+  #expiryOf([sinceMs]: Bucket): number {
+    return sinceMs + this.#widthMs + this.#rate.perMs;
+  }
+}

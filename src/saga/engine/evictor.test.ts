@@ -1,0 +1,163 @@
+/** Waiting runs leave memory, and wake up. With crashes: `test/sim/saga-waits.test.ts`. */
+import { describe, expect, it } from "vitest";
+import { Deferred } from "../../base/deferred.ts";
+import type { SagaContext } from "../context.ts";
+import type { JournalChange } from "../journal.ts";
+import { saga } from "../saga.ts";
+import { intercepted, journalKinds, SagaRig } from "../testing/saga-rig.ts";
+import type { SagaEngine } from "./saga-engine.ts";
+
+const settings = { evictAfterMs: 500 };
+const child = saga("child", (ctx) => ctx.signal<string>("end"));
+const holder = saga("holder", (ctx) => ctx.lock("käse").then(() => ctx.signal("end")));
+
+const evicted = (rig: SagaRig, engine: SagaEngine, ...ids: readonly string[]): Promise<void> =>
+  rig.when(async () => {
+    const views = await engine.list();
+    return ids.every((id) => views.find((view) => view.id === id)?.wakeMs !== undefined);
+  }, 20_000);
+
+describe.each(journalKinds)("on the %s journal", (kind) => {
+  it("saga-evict/no-lost-wake-up: each kind of wait leaves its worker, and continues in the next one", async () => {
+    const rig = new SagaRig(kind);
+    let calls = 0;
+    const flaky = ({ number }: { readonly number: number }): number => {
+      calls++;
+      if (number === 1) throw new Error("later");
+      return number;
+    };
+    const waits: Readonly<Record<string, (ctx: SagaContext) => Promise<unknown>>> = {
+      sleep: (ctx) => ctx.sleep(9_000),
+      signal: (ctx) => ctx.signal("go"),
+      approval: async (ctx) => (await ctx.approve("boss", { timeoutMs: 3_600_000 })).ok,
+      child: (ctx) => ctx.child("c", child, undefined),
+      backoff: (ctx) => ctx.step("flaky", flaky, { retry: { initialDelayMs: 3_600_000, maxDelayMs: 3_600_000 } }),
+      lock: (ctx) => ctx.lock("käse"),
+      impatient: (ctx) => ctx.lock("käse", { timeoutMs: 6_000 }).catch(() => "gave up"),
+    };
+    const waiter = saga("waiter", async (ctx) => await waits[ctx.run]?.(ctx));
+    const sagas = [waiter, child, holder];
+    const first = await rig.engine(sagas, settings);
+    await rig.until(first.start(holder, undefined, { id: "holder" }));
+    await evicted(rig, first, "holder");
+    const ids = Object.keys(waits);
+    const beganMs = rig.clock.wallMs();
+    for (const id of ids) await rig.until(first.start(waiter, undefined, { id }));
+    await evicted(rig, first, ...ids, "child/c");
+    first.kill();
+    const engine = await rig.engine(sagas, settings);
+    const result = (id: string) => rig.until(engine.run(id).result(), 20_000);
+    await rig.until(engine.run("signal").signal("go", 7));
+    await rig.until(engine.run("approval").approve("boss"));
+    await rig.until(engine.run("child/c").signal("end", "ü"));
+    await rig.until(engine.run("backoff").retry());
+    for (const [id, value] of Object.entries({ signal: 7, approval: true, child: "ü", backoff: 2 }))
+      expect(await result(id), id).toBe(value);
+    expect([await result("impatient"), calls]).toEqual(["gave up", 2]);
+    await result("sleep");
+    expect(rig.clock.wallMs() - beganMs).toBeGreaterThanOrEqual(9_000);
+    await evicted(rig, engine, "lock");
+    await rig.until(engine.run("holder").signal("end"));
+    await result("lock"); // saga-lock/wake-next
+    expect(rig.events.filter(({ type }) => type !== "run-ended" && type !== "worker-lost")).toEqual([]);
+  });
+});
+
+it("more sleeping runs than maxRuns block no new run, and their handles cause no polls", async () => {
+  const rig = new SagaRig();
+  const trial = saga("trial", (ctx) => ctx.sleep(86_400_000));
+  const short = saga("short", (ctx) => ctx.step("work", () => 1));
+  const parent = saga("parent", (ctx) => ctx.child("c", trial, undefined));
+  let reads = 0;
+  const counting = intercepted((name, call) => {
+    if (name === "views") reads++;
+    return call();
+  });
+  const engine = await rig.engine([trial, short, parent], { maxRuns: 4 }, counting);
+  const ids = Array.from({ length: 20 }, (_, index) => `t${index}`);
+  for (const id of ids) await rig.until(engine.start(id < "t2" ? trial : parent, undefined, { id }));
+  expect(await rig.until((await rig.until(engine.start(short, undefined))).result(), 5_000)).toBe(1);
+  await evicted(rig, engine, ...ids);
+  reads = 0;
+  await rig.clock.advance(15_000);
+  expect(reads).toBe(0);
+});
+
+it("saga-evict/no-lost-wake-up: a signal that the worker reads while it writes the eviction is not lost", async () => {
+  const rig = new SagaRig();
+  const [writing, read] = [new Deferred<void>(), new Deferred<void>()];
+  const delaying = intercepted(async (name, call, given) => {
+    if (name === "inbox") return await call().finally(() => read.resolve());
+    if (name === "write" && (given[1] as JournalChange[]).some(({ eviction }) => eviction)) {
+      writing.resolve();
+      await read.promise;
+    }
+    return await call();
+  });
+  const engine = await rig.engine([child], settings, delaying);
+  const run = await rig.until(engine.start(child, undefined));
+  await rig.until(writing.promise);
+  await rig.until(run.signal("end", "ü"));
+  expect(await rig.until(run.result(), 5_000)).toBe("ü");
+});
+
+it("saga-evict/no-lost-wake-up: a parent stays if its child ends after the wait was confirmed", async () => {
+  const rig = new SagaRig();
+  const parent = saga("parent", (ctx) => ctx.child("c", child, undefined));
+  await rig.engine([child], { evictAfterMs: Number.POSITIVE_INFINITY });
+  const [confirming, woken] = [new Deferred<void>(), new Deferred<void>()];
+  let isStale = false;
+  // The worker's reads of the child return the same old state until the wake-up has been delivered and dropped.
+  const stale = intercepted(async (name, call, given) => {
+    const response = await call();
+    if (name === "write" && (given[1] as JournalChange[]).some(({ received }) => received.length > 0)) woken.resolve();
+    if (name !== "views" || !isStale) return response;
+    confirming.resolve();
+    return await woken.promise.then(() => response);
+  });
+  const engine = await rig.engine([parent], { evictAfterMs: 3_000 }, stale);
+  const client = await rig.engine([]);
+  await rig.until(engine.start(parent, undefined, { id: "p" }));
+  await rig.clock.advance(2_000);
+  isStale = true;
+  await rig.until(confirming.promise);
+  await rig.clock.advance(3_000);
+  await rig.until(client.run("p/c").signal("end", "ü"));
+  expect(await rig.until(client.run("p").result(), 10_000)).toBe("ü");
+});
+
+it("an evicted run can be cancelled and paused, meets its deadline, and ignores other signals", async () => {
+  const rig = new SagaRig();
+  const undone: string[] = [];
+  const order = saga("order", { deadlineMs: 12_000 }, async (ctx) => {
+    await ctx.step("reserve", () => 1, { compensate: () => void undone.push(ctx.run) });
+    await ctx.signal("paid");
+  });
+  const engine = await rig.engine([order], settings);
+  for (const id of ["cancelled", "paused", "late"]) await rig.until(engine.start(order, undefined, { id }));
+  await evicted(rig, engine, "cancelled", "paused", "late");
+  await rig.until(Promise.all([engine.run("cancelled").cancel(), engine.run("paused").pause()]));
+  await rig.until(engine.run("late").signal("other"));
+  await evicted(rig, engine, "late");
+  expect((await rig.until(engine.list())).map(({ status }) => status)).toEqual(["aborted", "running", "paused"]);
+  await rig.clock.advance(12_000);
+  expect(undone).toEqual(["cancelled", "late"]);
+});
+
+it("saga-lock/wake-next: the evicted victim of a deadlock is woken", async () => {
+  const rig = new SagaRig();
+  const both = saga("both", async (ctx, [a, b]: readonly [string, string]) => {
+    await ctx.lock(a);
+    await ctx.signal("go");
+    await ctx.lock(b);
+  });
+  const engine = await rig.engine([both], settings);
+  const one = await rig.until(engine.start(both, ["x", "y"], { id: "1" }));
+  const two = await rig.until(engine.start(both, ["y", "x"], { id: "2" }));
+  await rig.clock.advance(500);
+  await rig.until(two.signal("go"));
+  await evicted(rig, engine, "2");
+  await rig.until(one.signal("go"));
+  expect(await rig.failureOf(two.result())).toMatchObject({ details: { reason: expect.stringContaining("deadlock") } });
+  await rig.until(one.result(), 10_000);
+});

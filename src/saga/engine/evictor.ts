@@ -1,0 +1,110 @@
+/**
+ * Removes runs that only wait from this worker's memory. An evicted run has no owner. Its next timer or any message
+ * makes it claimable, and a worker replays it.
+ * Leaves  whether a run only waits to `run/live-run.ts`, and its timer to `admission/admitter.ts`.
+ * Source  Bykov et al. 2011 (Orleans): idle activations are reclaimed, and a message creates a new one.
+ *
+ * saga-evict/no-lost-wake-up. Whatever ends the wait of an evicted run makes it claimable:
+ *     a timer      is stored with the eviction.
+ *     a message    wakes an evicted run. The eviction lists the messages that the run has seen, and if the inbox has
+ *                  another one, the run is claimable at once.
+ *     a child      or a lock sends a message when it ends or is released. So the wait is confirmed first, and any
+ *                  event after that cancels the eviction:
+ *
+ *         worker    reads: the child is running
+ *         child     ends. Its message reaches the parent, which is still in memory, and drops it
+ *         worker    sees that the parent has had an event, and keeps it
+ */
+import type { Clock, Timer } from "../../ports/clock.ts";
+import { storedTime } from "../admission/due-list.ts";
+import { pagesOf } from "../journals/journal-rows.ts";
+import type { LiveRun } from "../run/live-run.ts";
+
+const SWEEP_MS = 1_000;
+/** When half of `maxRuns` is in use, a run is evicted after this time without an event. */
+const CROWDED_AFTER_MS = 50;
+/** And only if it will wait at least this long, because a replay costs more than a short wait. */
+const CROWDED_WAIT_MS = 1_000;
+/** A run with more unreceived messages stays in memory, because its eviction would list them all. */
+const MESSAGES_MAX = 1_000;
+
+export interface EvictorHost {
+  readonly clock: Clock;
+  readonly runs: ReadonlyMap<string, LiveRun>;
+  readonly maxRuns: number;
+  readonly evictAfterMs: number;
+  readonly page: number;
+  /** Drops the run, and writes its eviction. */
+  evict(run: LiveRun, wakeMs: number): void;
+  failed(error: unknown): void;
+}
+
+export class Evictor {
+  readonly #host: EvictorHost;
+  #timer: Timer | undefined;
+  #state: "idle" | "slow" | "fast" | "busy" | "closed";
+
+  constructor(host: EvictorHost) {
+    this.#host = host;
+    this.#state = Number.isFinite(host.evictAfterMs) ? "idle" : "closed";
+  }
+
+  /** Called when the worker has got a run. */
+  watch(): void {
+    const { clock, runs, evictAfterMs } = this.#host;
+    if (runs.size === 0 || !(this.#state === "idle" || (this.#state === "slow" && this.#isCrowded))) return;
+    this.#state = this.#isCrowded ? "fast" : "slow";
+    this.#timer?.cancel();
+    const delayMs = this.#isCrowded ? CROWDED_AFTER_MS : Math.min(SWEEP_MS, Math.max(CROWDED_AFTER_MS, evictAfterMs));
+    this.#timer = clock.timer(delayMs, () => void this.#sweep());
+  }
+
+  close(): void {
+    this.#state = "closed";
+    this.#timer?.cancel();
+  }
+
+  get #isCrowded(): boolean {
+    return 2 * this.#host.runs.size >= this.#host.maxRuns;
+  }
+
+  get #isClosed(): boolean {
+    return this.#state === "closed";
+  }
+
+  async #sweep(): Promise<void> {
+    const { clock, runs, evictAfterMs, page } = this.#host;
+    this.#state = "busy";
+    const afterMs = this.#isCrowded ? Math.min(evictAfterMs, CROWDED_AFTER_MS) : evictAfterMs;
+    const waitMs = this.#isCrowded ? Math.min(evictAfterMs, CROWDED_WAIT_MS) : evictAfterMs;
+    const nowMs = clock.wallMs();
+    const quiet = [...runs.values()].filter(({ activity }) => Math.abs(nowMs - activity.atMs) >= afterMs);
+    for (const some of pagesOf(quiet, page)) {
+      if (this.#isClosed) return;
+      const failed = (await Promise.allSettled(some.map((run) => this.#evict(run, waitMs)))).find(
+        (result) => result.status === "rejected",
+      );
+      if (failed !== undefined) this.#host.failed(failed.reason);
+    }
+    if (this.#isClosed) return;
+    this.#state = "idle";
+    this.watch();
+  }
+
+  /** saga-evict/no-lost-wake-up */
+  async #evict(run: LiveRun, waitMs: number): Promise<void> {
+    const { clock } = this.#host;
+    const { activity } = run;
+    const waiting = run.waiting();
+    if (waiting === undefined || waiting.untilMs < clock.wallMs() + waitMs) return;
+    if (activity.messages.length > MESSAGES_MAX) return;
+    const { events } = activity;
+    let wakeMs = waiting.untilMs;
+    activity.atMs = clock.wallMs(); // a wait that is not confirmed is not checked again at once
+    for (const confirm of waiting.confirmations) {
+      wakeMs = Math.min(wakeMs, (await confirm()) ?? 0);
+      if (wakeMs < clock.wallMs() + waitMs || activity.events !== events) return;
+    }
+    if (!this.#isClosed && run.waiting() !== undefined) this.#host.evict(run, storedTime(wakeMs));
+  }
+}

@@ -1,0 +1,32 @@
+/** What `engine/evictor.ts` must know about the recent past of a run in memory. */
+export class RunActivity {
+  /** The number of events so far, and the wall time of the last one. */
+  events = 0;
+  atMs: number;
+  /** The run is not evicted while this is above 0. */
+  holds = 0;
+  #messages: Set<string> | undefined;
+
+  constructor(nowMs: number) {
+    this.atMs = nowMs;
+  }
+
+  /** Ids of the inbox messages that were delivered to the run, and that it has not removed. */
+  get messages(): readonly string[] {
+    return [...(this.#messages ?? [])];
+  }
+
+  note(nowMs: number): void {
+    this.events++;
+    this.atMs = nowMs;
+  }
+
+  delivered(message: string): void {
+    this.#messages ??= new Set();
+    this.#messages.add(message);
+  }
+
+  removed(message: string): void {
+    this.#messages?.delete(message);
+  }
+}
