@@ -10,6 +10,7 @@ import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
 import { request } from "../data/request.ts";
 import { hrefOf, navigate, route } from "../data/route.ts";
+import { ScheduleList } from "./schedules.tsx";
 
 const tones: Readonly<Record<RunStatus, Tone>> = {
   queued: "quiet",
@@ -32,6 +33,7 @@ export function Sagas(): JSX.Element {
   const { rest, query } = useObservable(route);
   const namespace = query.get("namespace") ?? "";
   const scope: Scope = namespace === "" ? {} : { namespace };
+  if (query.get("view") === "schedules") return <ScheduleList key={namespace} scope={scope} />;
   return rest === "" ? <RunList key={namespace} scope={scope} /> : <RunPage key={rest} id={rest} scope={scope} />;
 }
 
@@ -69,6 +71,7 @@ function RunList({ scope }: { readonly scope: Scope }): JSX.Element {
     <section aria-label="Runs">
       <header>
         <h1>Saga runs</h1>
+        <a href={hrefOf("sagas", "", { ...scope, view: "schedules" })}>Schedules</a>
         <label>
           Namespace{" "}
           <input
@@ -190,7 +193,13 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
           {run.note !== undefined && `: ${run.note}`} · {run.saga}, version {run.version} · started{" "}
           {formatTime(run.createdMs)}
           {run.startedBy !== undefined && ` by ${run.startedBy}`}
+          {run.key !== undefined && ` · key ${run.key}`}
+          {run.priority !== undefined && ` · priority ${run.priority}`}
+          {run.startMs !== undefined && ` · delayed until ${formatTime(run.startMs)}`}
+          {run.wakeMs !== undefined && " · evicted from memory while it waits"}
           {run.owner === "" &&
+            run.wakeMs === undefined &&
+            run.status !== "queued" &&
             run.status !== "parked" &&
             !hasEnded(run.status) &&
             ` · waiting for a worker that has registered ${run.saga}`}

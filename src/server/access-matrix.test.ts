@@ -151,6 +151,7 @@ const rows: Readonly<Record<string, Row>> = {
     "saga-runs/{}": ["tenant", undefined, "saga-runs/run"],
     "saga-runs/{}/result": ["tenant", undefined, "saga-runs/run/result?timeoutMs=1"],
     "saga-runs/{}/events": "tenant", // the stream of `run` would not end. See `saga-runs.test.ts`
+    "console/schedules": "reader",
     "console/sagas/{}": ["tenant", undefined, "console/sagas/run"],
     "jobs/{}": ["reader", undefined, "jobs/job"],
     "jobs/{}/log": ["reader", undefined, "jobs/job/log"],
@@ -218,6 +219,10 @@ const rows: Readonly<Record<string, Row>> = {
       ...each("tenant", "retry resume pause skip"), // they first read the run, and then use `send` or `resume`
       compensate: ["writer", {}, "console/sagas/run/compensate"],
       answer: ["writer", { name: "go", ok: true }, "console/sagas/run/answer"],
+    }),
+    ...under("console/schedules/", {
+      ...each(["writer", { id: "none", cron: "0 8 * * *", saga: "aaa" }], "create update"),
+      ...each(["writer", { id: "none" }], "pause resume delete"),
     }),
     "file-sessions/{}/terminate": "administrator",
     // A change gets as far as its session, which has ended. `inode-access.test.ts` checks the permissions for paths.

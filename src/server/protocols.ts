@@ -49,6 +49,7 @@ import { consoleRoutes } from "../protocols/console/console-routes.ts";
 import { consoleTokenRoute } from "../protocols/console/console-token.ts";
 import { INSTANCE_PATH, NODE_PATH, NodeReport } from "../protocols/console/node-report.ts";
 import { jobPageRoutes, sagaPageRoutes } from "../protocols/console/run-routes.ts";
+import { schedulePageRoutes } from "../protocols/console/schedule-routes.ts";
 import { JsonGateway } from "../protocols/etcd/json-gateway.ts";
 import { PgServer } from "../protocols/pg/pg-server.ts";
 import { Domains } from "../protocols/s3/s3-address.ts";
@@ -181,7 +182,12 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
     extraRoutes: [
       ...[...jobRoutes(jobs, files?.guard), ...jobPageRoutes(jobs)],
       ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),
-      ...[...sagaRoutes(sagas, ports.random), ...new RunRoutes(sagas, ports).routes(), ...sagaPageRoutes(sagas, ports)],
+      ...[
+        ...sagaRoutes(sagas),
+        ...new RunRoutes(sagas, ports).routes(),
+        ...sagaPageRoutes(sagas, ports),
+        ...schedulePageRoutes(sagas, ports.clock),
+      ],
       ...(backups === undefined ? [] : [...backupRoutes(backups, access), restoreRoute(backups, access)]),
       ...(inodes === undefined || files === undefined ? [] : inodeRoutes(inodes, files.guard)),
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),

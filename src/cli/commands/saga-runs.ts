@@ -3,6 +3,7 @@ import { readFile } from "node:fs/promises";
 import { hasCode, messageOf } from "../../base/errors.ts";
 import { clock } from "../../client/clock.ts";
 import { afterMicrotasks } from "../../ports/clock.ts";
+import type { StartRunOptions } from "../../saga/engine/engine-options.ts";
 import { type ExportedRun, replayRun } from "../../saga/rehearsal/replay.ts";
 import type { AnySaga } from "../../saga/saga.ts";
 import { saga as define } from "../../saga/saga.ts";
@@ -18,6 +19,10 @@ interface SagaStartOptions extends ClientOptions {
   readonly id?: string;
   readonly sagaVersion?: number;
   readonly queue?: string;
+  readonly key?: string;
+  readonly priority?: number;
+  readonly delay?: number;
+  readonly startAt?: number;
 }
 
 interface SagaRunOptions extends SagaStartOptions {
@@ -157,7 +162,7 @@ function selectSaga(
   throw new CliFailure("usage", `Cannot choose a saga of ${file}: it exports ${names}`);
 }
 
-const startOptions = ({ id, queue }: SagaStartOptions): { readonly id?: string; readonly queue?: string } => ({
+const startOptions = ({ id, queue, key, priority, delay, startAt }: SagaStartOptions): StartRunOptions => ({
   ...(id === undefined ? {} : { id }),
-  ...(queue === undefined ? {} : { queue }),
+  ...{ queue, key, priority, delayMs: delay, startAt },
 });

@@ -187,3 +187,47 @@ whenInstalled(
     });
   },
 );
+
+test("starts a run with a key, a priority and a delay", async () => {
+  const flags = ["--id", "later", "--queue", "q", "--key", "kunde/ü", "--priority", "-5"];
+  expect(await run("start", "payout", ...flags, "--start-at", "2100-01-01 00:00")).toMatchObject({ code: 0 });
+  const startMs = Date.parse("2100-01-01T00:00Z");
+  expect(await engine.run("later").status()).toMatchObject({ status: "queued", key: "kunde/ü", priority: -5, startMs });
+  expect((await run("start", "payout", "--priority", "1")).stderr).toContain("name a queue");
+});
+
+test("creates, changes, pauses and deletes a schedule, whose runs a worker starts", async () => {
+  const created = await json(
+    "schedule",
+    "create",
+    "jährlich",
+    "0 8 1 1 *",
+    "payout",
+    "--overlap",
+    "skip",
+    "--queue",
+    "q",
+  );
+  expect(created).toMatchObject([{ id: "jährlich", saga: "payout", overlap: "skip", queue: "q" }]);
+  expect((await run("schedule", "create", "other", "0 8 1 1 *", "payuot")).stderr).toContain("only payout, trip");
+  expect(await run("schedule", "update", "jährlich", "--cron", "* * * * * *", "--no-queue")).toMatchObject({ code: 0 });
+  const started = async () => (await engine.list({ from: "jährlich", limit: 1 }))[0];
+  await expect.poll(started, { timeout: 30_000 }).toMatchObject({ saga: "payout", status: "running" });
+  await run("schedule", "pause", "jährlich");
+  expect((await run("schedule", "list")).stdout).toMatch(/jährlich +payout +(\* )+ *skip +paused/);
+  expect(await json("schedule", "delete", "jährlich")).toEqual([{ id: "jährlich", deleted: true }]);
+  expect((await run("schedule", "resume", "jährlich")).stderr).toContain("Cannot find the schedule jährlich");
+});
+
+test("the console manages the same schedules", async () => {
+  const post = async (verb: string, body: object): Promise<number> => {
+    const request = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
+    return (await fetch(`http://${server.address}/_althing/v1/console/schedules/${verb}`, request)).status;
+  };
+  expect(await post("create", { id: "s", cron: "0 8 1 1 *", saga: "payout", input: { to: "Zoë" } })).toBe(200);
+  expect(await post("update", { id: "s", cron: "61 * * * *" })).toBe(400);
+  expect([await post("update", { id: "s", cron: "0 9 1 1 *" }), await post("pause", { id: "s" })]).toEqual([200, 200]);
+  const listed: unknown = await (await fetch(`http://${server.address}/_althing/v1/console/schedules`)).json();
+  expect(listed).toMatchObject({ schedules: [{ id: "s", cron: "0 9 1 1 *", input: '{"to":"Zoë"}', isPaused: true }] });
+  expect([await post("delete", { id: "s" }), await json("schedule", "list")]).toEqual([200, []]);
+});

@@ -1,7 +1,8 @@
 /** The grammar of `saga`: the runs of sagas. */
 import { type Command, Option } from "commander";
-import { collect, integerIn, pointInTime } from "../parse.ts";
+import { collect, duration, integerIn, pointInTime } from "../parse.ts";
 import { clientCommand, common, group, oneShot } from "./command.ts";
+import { defineSagaSchedule } from "./saga-schedule.ts";
 
 const statuses = ["queued", "running", "compensating", "stuck", "paused", "parked", "completed", "aborted"] as const;
 
@@ -66,6 +67,7 @@ export function defineSaga(program: Command): void {
     .argument("[step]", "the step, as `saga show` prints it; with --all: in the runs where its compensation fails")
     .action(oneShot(async () => (await import("../commands/saga.ts")).skip));
   defineRunCommands(saga, byFilter);
+  defineSagaSchedule(saga);
   for (const command of saga.commands) {
     if (command.options.some(({ long }) => long === "--endpoints"))
       command.option("--namespace <name>", "the namespace of the sagas (env ALTHING_SAGA_NAMESPACE)");
@@ -78,7 +80,11 @@ function defineRunCommands(saga: Command, byFilter: (name: string) => Command): 
     command
       .option("--id <id>", "the id of the run; starting the same id twice returns the same run")
       .option("--saga-version <version>", "the version of the saga", integerIn(1, Number.MAX_SAFE_INTEGER))
-      .option("--queue <name>", "enqueue the run in this queue");
+      .option("--queue <name>", "enqueue the run in this queue")
+      .option("--key <key>", "runs with the same key start in order")
+      .option("--priority <priority>", "its queue admits higher priorities first", Number)
+      .option("--delay <duration>", "start the run after this time", duration)
+      .option("--start-at <time>", 'start the run at this time, such as "2026-03-01 09:30:00" (UTC)', pointInTime);
   withStartFlags(clientCommand(saga.command("start")))
     .description("start a run, for a worker that has registered the saga")
     .argument("<saga>", "the name of the saga")

@@ -6,6 +6,7 @@ import { NodeJournal } from "../../client/sagas/node-journal.ts";
 import { type JournalAddress, standbyHeartbeat } from "../../client/sagas/standby-heartbeat.ts";
 import { openDatabase } from "../../database/database.ts";
 import { attemptScope } from "../../host/attempt-scope.ts";
+import { cronCalendar } from "../../host/cron-calendar.ts";
 import { expectRejection } from "../../host/expected-rejections.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { NodeOutbound } from "../../host/outbound/node-outbound.ts";
@@ -50,7 +51,14 @@ export async function withSagas(
   const standby = sagas.length === 0 ? undefined : standbyHeartbeat(address, onEvent);
   const jobs = "postgres" in address ? undefined : new SagaJobs(address);
   const engine = new SagaEngine(
-    { journal, standby, clock, random, services: { participants, jobs, attempts: attemptScope, expectRejection } },
+    {
+      journal,
+      standby,
+      clock,
+      random,
+      calendar: cronCalendar,
+      services: { participants, jobs, attempts: attemptScope, expectRejection },
+    },
     { sagas, maxRuns: RUNS_MAX, retentionMs: RETENTION_MS, onEvent },
   );
   // Ctrl-C ends the wait for a result. Closing the engine releases its runs.

@@ -8,6 +8,7 @@
  *     may not read is absent from all results.
  * saga-access/by-queue. The sagas of a namespace share its queues. So starting a run in a queue needs `start` on the
  *     whole namespace, or `submit` on the queue `NAMESPACE/QUEUE`.
+ * saga-access/schedules. Schedules belong to their namespace. Listing them needs `read` on it, and changing one `work`.
  * saga-access/recorded-user. The node, and not the client, supplies the user who has started a run or sent a message.
  * saga-access/own-namespace. A client writes journal rows only with `work` on their namespace.
  */
@@ -221,6 +222,20 @@ export class PermittedRuns implements RunStore {
     const names = namespace === DEFAULT_NAMESPACE ? [saga, `${namespace}/${saga}`] : [`${namespace}/${saga}`];
     if (names.some((name) => access.allow(principal, action, { type: "saga", name }))) return true;
     return allowsNamespace(access, principal, action, namespace);
+  }
+
+  /** saga-access/schedules */
+  async forSchedules(action: "read" | "work", operation: string): Promise<DatabaseJournal> {
+    const { access, principal, namespace } = this.#options;
+    const isAllowed = (): boolean => allowsNamespace(access, principal, action, namespace);
+    await access.whenCurrent(principal, isAllowed());
+    if (isAllowed()) return this.#journal;
+    throw access.denial(principal, operation, [action, { type: "saga", name: `${namespace}/*` }]);
+  }
+
+  async changeSchedule(verb: string, id: string, work: (journal: DatabaseJournal) => Promise<void>): Promise<void> {
+    await work(await this.forSchedules("work", `${verb} a schedule`));
+    this.record(`schedule.${verb}`, id);
   }
 
   async #requireSignal(run: string): Promise<void> {
