@@ -60,6 +60,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchSaga } = await import("./saga.ts");
     await benchSaga(args);
   },
+  sleepers: async (args) => {
+    const { benchSleepers } = await import("./sleepers.ts");
+    await benchSleepers(args);
+  },
   sql: async (args) => {
     const { benchSql } = await import("./sql.ts");
     await benchSql(args);
