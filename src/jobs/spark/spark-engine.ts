@@ -187,7 +187,7 @@ export class SparkEngine {
 
 /** What an executor checks of a location. A query has no cheap check, and planning reports a missing input. */
 async function probedPart({ type, path }: StorageLocation): Promise<readonly StorageLocation[]> {
-  const fixed = path.includes("*") ? fixedPart(path) : path;
+  const fixed = type !== "s3" && path.includes("*") ? fixedPart(path) : path;
   const isOmitted = type === "keyspace" || (type === "local" && !(await new LocalStorage().exists(fixed)));
   return isOmitted ? [] : [{ type, path: fixed }];
 }

@@ -89,8 +89,10 @@ async function problemOf({ access }: SparkJob, { locations }: Probe): Promise<st
   try {
     for (const { type, path } of locations) {
       try {
-        const exists = await (await storages.at(type)).exists(path);
-        if (!exists && type === "local")
+        const storage = await storages.at(type);
+        if (type === "s3")
+          await storage.list(path); // it supports only reading
+        else if (!(await storage.exists(path)) && type === "local")
           return `${executor} does not see ${path}; no task has run. Use buckets, or a shared file system`;
       } catch (error) {
         return `${executor} cannot reach ${path} (${messageOf(error)}); no task has run. Use endpoints that it can reach`;
