@@ -5,6 +5,7 @@ import { auditMutants } from "./audit.ts";
 import { availabilityMutants } from "./availability.ts";
 import { backupMutants } from "./backups.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
+import { changeFeedMutants } from "./change-feed.ts";
 import { confinementMutants } from "./confinement.ts";
 import { diskMutants } from "./disks.ts";
 import { encryptionMutants } from "./encryption.ts";
@@ -41,10 +42,13 @@ import { removalMutants } from "./removal.ts";
 import { replicationMutants } from "./replication.ts";
 import { s3Mutants } from "./s3.ts";
 import { sagaMutants } from "./saga.ts";
+import { sagaApiMutants } from "./saga-api.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
+import { sagaFlowMutants } from "./saga-flow.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { scaleMutants } from "./scale.ts";
 import { sqlMutants } from "./sql.ts";
+import { sqlSagaMutants } from "./sql-sagas.ts";
 import { sqlObjectMutants } from "./sql-objects.ts";
 import { threadMutants } from "./threads.ts";
 import { tlsMutants } from "./tls.ts";
@@ -69,6 +73,7 @@ export const mutants: readonly Mutant[] = [
   ...plannerMutants,
   ...largeStatementMutants,
   ...largeValueMutants,
+  ...changeFeedMutants,
   ...keyspaceMutants,
   ...livenessMutants,
   ...nodeMutants,
@@ -76,6 +81,9 @@ export const mutants: readonly Mutant[] = [
   ...sagaMutants,
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,
+  ...sqlSagaMutants,
+  ...sagaFlowMutants,
+  ...sagaApiMutants,
   ...threadMutants,
   ...unitMutants,
   ...objectMutants,

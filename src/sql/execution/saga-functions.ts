@@ -1,6 +1,6 @@
 /** `althing.start`, `althing.signal` and `althing.cancel`, and the functions that an engine calls for its steps. */
 import type { MessageRequest, SagaCall, SqlSagas, StartRequest, StepRequest } from "../contract/sql-sagas.ts";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { Interval, type SqlValue } from "../values/sql-value.ts";
 import { type Arguments, althingFunction } from "./althing-function.ts";
 import type { SessionFunction } from "../query/query-plan.ts";
@@ -18,6 +18,8 @@ const sagaFunction = (signature: string, work: Work): SessionFunction =>
     const { owner, block } = execution;
     const name = `althing.${signature.slice(0, signature.indexOf("("))}()`;
     checkWritable(owner, block, name);
+    // A schema change may evaluate an expression several times for one row.
+    if (execution.sequences !== undefined) throw notSupported(`${name} in a schema change`);
     if (owner.roles.isRestricted) throw restricted(`call ${name}`);
     return await work(await sagasOf(owner), sagaCallOf(execution), args, execution).catch(throwAsSqlError);
   });
@@ -37,6 +39,7 @@ function startRequestOf(args: Arguments, isEncoded: boolean): StartRequest {
     version: numberOf(version),
     input: textOf(input),
     isEncoded,
+    traceparent: textOf(args["traceparent"]),
     id: textOf(id),
     queue: textOf(queue),
     key: textOf(key),
@@ -70,7 +73,7 @@ const stepOf = ({ namespace, worker, run, path }: Arguments): StepRequest => ({
 });
 
 const START_OPTIONS =
-  "id? text, queue? text, delay? interval, start_at? timestamptz, priority? int4, key? text, namespace? text, version? int4";
+  "id? text, queue? text, delay? interval, start_at? timestamptz, priority? int4, key? text, namespace? text, version? int4, traceparent? text";
 const STEP = "namespace text, worker text, run text, path text";
 
 export const sagaFunctions: readonly SessionFunction[] = [
