@@ -170,12 +170,15 @@ export function tierOf(path: string): Tier {
 
 /** The files of a project in one tier, or in both if `tier` is undefined. */
 export function testFiles(project: Project, tier: Tier | undefined): readonly string[] {
-  const isLong = process.env["ALTHING_LONG"] === "1";
-  const omitted = isLong ? [] : tier === undefined ? long : [...long, ...extended];
+  const isInTier = (path: string): boolean => tier === undefined || (tierOf(path) === tier && !isLeftOutOfTiers(path));
   return allTestFiles().filter(
-    (path) => projectOf(path) === project && !matches(path, omitted) && (tier === undefined || tierOf(path) === tier),
+    (path) => projectOf(path) === project && (isLong() || !matches(path, long)) && isInTier(path),
   );
 }
+
+export const isLeftOutOfTiers = (path: string): boolean => !isLong() && matches(path, extended);
+
+const isLong = (): boolean => process.env["ALTHING_LONG"] === "1";
 
 const matches = (path: string, patterns: readonly string[]): boolean =>
   patterns.some((pattern) => matchesGlob(path, pattern));

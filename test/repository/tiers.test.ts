@@ -2,12 +2,12 @@
 import { globSync } from "node:fs";
 import { expect, test } from "vitest";
 import { root } from "../../scripts/lib/repository.ts";
-import { allTestFiles, projectOf, projects, testFiles, tierOf, tierPatterns } from "../tiers.ts";
+import { allTestFiles, isLeftOutOfTiers, projectOf, projects, testFiles, tierOf, tierPatterns } from "../tiers.ts";
 
 test("each test file is in exactly one tier of one project", () => {
   for (const project of projects) {
     const both = [...testFiles(project, "quick"), ...testFiles(project, "full")];
-    expect(both.sort()).toEqual(testFiles(project, undefined));
+    expect(both.sort()).toEqual(testFiles(project, undefined).filter((path) => !isLeftOutOfTiers(path)));
     expect(testFiles(project, "quick").length).toBeGreaterThan(0);
   }
   expect(allTestFiles().map(projectOf).length).toBeGreaterThan(500);
