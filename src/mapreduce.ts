@@ -27,6 +27,8 @@ export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
 export type { S3Access } from "./client/s3-client.ts";
 export { broadcastJoin } from "./jobs/broadcast-join.ts";
 export type { JobResult, JobRunEvent, RunJobOptions } from "./jobs/job-options.ts";
+export { type ParquetOptions, type ParquetOutputOptions, type ParquetType, parquet, parquetOutput } from "./jobs/parquet-formats.ts";
+export type { HiveOptions, TextOptions } from "./mapreduce/formats/text-options.ts";
 export {
   type Aggregate,
   collect,

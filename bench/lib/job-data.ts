@@ -1,5 +1,5 @@
 /** The inputs of `npm run bench mapreduce`, made from a seed. Everything is put together as bytes, because a gigabyte of strings would take longer than the jobs. */
-import { closeSync, openSync, writeSync } from "node:fs";
+import { closeSync, openSync, writeFileSync, writeSync } from "node:fs";
 import { Prng } from "../../src/base/prng.ts";
 
 const MB = 1_000_000;
@@ -8,6 +8,8 @@ const PAGE_BYTES = 4 * MB;
 const ROOM = 1_000;
 const NEWLINE = 10;
 const SPACE = 32;
+const TAB = 9;
+const SLASH = 47;
 const COMMA = 44;
 
 export interface DataFile {
@@ -63,6 +65,32 @@ export function writeSales(file: DataFile): void {
     },
     "number,day,city,payment,cents\n",
   );
+}
+
+/** The number of packages in `writeListing`. */
+const PACKAGES = 50_000;
+
+/** As Debian's Contents: a path, a TAB and a package. `hotShare` of the lines have the same package. */
+export function writeListing(file: DataFile, hotShare = 0): void {
+  const words = wordsOf(PACKAGES);
+  const tops = ["usr/share/doc", "usr/lib/x86_64-linux-gnu", "usr/include", "usr/share/locale"].map((top) => Buffer.from(top));
+  write(file, (page, from, random) => {
+    let at = append(page, from, random.pick(tops));
+    for (let depth = 0; depth < 4; depth++) {
+      page[at++] = SLASH;
+      at = append(page, at, words[random.below(10 ** (depth + 1))] ?? FIRST);
+    }
+    page[at++] = TAB;
+    at = append(page, at, random.unit() < hotShare ? FIRST : random.pick(words));
+    page[at++] = NEWLINE;
+    return at;
+  });
+}
+
+/** The packages of `writeListing`, with their sections and sizes. */
+export function writePackages(path: string): void {
+  const rows = wordsOf(PACKAGES).map((name, i) => `${Buffer.from(name).toString()}\tsección${i % 60}\t${i % 997}\n`);
+  writeFileSync(path, rows.join(""));
 }
 
 /** For the compiler: each number that is drawn has a word. */

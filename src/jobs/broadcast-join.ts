@@ -1,6 +1,7 @@
 /** A map-side join: every task loads the right input, one small file, into a hash table. Nothing is shuffled. */
 import { AlthingError } from "../base/errors.ts";
 import { RECORD_BYTES_MAX } from "../formats/text/record-reader.ts";
+import { sourceOfBytes } from "../mapreduce/formats/format.ts";
 import { type Input, type Job, job } from "../mapreduce/job.ts";
 import { isCompressed } from "../mapreduce/job-storage.ts";
 import { invalidJoin, type JoinKey, type JoinOptions, joinKeyOf, joinParts } from "../mapreduce/join.ts";
@@ -50,10 +51,14 @@ async function tableOf<R>(
       throw new AlthingError("JOB_FAILED", `Cannot read the record at ${reader.offset} of ${path}: ${reason}`);
     },
   };
-  const options = { path, head: new Uint8Array(0), recordBytesMax: RECORD_BYTES_MAX };
-  const reader = format.open({ start: 0, end: Number.POSITIVE_INFINITY }, sink, options);
   const { buffer, byteOffset, length } = await readFile(local);
   const bytes = new Uint8Array(buffer, byteOffset, length);
+  const whole = { start: 0, end: Number.POSITIVE_INFINITY };
+  if (format.columnar !== undefined) {
+    for await (const _ of format.columnar.scan(sourceOfBytes(path, bytes), whole, sink, { row: 0 }));
+    return table;
+  }
+  const reader = format.open(whole, sink, { path, head: new Uint8Array(0), recordBytesMax: RECORD_BYTES_MAX });
   for (let at = 0; at < length; at += PAGE_BYTES) reader.push(bytes.subarray(at, at + PAGE_BYTES));
   reader.end();
   return table;

@@ -51,10 +51,10 @@ export class ClusterStorage implements JobStorage {
     }
   }
 
-  async *read({ path, version, size }: StoredFile, from: number): AsyncGenerator<Uint8Array, void, undefined> {
+  async *read({ path, version, size }: StoredFile, from: number, to?: number): AsyncGenerator<Uint8Array, void, undefined> {
     if (from >= size) return;
     try {
-      yield* this.#files.stream(path, { from, ifMatch: version });
+      yield* this.#files.stream(path, { from, ...(to === undefined ? {} : { to }), ifMatch: version });
     } catch (error) {
       if (!hasCode(error, "CHECK_FAILED") && !hasCode(error, "NOT_FOUND")) throw error;
       throw inputChanged(path, error);

@@ -1,8 +1,9 @@
 /** The bytes of an input file, decompressed if necessary. */
 import { createZstdDecompress } from "node:zlib";
+import type { FileSource } from "../formats/parquet/parquet.ts";
 import { through, unpackError, unpacked } from "../host/unpacked.ts";
 import { zstdFrames } from "../host/zstd-frames.ts";
-import { isCompressed, type JobStorage, type StoredFile } from "../mapreduce/job-storage.ts";
+import { inputChanged, isCompressed, type JobStorage, type StoredFile } from "../mapreduce/job-storage.ts";
 import type { FrameStart } from "../mapreduce/master/task-messages.ts";
 
 type Reading = Pick<JobStorage, "read">;
@@ -63,4 +64,29 @@ export async function framesAt(
   } catch (error) {
     throw unpackError(file.path, error);
   }
+}
+
+export async function firstBytes(pages: AsyncIterable<Uint8Array>, count: number): Promise<Uint8Array> {
+  const head = new Uint8Array(count);
+  let length = 0;
+  for await (const page of pages) {
+    const chunk = page.subarray(0, count - length);
+    head.set(chunk, length);
+    length += chunk.length;
+    if (length === count) break;
+  }
+  return head.subarray(0, length);
+}
+
+/** Random access to an uncompressed file. */
+export function sourceOf(storage: Reading, file: StoredFile): FileSource {
+  return {
+    path: file.path,
+    size: file.size,
+    async read(from, to) {
+      const bytes = await firstBytes(storage.read(file, from, to), to - from);
+      if (bytes.length < to - from) throw inputChanged(file.path);
+      return bytes;
+    },
+  };
 }

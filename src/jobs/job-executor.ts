@@ -55,6 +55,7 @@ import {
 import { Heartbeat } from "./heartbeat.ts";
 import { pagesOf } from "./input-pages.ts";
 import { mapreduceModule } from "./mapreduce-module.ts";
+import { readSplit } from "./read-split.ts";
 import { recordStarts } from "./record-starts.ts";
 import type { StreamingCommands } from "./shipped-commands.ts";
 import { hashOf, ImportRecorder, useShipped } from "./shipped-program.ts";
@@ -295,27 +296,8 @@ class Executor {
     return this.#runStorage;
   }
 
-  async #read(
-    task: MapTask,
-    { input, type, file, start, end = Number.POSITIVE_INFINITY, frames }: Split,
-    job: AnyJob,
-    onBytes: (length: number) => void,
-    bytesMax = Number.POSITIVE_INFINITY,
-  ): Promise<void> {
-    const storage = await this.#storages.at(type);
-    const headBytes = start === 0 ? 0 : (job.input[input]?.format.headBytes ?? 0);
-    const head = headBytes === 0 ? new Uint8Array(0) : await firstBytes(pagesOf(storage, file, 0), headBytes);
-    const reader = task.open({ input, path: file.path, start, end }, head);
-    let length = 0;
-    for await (const page of pagesOf(storage, file, reader.from, frames)) {
-      length += page.length;
-      onBytes(page.length);
-      if (!reader.push(length > bytesMax ? page.subarray(0, page.length - (length - bytesMax)) : page)) break;
-      await task.settle();
-      if (length >= bytesMax) return; // the record at the cut is incomplete, so do not signal the end to the reader
-    }
-    reader.end();
-    await task.settle();
+  async #read(task: MapTask, split: Split, job: AnyJob, onBytes: (length: number) => void, bytesMax?: number): Promise<void> {
+    await readSplit(task, job, await this.#storages.at(split.type), split, onBytes, bytesMax);
   }
 
   /** The command already names its side files. */
@@ -447,6 +429,7 @@ function descriptionOf(job: AnyJob): StageDescription {
       paths,
       canSplit: format.canSplit,
       needsStarts: format.startsOf !== undefined,
+      ...(format.columnar === undefined ? {} : { hasSchema: true }),
     })),
     hasReduce: reduce !== undefined,
     isSorted: partition === "sorted",
@@ -461,18 +444,6 @@ function descriptionOf(job: AnyJob): StageDescription {
       sides.map(([key, path]) => [key, { type: "local", file: { path, size: 0, version: "" } }]),
     ),
   };
-}
-
-async function firstBytes(pages: AsyncIterable<Uint8Array>, count: number): Promise<Uint8Array> {
-  const head = new Uint8Array(count);
-  let length = 0;
-  for await (const page of pages) {
-    const chunk = page.subarray(0, count - length);
-    head.set(chunk, length);
-    length += chunk.length;
-    if (length === count) break;
-  }
-  return head.subarray(0, length);
 }
 
 function report(message: ExecutorReport): void {

@@ -30,11 +30,11 @@ export class LocalStorage implements JobStorage {
     return await infos((await below(path)).map((name) => join(path, name)));
   }
 
-  async *read(file: StoredFile, from: number): AsyncGenerator<Uint8Array, void, undefined> {
+  async *read(file: StoredFile, from: number, to: number = Number.POSITIVE_INFINITY): AsyncGenerator<Uint8Array, void, undefined> {
     const fd = opened(file);
     try {
-      const page = new Uint8Array(PAGE_BYTES);
-      for (let at = from; ; ) {
+      const page = new Uint8Array(Math.min(PAGE_BYTES, to - from));
+      for (let at = from; at < to; ) {
         const length = readSync(fd, page, 0, page.length, at);
         // Check after each read, because most splits end before their file does.
         if (versionOf(fstatSync(fd)) !== file.version) throw inputChanged(file.path);

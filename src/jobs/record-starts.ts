@@ -1,9 +1,11 @@
 /** Aligns splits to zstd frames or CSV rows, which readers cannot find mid-file. It reads everything before them. */
+import { checkSameColumns, type FileColumns } from "../formats/columns.ts";
 import { RECORD_BYTES_MAX } from "../formats/text/record-reader.ts";
+import type { Columnar } from "../mapreduce/formats/format.ts";
 import type { AnyJob } from "../mapreduce/job.ts";
 import { hasFrames, type JobStorage, type StoredFile } from "../mapreduce/job-storage.ts";
 import type { Split, SplitStart } from "../mapreduce/master/task-messages.ts";
-import { framesAt, pagesOf } from "./input-pages.ts";
+import { framesAt, pagesOf, sourceOf } from "./input-pages.ts";
 import type { Storages } from "./storages.ts";
 
 /** In the order of the splits. `onPage` is called for each page that was read. */
@@ -13,6 +15,8 @@ export async function recordStarts(
   storages: Pick<Storages, "at">,
   onPage: () => void,
 ): Promise<readonly SplitStart[]> {
+  const columnar = splits[0]?.start === 0 ? inputs[splits[0].input]?.format.columnar : undefined;
+  if (columnar !== undefined) return await compareSchemas(columnar, splits, storages, onPage);
   const starts = new Map<Split, SplitStart>();
   const files = Map.groupBy(splits, ({ input, type, file }) => `${input} ${type} ${file.path}`);
   for (const ofFile of files.values()) {
@@ -41,6 +45,34 @@ export async function recordStarts(
     }
   }
   return splits.map((split) => starts.get(split) ?? null);
+}
+
+/** The number of footers that are read at the same time. */
+const FOOTERS_AT_ONCE = 8;
+
+/** For whole files of one input. The result is null for a file that the format skips. */
+async function compareSchemas(
+  format: Columnar<unknown>,
+  splits: readonly Split[],
+  storages: Pick<Storages, "at">,
+  onPage: () => void,
+): Promise<readonly SplitStart[]> {
+  const starts: SplitStart[] = [];
+  let first: FileColumns | undefined;
+  for (let at = 0; at < splits.length; at += FOOTERS_AT_ONCE) {
+    const reads = splits.slice(at, at + FOOTERS_AT_ONCE).map(async ({ type, file }) => ({
+      path: file.path,
+      columns: await format.columnsOf(sourceOf(await storages.at(type), file)),
+    }));
+    for (const { path, columns } of await Promise.all(reads)) {
+      starts.push(columns === undefined ? null : { start: 0 });
+      if (columns === undefined) continue;
+      first ??= { path, columns };
+      checkSameColumns(first, { path, columns });
+    }
+    onPage();
+  }
+  return starts;
 }
 
 /** A split starts one byte into its first frame: a line reader needs the byte before it (job-input/line-ownership). */

@@ -41,14 +41,14 @@ export class S3Storage implements JobStorage {
   }
 
   /** job-s3/one-version */
-  async *read({ path, size, version }: StoredFile, from: number): AsyncGenerator<Uint8Array, void, undefined> {
+  async *read({ path, size, version }: StoredFile, from: number, to?: number): AsyncGenerator<Uint8Array, void, undefined> {
     const target = objectTarget(partsOf(path).key);
     const call = callFor(path);
     const rejected: S3Call["rejected"] = (status, reason) =>
       [404, 412, 416].includes(status) ? inputChanged(path) : call.rejected(status, reason);
-    for (let at = from, breaks = 0; at < size; ) {
+    for (let at = from, breaks = 0; at < (to ?? size); ) {
       const before = at;
-      const headers = { range: `bytes=${at}-`, "if-match": version };
+      const headers = { range: `bytes=${at}-${to === undefined ? "" : to - 1}`, "if-match": version };
       const response = await this.#client.send({ ...call, rejected, target, headers });
       const isRequestedRange = response.status === 206 || at === 0;
       if (!isRequestedRange || (response.headers.etag ?? version) !== version) {

@@ -18,8 +18,9 @@ import { MemoryRunStore } from "./engine/run-store.ts";
 import { type ShufflePlan, shufflePlan } from "./engine/shuffle-plan.ts";
 import { addCounters, type ByteTarget, type Counters, type TaskIdentity } from "./engine/task.ts";
 import type { TaskSteps } from "./engine/task-steps.ts";
+import { sourceOfBytes } from "./formats/format.ts";
 import type { AnyJob, Job } from "./job.ts";
-import type { OutputFormat } from "./outputs.ts";
+import type { FileEncoder, OpenEncoder, OutputFormat } from "./outputs.ts";
 import { copyOf } from "./slice.ts";
 
 export type InlineInput<R> = string | Uint8Array | readonly R[];
@@ -36,9 +37,9 @@ export interface InlineOptions<R> {
 export interface InlineResult {
   /** The output records, as pairs of key and value. */
   readonly records: readonly (readonly [key: unknown, value: unknown])[];
-  /** The output as it would be written to the files. */
+  /** The output as it would be written to the files. Empty for Parquet. */
   readonly text: string;
-  /** The contents of each named output that has records. */
+  /** The contents of each named output that has records, except for Parquet. */
   readonly outputs: Readonly<Record<string, string>>;
   readonly counters: Counters;
   readonly badRecords: readonly BadRecord[];
@@ -60,19 +61,36 @@ export function runInline<R, K, V, S>(job: Job<R, K, V, S>, options: InlineOptio
 export function* inlineSteps<R, K, V, S>(job: Job<R, K, V, S>, options: InlineOptions<R>): TaskSteps<InlineResult> {
   const records: (readonly [unknown, unknown])[] = [];
   const text = new Arena();
+  const keep = (key: unknown, value: unknown): void => void records.push([copyOf(key), copyOf(value)]);
   const output: OutputFormat = {
     ...job.output,
     isCopy: false, // each record passes here
     write(_out, key, value) {
-      records.push([copyOf(key), copyOf(value)]);
+      keep(key, value);
       job.output.write(text, key, value);
     },
+    ...(job.output.loadEncoder && { loadEncoder: () => observedEncoder(job.output, keep) }),
   };
   // The engine passes records on as unknown
   const run = new InlineRun({ ...job, output } as unknown as AnyJob, options);
   const counters = yield* run.run(options.inputs ?? [options.input ?? []]);
   const outputs = Object.fromEntries([...run.outputs].map(([name, written]) => [name, textIn(written)]));
   return { records, text: textIn(text), outputs, counters, badRecords: run.badRecords };
+}
+
+/** It encodes the records only to check them, because the result has no place for binary files. */
+async function observedEncoder(format: OutputFormat, keep: FileEncoder["write"]): Promise<OpenEncoder> {
+  const open = await format.loadEncoder?.();
+  return () => {
+    const encoder = open?.(() => undefined);
+    return {
+      write(key, value) {
+        keep(key, value);
+        encoder?.write(key, value);
+      },
+      finish: () => encoder?.finish(),
+    };
+  };
 }
 
 const textIn = (arena: Arena): string => fromUtf8(arena.bytes.subarray(0, arena.length));
@@ -107,6 +125,7 @@ class InlineRun {
   }
 
   #openOutput(name: string): ByteTarget {
+    if (this.#job.outputs[name]?.loadEncoder !== undefined) return { append: () => undefined };
     const written = this.outputs.get(name) ?? new Arena();
     this.outputs.set(name, written);
     return { append: (bytes) => written.append(bytes, 0, bytes.length) };
@@ -129,19 +148,29 @@ class InlineRun {
     return task.run(() => this.#read(task, inputs));
   }
 
-  #read(task: MapTask, inputs: readonly InlineInput<unknown>[]): undefined {
-    for (const [index, input] of inputs.entries()) {
+  #read(task: MapTask, inputs: readonly InlineInput<unknown>[], first = 0): Promise<void> | undefined {
+    for (const [index, input] of [...inputs.entries()].slice(first)) {
       if (typeof input === "string" || input instanceof Uint8Array) {
         const bytes = typeof input === "string" ? utf8(input) : input;
         const split = { input: index, path: "input", start: 0, end: Number.POSITIVE_INFINITY };
+        const columnar = this.#job.input[index]?.format.columnar;
+        if (columnar !== undefined) {
+          const batches = task.scan(split, columnar, sourceOfBytes(split.path, bytes));
+          return settleEach(task, batches).then(() => this.#read(task, inputs, index + 1));
+        }
         const reader = task.open(split, bytes.subarray(0, 0));
         reader.push(bytes);
         reader.end();
       } else task.feed(input, index);
     }
+    return undefined;
   }
 
   #identity(taskKey: string): TaskIdentity {
     return { taskKey, attempt: taskKey, params: this.#params, sidePaths: this.#job.sideFiles };
   }
+}
+
+async function settleEach(task: MapTask, batches: AsyncIterable<number>): Promise<void> {
+  for await (const _ of batches) await task.settle();
 }

@@ -33,8 +33,9 @@ export interface JobStorage {
   list(path: string, like?: StoredFile): Promise<readonly StoredFile[]>;
   /**
    * Reads from offset `from`. Each chunk is valid until the next one. Fails with JOB_FAILED if the file has changed.
+   * The caller needs nothing from `to` on.
    */
-  read(file: StoredFile, from: number): AsyncIterable<Uint8Array>;
+  read(file: StoredFile, from: number, to?: number): AsyncIterable<Uint8Array>;
   /** Keeps what `list` has just found readable until `end`. Absent if the data stays, or readers detect changes. */
   hold?(file: StoredFile): Holding;
   /** Returns which cluster nodes store which bytes. Absent if that is unknown, or the same for all nodes. */

@@ -35,7 +35,7 @@ export interface MapContext<S = unknown> extends TaskContext<S> {
   readonly path: string;
   /** The index of the job's input that the file belongs to. */
   readonly input: number;
-  /** The byte offset of the record in its file. */
+  /** The byte offset of the record in its file. For Parquet, its row number. */
   readonly offset: number;
 }
 

@@ -6,7 +6,7 @@ import { outputPath } from "./paths.ts";
 import { Slice } from "./slice.ts";
 
 export interface OutputFormat {
-  readonly type: "text" | "jsonl" | "csv" | "binary";
+  readonly type: "text" | "jsonl" | "csv" | "binary" | "parquet";
   /** The output directory. Undefined if the command line names it. */
   readonly path: string | undefined;
   /** The extension of the output files. */
@@ -14,6 +14,16 @@ export interface OutputFormat {
   write(out: Arena, key: unknown, value: unknown): void;
   /** Whether `write` only concatenates the bytes of keys and values. The engine may then copy them directly. */
   readonly isCopy: boolean;
+  /** Set if the file is more than a sequence of records. Its encoder then replaces `write`. */
+  loadEncoder?(): Promise<OpenEncoder>;
+}
+
+export type OpenEncoder = (write: (bytes: Uint8Array) => void) => FileEncoder;
+
+/** Writes one file. */
+export interface FileEncoder {
+  write(key: unknown, value: unknown): void;
+  finish(): void;
 }
 
 const encoder = new TextEncoder();

@@ -24,7 +24,7 @@ const formats = {
 test.each(Object.entries(formats))("%s rejects arguments that it would ignore", (_, format) => {
   const call = (...given: readonly unknown[]): unknown => Reflect.apply(format, undefined, given);
   for (const given of [[], [undefined], ["données"]]) expect(call(...given)).toBeDefined();
-  for (const given of [[{ header: false }], [[{}]], ["a", "b"], ["a", { encoding: "latin1" }], [undefined, { x: 1 }]]) {
+  for (const given of [[{ header: false }], [[{}]], ["a", "b"], ["a", { encoding: "ebcdic" }], [undefined, { x: 1 }]]) {
     expect(() => call(...given)).toThrow(expect.objectContaining({ code: "REQUEST_INVALID" }));
   }
 });

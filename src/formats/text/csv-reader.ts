@@ -7,8 +7,12 @@
  * malformed header fails the job.
  */
 import { FormatError } from "../format-error.ts";
+import { type RecordMaker, recordOfFields } from "../record-maker.ts";
 import { LineReader } from "./line-reader.ts";
 import type { Range, RecordReader, RecordSink } from "./record-reader.ts";
+import type { Encoding } from "./transcode.ts";
+
+const [NEWLINE, RETURN, QUOTE] = [10, 13, 34];
 
 /** The header row must end within this many bytes. */
 export const CSV_HEAD_BYTES: number = 64 * 1024;
@@ -24,6 +28,7 @@ export interface CsvReaderOptions {
   readonly isEmptyNull?: boolean;
   readonly separator: string;
   readonly quotedNewlines: boolean;
+  readonly encoding?: Encoding;
 }
 
 export class CsvReader implements RecordReader {
@@ -31,6 +36,7 @@ export class CsvReader implements RecordReader {
   readonly #sink: RecordSink<unknown>;
   readonly #options: CsvReaderOptions;
   #columns: readonly string[] | undefined;
+  #make: RecordMaker<readonly unknown[]> | undefined;
 
   constructor(range: Range, sink: RecordSink<unknown>, options: CsvReaderOptions) {
     this.#sink = sink;
@@ -40,7 +46,7 @@ export class CsvReader implements RecordReader {
       record: (row: string) => this.#line(row),
       bad: (reason: string, raw: string) => this.#reject(reason, raw),
     };
-    this.#lines = new LineReader(range, recordBytesMax, target, quotedNewlines ? { path, separator } : undefined);
+    this.#lines = new LineReader(range, recordBytesMax, target, { rows: quotedNewlines ? { path, separator } : undefined, encoding: options.encoding, onBlock: (text, from) => this.#block(text, from) });
     if (header && range.start > 0) this.#readNames(head, path);
   }
 
@@ -77,17 +83,39 @@ export class CsvReader implements RecordReader {
     this.#columns = first.#columns;
   }
 
+  /** Finds the lines and their fields in one pass. Lines with quotes or an inner CR are left to `#line`. */
+  #block(text: string, from: number): void {
+    const separator = this.#options.separator.charCodeAt(0);
+    const empty = this.#options.isEmptyNull === true ? null : "";
+    const highest = Math.max(separator, QUOTE);
+    const { length } = text;
+    for (let start = from; start < length; this.#lines.lineAt = start) {
+      const fields = new Array<string | null>(this.#columns?.length ?? 0);
+      let count = 0;
+      let fieldAt = start;
+      let at = start;
+      let code = 0;
+      for (; at < length; at++) {
+        code = text.charCodeAt(at);
+        if (code > highest) continue;
+        if (code === separator) {
+          fields[count++] = at === fieldAt ? empty : text.slice(fieldAt, at);
+          fieldAt = at + 1;
+        } else if (code === NEWLINE || code === QUOTE || code === RETURN) break;
+      }
+      const end = code === NEWLINE ? at : text.indexOf("\n", at);
+      if (end === at || (code === RETURN && end === at + 1)) {
+        fields[count++] = at === fieldAt ? empty : text.slice(fieldAt, at);
+        if (count < fields.length) fields.length = count;
+        if (at > start) this.#row(fields, text, start, at);
+      } else this.#line(text.slice(start, end));
+      start = end + 1;
+    }
+  }
+
   #line(line: string): void {
     const text = line.endsWith("\r") ? line.slice(0, -1) : line;
-    if (text.includes('"') || text.includes("\r"))
-      for (let at = 0; at < text.length; ) at = this.#parseRow(text, at) + 1;
-    else if (text !== "") {
-      const fields = text.split(this.#options.separator);
-      this.#row(
-        this.#options.isEmptyNull === true ? fields.map((field) => (field === "" ? null : field)) : fields,
-        text,
-      );
-    }
+    for (let at = 0; at < text.length; ) at = this.#parseRow(text, at) + 1;
   }
 
   /** Delivers the row that starts at `text[start]`, and returns its end: an unquoted CR, or the end of `text`. */
@@ -116,22 +144,20 @@ export class CsvReader implements RecordReader {
       if (text[at] !== separator) break;
     }
     if (problem !== undefined) this.#reject(problem, text.slice(start, at));
-    else if (at > start) this.#row(fields, text.slice(start, at));
+    else if (at > start) this.#row(fields, text, start, at);
     return at;
   }
 
-  #row(fields: readonly (string | null)[], row: string): void {
+  #row(fields: readonly (string | null)[], text: string, from: number, to: number): void {
     if (!this.#options.header) {
       this.#sink.record(fields);
     } else if (this.#columns === undefined) {
       this.#columns = distinctNames(fields.map((name) => name ?? ""));
     } else if (fields.length !== this.#columns.length) {
-      this.#reject(`it has ${fields.length} fields, and the header has ${this.#columns.length}`, row);
+      this.#reject(`it has ${fields.length} fields, and the header has ${this.#columns.length}`, text.slice(from, to));
     } else {
-      // A column may be called __proto__
-      const record: Record<string, string | null> = Object.create(null) as Record<string, string | null>;
-      for (let i = 0; i < fields.length; i++) record[this.#columns[i] ?? ""] = fields[i] ?? null;
-      this.#sink.record(record);
+      this.#make ??= recordOfFields(this.#columns);
+      this.#sink.record(this.#make(fields, 0));
     }
   }
 

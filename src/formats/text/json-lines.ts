@@ -2,8 +2,9 @@
 import { messageOf } from "../../base/errors.ts";
 import { LineReader } from "./line-reader.ts";
 import type { Range, RecordReader, RecordSink } from "./record-reader.ts";
+import type { Encoding } from "./transcode.ts";
 
-export function jsonLinesReader(range: Range, recordBytesMax: number, sink: RecordSink<unknown>): RecordReader {
+export function jsonLinesReader(range: Range, recordBytesMax: number, sink: RecordSink<unknown>, encoding: Encoding = "utf-8"): RecordReader {
   return new LineReader(range, recordBytesMax, {
     bad: (reason, raw) => sink.bad(reason, raw),
     record(line) {
@@ -16,5 +17,5 @@ export function jsonLinesReader(range: Range, recordBytesMax: number, sink: Reco
       }
       sink.record(value);
     },
-  });
+  }, { encoding });
 }

@@ -1,9 +1,13 @@
-/** Lines of UTF-8 as strings, with their CR if they end in CR LF. */
+/** Lines of text as strings, without a leading byte order mark. */
 import { LineBlocks, type LineTarget } from "./line-blocks.ts";
 import { RowBlocks, type RowRules } from "./quoted-rows.ts";
 import { excerptOf, type Range, type RecordReader, type RecordSink } from "./record-reader.ts";
+import { type Encoding, Transcoder } from "./transcode.ts";
 
 const NEWLINE = 10;
+const RETURN = 13;
+/** Small blocks stay in the CPU cache, and one accented letter does not make a whole page slow to decode. */
+const BLOCK_BYTES = 16 * 1024;
 const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** The ASCII line that a map is processing, and its bytes: copying them is faster than encoding the string. */
@@ -13,19 +17,50 @@ export const currentLine: { text: string | undefined; view: DataView; from: numb
   from: 0,
 };
 
+export interface LineOptions {
+  /** Not UTF-16, whose newlines are not single bytes. Default `utf-8`. */
+  readonly encoding?: Encoding | undefined;
+  /** Whether a CR at the end of a line is removed. */
+  readonly dropsReturn?: boolean;
+  /** Set if a newline inside a quoted CSV field does not end a record. */
+  readonly rows?: RowRules | undefined;
+  /** Replaces the sink for blocks of whole lines. It sets `lineAt` before it delivers a record. */
+  readonly onBlock?: (text: string, from: number) => void;
+}
+
 /** Decodes many lines in one call and slices the resulting string: several times faster than decoding each line. */
 export class LineReader implements RecordReader, LineTarget {
   readonly #blocks: LineBlocks | RowBlocks;
   readonly #sink: RecordSink<string>;
   readonly #bytesMax: number;
-  offset = 0;
+  readonly #options: LineOptions;
+  readonly #transcoder: Transcoder | undefined;
+  /** The start of the current line in the current block. */
+  lineAt = 0;
+  /** The current block if it has multibyte characters, and a position in it whose file offset is known. */
+  #multibyte: string | undefined;
+  #knownAt = 0;
+  #knownOffset = 0;
 
-  /** With `rows`, a newline inside a quoted CSV field does not end a record. */
-  constructor(range: Range, bytesMax: number, sink: RecordSink<string>, rows?: RowRules) {
+  constructor(range: Range, bytesMax: number, sink: RecordSink<string>, options: LineOptions = {}) {
+    const { rows, encoding = "utf-8" } = options;
     this.#blocks =
       rows === undefined ? new LineBlocks(range, bytesMax, this) : new RowBlocks(range, bytesMax, this, rows);
     this.#bytesMax = bytesMax;
     this.#sink = sink;
+    this.#options = options;
+    this.#transcoder = encoding === "utf-8" ? undefined : new Transcoder(encoding);
+  }
+
+  /** Computed on demand, because few callers ask, and finding the lines in the bytes too would double the work. */
+  get offset(): number {
+    const text = this.#multibyte;
+    if (text === undefined) return this.#knownOffset + this.lineAt;
+    for (; this.#knownAt < this.lineAt; this.#knownAt++) {
+      const code = text.charCodeAt(this.#knownAt);
+      this.#knownOffset += code < 0x80 ? 1 : code < 0x800 || code >> 11 === 0xd800 >> 11 ? 2 : 3;
+    }
+    return this.#knownOffset;
   }
 
   get from(): number {
@@ -41,41 +76,63 @@ export class LineReader implements RecordReader, LineTarget {
   }
 
   lines(bytes: Uint8Array, from: number, to: number, offset: number): void {
-    const text = strictText(bytes.subarray(from, to));
+    for (let at = from; at < to; ) {
+      const end = bytes.indexOf(NEWLINE, Math.min(at + BLOCK_BYTES, to - 1)) + 1;
+      this.#block(bytes.subarray(at, end), offset + at - from);
+      at = end;
+    }
+  }
+
+  #block(bytes: Uint8Array, offset: number): void {
+    const text = bytes.length > this.#bytesMax ? undefined : this.#decode(bytes);
     if (text === undefined) {
-      // Some line is not UTF-8, but the others are valid.
-      for (let at = from; at < to; ) {
+      // Some line may be too long or not UTF-8, but the others are valid.
+      for (let at = 0; at < bytes.length; ) {
         const end = bytes.indexOf(NEWLINE, at);
-        this.line(bytes.subarray(at, end), offset + at - from);
+        this.line(bytes.subarray(at, end), offset + at);
         at = end + 1;
       }
       return;
     }
-    const isAscii = text.length === to - from;
-    currentLine.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    let byteAt = from;
-    for (let at = 0; at < text.length; ) {
-      const end = text.indexOf("\n", at);
-      const byteEnd = isAscii ? from + end : bytes.indexOf(NEWLINE, byteAt);
-      this.offset = offset + byteAt - from;
-      if (byteEnd - byteAt > this.#bytesMax)
-        this.tooLong(bytes.subarray(byteAt, byteEnd), byteEnd - byteAt, this.offset);
-      else {
-        const line = text.slice(at, end);
-        currentLine.text = byteEnd - byteAt === end - at ? line : undefined;
-        currentLine.from = byteAt;
-        this.#deliver(line);
-      }
-      at = end + 1;
-      byteAt = byteEnd + 1;
-    }
+    this.#moveTo(offset, text.length === bytes.length ? undefined : text);
+    const from = offset === 0 && text.startsWith("\ufeff") ? 1 : 0;
+    const { onBlock } = this.#options;
+    if (onBlock !== undefined) return onBlock(text, from);
+    currentLine.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.#deliverLines(text, from, text.length === bytes.length && this.#transcoder === undefined);
     currentLine.text = undefined; // the page is reused
+  }
+
+  #deliverLines(text: string, from: number, isAscii: boolean): void {
+    const sink = this.#sink;
+    const dropsReturn = this.#options.dropsReturn === true && text.includes("\r");
+    for (let at = from; at < text.length; this.lineAt = at) {
+      const end = text.indexOf("\n", at);
+      const line = text.slice(at, dropsReturn && text.charCodeAt(end - 1) === RETURN ? end - 1 : end);
+      if (isAscii) {
+        currentLine.text = line;
+        currentLine.from = at;
+      }
+      sink.record(line);
+      at = end + 1;
+    }
+  }
+
+  #moveTo(offset: number, multibyte?: string): void {
+    this.#knownOffset = offset;
+    this.#multibyte = multibyte;
+    this.#knownAt = 0;
+    this.lineAt = 0;
+  }
+
+  #decode(bytes: Uint8Array): string | undefined {
+    return strictText(this.#transcoder?.push(bytes) ?? bytes);
   }
 
   line(line: Uint8Array, offset: number): void {
     if (line.length > this.#bytesMax) return this.tooLong(line, line.length, offset);
-    this.offset = offset;
-    const text = strictText(line);
+    this.#moveTo(offset);
+    const text = this.#decode(line);
     if (text !== undefined) return this.#deliver(text);
     // A CSV row may have several lines. Each counts, so `badRecords.max` bounds the number of skipped lines.
     for (let at = 0; at < line.length; ) {
@@ -87,12 +144,13 @@ export class LineReader implements RecordReader, LineTarget {
   }
 
   tooLong(beginning: Uint8Array, length: number, offset: number): void {
-    this.offset = offset;
+    this.#moveTo(offset);
     this.#sink.bad(`a line of ${length} bytes is longer than ${this.#bytesMax}`, excerptOf(beginning));
   }
 
   #deliver(line: string): void {
-    this.#sink.record(this.offset === 0 && line.startsWith("\ufeff") ? line.slice(1) : line);
+    const from = this.offset === 0 && line.startsWith("\ufeff") ? 1 : 0;
+    this.#sink.record(line.slice(from, this.#options.dropsReturn === true && line.endsWith("\r") ? -1 : undefined));
   }
 }
 

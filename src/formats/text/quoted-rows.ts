@@ -16,6 +16,8 @@ const RETURN = 13;
 const QUOTE = 34;
 const BYTE_ORDER_MARK = 0xef_bb_bf;
 
+const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+
 class RowEnds {
   /** The file offset of the current row. */
   start: number;
@@ -61,6 +63,23 @@ class RowEnds {
     this.#tail = this.#tailBefore(bytes, from, bytes.length);
     this.#isOpen = isOpen;
     return -1;
+  }
+
+  /**
+   * Skips whole rows without quotes, which is much faster than `next`. `bytes[from]` must start the current row, and no
+   * row that ends at `limit` in the file or later is skipped. Returns the index of the next row.
+   */
+  skipPlain(view: DataView, from: number, offset: number, limit: number): number {
+    if (this.start !== offset + from) return from;
+    const last = Math.min(view.byteLength, limit - offset - 1) - 4;
+    let at = from;
+    for (; at <= last; at += 4) {
+      const word = view.getInt32(at, true) ^ (QUOTE * 0x01_01_01_01);
+      if (((word - 0x01_01_01_01) & ~word & 0x80_80_80_80) !== 0) break; // one of its bytes is zero
+    }
+    while (at > from && view.getUint8(at - 1) !== NEWLINE) at--;
+    this.start = offset + at;
+    return at;
   }
 
   #opensField(position: number, tail: number): boolean {
@@ -109,7 +128,9 @@ export class RowBlocks {
     const position = this.#position;
     let blockAt = 0;
     let rowAt = 0;
+    const view = viewOf(bytes);
     while (this.#ends.start < this.#end) {
+      rowAt = this.#ends.skipPlain(view, rowAt, position, this.#end);
       const next = this.#ends.next(bytes, rowAt, position);
       if (next === -1) {
         this.#deliver(bytes, blockAt, rowAt);
@@ -175,10 +196,12 @@ export class RowStarts {
   }
 
   push(bytes: Uint8Array): boolean {
+    const view = viewOf(bytes);
     for (let at = 0; at !== -1; at = this.#ends.next(bytes, at, this.#position)) {
       while (this.#ends.start >= (this.#offsets[this.found.length] ?? Number.POSITIVE_INFINITY))
         this.found.push(this.#ends.start);
       if (this.found.length === this.#offsets.length) return false;
+      at = this.#ends.skipPlain(view, at, this.#position, this.#offsets[this.found.length] ?? 0);
     }
     this.#position += bytes.length;
     return true;

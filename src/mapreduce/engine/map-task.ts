@@ -5,8 +5,9 @@
  */
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
+import type { FileSource } from "../../formats/parquet/parquet.ts";
 import { type Range, RECORD_BYTES_MAX, type RecordReader, type RecordSink } from "../../formats/text/record-reader.ts";
-import { TABLE_RECORD_BYTES_MAX } from "../formats/format.ts";
+import { type Columnar, TABLE_RECORD_BYTES_MAX } from "../formats/format.ts";
 import type { AnyJob, MapContext, TaskContext } from "../job.ts";
 import { copyOf, Slice } from "../slice.ts";
 import { AsyncMap } from "./async-map.ts";
@@ -122,6 +123,12 @@ export class MapTask {
     return reader;
   }
 
+  /** Maps a split of a columnar file. The offset of a record is its row number. */
+  scan(split: SplitRange, format: Columnar<unknown>, source: FileSource): AsyncIterable<number> {
+    const position = { row: 0 };
+    return format.scan(source, split, this.#sink(split.input, split.path, () => position.row), position);
+  }
+
   /** Maps records that are in memory already. */
   feed(records: Iterable<unknown>, input: number): void {
     let offset = 0;
@@ -134,7 +141,7 @@ export class MapTask {
 
   finish(): MapResult {
     const runs = this.#guard("combine what the map has emitted", () => this.#shuffle?.finish() ?? []);
-    this.#output?.flush();
+    this.#output?.finish();
     this.#named.finish(this.#counters);
     const { recordsIn, recordsEmitted, recordsOut } = counterNames;
     if (this.#recordCount > 0) this.#counters.add(recordsIn, this.#recordCount);
@@ -258,5 +265,5 @@ function describeRecord(record: unknown): string {
   if (typeof record === "string") return record;
   if (record instanceof Slice) return record.toString();
   if (record instanceof Uint8Array) return `${record.length} bytes`;
-  return JSON.stringify(record) ?? "";
+  return JSON.stringify(record, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value)) ?? "";
 }

@@ -37,7 +37,7 @@ export class NamedOutputs {
 
   finish(counters: TaskCounters): void {
     for (const [name, writer] of this.#writers) {
-      writer.flush();
+      writer.finish();
       counters.add(`${counterNames.recordsOut} to ${name}`, writer.recordCount);
     }
   }

@@ -103,7 +103,7 @@ export function* reduceRecords(
     yield reduceConcurrently(job, plan, records, { emit, context, heartbeat }).then((groups) => (count = groups));
     return count;
   });
-  output.flush();
+  output.finish();
   named.finish(counters);
   counters.add(counterNames.groups, groupCount);
   counters.add(counterNames.recordsOut, output.recordCount);

@@ -5,7 +5,7 @@
  *     The task's output is complete only after it.
  */
 import type { AnyJob, TaskContext } from "../job.ts";
-import { functionError } from "./task.ts";
+import { functionError, loadEncoders } from "./task.ts";
 
 /** Yields a promise to wait for it, and receives its rejection as an exception. */
 export type TaskSteps<T> = Generator<Promise<unknown> | undefined, T, void>;
@@ -30,6 +30,7 @@ export function* withHooks<T>(
   initial: TaskContext,
   body: (context: TaskContext) => TaskSteps<T>,
 ): TaskSteps<T> {
+  yield loadEncoders([job.output, ...Object.values(job.outputs)]);
   const state = yield* hook(`set up the ${initial.phase} task`, () => job.setup?.(initial));
   const context = { ...initial, state };
   const teardown = (): TaskSteps<unknown> => hook(`tear down the ${initial.phase} task`, () => job.teardown?.(context));

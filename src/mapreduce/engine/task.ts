@@ -1,7 +1,8 @@
 /** Code shared by map and reduce tasks: counters, the context of user functions, and errors that name their origin. */
+import { assert } from "../../base/assert.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { TaskContext } from "../job.ts";
-import type { OutputFormat } from "../outputs.ts";
+import type { FileEncoder, OpenEncoder, OutputFormat } from "../outputs.ts";
 import { Arena } from "./arena.ts";
 
 export type Counters = Readonly<Record<string, number>>;
@@ -85,10 +86,19 @@ export function taskContext(
 
 const FLUSH_BYTES = 256 * 1024;
 
+const encoders = new WeakMap<OutputFormat, OpenEncoder>();
+
+/** A task awaits this before it writes. Undefined: there is nothing to load. */
+export function loadEncoders(formats: readonly OutputFormat[]): Promise<unknown> | undefined {
+  const loading = formats.flatMap((format) => format.loadEncoder?.().then((open) => encoders.set(format, open)) ?? []);
+  return loading.length === 0 ? undefined : Promise.all(loading);
+}
+
 export class OutputWriter {
   readonly #format: OutputFormat;
   readonly #target: ByteTarget;
   readonly #arena = new Arena();
+  #encoder: FileEncoder | undefined;
   recordCount = 0;
 
   constructor(format: OutputFormat, target: ByteTarget) {
@@ -97,19 +107,31 @@ export class OutputWriter {
   }
 
   write(key: unknown, value: unknown): void {
-    this.#format.write(this.#arena, key, value);
+    if (this.#format.loadEncoder === undefined) this.#format.write(this.#arena, key, value);
+    else this.#openEncoder().write(key, value);
     this.recordCount++;
-    if (this.#arena.length >= FLUSH_BYTES) this.flush();
+    if (this.#arena.length >= FLUSH_BYTES) this.#flush();
   }
 
   /** For formats that only concatenate bytes. */
   copy(source: DataView, from: number, to: number): void {
     this.#arena.appendWords(source, from, to);
     this.recordCount++;
-    if (this.#arena.length >= FLUSH_BYTES) this.flush();
+    if (this.#arena.length >= FLUSH_BYTES) this.#flush();
   }
 
-  flush(): void {
+  finish(): void {
+    if (this.#format.loadEncoder !== undefined) this.#openEncoder().finish();
+    this.#flush();
+  }
+
+  #openEncoder(): FileEncoder {
+    this.#encoder ??= encoders.get(this.#format)?.((bytes) => this.#target.append(bytes));
+    assert(this.#encoder !== undefined, "a task loads its encoders before it writes");
+    return this.#encoder;
+  }
+
+  #flush(): void {
     if (this.#arena.length > 0) this.#target.append(this.#arena.bytes.subarray(0, this.#arena.length));
     this.#arena.length = 0;
   }

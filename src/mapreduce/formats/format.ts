@@ -4,6 +4,8 @@
  *
  * job-input/each-record-once. However a file is split, each record is delivered exactly once.
  */
+import type { Column } from "../../formats/columns.ts";
+import type { FileSource } from "../../formats/parquet/parquet.ts";
 import type { Range, RecordReader, RecordSink } from "../../formats/text/record-reader.ts";
 
 export interface Format<R> {
@@ -16,9 +18,30 @@ export interface Format<R> {
   /** True if one object, other than a `Slice`, stands for all records. An async map cannot read such a format. */
   readonly reusesRecord?: boolean;
   open(range: Range, sink: RecordSink<R>, options: ReadOptions): RecordReader;
+  /** Set if the format needs random access. It then replaces `open`. */
+  readonly columnar?: Columnar<R>;
   /** Set if a reader cannot find the first record of its split. It aligns the `offsets` offsets to records. */
   readonly startsOf?: (offsets: readonly number[], recordBytesMax: number) => StartFinder;
 }
+
+export interface Columnar<R> {
+  /** The columns that `scan` reads. Undefined: it skips the file. */
+  columnsOf(source: FileSource): Promise<readonly Column[] | undefined>;
+  /** Yields after each batch of records, with the number of the split's bytes that it has covered. */
+  scan(source: FileSource, range: Range, sink: RecordSink<R>, position: ScanPosition): AsyncIterable<number>;
+}
+
+export interface ScanPosition {
+  /** The number of the row that the sink is receiving, from 0. */
+  row: number;
+}
+
+/** A file in memory. */
+export const sourceOfBytes = (path: string, bytes: Uint8Array): FileSource => ({
+  path,
+  size: bytes.length,
+  read: (from, to) => Promise.resolve(bytes.subarray(from, to)),
+});
 
 /** Gets the bytes of a file from its beginning. */
 export interface StartFinder {

@@ -1,24 +1,22 @@
 /** Lines of text as strings. `line-blocks.ts` says which lines belong to a split. */
+import { checkKnownOptions } from "../../base/known-options.ts";
 import { LineReader } from "../../formats/text/line-reader.ts";
 import type { Input } from "../job.ts";
 import { textWords } from "../kernel/text-words.ts";
 import { inputPaths } from "../paths.ts";
-import type { Format } from "./format.ts";
+import { encoded, type TextOptions } from "./text-options.ts";
 
 /** One string for each line, without its terminator (LF or CR LF) and without a leading byte order mark. */
-export function lines(paths: string | readonly string[] = [], ...extra: never[]): Input<string> {
-  return { format: linesFormat, paths: inputPaths("lines", paths, extra) };
+export function lines(paths: string | readonly string[] = [], options: TextOptions = {}): Input<string> {
+  // `paths.map(lines)` passes an index.
+  if (typeof options !== "number") checkKnownOptions("read lines", options, ["encoding"]);
+  const format = encoded<string>(options, (encoding) => ({
+    canSplit: true,
+    headBytes: 0,
+    open: (range, sink, { recordBytesMax }) => new LineReader(range, recordBytesMax, sink, { encoding, dropsReturn: true }),
+  }));
+  return { format, paths: inputPaths("lines", paths) };
 }
-
-const linesFormat: Format<string> = {
-  canSplit: true,
-  headBytes: 0,
-  open: (range, sink, options) =>
-    new LineReader(range, options.recordBytesMax, {
-      bad: (reason, raw) => sink.bad(reason, raw),
-      record: (line) => sink.record(line.endsWith("\r") ? line.slice(0, -1) : line),
-    }),
-};
 
 const none: readonly string[] = [];
 

@@ -52,6 +52,9 @@ export interface PlannedStage extends Pick<StagePlan, "splits" | "partitioning" 
 /** The maximum number of files whose locations are looked up. With more, the lookups would cost more than they save. */
 const LOCATED_MAX = 200;
 
+/** The number of files whose schemas one command compares. */
+const COMPARED_MAX = 1_000;
+
 /** `locations`: what each input of the stage reads. */
 export async function planStage(
   ports: PlannerPorts,
@@ -62,6 +65,7 @@ export async function planStage(
 ): Promise<PlannedStage> {
   const files = await inputFiles(ports, locations);
   const inputBytes = files.reduce((sum, { file }) => sum + file.size, 0);
+  await checkSchemas(ports, stage, description, files, options);
   const planned = planSplits(files, description.inputs, options.executorCount, options.splitBytes);
   const splits = await aligned(ports, stage, description, planned, options);
   const partitioning = description.hasReduce
@@ -186,6 +190,28 @@ async function partitioningOf(
     type: "ranges",
     bounds: (await callWithRetries(ports, command, "sampled", "sampling the keys", options)).bounds,
   };
+}
+
+/** Fails before any task runs if the files of an input have different columns. */
+async function checkSchemas(
+  ports: PlannerPorts,
+  stage: number,
+  { inputs, sideFiles }: StageDescription,
+  files: readonly InputFile[],
+  options: PlannerOptions,
+): Promise<void> {
+  for (const [input, all] of Map.groupBy(files, (file) => file.input)) {
+    if (inputs[input]?.hasSchema !== true || all.length < 2) continue;
+    /** The first file that is not skipped. Every later command compares with it. */
+    let first: readonly Split[] = [];
+    for (let at = 0; at < all.length; at += COMPARED_MAX) {
+      const splits = [...first, ...all.slice(at, at + COMPARED_MAX).map((one) => ({ ...one, start: 0, end: undefined }))];
+      const { params } = options;
+      const command = { type: "align", stage, taskKey: "align", attempt: "align", params, sideFiles, splits } as const;
+      const { starts } = await callWithRetries(ports, command, "aligned", "comparing the schemas", options);
+      first = splits.filter((_, i) => starts[i] !== null).slice(0, 1);
+    }
+  }
 }
 
 /** Aligns split starts to records and zstd frames, where readers cannot find those themselves. */

@@ -10,6 +10,8 @@ export interface JobInput {
   readonly canSplit: boolean;
   /** Whether splits must be aligned to records in advance. Absent: their readers find the first record. */
   readonly needsStarts?: boolean;
+  /** Whether its files declare their columns, which must be the same in all of them. */
+  readonly hasSchema?: boolean;
 }
 
 /** The master's description of a job. The functions stay in the executors. */
@@ -102,7 +104,7 @@ interface Common {
 export type RunLocation = "here" | "node";
 
 export type TaskCommand =
-  /** Finds the first record of each split, and responds with its offset. */
+  /** Finds the first record of each split, and responds with its offset. Of files with a schema, it compares those. */
   | ({ readonly type: "align"; readonly splits: readonly Split[] } & Common)
   /** Maps a sample of the input, and responds with the partition boundaries. */
   | ({ readonly type: "sample"; readonly splits: readonly Split[]; readonly count: number } & Common)

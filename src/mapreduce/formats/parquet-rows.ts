@@ -1,0 +1,43 @@
+/** Writes the records of a job as the rows of a Parquet file. It is loaded on first use. */
+import type { Column } from "../../formats/columns.ts";
+import type { ParquetWriterOptions } from "../../formats/parquet/parquet.ts";
+import { parquetWriter } from "../../formats/parquet/parquet-writer.ts";
+import { jsonText } from "../codecs.ts";
+import type { FileEncoder } from "../outputs.ts";
+import { Slice } from "../slice.ts";
+
+export function parquetEncoder(options: ParquetWriterOptions): FileEncoder {
+  const { columns } = options;
+  const writer = parquetWriter(options);
+  const cellOf = (value: unknown, i: number): unknown => {
+    const type = columns[i]?.type.type;
+    if (value instanceof Slice) return type === "bytes" ? value.bytes.subarray(value.from, value.to) : value.toString();
+    return type === "json" && typeof value !== "string" && !isAbsent(value) ? jsonText(value) : value;
+  };
+  return { write: (key, value) => writer.add(rowOf(columns, key, value).map(cellOf)), finish: () => writer.finish() };
+}
+
+const isAbsent = (value: unknown): boolean => value === null || value === undefined;
+
+const isRecord = (value: unknown): value is object =>
+  typeof value === "object" && value !== null && [Object.prototype, null].includes(Object.getPrototypeOf(value) as null);
+
+/** The key fills the first columns. The value fills the rest: an array by position, and an object by name. */
+function rowOf(columns: readonly Column[], key: unknown, value: unknown): readonly unknown[] {
+  if (isRecord(key) && value === undefined) return rowOf(columns, undefined, key);
+  const first: readonly unknown[] = Array.isArray(key) ? key : isAbsent(key) ? [] : [key];
+  const rest = columns.slice(first.length);
+  const only = rest.length === 1 ? rest[0]?.type.type : undefined;
+  if (Array.isArray(value) && only !== "list" && only !== "json") return [...first, ...(value as readonly unknown[])];
+  const isWhole = first.length > 0 && (only === "struct" || only === "map" || only === "json");
+  if (!isRecord(value) || isWhole) return rest.length === 0 && isAbsent(value) ? first : [...first, value];
+  const given = new Map<string, unknown>(Object.entries(value));
+  const row = [...first];
+  for (const { name } of rest) {
+    row.push(given.get(name));
+    given.delete(name);
+  }
+  for (const name of given.keys())
+    throw new TypeError(`Cannot write the property "${name}": the value's columns are ${rest.map((one) => one.name).join(", ")}`);
+  return row;
+}

@@ -1,0 +1,118 @@
+/**
+ * Reads a split of a Parquet file as the records of a job. It is loaded on first use.
+ *
+ * job-input/row-group-ownership. A row group belongs to the split that contains its first byte.
+ */
+import { type Column, typeName } from "../../formats/columns.ts";
+import type { Compression } from "../../formats/compression.ts";
+import { comparisonWith, holds } from "../../formats/conditions.ts";
+import { FormatError } from "../../formats/format-error.ts";
+import { partitionValues } from "../../formats/hive.ts";
+import type { Condition, FileSource, ParquetFile, RowBatch } from "../../formats/parquet/parquet.ts";
+import { openParquet } from "../../formats/parquet/parquet-reader.ts";
+import { type RecordMaker, recordOfColumns } from "../../formats/record-maker.ts";
+import type { Range, RecordSink } from "../../formats/text/record-reader.ts";
+import type { ScanPosition } from "./format.ts";
+import { withPartitions } from "./text-options.ts";
+
+export interface ScanOptions {
+  readonly compression: Compression;
+  /** Undefined: all. */
+  readonly columns: readonly string[] | undefined;
+  readonly conditions: readonly Condition[];
+  readonly hive: boolean;
+}
+
+interface Selection {
+  readonly file: ParquetFile;
+  /** The file's columns that are read: first the `shown` ones of the records, then those that only conditions need. */
+  readonly columns: readonly Column[];
+  readonly shown: number;
+  readonly conditions: readonly Condition[];
+}
+
+/** Undefined: the conditions exclude the file's directory, so it is not opened. */
+async function select(source: FileSource, options: ScanOptions): Promise<Selection | undefined> {
+  const partitions = options.hive ? partitionValues(source.path) : new Map<string, never>();
+  const isExcluded = ({ column, operator, value }: Condition): boolean => {
+    const text = partitions.get(column);
+    if (typeof text !== "string") return text === null;
+    const isNumeric = typeof value === "number" || typeof value === "bigint";
+    const sign = isNumeric
+      ? comparisonWith({ type: "double" }, value)?.(/^-?\d+$/.test(text) ? BigInt(text) : Number(text))
+      : comparisonWith({ type: "string" }, String(value))?.(text);
+    return !holds(operator, sign ?? Number.NaN);
+  };
+  if (options.conditions.some(isExcluded)) return undefined;
+  const file = await openParquet(source, options);
+  const stored = new Map(file.columns.map((column) => [column.name, column]));
+  const conditions = options.conditions.filter(({ column }) => !partitions.has(column));
+  const shown = new Set(options.columns?.filter((name) => stored.has(name) || !partitions.has(name)) ?? stored.keys());
+  const columns = [...new Set([...shown, ...conditions.map(({ column }) => column)])].map((name) => {
+    const column = stored.get(name);
+    if (column !== undefined) return column;
+    const known = [...stored.keys(), ...partitions.keys()].slice(0, 50).join(", ");
+    throw new FormatError(`Cannot read ${source.path}: it has no column "${name}"; choose from ${known}`);
+  });
+  return { file, columns, shown: shown.size, conditions };
+}
+
+export async function columnsOf(source: FileSource, options: ScanOptions): Promise<readonly Column[] | undefined> {
+  return (await select(source, options))?.columns;
+}
+
+/** Yields after each batch, with the part of the split's bytes that the batch stands for. */
+export async function* scan(
+  source: FileSource,
+  { start, end }: Range,
+  given: RecordSink<unknown>,
+  position: ScanPosition,
+  options: ScanOptions,
+): AsyncGenerator<number, void, undefined> {
+  const selection = await select(source, options);
+  if (selection === undefined) return;
+  const { file, columns, shown, conditions } = selection;
+  const names = columns.map(({ name }) => name);
+  const make = recordOfColumns(names.slice(0, shown));
+  const sink = withPartitions(given, source.path, options);
+  const matches = matcherOf(source.path, selection);
+  for (const [index, { offset, firstRow, rowCount }] of file.rowGroups.entries()) {
+    if (offset < start || offset >= end) continue; // job-input/row-group-ownership
+    const bytes = Math.max(0, (file.rowGroups[index + 1]?.offset ?? source.size) - offset);
+    position.row = firstRow;
+    if (!file.mayMatch(index, conditions)) yield bytes;
+    else {
+      for await (const batch of file.read(index, names)) {
+        deliver(batch, make, matches, sink, position);
+        yield Math.floor((bytes * batch.rowCount) / rowCount);
+      }
+    }
+  }
+}
+
+type Matcher = (columns: RowBatch["columns"], row: number) => boolean;
+
+function matcherOf(path: string, { columns, conditions }: Selection): Matcher | undefined {
+  const tests = conditions.map(({ column, operator, value }): Matcher => {
+    const index = columns.findIndex(({ name }) => name === column);
+    const { type } = columns[index] as Column; // `select` has added it
+    const compare = comparisonWith(type, value);
+    if (compare !== undefined) return (values, row) => holds(operator, compare(values[index]?.[row]));
+    throw new FormatError(
+      `Cannot read ${path}: its column "${column}" of type ${typeName(type)} cannot be compared with ` +
+        `the ${typeof value} ${String(value)}; change \`where\`, or filter in \`map\``,
+    );
+  });
+  return tests.length === 0 ? undefined : (values, row) => tests.every((test) => test(values, row));
+}
+
+function deliver(
+  { columns, rowCount }: RowBatch,
+  make: RecordMaker<RowBatch["columns"]>,
+  matches: Matcher | undefined,
+  sink: RecordSink<unknown>,
+  position: ScanPosition,
+): void {
+  for (let row = 0; row < rowCount; row++, position.row++)
+    if (matches === undefined || matches(columns, row)) sink.record(make(columns, row));
+}

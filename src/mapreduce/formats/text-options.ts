@@ -1,0 +1,57 @@
+/** What the text formats have in common: encodings, and columns from Hive-style directories. */
+import { AlthingError } from "../../base/errors.ts";
+import { partitionValues } from "../../formats/hive.ts";
+import type { RecordSink } from "../../formats/text/record-reader.ts";
+import { type Encoding, encodings, Transcoder } from "../../formats/text/transcode.ts";
+import type { Format } from "./format.ts";
+
+export interface TextOptions {
+  /** Default `utf-8`. A file in UTF-16 is read by one task. */
+  readonly encoding?: Encoding;
+}
+
+export interface HiveOptions {
+  /** Whether directories named `column=value` add that column to the records below them. Default true. */
+  readonly hive?: boolean;
+}
+
+/** `create` gets an encoding in which a newline is one byte. UTF-16 is converted to UTF-8 before its reader. */
+export function encoded<R>({ encoding = "utf-8" }: TextOptions, create: (encoding: Encoding) => Format<R>): Format<R> {
+  if (!encodings.includes(encoding))
+    throw new AlthingError("REQUEST_INVALID", `Cannot read text: \`encoding\` must be one of ${encodings.join(", ")}`);
+  if (!encoding.startsWith("utf-16")) return create(encoding);
+  const format = create("utf-8");
+  return {
+    canSplit: false,
+    headBytes: 0,
+    open(range, sink, options) {
+      const reader = format.open(range, sink, options);
+      const transcoder = new Transcoder(encoding);
+      return {
+        from: 0,
+        get offset() {
+          return reader.offset;
+        },
+        push: (bytes) => reader.push(transcoder.push(bytes)),
+        end() {
+          reader.push(transcoder.end());
+          reader.end();
+        },
+      };
+    },
+  };
+}
+
+/** Adds the columns of the file's directories to records that are objects, unless they have them already. */
+export function withPartitions<R>(sink: RecordSink<R>, path: string, { hive = true }: HiveOptions): RecordSink<R> {
+  const values = hive ? [...partitionValues(path)].filter(([name]) => name !== "__proto__") : [];
+  if (values.length === 0) return sink;
+  return {
+    bad: (reason, raw) => sink.bad(reason, raw),
+    record(record) {
+      if (typeof record === "object" && record !== null && !Array.isArray(record))
+        for (const [name, value] of values) if (!Object.hasOwn(record, name)) Reflect.set(record, name, value);
+      sink.record(record);
+    },
+  };
+}
