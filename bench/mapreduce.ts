@@ -11,7 +11,8 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { atExit } from "../test/e2e/lib/at-exit.ts";
 import { hardware, isInMemory } from "./lib/hardware.ts";
-import { JobBench, jobBenchParts, type Measurement } from "./lib/job-bench.ts";
+import { JobBench, jobBenchParts } from "./lib/job-bench.ts";
+import type { Measurement } from "./lib/job-runner.ts";
 
 interface Aim {
   readonly text: string;
@@ -25,6 +26,7 @@ export async function benchMapreduce(args: readonly string[]): Promise<void> {
     options: {
       megabytes: { type: "string", default: "1000" },
       "large-gb": { type: "string", default: "20" },
+      "parquet-gb": { type: "string", default: "5" },
       part: { type: "string", multiple: true, default: [...jobBenchParts] },
       dir: { type: "string", default: tmpdir() },
       seed: { type: "string", default: "1" },
@@ -34,14 +36,15 @@ export async function benchMapreduce(args: readonly string[]): Promise<void> {
   if (parts.length < values.part.length)
     throw new Error(`Cannot measure: --part is one of ${jobBenchParts.join(", ")}`);
   const [megabytes = 0, largeGb = 0, seed = 0] = [values.megabytes, values["large-gb"], values.seed].map(Number);
-  if (!(megabytes >= 1 && largeGb >= 0)) throw new Error("Cannot measure: --megabytes and --large-gb are numbers");
+  const parquetGb = Number(values["parquet-gb"]);
+  if (!(megabytes >= 1 && largeGb >= 0 && parquetGb >= 0)) throw new Error("Cannot measure: --megabytes, --large-gb and --parquet-gb are numbers");
   const parent = resolve(values.dir);
   if (isInMemory(parent)) throw new Error(`Cannot measure in ${parent}: it is in memory`);
   const folder = mkdtempSync(join(parent, "althing-bench-mapreduce-"));
   const remove = (): void => rmSync(folder, { recursive: true, force: true });
   const forget = atExit(remove);
   try {
-    const bench = new JobBench({ folder, megabytes, largeGb, seed, say });
+    const bench = new JobBench({ folder, megabytes, largeGb, parquetGb, seed, say });
     for (const part of parts) await bench.measure(part);
     const page = pageOf(bench.measurements, folder, `npm run bench mapreduce -- ${args.join(" ")}`);
     process.stdout.write(page);
@@ -60,7 +63,7 @@ function pageOf(measured: readonly Measurement[], folder: string, command: strin
   const { cpu, cores, memoryGiB, kernel, disk, node } = hardware(folder);
   const rows = measured.map(({ what, who, megabytes, seconds, cpuSeconds }) => {
     const rate = megabytes === 0 ? "" : String(Math.round(megabytes / cpuSeconds));
-    return `| ${what} | ${who} | ${seconds.toFixed(1)} | ${cpuSeconds.toFixed(1)} | ${rate} |`;
+    return `| ${what} | ${who} | ${seconds.toFixed(2)} | ${cpuSeconds === 0 ? "" : cpuSeconds.toFixed(2)} | ${rate} |`;
   });
   const aims = aimsOf(measured).map(({ text, found, holds }) => `| ${text} | ${found} | ${holds ? "yes" : "no"} |`);
   return `# MapReduce
@@ -107,6 +110,12 @@ function aimsOf(measured: readonly Measurement[]): readonly Aim[] {
   ratio("word count", "Althing, strings", "mawk", 0.5, "word count, strings: at most 0.5 × the time of mawk");
   ratio("sort", "Althing", "GNU sort", 0.7, "sort: at most 0.7 × the time of GNU sort");
   ratio("group by", "Althing", "DuckDB", 1.5, "group by over CSV: at most 1.5 × the time of DuckDB");
+  for (const what of ["count, lines()", "count, csv()", "count, jsonl()", "join, lines()", "skewed key, lines()"])
+    ratio(what, "Althing", "DuckDB", 2, `${what}: at most 2 × the time of DuckDB`);
+  ratio("sort, lines()", "Althing", "GNU sort", 2, "sort, lines(): at most 2 × the time of GNU sort");
+  ratio("sum, parquet()", "Althing", "DuckDB", 4, "sum of a Parquet column: at most 4 × the time of DuckDB");
+  for (const { who, seconds } of measured.filter(({ what }) => what === "small job on a cluster"))
+    add(`small job on a cluster, ${who.replace("Althing, ", "")}: at most 1 s`, `${seconds.toFixed(2)} s`, seconds <= 1);
   const start = find("ten tasks", "Althing");
   if (start !== undefined) {
     add("ten tasks from the command line: at most 1.5 s", `${start.seconds.toFixed(2)} s`, start.seconds <= 1.5);
@@ -117,11 +126,11 @@ function aimsOf(measured: readonly Measurement[]): readonly Aim[] {
     const more = 100 * (killed.cpuSeconds / whole.cpuSeconds - 1);
     add("one of four executors killed: at most 15 % more", `${more.toFixed(0)} %`, more <= 15);
   }
-  const large = find("large sort", "Althing");
-  if (large?.peaksMb !== undefined) {
+  for (const large of measured) {
+    if (large.peaksMb === undefined) continue;
     const [early, late] = large.peaksMb;
     const found = `${early} MB at most in the first half of the tasks, ${late} MB in the second`;
-    add(`sort of ${large.megabytes / 1_000} GB: at most 512 MB a task`, found, Math.max(early, late) <= 512);
+    add(`${large.what}, ${large.megabytes / 1_000} GB: at most 512 MB a task`, found, Math.max(early, late) <= 512);
   }
   return aims;
 }

@@ -10,6 +10,7 @@
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { AlthingError } from "../base/errors.ts";
 import { type Arena, ArenaCursor } from "./engine/arena.ts";
+import { putText } from "./engine/put-text.ts";
 
 export interface Codec<T> {
   /** Appends the value. `isLast`: nothing follows it, so it needs no terminator. */
@@ -23,7 +24,6 @@ export interface KeyCodec<T> extends Codec<T> {
   readonly elements?: readonly KeyCodec<unknown>[];
 }
 
-const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** Before another field, a zero byte becomes 00 01, and 00 00 terminates: the shortest order-preserving escape. */
@@ -44,12 +44,17 @@ export const str: KeyCodec<string> = {
   write(out, value, isLast) {
     if (typeof value !== "string") throw wrongType(value, "a string");
     const from = out.length;
-    putText(out, value);
+    if (!putText(out, value) && !value.isWellFormed()) {
+      out.length = from;
+      throw new RangeError("Cannot write text with half a surrogate pair: it has no UTF-8");
+    }
     if (!isLast) delimit(out, from);
   },
   read(input, isLast) {
-    const [bytes, from, to] = isLast ? rest(input) : undelimit(input);
-    return textOf(bytes, from, to);
+    if (!isLast) return textOf(...undelimit(input));
+    const { at, end } = input;
+    input.at = end;
+    return textOf(input.bytes, at, end);
   },
 };
 
@@ -83,22 +88,15 @@ export const u32: KeyCodec<number> = {
     out.bytes[at + 3] = value;
     out.length += 4;
   },
-  read(input) {
-    const at = advance(input, 4);
-    const all = input.bytes;
-    return (
-      (((all[at] as number) << 24) |
-        ((all[at + 1] as number) << 16) |
-        ((all[at + 2] as number) << 8) |
-        (all[at + 3] as number)) >>>
-      0
-    );
-  },
+  read: (input) => int32At(input.bytes, advance(input, 4)) >>> 0,
 };
 
-const float = new Float64Array(1);
-const floatBytes = new Uint8Array(float.buffer);
-const isLittle = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1;
+/** Big-endian. The caller has checked the range. */
+const int32At = (all: Uint8Array, at: number): number =>
+  ((all[at] as number) << 24) | ((all[at + 1] as number) << 16) | ((all[at + 2] as number) << 8) | (all[at + 3] as number);
+
+const float = new DataView(new ArrayBuffer(8));
+const SIGN = 1 << 31;
 
 /** A number, in eight bytes. −0 becomes 0, and NaN sorts last. */
 export const f64: KeyCodec<number> = {
@@ -107,22 +105,21 @@ export const f64: KeyCodec<number> = {
     if (typeof value !== "number") throw wrongType(value, "a number");
     out.reserve(8);
     const at = out.length;
-    float[0] = value + 0; // −0 + 0 is 0
-    const sign = floatBytes[isLittle ? 7 : 0] as number;
+    float.setFloat64(0, value + 0); // −0 + 0 is 0
     // Set the sign bit of a positive number, and invert all bits of a negative one: the bytes then sort numerically.
-    const mask = value < 0 ? 0xff : 0;
-    for (let i = 0; i < 8; i++) out.bytes[at + i] = (floatBytes[isLittle ? 7 - i : i] as number) ^ mask;
-    if (Number.isNaN(value)) out.bytes.fill(0xff, at, at + 8);
-    else if (mask === 0) out.bytes[at] = sign | 0x80;
+    const mask = value < 0 ? -1 : 0;
+    const isNumber = !Number.isNaN(value);
+    out.view.setInt32(at, isNumber ? float.getInt32(0) ^ (mask | SIGN) : -1);
+    out.view.setInt32(at + 4, isNumber ? float.getInt32(4) ^ mask : -1);
     out.length += 8;
   },
   read(input) {
     const at = advance(input, 8);
-    const first = input.bytes[at] as number;
-    const mask = first >= 0x80 ? 0 : 0xff;
-    for (let i = 0; i < 8; i++) floatBytes[isLittle ? 7 - i : i] = (input.bytes[at + i] as number) ^ mask;
-    if (mask === 0) floatBytes[isLittle ? 7 : 0] = first & 0x7f;
-    return float[0] as number;
+    const high = int32At(input.bytes, at);
+    const mask = high < 0 ? 0 : -1;
+    float.setInt32(0, high ^ (mask | SIGN));
+    float.setInt32(4, int32At(input.bytes, at + 4) ^ mask);
+    return float.getFloat64(0);
   },
 };
 
@@ -213,8 +210,11 @@ export function tuple<const T extends readonly KeyCodec<unknown>[]>(...elements:
       }
       for (let i = 0; i < codecs.length; i++) codecs[i]?.write(out, values[i], isLast && i === codecs.length - 1);
     },
-    read: (input, isLast) =>
-      codecs.map((codec, i) => codec.read(input, isLast && i === codecs.length - 1)) as Elements<T>,
+    read(input, isLast) {
+      const values = new Array<unknown>(codecs.length);
+      for (let i = 0; i < codecs.length; i++) values[i] = codecs[i]?.read(input, isLast && i === codecs.length - 1);
+      return values as unknown as Elements<T>; // each comes from its codec
+    },
   };
 }
 
@@ -239,40 +239,23 @@ export function desc<T>(codec: KeyCodec<T>): KeyCodec<T> {
 /** The offset after the first `count` elements of a tuple that starts at `at`. */
 export function prefixEnd(codec: KeyCodec<unknown>, count: number, cursor: ArenaCursor): number {
   const elements = codec.elements ?? [];
-  for (let i = 0; i < count; i++) elements[i]?.read(cursor, i === elements.length - 1);
+  for (let i = 0; i < count; i++) {
+    const isLast = i === elements.length - 1;
+    if (elements[i] === str && !isLast) undelimit(cursor);
+    else elements[i]?.read(cursor, isLast);
+  }
   return cursor.at;
 }
 
-function putText(out: Arena, text: string): void {
-  const { length } = text;
-  out.reserve(length * 3);
-  const at = out.length;
-  if (length <= 32) {
-    const target = out.bytes;
-    let i = 0;
-    for (; i < length; i++) {
-      const code = text.charCodeAt(i);
-      if (code >= 0x80) break;
-      target[at + i] = code;
-    }
-    if (i === length) {
-      out.length += length;
-      return;
-    }
-  }
-  if (!text.isWellFormed()) throw new RangeError("Cannot write text with half a surrogate pair: it has no UTF-8");
-  out.length += encoder.encodeInto(text, out.bytes.subarray(at)).written;
-}
-
-/** Decodes short ASCII strings without the decoder, whose call overhead exceeds the cost of ten characters. */
+/** Decodes short strings without the decoder, whose call overhead exceeds the cost of ten characters. */
 function textOf(all: Uint8Array, from: number, to: number): string {
   if (to - from <= 12) {
     let text = "";
     let i = from;
     for (; i < to; i++) {
       const byte = all[i] as number;
-      if (byte >= 0x80) break;
-      text += String.fromCharCode(byte);
+      if (byte >= 0x80 && (byte < 0xc2 || byte >= 0xe0 || i + 1 === to || (all[i + 1] as number) >> 6 !== 2)) break;
+      text += String.fromCharCode(byte < 0x80 ? byte : ((byte & 31) << 6) | ((all[++i] as number) & 63));
     }
     if (i === to) return text;
   }

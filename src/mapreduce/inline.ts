@@ -65,6 +65,7 @@ export function* inlineSteps<R, K, V, S>(job: Job<R, K, V, S>, options: InlineOp
   const output: OutputFormat = {
     ...job.output,
     isCopy: false, // each record passes here
+    isTabbed: false,
     write(_out, key, value) {
       keep(key, value);
       job.output.write(text, key, value);

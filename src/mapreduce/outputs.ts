@@ -2,6 +2,7 @@
 import { csvLine } from "../formats/text/csv-line.ts";
 import { jsonText } from "./codecs.ts";
 import type { Arena } from "./engine/arena.ts";
+import { putText } from "./engine/put-text.ts";
 import { outputPath } from "./paths.ts";
 import { Slice } from "./slice.ts";
 
@@ -14,6 +15,8 @@ export interface OutputFormat {
   write(out: Arena, key: unknown, value: unknown): void;
   /** Whether `write` only concatenates the bytes of keys and values. The engine may then copy them directly. */
   readonly isCopy: boolean;
+  /** Whether `write` turns a string key and a string value into key, TAB, value and a newline. */
+  readonly isTabbed?: boolean;
   /** Set if the file is more than a sequence of records. Its encoder then replaces `write`. */
   loadEncoder?(): Promise<OpenEncoder>;
 }
@@ -26,8 +29,6 @@ export interface FileEncoder {
   finish(): void;
 }
 
-const encoder = new TextEncoder();
-
 /** One line per record: key, TAB, value. Array elements are separated by TABs, and other objects become JSON. */
 export function text(path?: string, ...extra: never[]): OutputFormat {
   return {
@@ -35,9 +36,15 @@ export function text(path?: string, ...extra: never[]): OutputFormat {
     path: outputPath("text", path, extra),
     suffix: "",
     isCopy: false,
+    isTabbed: true,
     write(out, key, value) {
       if (typeof value === "number" && (typeof key === "string" || key instanceof Slice)) putCount(out, key, value);
-      else putLine(out, fieldsOf(key, value).map(textOf).join("\t"));
+      else {
+        const fields = fieldsOf(key, value);
+        let line = fields.length === 0 ? "" : textOf(fields[0]);
+        for (let i = 1; i < fields.length; i++) line += `\t${textOf(fields[i])}`;
+        putLine(out, line);
+      }
     },
   };
 }
@@ -86,9 +93,15 @@ export function binary(path?: string, ...extra: never[]): OutputFormat {
 }
 
 function fieldsOf(key: unknown, value: unknown): readonly unknown[] {
-  return [key, value].flatMap((part): readonly unknown[] =>
-    Array.isArray(part) ? part : part === null || part === undefined ? [] : [part],
-  );
+  const fields: unknown[] = [];
+  addFields(fields, key);
+  addFields(fields, value);
+  return fields;
+}
+
+function addFields(fields: unknown[], part: unknown): void {
+  if (Array.isArray(part)) for (const field of part) fields.push(field);
+  else if (part !== null && part !== undefined) fields.push(part);
 }
 
 function textOf(field: unknown): string {
@@ -116,22 +129,4 @@ function putLine(out: Arena, line: string): void {
   putText(out, line);
   out.reserve(1);
   out.bytes[out.length++] = 10;
-}
-
-/** Half a surrogate pair becomes U+FFFD. */
-function putText(out: Arena, text: string): void {
-  const { length } = text;
-  out.reserve(length * 3);
-  const { bytes } = out;
-  let i = 0;
-  // For short strings, the encoder's call overhead dominates.
-  if (length <= 32) {
-    for (; i < length; i++) {
-      const code = text.charCodeAt(i);
-      if (code >= 0x80) break;
-      bytes[out.length + i] = code;
-    }
-  }
-  if (i < length) out.length += encoder.encodeInto(text, bytes.subarray(out.length)).written;
-  else out.length += length;
 }

@@ -12,7 +12,6 @@ import { LineReader } from "./line-reader.ts";
 import type { Range, RecordReader, RecordSink } from "./record-reader.ts";
 import type { Encoding } from "./transcode.ts";
 
-const [NEWLINE, RETURN, QUOTE] = [10, 13, 34];
 
 /** The header row must end within this many bytes. */
 export const CSV_HEAD_BYTES: number = 64 * 1024;
@@ -83,43 +82,42 @@ export class CsvReader implements RecordReader {
     this.#columns = first.#columns;
   }
 
-  /** Finds the lines and their fields in one pass. Lines with quotes or an inner CR are left to `#line`. */
+  /** Lines with quotes or an inner CR are left to `#line`. No search is repeated, so the time is linear. */
   #block(text: string, from: number): void {
-    const separator = this.#options.separator.charCodeAt(0);
+    const { separator } = this.#options;
     const empty = this.#options.isEmptyNull === true ? null : "";
-    const highest = Math.max(separator, QUOTE);
     const { length } = text;
+    let [nextQuote, nextReturn, nextSeparator] = [-1, -1, -1];
     for (let start = from; start < length; this.#lines.lineAt = start) {
-      const fields = new Array<string | null>(this.#columns?.length ?? 0);
-      let count = 0;
-      let fieldAt = start;
-      let at = start;
-      let code = 0;
-      for (; at < length; at++) {
-        code = text.charCodeAt(at);
-        if (code > highest) continue;
-        if (code === separator) {
-          fields[count++] = at === fieldAt ? empty : text.slice(fieldAt, at);
-          fieldAt = at + 1;
-        } else if (code === NEWLINE || code === QUOTE || code === RETURN) break;
-      }
-      const end = code === NEWLINE ? at : text.indexOf("\n", at);
-      if (end === at || (code === RETURN && end === at + 1)) {
-        fields[count++] = at === fieldAt ? empty : text.slice(fieldAt, at);
+      const newline = text.indexOf("\n", start);
+      if (nextQuote < start) nextQuote = indexOrEnd(text, '"', start);
+      if (nextReturn < start) nextReturn = indexOrEnd(text, "\r", start);
+      const end = nextReturn === newline - 1 ? nextReturn : newline;
+      if (nextQuote < end || nextReturn < end) this.#line(text.slice(start, newline));
+      else if (end > start) {
+        const fields = new Array<string | null>(this.#columns?.length ?? 0);
+        let count = 0;
+        for (let at = start; at <= end; ) {
+          if (nextSeparator < at) nextSeparator = indexOrEnd(text, separator, at);
+          const to = Math.min(nextSeparator, end);
+          fields[count++] = to === at ? empty : text.slice(at, to);
+          at = to + 1;
+        }
         if (count < fields.length) fields.length = count;
-        if (at > start) this.#row(fields, text, start, at);
-      } else this.#line(text.slice(start, end));
-      start = end + 1;
+        this.#row(fields, text, start, end);
+      }
+      start = newline + 1;
     }
   }
 
   #line(line: string): void {
     const text = line.endsWith("\r") ? line.slice(0, -1) : line;
-    for (let at = 0; at < text.length; ) at = this.#parseRow(text, at) + 1;
+    const hasReturn = text.includes("\r");
+    for (let at = 0; at < text.length; ) at = this.#parseRow(text, at, hasReturn) + 1;
   }
 
   /** Delivers the row that starts at `text[start]`, and returns its end: an unquoted CR, or the end of `text`. */
-  #parseRow(text: string, start: number): number {
+  #parseRow(text: string, start: number, hasReturn: boolean): number {
     const { separator, quotedNewlines } = this.#options;
     const fields: (string | null)[] = [];
     let problem: string | undefined;
@@ -128,17 +126,20 @@ export class CsvReader implements RecordReader {
       const isQuoted = text[at] === '"';
       if (isQuoted) {
         let quote = text.indexOf('"', at + 1);
+        const first = quote;
         while (quote !== -1 && text[quote + 1] === '"') quote = text.indexOf('"', quote + 2);
         if (quote === -1) {
           const where = quotedNewlines ? "file" : "line";
           this.#reject(`a quoted field is not closed at the end of the ${where}`, text.slice(start));
           return text.length;
         }
-        fields.push(text.slice(at + 1, quote).replaceAll('""', '"'));
+        const field = text.slice(at + 1, quote);
+        fields.push(quote === first ? field : field.replaceAll('""', '"'));
         at = quote + 1;
       }
       const from = at;
-      while (at < text.length && text[at] !== separator && text[at] !== "\r") at++;
+      if (hasReturn) while (at < text.length && text[at] !== separator && text[at] !== "\r") at++;
+      else if (text[at] !== separator) at = indexOrEnd(text, separator, at);
       if (!isQuoted) fields.push(at === from && this.#options.isEmptyNull === true ? null : text.slice(from, at));
       else if (at > from) problem = "text follows a quoted field";
       if (text[at] !== separator) break;
@@ -166,6 +167,11 @@ export class CsvReader implements RecordReader {
     if (header && this.#columns === undefined) throw new FormatError(`Cannot read the header of ${path}: ${reason}`);
     for (const [line] of row.matchAll(/[^\r\n]+/g)) this.#sink.bad(reason, line);
   }
+}
+
+function indexOrEnd(text: string, character: string, from: number): number {
+  const at = text.indexOf(character, from);
+  return at === -1 ? text.length : at;
 }
 
 /** Column names in which a repeated name gets a suffix (`a`, `a_1`, `a_2`), so that no column hides another. */

@@ -131,6 +131,21 @@ export function compareRanges(
   return aEnd - aAt - (bEnd - bAt);
 }
 
+/** The length of the common prefix of the `length` bytes at `aAt` and at `bAt`. It compares four bytes at a time. */
+export function commonLength(a: DataView, aAt: number, b: DataView, bAt: number, length: number): number {
+  let i = 0;
+  while (i + 4 <= length && a.getInt32(aAt + i, true) === b.getInt32(bAt + i, true)) i += 4;
+  while (i < length && a.getUint8(aAt + i) === b.getUint8(bAt + i)) i++;
+  return i;
+}
+
+/** As `compareRanges`, and faster for keys with a long common prefix. */
+export function compareViews(a: DataView, aAt: number, aEnd: number, b: DataView, bAt: number, bEnd: number): number {
+  const length = Math.min(aEnd - aAt, bEnd - bAt);
+  const same = commonLength(a, aAt, b, bAt, length);
+  return same < length ? a.getUint8(aAt + same) - b.getUint8(bAt + same) : aEnd - aAt - (bEnd - bAt);
+}
+
 /** The first four bytes as a number, padded with zeros. Keys with different prefixes sort as these numbers do. */
 export function prefixAt(bytes: Uint8Array, at: number, end: number): number {
   if (end - at >= 4) {

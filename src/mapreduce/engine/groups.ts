@@ -4,7 +4,7 @@
  * reduce/one-group-per-record. Each record is in exactly one group, even if a function stops early.
  */
 import { type Codec, type KeyCodec, prefixEnd } from "../codecs.ts";
-import { ArenaCursor, copyRange } from "./arena.ts";
+import { ArenaCursor, commonLength, copyWords, viewOf } from "./arena.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
 /** The values of a group, in key order. They can be iterated only once. */
@@ -36,6 +36,7 @@ export class GroupReader {
   };
   /** The key of the current group. It is a copy, because the record buffer is reused. */
   #key = new Uint8Array(64);
+  #keyView = viewOf(this.#key);
   #keyLength = 0;
   #partition = -1;
   /** Whether `#records` is positioned at a record that no group has delivered. */
@@ -65,11 +66,14 @@ export class GroupReader {
       this.#group.close();
     }
     if (!this.#hasRecord) return undefined;
-    const { bytes, keyAt, partition } = this.#records;
+    const { view, keyAt, partition } = this.#records;
     this.#partition = partition;
     this.#keyLength = this.#groupEnd() - keyAt;
-    if (this.#key.length < this.#keyLength) this.#key = new Uint8Array(this.#keyLength * 2);
-    copyRange(this.#key, 0, bytes, keyAt, keyAt + this.#keyLength);
+    if (this.#key.length < this.#keyLength) {
+      this.#key = new Uint8Array(this.#keyLength * 2);
+      this.#keyView = viewOf(this.#key);
+    }
+    copyWords(this.#keyView, 0, view, keyAt, keyAt + this.#keyLength);
     this.#group = new GroupValues(this.#source);
     return this.#group;
   }
@@ -78,10 +82,10 @@ export class GroupReader {
     this.recordCount++;
     this.#hasRecord = this.#records.next();
     if (!this.#hasRecord || this.#records.partition !== this.#partition) return false;
-    const { bytes, keyAt } = this.#records;
+    const { view, keyAt } = this.#records;
     const length = this.#keyLength;
     if (this.#records.keyEnd - keyAt < length) return false;
-    for (let i = 0; i < length; i++) if (bytes[keyAt + i] !== this.#key[i]) return false;
+    if (commonLength(view, keyAt, this.#keyView, 0, length) < length) return false;
     // Without `groupBy`, a longer key is another key. With it, equal elements have equal lengths: each is terminated.
     return this.#codecs.groupBy !== undefined || this.#records.keyEnd - keyAt === length;
   }

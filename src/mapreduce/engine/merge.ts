@@ -4,7 +4,7 @@
  *
  * shuffle/stable-merge. Records with equal keys come in run order, so the same runs always give the same result.
  */
-import { compareRanges, viewOf } from "./arena.ts";
+import { compareViews, viewOf } from "./arena.ts";
 import { type EngineHost, type Run, RunCursor, RunWriter } from "./run-file.ts";
 import type { SortedRecords } from "./sorted-records.ts";
 
@@ -91,7 +91,7 @@ export class Merge implements SortedRecords {
     if (heads[a] !== heads[b] || heads[a] === AT_END) return (heads[a] as number) < (heads[b] as number);
     const left = this.#cursors[a] as RunCursor; // both are runs of the tree
     const right = this.#cursors[b] as RunCursor;
-    const keys = compareRanges(left.bytes, left.keyAt, left.keyEnd, right.bytes, right.keyAt, right.keyEnd);
+    const keys = compareViews(left.view, left.keyAt, left.keyEnd, right.view, right.keyAt, right.keyEnd);
     return keys !== 0 ? keys < 0 : a < b;
   }
 }

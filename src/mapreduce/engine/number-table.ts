@@ -52,6 +52,9 @@ export class NumberTable implements MapBuffer, SumOwner {
   /** The number of pending keys, and the end of the bytes of the long ones. */
   #waiting = 0;
   #longEnd = TEXT;
+  /** The last pending entry has this key as long as `#waiting` equals `#lastWaiting`. */
+  #lastKey: unknown;
+  #lastWaiting = -1;
   /** The encoded key being looked up. */
   readonly #scratch = new Arena(1024);
   /** The array with the latest keys, and a view of its buffer. Reading `buffer` costs as much as scanning a word. */
@@ -85,6 +88,12 @@ export class NumberTable implements MapBuffer, SumOwner {
     const number = this.#numberOf(value);
     // First, because checking the key's type would load it from memory.
     if (this.#countsWords && this.#countWord(key, number)) return;
+    if (this.#countsWords && this.#lastWaiting === this.#waiting && key === this.#lastKey) {
+      // Sorted input and global sums repeat their key, which then need not be encoded.
+      (this.#keys.floats[(ENTRIES + (this.#waiting - 1) * ENTRY_BYTES + NUMBER) / 8] as number) += number;
+      this.#added++;
+      return;
+    }
     if (key instanceof Slice) {
       this.#add(key.bytes, key.from, key.to, key, number);
       return;
@@ -93,6 +102,8 @@ export class NumberTable implements MapBuffer, SumOwner {
     scratch.length = 0;
     this.#plan.key.write(scratch, key, true);
     this.#add(scratch.bytes, 0, scratch.length, key, number);
+    this.#lastKey = key;
+    this.#lastWaiting = this.#waiting === 0 ? -1 : this.#waiting;
   }
 
   addWords(bytes: Uint8Array, from: number, to: number, value: unknown): number | undefined {
@@ -178,6 +189,7 @@ export class NumberTable implements MapBuffer, SumOwner {
     this.#keys.clear();
     this.#partitions.length = 1;
     this.#waiting = 0;
+    this.#lastWaiting = -1;
     this.#longEnd = TEXT;
     this.#added = 0;
     this.isFull = false;
@@ -237,6 +249,7 @@ export class NumberTable implements MapBuffer, SumOwner {
     const keys = this.#keys;
     keys.reserve(count, this.#longEnd - TEXT);
     this.#waiting = 0;
+    this.#lastWaiting = -1;
     this.#longEnd = TEXT;
     this.#added += count;
     const before = keys.count;

@@ -1,10 +1,11 @@
 /** One attempt of a reduce task: the runs of all maps in, the records of one partition out. */
 import { AlthingError, isCoreError } from "../../base/errors.ts";
-import { bytes as bytesCodec } from "../codecs.ts";
+import { bytes as bytesCodec, str } from "../codecs.ts";
 import { identityReduce } from "../identity-reduce.ts";
 import type { AnyJob, TaskContext } from "../job.ts";
+import type { OutputFormat } from "../outputs.ts";
 import { slice } from "../slice.ts";
-import { Arena, compareRanges } from "./arena.ts";
+import { Arena, compareViews } from "./arena.ts";
 import { reduceConcurrently } from "./async-reduce.ts";
 import { GroupReader } from "./groups.ts";
 import { type EngineOptions, fanInFor, writeCombined } from "./map-output.ts";
@@ -95,7 +96,7 @@ export function* reduceRecords(
   const initial = taskContext(identity, "reduce", counters, (name, key, value) => named.write(name, key, value));
   const output = new OutputWriter(format, target);
   const groupCount = yield* withHooks(job, initial, function* (context): TaskSteps<number> {
-    if (reduce === identityReduce && format.isCopy && arePlain(plan))
+    if (reduce === identityReduce && canCopy(plan, format))
       return yield* copyRecords(records, output, heartbeat);
     if (!isAsync(reduce)) return yield* reduceGroups(reduce, plan, records, output, context, heartbeat);
     let count = 0;
@@ -148,11 +149,13 @@ function* reduceGroups(
   return groupCount;
 }
 
-/** Whether keys and values are raw bytes, without an encoding. */
-const arePlain = ({ key, value }: ShufflePlan): boolean =>
-  (key === bytesCodec || key === slice) && (value === bytesCodec || value === slice);
+/** Whether the output has the encoded keys and values as they are: raw bytes in a binary file, or strings in text. */
+function canCopy({ key, value }: ShufflePlan, { isCopy, isTabbed }: OutputFormat): boolean {
+  if (isTabbed === true) return key === str && value === str;
+  return isCopy && (key === bytesCodec || key === slice) && (value === bytesCodec || value === slice);
+}
 
-/** The equivalent of `identityReduce` for raw bytes, without an object per record. Returns the number of groups. */
+/** The equivalent of `identityReduce` where `canCopy`, without an object per record. Returns the number of groups. */
 function* copyRecords(
   records: SortedRecords,
   output: OutputWriter,
@@ -161,13 +164,13 @@ function* copyRecords(
   let groupCount = 0;
   const key = new Arena(64);
   for (let count = 1; records.next(); count++) {
-    const { bytes, view, keyAt, keyEnd, valueEnd } = records;
-    if (count === 1 || compareRanges(bytes, keyAt, keyEnd, key.bytes, 0, key.length) !== 0) {
+    const { view, keyAt, keyEnd, valueEnd } = records;
+    if (count === 1 || compareViews(view, keyAt, keyEnd, key.view, 0, key.length) !== 0) {
       groupCount++;
       key.length = 0;
       key.appendWords(view, keyAt, keyEnd);
     }
-    output.copy(view, keyAt, valueEnd);
+    output.copy(view, keyAt, keyEnd, valueEnd);
     if (count % RECORDS_PER_STEP !== 0) continue;
     heartbeat?.();
     yield;

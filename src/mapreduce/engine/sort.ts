@@ -7,7 +7,7 @@
  *
  * shuffle/stable-sort. The order is by partition, then by key bytes. Equal keys stay in arrival order.
  */
-import { compareRanges, prefixAt } from "./arena.ts";
+import { commonLength, compareViews, prefixAt, viewOf } from "./arena.ts";
 
 /** The positions of a record's columns in its four cells. They are adjacent, so a lookup costs one cache miss. */
 export const KEY_AT = 0;
@@ -22,6 +22,8 @@ const DIGITS = 1 << DIGIT_BITS;
 const SHORT = 24;
 /** Smaller ranges use the native sort, because a radix pass costs more. */
 const NATIVE_SORT_MAX = 1_024;
+
+const ALL_EQUAL = -1;
 
 export interface SortedColumns {
   readonly cells: Uint32Array;
@@ -94,9 +96,26 @@ function moveByDigit(source: Lane, target: Lane, from: number, to: number, shift
   }
 }
 
+/** Fills the lane with the start and the length of each key. */
+function gatherKeys(cells: Uint32Array, order: Uint32Array, from: number, to: number, target: Lane): void {
+  const { order: starts, prefix: lengths } = target;
+  for (let i = from; i < to; i++) {
+    const cell = (order[i] as number) * 4;
+    starts[i] = cells[cell + KEY_AT] as number;
+    lengths[i] = cells[cell + KEY_LENGTH] as number;
+  }
+}
+
+/** The word is meaningless for a key that ends before it does. */
+function gatherWords(view: DataView, starts: Uint32Array, from: number, to: number, depth: number, words: Uint32Array): void {
+  const last = view.byteLength - 4;
+  if (last >= 0) for (let i = from; i < to; i++) words[i] = view.getUint32(Math.min(last, (starts[i] as number) + depth));
+}
+
 /** All indexes are in range: they come from `order`, and loops go over what their caller has counted. */
 class Sorter {
   readonly #bytes: Uint8Array;
+  readonly #view: DataView;
   readonly #cells: Uint32Array;
   readonly #order: Uint32Array;
   readonly #prefix: Uint32Array;
@@ -106,6 +125,7 @@ class Sorter {
 
   constructor(bytes: Uint8Array, cells: Uint32Array, order: Uint32Array, prefix: Uint32Array) {
     this.#bytes = bytes;
+    this.#view = viewOf(bytes);
     this.#cells = cells;
     this.#order = order;
     this.#prefix = prefix;
@@ -122,13 +142,36 @@ class Sorter {
   sort(from: number, to: number, depth: number): void {
     // Loop instead of recursing for the longest range: long keys with a common prefix must not overflow the stack.
     for (; to - from > SHORT; depth += 4) {
+      const common = this.#commonPrefix(from, to, depth);
+      if (common === ALL_EQUAL) return; // shuffle/stable-sort: they are in arrival order
+      depth = common;
       const { isSorted, isEqual, longest } = this.#load(from, to, depth);
       if (!isSorted) this.#radix(from, to);
-      if (longest <= depth) return this.#insert(from, to); // they differ in trailing zeros at most
+      if (longest <= depth) return this.#insert(from, to, depth); // they differ in trailing zeros at most
       if (isEqual) continue;
       [from, to] = this.#ranges(from, to, depth);
     }
-    this.#insert(from, to);
+    this.#insert(from, to, depth);
+  }
+
+  /** Skips what all keys share, such as a directory, in one pass. It stops early if there is little to gain. */
+  #commonPrefix(from: number, to: number, depth: number): number {
+    const [view, cells, order] = [this.#view, this.#cells, this.#order];
+    const first = (order[from] as number) * 4;
+    const firstAt = cells[first + KEY_AT] as number;
+    const firstLength = cells[first + KEY_LENGTH] as number;
+    let common = Math.max(0, firstLength - depth);
+    let isEqual = true;
+    for (let i = from + 1; i < to; i++) {
+      const cell = (order[i] as number) * 4;
+      const length = cells[cell + KEY_LENGTH] as number;
+      const most = Math.max(0, Math.min(common, length - depth));
+      const same = commonLength(view, firstAt + depth, view, (cells[cell + KEY_AT] as number) + depth, most);
+      isEqual &&= same === common && length === firstLength;
+      common = same;
+      if (!isEqual && common < 4) return depth;
+    }
+    return isEqual ? ALL_EQUAL : depth + common;
   }
 
   /**
@@ -159,18 +202,20 @@ class Sorter {
     to: number,
     depth: number,
   ): { readonly isSorted: boolean; readonly isEqual: boolean; readonly longest: number } {
-    const bytes = this.#bytes;
-    const cells = this.#cells;
+    // Each record costs two cache misses. Loops without unpredictable branches let the CPU wait for many at a time.
+    const { order: starts, prefix: lengths } = this.#scratch;
+    const prefixes = this.#prefix;
+    gatherKeys(this.#cells, this.#order, from, to, this.#scratch);
+    gatherWords(this.#view, starts, from, to, depth, prefixes);
     let isSorted = true;
     let isEqual = true;
     let longest = 0;
     let before = -1;
     for (let i = from; i < to; i++) {
-      const cell = (this.#order[i] as number) * 4;
-      const at = cells[cell + KEY_AT] as number;
-      const length = cells[cell + KEY_LENGTH] as number;
-      const prefix = length > depth ? prefixAt(bytes, at + depth, at + length) : 0;
-      this.#prefix[i] = prefix;
+      const at = starts[i] as number;
+      const length = lengths[i] as number;
+      if (length < depth + 4) prefixes[i] = prefixAt(this.#bytes, at + depth, at + length);
+      const prefix = prefixes[i] as number;
       if (length > longest) longest = length;
       if (before !== -1 && prefix !== before) isEqual = false;
       if (prefix < before) isSorted = false;
@@ -217,34 +262,36 @@ class Sorter {
     this.#prefix.set(prefix.subarray(from, to), from);
   }
 
-  #insert(from: number, to: number): void {
+  #insert(from: number, to: number, depth: number): void {
     const order = this.#order;
     if (to - from > SHORT) {
       // A million equal keys are in order already, and a comparison sort would not notice.
       let i = from + 1;
-      while (i < to && this.#compare(order[i - 1] as number, order[i] as number) < 0) i++;
+      while (i < to && this.#compare(order[i - 1] as number, order[i] as number, depth) < 0) i++;
       if (i === to) return;
-      order.subarray(from, to).sort((a, b) => this.#compare(a, b));
+      order.subarray(from, to).sort((a, b) => this.#compare(a, b, depth));
       return;
     }
     for (let i = from + 1; i < to; i++) {
       const record = order[i] as number;
       let hole = i;
-      for (; hole > from && this.#compare(order[hole - 1] as number, record) > 0; hole--) {
+      for (; hole > from && this.#compare(order[hole - 1] as number, record, depth) > 0; hole--) {
         order[hole] = order[hole - 1] as number;
       }
       order[hole] = record;
     }
   }
 
-  #compare(a: number, b: number): number {
-    const bytes = this.#bytes;
+  /** The keys are equal in their first `depth` bytes, if they are padded with zeros. */
+  #compare(a: number, b: number, depth: number): number {
+    const view = this.#view;
     const cells = this.#cells;
     const aAt = cells[a * 4 + KEY_AT] as number;
     const bAt = cells[b * 4 + KEY_AT] as number;
     const aEnd = aAt + (cells[a * 4 + KEY_LENGTH] as number);
     const bEnd = bAt + (cells[b * 4 + KEY_LENGTH] as number);
-    const keys = compareRanges(bytes, aAt, aEnd, bytes, bAt, bEnd);
+    const known = Math.min(depth, aEnd - aAt, bEnd - bAt);
+    const keys = compareViews(view, aAt + known, aEnd, view, bAt + known, bEnd);
     return keys !== 0 ? keys : a - b;
   }
 }

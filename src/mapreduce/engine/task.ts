@@ -113,9 +113,17 @@ export class OutputWriter {
     if (this.#arena.length >= FLUSH_BYTES) this.#flush();
   }
 
-  /** For formats that only concatenate bytes. */
-  copy(source: DataView, from: number, to: number): void {
-    this.#arena.appendWords(source, from, to);
+  /** Copies an encoded record, for formats with `isCopy` or `isTabbed`. */
+  copy(source: DataView, keyAt: number, keyEnd: number, valueEnd: number): void {
+    const arena = this.#arena;
+    if (this.#format.isCopy) arena.appendWords(source, keyAt, valueEnd);
+    else {
+      arena.reserve(valueEnd - keyAt + 2);
+      arena.appendWords(source, keyAt, keyEnd);
+      arena.bytes[arena.length++] = 9;
+      arena.appendWords(source, keyEnd, valueEnd);
+      arena.bytes[arena.length++] = 10;
+    }
     this.recordCount++;
     if (this.#arena.length >= FLUSH_BYTES) this.#flush();
   }

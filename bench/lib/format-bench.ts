@@ -1,0 +1,103 @@
+/** The parts of `npm run bench mapreduce` that use the formats a newcomer takes first, on data with accents. */
+import { linkSync, mkdirSync, rmSync, statSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { openHttpFiles } from "../../src/client/http-files.ts";
+import { runJobFile } from "../../src/jobs/run-job.ts";
+import { althingSpec } from "../../test/e2e/lib/althing-spec.ts";
+import { Cluster } from "../../test/e2e/lib/cluster.ts";
+import { freePorts } from "../../test/e2e/lib/free-ports.ts";
+import { writeListing, writePackages, writeSales } from "./job-data.ts";
+import type { JobRunner } from "./job-runner.ts";
+import { median } from "./stats.ts";
+
+const jobFile = (name: string): string => fileURLToPath(new URL(`./jobs/${name}.ts`, import.meta.url));
+
+const tsv = (path: string, columns: string): string =>
+  `read_csv('${path}', columns = {${columns}}, delim = '\t', quote = '', escape = '', header = false, auto_detect = false)`;
+const LISTING = tsv("listing/files.tsv", "path: 'VARCHAR', package: 'VARCHAR'");
+const PACKAGES = tsv("packages.tsv", "package: 'VARCHAR', section: 'VARCHAR', size: 'BIGINT'");
+const SMALL_ROUNDS = 5;
+
+/** Runs a job and a query, and compares their results. */
+async function compare(run: JobRunner, what: string, job: string, input: readonly string[], query: string): Promise<void> {
+  await run.duck(what, `COPY (${query}) TO 'duck.tsv' (DELIMITER '\t', HEADER false)`);
+  const output = await run.ours(what, "Althing", jobFile(job), input.map((name) => run.path(name)));
+  run.mustBe(run.sorted("duck.tsv"), run.sorted(`${output}/*`), `the results of "${what}"`);
+}
+
+export async function measureLines(run: JobRunner): Promise<void> {
+  mkdirSync(run.path("listing"));
+  const listing = run.input("listing/files.tsv", writeListing);
+  writePackages(run.path("packages.tsv"));
+  await compare(run, "count, lines()", "count-lines", ["listing"], `SELECT package, count(*) FROM ${LISTING} GROUP BY 1`);
+  const joined = `SELECT package, section, sum(size) FROM ${LISTING} l JOIN ${PACKAGES} p USING (package) GROUP BY 1, 2`;
+  await compare(run, "join, lines()", "join-lines", ["listing", "packages.tsv"], joined);
+  // A stable sort by the first field, as the job's is.
+  await run.theirs("sort, lines()", "GNU sort", `sort -s -t '\t' -k1,1 -S 2G --parallel=2 ${listing} > sorted.txt`);
+  const output = await run.ours("sort, lines()", "Althing", jobFile("sort-lines"), listing);
+  run.shell(`cat ${output}/* | cmp - sorted.txt && rm -r ${output} sorted.txt`);
+  run.input("listing/files.tsv", (file) => writeListing(file, 0.9));
+  const skewed = `SELECT package, count(*), sum(length(path)) FROM ${LISTING} GROUP BY 1`;
+  await compare(run, "skewed key, lines()", "skewed-key", ["listing"], skewed);
+  rmSync(listing);
+}
+
+export async function measureRows(run: JobRunner): Promise<void> {
+  const sales = run.input("sales.csv", writeSales);
+  const sums = (from: string): string => `SELECT city, sum(cents) FROM ${from} GROUP BY 1`;
+  await compare(run, "count, csv()", "sum-csv", ["sales.csv"], sums("'sales.csv'"));
+  // A line of JSON has about 90 bytes.
+  const rowCount = Math.ceil(statSync(sales).size / 90);
+  run.shell(run.duckCommand(`COPY (FROM 'sales.csv' LIMIT ${rowCount}) TO 'sales.jsonl' (FORMAT json)`));
+  await compare(run, "count, jsonl()", "sum-jsonl", ["sales.jsonl"], sums("'sales.jsonl'"));
+  for (const name of ["sales.csv", "sales.jsonl"]) rmSync(run.path(name));
+}
+
+/** A row takes about 40 bytes in the file. */
+function writeParquet(run: JobRunner, name: string, megabytes: number): void {
+  const columns = `range AS number, 'Zürich ' || hash(range) % 1000 AS city, (hash(range + 1) % 100000)::BIGINT AS cents, md5(range::VARCHAR) AS receipt`;
+  run.shell(run.duckCommand(`COPY (SELECT ${columns} FROM range(${Math.ceil((megabytes * 1e6) / 40)})) TO '${name}'`));
+}
+
+export async function measureParquet(run: JobRunner, megabytes: number, largeGb: number): Promise<void> {
+  const path = run.path("sales.parquet");
+  writeParquet(run, path, megabytes);
+  await compare(run, "sum, parquet()", "sum-parquet", [path], "SELECT 'cents', sum(cents) FROM 'sales.parquet'");
+  if (largeGb > 0) {
+    // Links to one file: a task reads at most 128 MB of it either way, and writing 5 GB would take minutes.
+    const copies = Math.ceil((largeGb * 1e9) / statSync(path).size);
+    mkdirSync(run.path("large"));
+    for (let i = 0; i < copies; i++) linkSync(path, run.path(`large/${i}.parquet`));
+    const query = `SELECT city, sum(cents) * ${copies} FROM 'sales.parquet' GROUP BY 1`;
+    run.shell(run.duckCommand(`COPY (${query}) TO 'duck.tsv' (DELIMITER '\t', HEADER false)`));
+    const output = await run.withPeaks(Math.round((copies * statSync(path).size) / 1e6), () =>
+      run.ours("large Parquet", "Althing", jobFile("scan-parquet"), run.path("large")),
+    );
+    run.mustBe(run.sorted("duck.tsv"), run.sorted(`${output}/*`), "the sums of the large input");
+    rmSync(run.path("large"), { recursive: true });
+  }
+  rmSync(path);
+}
+
+/** From the call until the output is published, on three nodes. The first job also starts their workers. */
+export async function measureSmallJob(run: JobRunner): Promise<void> {
+  const cluster = await Cluster.start(althingSpec(), { ports: await freePorts(6) });
+  const files = openHttpFiles(cluster.endpoints.map((endpoint) => `http://${endpoint}`));
+  try {
+    await files.createBucket("small");
+    await files.write("small/files.tsv", "a\tZürich\nb\tKöln\n".repeat(5_000));
+    const seconds: number[] = [];
+    for (let round = 0; round <= SMALL_ROUNDS; round++) {
+      const [output, startedMs] = [`small/${round}`, performance.now()];
+      await runJobFile(jobFile("count-lines"), { input: "small/files.tsv", output, endpoints: cluster.endpoints });
+      seconds.push((performance.now() - startedMs) / 1_000);
+      run.mustBe("Köln\t5000\nZürich\t5000\n", await files.text(`${output}/part-00000`), "the counts of the small job");
+    }
+    const common = { what: "small job on a cluster", megabytes: 0, cpuSeconds: 0 };
+    run.note({ ...common, who: "Althing, first job", seconds: seconds[0] ?? 0 });
+    run.note({ ...common, who: "Althing, later jobs", seconds: median(seconds.slice(1)) });
+  } finally {
+    files.close();
+    await cluster.close();
+  }
+}

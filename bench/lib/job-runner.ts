@@ -1,0 +1,122 @@
+/** Runs jobs and the programs that they are compared with, and records their cost. */
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import type { RunJobOptions } from "../../src/jobs/job-options.ts";
+import { runJobFile } from "../../src/jobs/run-job.ts";
+import { type Cost, childrenOf, costOf, peakBytesOf } from "./process-cost.ts";
+
+export interface Measurement extends Cost {
+  readonly what: string;
+  readonly who: string;
+  /** Of input. 0: it does not matter. */
+  readonly megabytes: number;
+  /** The most memory of a task, in the first and in the second half of the time. */
+  readonly peaksMb?: readonly [number, number];
+}
+
+export interface JobBenchOptions {
+  readonly folder: string;
+  readonly megabytes: number;
+  readonly largeGb: number;
+  readonly parquetGb: number;
+  readonly seed: number;
+  readonly say: (line: string) => void;
+}
+
+const WATCH_MS = 100;
+const duckVersion = (createRequire(import.meta.url)("@duckdb/node-api/package.json") as { readonly version: string }).version;
+
+export class JobRunner {
+  readonly #options: JobBenchOptions;
+  readonly measurements: Measurement[] = [];
+
+  constructor(options: JobBenchOptions) {
+    this.#options = options;
+  }
+
+
+  input(name: string, write: (file: { path: string; megabytes: number; seed: number }) => void): string {
+    const { megabytes, seed } = this.#options;
+    const path = this.path(name);
+    write({ path, megabytes, seed });
+    return path;
+  }
+
+  async ours(
+    what: string,
+    who: string,
+    file: string,
+    input: string | readonly string[],
+    options: RunJobOptions = { partitions: 2 },
+  ): Promise<string> {
+    const output = this.path(`${what}-${who}`.replaceAll(/\W+/g, "-"));
+    const cost = await costOf(() => runJobFile(file, { input, output, executors: 2, ...options }));
+    this.note({ what, who, megabytes: this.#options.megabytes, ...cost });
+    return output;
+  }
+
+  async theirs(what: string, who: string, command: string): Promise<void> {
+    const cost = await costOf(() => {
+      this.shell(command);
+      return undefined;
+    });
+    this.note({ what, who, megabytes: this.#options.megabytes, ...cost });
+  }
+
+  duck(what: string, sql: string): Promise<void> {
+    return this.theirs(what, `DuckDB ${duckVersion}`, this.duckCommand(sql));
+  }
+
+  duckCommand(sql: string): string {
+    const query = fileURLToPath(new URL("./duckdb-query.ts", import.meta.url));
+    return `"${process.execPath}" "${query}" "${sql.replaceAll('"', '\\"')}"`;
+  }
+
+  /** Adds the size of the input and the peak memory of the tasks to the measurement that `action` takes. */
+  async withPeaks(megabytes: number, action: () => Promise<string>): Promise<string> {
+    const peaks: { readonly atMs: number; readonly bytes: number }[] = [];
+    const watch = setInterval(() => {
+      for (const child of childrenOf(process.pid)) peaks.push({ atMs: performance.now(), bytes: peakBytesOf(child) });
+    }, WATCH_MS);
+    const output = await action();
+    clearInterval(watch);
+    const middle = ((peaks[0]?.atMs ?? 0) + (peaks.at(-1)?.atMs ?? 0)) / 2;
+    const most = (isLate: boolean): number =>
+      Math.round(Math.max(0, ...peaks.filter(({ atMs }) => atMs > middle === isLate).map(({ bytes }) => bytes)) / 1e6);
+    const last = this.measurements.pop();
+    if (last !== undefined) this.note({ ...last, megabytes, peaksMb: [most(false), most(true)] });
+    return output;
+  }
+
+  note(measurement: Measurement): void {
+    this.measurements.push(measurement);
+    const { what, who, seconds, cpuSeconds } = measurement;
+    this.#options.say(`${what}, ${who}: ${seconds.toFixed(2)} s, ${cpuSeconds.toFixed(2)} s of CPU`);
+  }
+
+
+  path(name: string): string {
+    return join(this.#options.folder, name);
+  }
+
+  shell(command: string): void {
+    const run = spawnSync("sh", ["-c", command], {
+      cwd: this.#options.folder,
+      encoding: "utf8",
+      env: { ...process.env, LC_ALL: "C" },
+    });
+    if (run.status !== 0) throw new Error(`Cannot run ${command}: ${run.stderr}${run.stdout}`);
+  }
+
+  sorted(files: string): string {
+    this.shell(`cat ${files} | sort > lines.txt`);
+    return readFileSync(this.path("lines.txt"), "utf8");
+  }
+
+  mustBe(expected: string, found: string, what: string): void {
+    if (found !== expected) throw new Error(`Cannot use the run: ${what} differ from those of the others`);
+  }
+}
