@@ -62,7 +62,7 @@ function writeParquet(run: JobRunner, name: string, megabytes: number): void {
 export async function measureParquet(run: JobRunner, megabytes: number, largeGb: number): Promise<void> {
   const path = run.path("sales.parquet");
   writeParquet(run, path, megabytes);
-  await compare(run, "sum, parquet()", "sum-parquet", [path], "SELECT 'cents', sum(cents) FROM 'sales.parquet'");
+  await compare(run, "sum, parquet()", "sum-parquet", ["sales.parquet"], "SELECT 'cents', sum(cents) FROM 'sales.parquet'");
   if (largeGb > 0) {
     // Links to one file: a task reads at most 128 MB of it either way, and writing 5 GB would take minutes.
     const copies = Math.ceil((largeGb * 1e9) / statSync(path).size);
