@@ -11,6 +11,7 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { atExit } from "../test/e2e/lib/at-exit.ts";
 import { hardware, isInMemory } from "./lib/hardware.ts";
+import { SPARK_WHAT } from "./lib/job-spark.ts";
 import { JobBench, jobBenchParts } from "./lib/job-bench.ts";
 import type { Measurement } from "./lib/job-runner.ts";
 
@@ -110,6 +111,7 @@ function aimsOf(measured: readonly Measurement[]): readonly Aim[] {
   ratio("word count", "Althing, strings", "mawk", 0.5, "word count, strings: at most 0.5 × the time of mawk");
   ratio("sort", "Althing", "GNU sort", 0.7, "sort: at most 0.7 × the time of GNU sort");
   ratio("group by", "Althing", "DuckDB", 1.5, "group by over CSV: at most 1.5 × the time of DuckDB");
+  ratio(SPARK_WHAT, "Althing", "Spark SQL", 1 / 3, "word count: at most 1/3 of the time of Spark SQL");
   for (const what of ["count, lines()", "count, csv()", "count, jsonl()", "join, lines()", "skewed key, lines()"])
     ratio(what, "Althing", "DuckDB", 2, `${what}: at most 2 × the time of DuckDB`);
   ratio("sort, lines()", "Althing", "GNU sort", 2, "sort, lines(): at most 2 × the time of GNU sort");

@@ -69,6 +69,9 @@ const slow: readonly string[] = [
   "src/host/lmdb/{lmdb-conformance,lmdb-damage,lmdb-engine,lmdb-exit,lmdb-full,lmdb-reader}.test.ts",
   "src/host/network/slow-link.test.ts",
   "src/jobs/{cluster-jobs,job-executor,job-journal,keyspace-storage,record-starts,run-job,s3-storage}.test.ts",
+  "src/jobs/spark/spark-task.test.ts",
+  "src/jobs/cluster/saga-jobs.test.ts",
+  "src/saga/run/job-step.test.ts",
   "src/keyspace/{tablet-map,tablet-store}.test.ts",
   "src/mapreduce/{inline,row-output}.test.ts",
   "src/mapreduce/engine/sort.test.ts",
@@ -88,6 +91,7 @@ const slow: readonly string[] = [
   "src/ring/{placements,slot-table}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
   "src/server/{access-limits,access-matrix,access-records,inode-access,job-saga-access,protocol-server,query-thread,sql-roles}.test.ts",
+  "src/server/{sql-sagas,sql-steps}.test.ts",
   "src/server/tablet-reader-thread.test.ts",
   "src/cli/commands/session.test.ts",
   "src/sql/execution/slow-statements.test.ts",
@@ -121,17 +125,32 @@ const slow: readonly string[] = [
 
 /**
  * Only with ALTHING_LONG=1: the tests of the test rig itself, an engine under 200,000 deletions, Kubernetes,
- * applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
+ * Spark, applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
  * layers above consensus are the same for both engines, and the simulator runs both under faults every time.
  */
 const long: readonly string[] = [
-  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,engine-churn,erasure,kubernetes,resize,unread-responses,upgrade}.test.ts",
+  "test/e2e/*/{rig-*,paxos-*,deploy-*,applications,backup-seaweedfs,engine-churn,erasure,kubernetes,resize,spark,unread-responses,upgrade}.test.ts",
+];
+
+/**
+ * In a tier only with ALTHING_LONG=1, which keeps CI within its time limit; `vitest run FILE` runs them without it. Most
+ * inject one kind of fault into real processes. The simulator and `torture.test.ts` cover those faults in every run.
+ */
+const extended: readonly string[] = [
+  "test/e2e/browser/lab.test.ts",
+  "test/e2e/cli/cli-{backup,demo,dev,keyspace,repair,sim}.test.ts",
+  "test/e2e/cluster/{acceptors,consensus-engines,quorums,removed-initial-member}.test.ts",
+  "test/e2e/etcd/etcdctl-{cluster,streams}.test.ts",
+  "test/e2e/faults/{faults-blob-disks,faults-damage,faults-disk-errors,faults-network,faults-segments,steady-leader}.test.ts",
+  "test/e2e/mount/mount-faults.test.ts",
+  "test/e2e/sql/sql-{large,rewrite}.test.ts",
+  "test/sim/{full-disk,group-snapshots,scale}.test.ts",
 ];
 
 /** Names with which a test file registers tests only where a system package is installed. */
 const needs = /\b(?:whenInstalled|describeWithNeeds|journalKinds|postgresBinDirectory|hasEtcd)\b/;
 
-export const tierPatterns: readonly string[] = [...quick, ...slow, ...long];
+export const tierPatterns: readonly string[] = [...quick, ...slow, ...long, ...extended];
 
 /** Every test file, as a path from the repository's root. */
 export function allTestFiles(): readonly string[] {
@@ -156,9 +175,9 @@ export function tierOf(path: string): Tier {
 /** The files of a project in one tier, or in both if `tier` is undefined. */
 export function testFiles(project: Project, tier: Tier | undefined): readonly string[] {
   const isLong = process.env["ALTHING_LONG"] === "1";
+  const omitted = isLong ? [] : tier === undefined ? long : [...long, ...extended];
   return allTestFiles().filter(
-    (path) =>
-      projectOf(path) === project && (isLong || !matches(path, long)) && (tier === undefined || tierOf(path) === tier),
+    (path) => projectOf(path) === project && !matches(path, omitted) && (tier === undefined || tierOf(path) === tier),
   );
 }
 

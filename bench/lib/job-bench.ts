@@ -6,11 +6,12 @@ import { checkSorted, sumOfRecords, writeRecords } from "../../examples/sort-dat
 import { measureLines, measureParquet, measureRows, measureSmallJob } from "./format-bench.ts";
 import { writeSales, writeText } from "./job-data.ts";
 import { measureShuffle } from "./job-shuffle.ts";
+import { measureSpark, SPARK_WHAT } from "./job-spark.ts";
 import { type JobBenchOptions, JobRunner, type Measurement } from "./job-runner.ts";
 import { type Cost, childrenOf, costOf } from "./process-cost.ts";
 import { median } from "./stats.ts";
 
-export const jobBenchParts = ["words", "sort", "group", "lines", "rows", "parquet", "small", "start", "kill", "shuffle", "large"] as const;
+export const jobBenchParts = ["words", "sort", "group", "lines", "rows", "parquet", "small", "start", "kill", "shuffle", "spark", "large"] as const;
 export type JobBenchPart = (typeof jobBenchParts)[number];
 
 const jobs = {
@@ -59,6 +60,10 @@ export class JobBench {
         return await this.#kill();
       case "shuffle":
         return await this.#shuffle();
+      case "spark":
+        return measureSpark({ ...this.#options, cli, job: jobs.strings }, (who, cost) =>
+          this.#run.note({ what: SPARK_WHAT, who, megabytes: this.#options.megabytes, ...cost }),
+        );
       case "large":
         return await this.#large();
     }

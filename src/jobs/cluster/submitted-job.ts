@@ -13,7 +13,7 @@ import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts
 import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
 import type { SideFile, StageDescription } from "../../mapreduce/master/task-messages.ts";
 import { type JobInputs, lastAsRows } from "../job-locations.ts";
-import type { JobResult, JobRunEvent, RunJobOptions } from "../job-options.ts";
+import type { JobResult, JobRunEvent, SubmitOptions } from "../job-options.ts";
 import { hashOf } from "../shipped-program.ts";
 import type { JobClient } from "./job-client.ts";
 
@@ -29,7 +29,8 @@ export interface JobToSubmit {
 
 type JobSource = Pick<JobClient, "view" | "lines" | "cancel">;
 
-const POLL_MS = 250;
+/** The pause between polls is a tenth of the time since the start, within these bounds. */
+const [POLL_MS_MIN, POLL_MS_MAX] = [25, 250];
 /** Workers consider an upload abandoned after an hour. */
 const RENEW_MS = 300_000;
 /** How long the cluster may be unresponsive before the submitter stops polling. The job continues. */
@@ -56,11 +57,11 @@ export async function submitJob(
   jobs: JobClient,
   storage: JobStorage,
   { stages, inputs, output, program, s3 }: JobToSubmit,
-  options: RunJobOptions,
+  options: SubmitOptions,
 ): Promise<string> {
   const { params = {}, partitions, splitMb, memoryMb = 512, maxAttempts, taskTimeoutMs } = options;
   const { priority = 1, compress = false, pointer, queue, network = false } = options;
-  const id = randomBytes(6).toString("hex");
+  const { id = randomBytes(6).toString("hex") } = options;
   const isRows = output.type === "keyspace";
   const bucket =
     inputs
@@ -103,7 +104,8 @@ export async function submitJob(
     return id;
   } catch (error) {
     // The first error is reported. A worker removes whatever remains (job-submit/abandoned-upload).
-    if (!hasCode(error, "OUTCOME_UNKNOWN") && !hasCode(error, "TIMEOUT")) {
+    // With a given id, the folder may belong to the job of another attempt.
+    if (options.id === undefined && !hasCode(error, "OUTCOME_UNKNOWN") && !hasCode(error, "TIMEOUT")) {
       await storage
         .removeFolder(staging)
         .then(() => jobs.deleteUpload(id))
@@ -155,7 +157,8 @@ export async function followJob(
 ): Promise<JobResult> {
   const follower = new Follower(jobs, id, onEvent);
   let isCancelled = false;
-  for (let respondedMs = performance.now(); ; ) {
+  const startedMs = performance.now();
+  for (let respondedMs = startedMs; ; ) {
     try {
       if (signal?.aborted === true && !isCancelled) {
         await jobs.cancel(id).catch((error: unknown) => {
@@ -170,7 +173,7 @@ export async function followJob(
       const isTransient = error instanceof AlthingError && error.retry !== "never" && !hasCode(error, "ABORTED");
       if (!isTransient || performance.now() - respondedMs > UNRESPONSIVE_MS) throw error;
     }
-    await pause(POLL_MS);
+    await pause(Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, (performance.now() - startedMs) / 10)));
   }
 }
 

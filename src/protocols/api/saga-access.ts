@@ -15,18 +15,25 @@ import type { Authorizer } from "../../access/authorizer.ts";
 import type { ActionOn, Principal } from "../../access/principal.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
+import { matchesFilter, type RunFilter } from "../../saga/engine/run-filter.ts";
+import { withEffectiveStatus } from "../../saga/engine/unserved.ts";
 import type { InboxMessage, Resumption, RunHeader, RunStore, RunView, Served } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { journalRows } from "../../saga/journals/journal-rows.ts";
 import { PAYLOAD_CHARS_MAX, unknownRunError } from "../../saga/journals/journal-rules.ts";
 import { readNewestEntries } from "../../saga/journals/run-histories.ts";
 import { checkNamespace, DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
+import { isSamePayload } from "../../saga/payload.ts";
+import type { StoredUpdate, UpdatesQuery } from "../../saga/updates.ts";
 
 type SagaAction = ActionOn<"saga">;
 
 /** Limits how much of a journal one request reads. A journal can exceed the node's memory. */
 const READ_LIMITS = { rows: 2_000, chars: 8_000_000 };
 const JOURNALS_MAX = 100;
+const PAGE_RUNS = 100;
+/** Bounds the cost of a request with a selective filter. */
+const SCANNED_PAGES_MAX = 10;
 
 /** Whether the principal may do this with every saga of the namespace. */
 export function allowsNamespace(
@@ -60,6 +67,11 @@ export class SagaAccess {
   }
 }
 
+export interface RunPage {
+  readonly runs: readonly RunView[];
+  readonly next: string | null;
+}
+
 interface RunsOptions {
   readonly db: Database;
   readonly access: Authorizer;
@@ -86,40 +98,65 @@ export class PermittedRuns implements RunStore {
 
   /** Resolves with false if another run has the id. */
   async start(header: RunHeader): Promise<boolean> {
-    const { saga, queue } = header;
-    await this.#require("start", saga, `start the saga ${saga}`);
-    if (queue !== undefined) await this.#requireQueue(queue);
+    await this.requireStart(header);
     // saga-access/recorded-user
     return await this.#journal.create({ ...header, startedBy: this.#options.principal.user });
+  }
+
+  /** Like `start`, but fails with CONFLICT if the other run has another saga or input. */
+  async startOnce(header: RunHeader): Promise<boolean> {
+    const { id, saga, input } = header;
+    if (await this.start(header)) return true;
+    const [other] = await this.#journal.views([id]);
+    if (other?.saga === saga && isSamePayload(other.input, input)) return false;
+    const what = other?.saga === saga ? "with another input" : "of another saga"; // saga-access/by-name
+    const reason = `the id ${id} belongs to a run ${what}; nothing was started; use another id`;
+    throw new AlthingError("CONFLICT", `Cannot start the saga ${saga}: ${reason}`, {
+      details: { reason: "id-reused" },
+    });
+  }
+
+  async requireStart({ saga, queue }: Pick<RunHeader, "saga" | "queue">): Promise<void> {
+    await this.#require("start", saga, `start the saga ${saga}`);
+    if (queue !== undefined) await this.#requireQueue(queue);
+  }
+
+  /** saga-access/own-namespace */
+  async requireWork(): Promise<void> {
+    const { access, principal, namespace } = this.#options;
+    await access.whenCurrent(principal, allowsNamespace(access, principal, "work", namespace));
+    access.require(principal, "work", { type: "saga", name: `${namespace}/*` }, "execute a step");
+  }
+
+  /** As `DatabaseJournal.notify`. */
+  notify(worker: string): void {
+    this.#journal.notify(worker);
   }
 
   async send(run: string, message: InboxMessage): Promise<void> {
     await this.#requireSignal(run);
     await this.#journal.send(run, { ...message, user: this.#options.principal.user }); // saga-access/recorded-user
     // Signals are application traffic. The journal records their senders.
-    if (message.type !== "signal") this.#record(message.type, run);
+    if (message.type !== "signal") this.record(message.type, run);
   }
 
   async resume(run: string, decide?: Resumption): Promise<void> {
     await this.#requireSignal(run);
     await this.#journal.resume(run, decide);
-    this.#record("resume", run);
+    this.record("resume", run);
   }
 
   async views(runs: readonly string[], isBrief = false): Promise<readonly (RunView | undefined)[]> {
-    await this.#catchUp();
-    return (await this.#journal.views(runs, isBrief)).map((run) => (this.#isReadable(run) ? run : undefined));
+    await this.catchUp();
+    return (await this.#journal.views(runs, isBrief)).map((run) => (this.isReadable(run) ? run : undefined));
   }
 
   /**
    * Scans pages of `limit` runs until one has a readable run. `next`: the id of the last readable run, because other
    * ids must not be revealed (saga-access/by-name), or null at the end.
    */
-  async page(
-    from: string | undefined,
-    limit: number,
-  ): Promise<{ readonly runs: readonly RunView[]; readonly next: string | null }> {
-    await this.#catchUp();
+  async page(from: string | undefined, limit: number): Promise<RunPage> {
+    await this.catchUp();
     const { access, principal } = this.#options;
     const readsSome = (action: SagaAction): boolean => access.allowPart(principal, "saga", { action });
     if (!readsSome("read") && !readsSome("work")) throw this.#denial("read", "*", "list the runs");
@@ -128,12 +165,26 @@ export class PermittedRuns implements RunStore {
         limit,
         ...(after === undefined ? {} : { from: after }),
       });
-      const runs = scanned.filter((run) => this.#isReadable(run));
+      const runs = scanned.filter((run) => this.isReadable(run));
       if (scanned.length < limit) return { runs, next: null };
       const last = runs.at(-1);
       if (last !== undefined) return { runs, next: last.id };
       after = scanned.at(-1)?.id;
     }
+  }
+
+  /** Matching runs with their effective status. There may be more after `next`, even if there are none here. */
+  async matching(query: RunFilter & { readonly from?: string; readonly limit?: number }): Promise<RunPage> {
+    const { limit = PAGE_RUNS } = query;
+    const runs: RunView[] = [];
+    let next = query.from ?? null;
+    for (let pages = 0; pages < SCANNED_PAGES_MAX && runs.length < limit; pages++) {
+      const page = await this.page(next ?? undefined, PAGE_RUNS);
+      for (const run of await withEffectiveStatus(this, page.runs)) if (matchesFilter(run, query)) runs.push(run);
+      next = page.next;
+      if (next === null) break;
+    }
+    return runs.length > limit ? { runs: runs.slice(0, limit), next: runs[limit - 1]?.id ?? null } : { runs, next };
   }
 
   async newestEntries(run: string): Promise<{ readonly entries: readonly string[]; readonly isTruncated: boolean }> {
@@ -151,11 +202,17 @@ export class PermittedRuns implements RunStore {
     throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the run ${run}: its history is too long; ${next}`);
   }
 
-  async deployed(): Promise<readonly Served[]> {
-    return (await this.#journal.deployed()).filter((served) => this.#isReadable(served));
+  async updates(run: string, query: UpdatesQuery): Promise<readonly StoredUpdate[]> {
+    const updates = await this.#journal.updates(run, query);
+    const isHidden = updates.length > 0 && (await this.views([run], true))[0] === undefined;
+    return isHidden ? [] : updates; // saga-access/by-name
   }
 
-  #isReadable(run: Served | undefined): boolean {
+  async deployed(): Promise<readonly Served[]> {
+    return (await this.#journal.deployed()).filter((served) => this.isReadable(served));
+  }
+
+  isReadable(run: Served | undefined): boolean {
     return run !== undefined && this.#allows("read", run.saga); // saga-access/by-name
   }
 
@@ -169,11 +226,15 @@ export class PermittedRuns implements RunStore {
   async #requireSignal(run: string): Promise<void> {
     const [view] = await this.#journal.views([run], true);
     if (view === undefined) throw unknownRunError(run);
+    await this.requireSignal(view);
+  }
+
+  async requireSignal(view: RunHeader): Promise<void> {
     const { access, principal } = this.#options;
-    const operation = `change the run ${run}`;
+    const operation = `change the run ${view.id}`;
     await access.whenCurrent(principal, this.#allows("signal", view.saga));
     if (this.#allows("signal", view.saga)) return;
-    if (this.#isReadable(view)) throw this.#denial("signal", view.saga, operation);
+    if (this.isReadable(view)) throw this.#denial("signal", view.saga, operation);
     throw access.denial(principal, operation, "the caller lacks the permission signal on its saga"); // without its name
   }
 
@@ -194,7 +255,7 @@ export class PermittedRuns implements RunStore {
   }
 
   /** A permission that another node has just granted must not make a run appear to be missing. */
-  async #catchUp(): Promise<void> {
+  async catchUp(): Promise<void> {
     const { access, principal } = this.#options;
     await access.whenCurrent(principal, this.readsAll);
   }
@@ -205,7 +266,7 @@ export class PermittedRuns implements RunStore {
     return access.denial(principal, operation, [action, { type: "saga", name }]);
   }
 
-  #record(verb: string, target: string): void {
+  record(verb: string, target: string): void {
     const { access, principal, namespace } = this.#options;
     const event = { category: "admin", action: `saga.${verb}`, outcome: "success" } as const;
     access.record(principal, { ...event, target, details: { namespace } });
