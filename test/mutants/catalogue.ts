@@ -23,6 +23,7 @@ import { largeValueMutants } from "./large-values.ts";
 import { livenessMutants } from "./liveness.ts";
 import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { loopMutants } from "./loops.ts";
+import { formatMutants } from "./formats.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
 import { monitoringMutants } from "./monitoring.ts";
 import { mountMutants } from "./mount.ts";
@@ -89,6 +90,7 @@ export const mutants: readonly Mutant[] = [
   ...tlsMutants,
   ...removalMutants,
   ...replicationMutants,
+  ...formatMutants,
   ...mapreduceMutants,
   ...auditMutants,
   ...availabilityMutants,

@@ -147,7 +147,7 @@ export class ChunkReader {
         definitions.push(definition);
         repetitions.push(repetition);
       }
-      this.#chargeBatch((levels.at - from) * VALUE_BYTES);
+      this.#chargeBatch((levels.at - from) * valueBytesOf(this.leaf));
       if (present > 0) values.push(...Array.from(this.#values(present)));
       if (levels.at < levels.definitions.length) break;
     }
@@ -169,7 +169,7 @@ export class ChunkReader {
   async #dictionaryPage(header: Struct, packed: Uint8Array, size: number): Promise<void> {
     if (this.#dictionary !== undefined) throw new RangeError("the column has a second dictionary");
     const count = countOf(header[1], "the size of the dictionary");
-    this.#options.budget.charge(size + count * VALUE_BYTES);
+    this.#options.budget.charge(size + count * valueBytesOf(this.leaf));
     const decode = this.#decoder(PLAIN, new Cursor(await this.#unpack(packed, size)));
     const { type } = this.leaf.type;
     const entries: unknown[] = [];
@@ -268,6 +268,8 @@ export class ChunkReader {
     this.#options.budget.charge(bytes);
   }
 }
+
+const valueBytesOf = ({ type }: Leaf): number => VALUE_BYTES + (type.type === "decimal" ? type.precision + type.scale : 0);
 
 const isNumber = (value: unknown): boolean => typeof value === "number";
 

@@ -11,6 +11,7 @@ import { countOf, type Struct, structOf } from "./thrift.ts";
 
 const DEPTH_MAX = 64;
 const FIELDS_MAX = 20_000;
+const KEY_BYTES_MAX = 64;
 const NAME_BYTES_MAX = 4_096;
 const PRECISION_MAX = 1_000;
 const JULIAN_1970 = 2_440_588n;
@@ -144,12 +145,12 @@ function presentField(node: Node): Field {
   };
 }
 
-const keyText = (key: unknown): string =>
-  key instanceof Uint8Array
-    ? hexOf(key)
-    : typeof key === "object"
-      ? JSON.stringify(key, (_, part: unknown) => (typeof part === "bigint" ? String(part) : part))
-      : `${key as string}`; // or another primitive
+/** A key from the dictionary would be converted for each use, so its text must be short. */
+function keyText(key: unknown): string {
+  if (key instanceof Uint8Array && key.length <= KEY_BYTES_MAX) return hexOf(key);
+  if (typeof key !== "object") return `${key as string}`; // or another primitive
+  throw new RangeError(`the key of a map is null, nested, or binary with over ${KEY_BYTES_MAX} bytes`);
+}
 
 function listOf(repeated: Node, element: Field): Field {
   const { name, leaves, maxRepetition } = repeated;
@@ -212,7 +213,7 @@ function meaningOf(element: Struct, physical: string, length: number): Meaning {
     const precision = countOf(decimal[2] ?? element[8], "the precision of a decimal");
     if (Math.max(scale, precision) > PRECISION_MAX) throw new RangeError(`a decimal has over ${PRECISION_MAX} digits`);
     const convert = (value: number | bigint | Uint8Array): string =>
-      decimalText(value instanceof Uint8Array ? signedOf(value) : value, scale);
+      decimalText(value instanceof Uint8Array ? signedOf(value, precision) : value, scale);
     return { type: { type: "decimal", precision, scale }, convert, isUnsigned: physical.endsWith("ARRAY") };
   }
   if (physical.endsWith("ARRAY")) return { ...bytesMeaning(annotation, length), isUnsigned: true };
@@ -243,8 +244,8 @@ function bytesMeaning(annotation: string, length: number): Meaning {
   return { type: { type: "uuid" }, convert };
 }
 
-function signedOf(bytes: Uint8Array): bigint {
-  if (bytes.length > PRECISION_MAX / 2) throw new RangeError(`a decimal has ${bytes.length} bytes`);
+function signedOf(bytes: Uint8Array, precision: number): bigint {
+  if (bytes.length > 16 + precision / 2) throw new RangeError(`a decimal has ${bytes.length} bytes`);
   return BigInt.asIntN(8 * bytes.length, BigInt(`0x0${hexOf(bytes)}`));
 }
 

@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
 import { CRC32_POLYNOMIAL, crc32With } from "../../base/crc.ts";
 import { runToEnd } from "../../base/slices.ts";
-import { bytes, type Codec, str } from "../codecs.ts";
+import { bytes, type Codec, str, str } from "../codecs.ts";
 import { fixed } from "../formats/binary.ts";
 import { identityReduce } from "../identity-reduce.ts";
 import { type AnyJob, job, type Reduce } from "../job.ts";
@@ -112,4 +112,23 @@ test("a second attempt of a reduce merges the same records, for any number of ru
       }
     }
   }
+});
+
+test("a sort of strings writes the same text whether it copies its records or decodes them", () => {
+  const sorting = job({ input: fixed(1), value: str, map: (_, emit) => emit("", ""), reduce: identityReduce }) as unknown as AnyJob;
+  const plan = shufflePlan(sorting);
+  const host = { runs: new MemoryRunStore(), crc32: crc32With(CRC32_POLYNOMIAL) };
+  const output = new MapOutput(host, plan, hashPartitioner(1), "map", defaultEngineOptions);
+  const strings = ["é".repeat(200), "", "a\0", "😀", "Zoë has thirteen or more"];
+  for (const key of strings) for (const value of strings) output.add(key, value);
+  const input = { runs: output.finish(), partition: 0 };
+  const [copied, decoded] = [true, false].map((isTabbed) => {
+    let text = "";
+    const target = { append: (part: Uint8Array) => void (text += Buffer.from(part).toString()) };
+    const identity = { taskKey: "r", attempt: "r", params: {}, sidePaths: {} };
+    const variant = { ...sorting, output: { ...sorting.output, isTabbed } };
+    return { counters: runToEnd(reduceTask(variant, host, plan, input, target, identity, defaultEngineOptions)), text };
+  });
+  expect(copied).toEqual(decoded);
+  expect(copied?.text).toContain("😀\ta\0\n");
 });

@@ -61,3 +61,23 @@ test("shuffle/stable-sort keys that begin alike are sorted by the rest after a r
   const expected = [...keys.entries()].sort(([, a], [, b]) => compareBytes(a, b)).map(([i]) => i);
   expect([...sortRecords(arena.bytes, rows, 1)]).toEqual(expected);
 });
+
+test("shuffle/stable-sort keys with long common parts, duplicates and trailing zeros", () => {
+  const part = fc.constantFrom("", "\0", "\0\0\0\0\0", "é", "usr/share/", "usr/share/doc/", "usr/shard/");
+  const key = fc.tuple(part, part, part).map((parts) => Buffer.from(parts.join("")));
+  fc.assert(
+    fc.property(fc.array(key, { minLength: 1, maxLength: 12 }), fc.infiniteStream(fc.nat(99)), (distinct, picks) => {
+      const keys = [...picks.take(300)].map((pick) => distinct[pick % distinct.length] ?? Buffer.alloc(0));
+      const arena = new Arena(16);
+      const rows = new RecordRows();
+      for (const one of keys) {
+        const at = arena.length;
+        arena.append(one, 0, one.length);
+        rows.add(arena.bytes, at, arena.length, arena.length, 0);
+      }
+      const expected = [...keys.entries()].sort(([, a], [, b]) => compareBytes(a, b)).map(([i]) => i);
+      expect([...sortRecords(arena.bytes, rows, 1)]).toEqual(expected);
+    }),
+    { numRuns: 300 },
+  );
+});

@@ -1,0 +1,192 @@
+/** Parquet on its own: round trips, statistics, and corrupt and hostile files. Other programs: `parquet-peers.test.ts`. */
+import { crc32, zstdCompressSync } from "node:zlib";
+import fc from "fast-check";
+import { ByteWriter } from "hyparquet-writer/src/bytewriter.js";
+import { serializeTCompactProtocol } from "hyparquet-writer/src/thrift.js";
+import { expect, test } from "vitest";
+import { concatBytes, utf8 } from "../../base/bytes.ts";
+import { Prng } from "../../base/prng.ts";
+import { nodeCompression as compression } from "../../host/node-compression.ts";
+import type { Column, ColumnType } from "../columns.ts";
+import { comparisonWith, holds } from "../conditions.ts";
+import { FormatError } from "../format-error.ts";
+import { fileOf, opened, rowsOf } from "../testing/parquet-files.ts";
+import { type Condition, parquetCodecs } from "./parquet.ts";
+import { openParquet } from "./parquet-reader.ts";
+
+const scale = process.env["ALTHING_LONG"] === "1" ? 50 : 1;
+const string = { type: "string" } as const;
+
+const samples: readonly (readonly [ColumnType, ...unknown[]])[] = [
+  [{ type: "boolean" }, true, false],
+  [{ type: "int32" }, -(2 ** 31), 0, 2 ** 31 - 1],
+  [{ type: "int64" }, -(2n ** 63n), 1 - 2 ** 53, -1, 2 ** 53 - 1, 2n ** 53n],
+  [{ type: "float" }, 0.25, Number.NaN],
+  [{ type: "double" }, -0.1, Number.POSITIVE_INFINITY, Number.NaN],
+  [string, "", "\ufeffZoë", "\uffff", "😀", "é".repeat(40)],
+  [{ type: "uuid" }, "00000000-0000-4000-8000-0000000000ff", "ffffffff-0000-4000-8000-000000000000"],
+  [{ type: "decimal", precision: 5, scale: 2 }, "-999.99", "-0.05", "0.00"],
+  [{ type: "decimal", precision: 38, scale: 1 }, `-${"9".repeat(37)}.9`, "1.0"],
+  [{ type: "date" }, "0044-03-15 BC", "1969-12-31", "12026-02-28", "infinity"],
+  [{ type: "time" }, "00:00:00", "23:59:59.999999"],
+  [{ type: "timestamp", isUtc: true }, "-infinity", "1969-12-31T23:59:59.999999Z", "9999-01-01T00:00:00.000001Z"],
+  [{ type: "json" }, '{"n": 12345678901234567890}'],
+  [{ type: "bytes" }, new Uint8Array(0), Uint8Array.of(0, 255)],
+  [{ type: "list", element: { type: "list", element: string } }, [], [null, [], ["ä", null]]],
+  [{ type: "map", key: string, value: { type: "int32" } }, {}, JSON.parse('{"__proto__":1,"b":null}')],
+  [{ type: "struct", fields: [{ name: "ü", type: { type: "list", element: string } }] }, { ü: null }, { ü: ["a"] }],
+];
+const columns = samples.map(([type], i): Column => ({ name: `côl.${i}`, type }));
+
+function sampleRows(count: number): readonly unknown[][] {
+  const random = new Prng(count);
+  return Array.from({ length: count }, () => samples.map(([, ...values]) => random.pick([null, ...values]) ?? null));
+}
+
+test.each(parquetCodecs)("every type survives a round trip with %s, in several row groups", async (codec) => {
+  const rows = sampleRows(300);
+  const bytes = fileOf(columns, rows, { codec, rowGroupBytes: 30_000 });
+  const file = await opened(bytes);
+  expect(file.columns).toEqual(columns);
+  expect(file.rowGroups.length).toBeGreaterThan(2);
+  expect(await rowsOf(bytes)).toEqual(rows);
+  expect(await rowsOf(fileOf(columns, [], { codec }))).toEqual([]);
+});
+
+test.each<readonly [ColumnType, unknown]>([
+  [{ type: "int32" }, 2 ** 31],
+  [{ type: "int64" }, 1.5],
+  [{ type: "int64" }, 2n ** 63n],
+  [{ type: "double" }, "1"],
+  [{ type: "decimal", precision: 3, scale: 1 }, "0.15"],
+  [{ type: "decimal", precision: 3, scale: 1 }, 100],
+  [{ type: "date" }, "2026-02-29"],
+  [{ type: "timestamp", isUtc: false }, "2026-01-01T00:00:00.0000001"],
+  [{ type: "struct", fields: [{ name: "a", type: string }] }, { b: "x" }],
+])("the writer rejects a value that %j would change", (type, value) => {
+  expect(() => fileOf([{ name: "ç", type }], [[value]])).toThrow(/^Cannot write .* to the column "ç" of type/);
+});
+
+test("a read fetches only the chunks of its columns", async () => {
+  const rows = Array.from({ length: 3_000 }, (_, i) => [i, `${i}`.repeat(50)]);
+  const bytes = fileOf([{ name: "n", type: { type: "int32" } }, { name: "s", type: string }], rows, { codec: "none" });
+  let fetched = 0;
+  const read = (from: number, to: number): Promise<Uint8Array> => {
+    fetched += to - from;
+    return Promise.resolve(bytes.subarray(from, to));
+  };
+  const file = await openParquet({ path: "f", size: bytes.length, read }, { compression });
+  fetched = 0;
+  expect(await Array.fromAsync(file.read(0, ["n"]))).toMatchObject([{ rowCount: 3_000 }]);
+  expect(fetched).toBeLessThan(13_000);
+});
+
+test("parquet/safe-skipping a row group is skipped only if no row matches, for each ordered type", async () => {
+  const rows = sampleRows(40);
+  const file = await opened(fileOf(columns, rows, { rowGroupBytes: 900 }));
+  for (const [i, [type, ...values]] of samples.slice(0, 12).entries()) {
+    let skipped = 0;
+    for (const operator of ["=", "<", "<=", ">", ">="] as const) {
+      for (const value of values as readonly Condition["value"][]) {
+        const compare = comparisonWith(type, value);
+        for (const [group, { firstRow, rowCount }] of file.rowGroups.entries()) {
+          if (file.mayMatch(group, [{ column: `côl.${i}`, operator, value }])) continue;
+          skipped++;
+          const inGroup = rows.slice(firstRow, firstRow + rowCount).map((row) => row[i]);
+          expect(inGroup.filter((one) => holds(operator, compare?.(one) ?? 0))).toEqual([]);
+        }
+      }
+    }
+    expect(skipped, type.type).toBeGreaterThan(0);
+  }
+});
+
+// Files by hand. Fields are named by their ids in parquet.thrift.
+
+function thrift(fields: Parameters<typeof serializeTCompactProtocol>[1]): Uint8Array {
+  const out = new ByteWriter();
+  serializeTCompactProtocol(out, fields);
+  return out.getBytes();
+}
+
+interface HandMade {
+  readonly page: Uint8Array;
+  readonly count: number;
+  readonly rows?: number;
+  readonly header?: object;
+  readonly chunk?: object;
+  readonly element?: object;
+}
+
+/** One required INT32 column in one plain page, unless the arguments change that. */
+function handMade({ page, count, rows = count, header, chunk, element }: HandMade): Uint8Array {
+  const dataHeader = { field_1: count, field_2: 0, field_3: 3, field_4: 3 };
+  const head = thrift({ field_1: 0, field_2: page.length, field_3: page.length, field_5: dataHeader, ...header });
+  const meta = { field_4: 0, field_5: count, field_7: head.length + page.length, field_9: 4, ...chunk };
+  const footer = thrift({
+    field_2: [{ field_4: "root", field_5: 1 }, { field_1: 1, field_3: 0, field_4: "n", ...element }],
+    field_3: rows,
+    field_4: [{ field_1: [{ field_3: meta }], field_3: rows }],
+  });
+  const length = new Uint8Array(Uint32Array.of(footer.length).buffer);
+  return concatBytes([utf8("PAR1"), head, page, footer, length, utf8("PAR1")]);
+}
+
+const ints = (...values: readonly number[]): Uint8Array => new Uint8Array(Int32Array.from(values).buffer);
+/** Levels: a run of 2^30 times `level`. */
+const hugeRun = (level: number): Uint8Array => Uint8Array.of(6, 0, 0, 0, 0x80, 0x80, 0x80, 0x80, 8, level);
+
+test.each([
+  ["in the wrong order", { field_5: ints(1), field_6: ints(9) }, {}],
+  ["too short", { field_5: Uint8Array.of(1), field_6: Uint8Array.of(1) }, {}],
+  ["deprecated, for an unsigned column", { field_1: ints(2), field_2: ints(1) }, { field_6: 13 }],
+  ["NaN", { field_5: ints(-1), field_6: ints(0) }, { field_1: 4 }],
+])("parquet/safe-skipping bounds that are %s prove nothing", async (_, statistics, element) => {
+  const file = await opened(handMade({ page: ints(5), count: 1, element, chunk: { field_12: statistics } }));
+  expect(file.mayMatch(0, [{ column: "n", operator: "=", value: 5 }])).toBe(true);
+});
+
+test("parquet/checked-pages a page that fails its checksum is an error that names file, position and next step", async () => {
+  const header = { field_4: crc32(ints(1, 2)) | 0 };
+  expect(await rowsOf(handMade({ page: ints(1, 2), count: 2, header }))).toEqual([[1], [2]]);
+  await expect(rowsOf(handMade({ page: ints(1, 3), count: 2, header }))).rejects.toThrow(
+    /^Cannot read données.parquet at byte 4 \(row group 0, column "n", row 0 or later\): the page fails its checksum; .*write it again/,
+  );
+});
+
+test("parquet/bounded-memory bombs are rejected, or read in small batches", async () => {
+  const options = { memoryBytes: 2 ** 20 };
+  const tooLarge = "its pages need more than 1 MiB of memory; read fewer columns";
+  const zeros = { page: zstdCompressSync(new Uint8Array(2 ** 22)), count: 1, chunk: { field_4: 6 } };
+  await expect(rowsOf(handMade({ ...zeros, header: { field_2: 2 ** 22 } }), options)).rejects.toThrow(tooLarge);
+  await expect(rowsOf(handMade({ ...zeros, header: { field_2: 4 } }), options)).rejects.toThrow(FormatError);
+  const dictionary = { field_1: 2, field_7: { field_1: 2 ** 30 } };
+  await expect(rowsOf(handMade({ page: ints(1), count: 1, header: dictionary }), options)).rejects.toThrow(tooLarge);
+  const oneRow = { page: concatBytes([hugeRun(1), hugeRun(0)]), count: 2 ** 30, rows: 1, element: { field_3: 2 } };
+  await expect(rowsOf(handMade(oneRow), options)).rejects.toThrow(tooLarge);
+  const nulls = await opened(handMade({ page: hugeRun(0), count: 2 ** 30, element: { field_3: 1 } }), options);
+  const first = await nulls.read(0, ["n"])[Symbol.asyncIterator]().next();
+  expect(first.value).toMatchObject({ rowCount: 4_096 });
+});
+
+test("errors of the source and of pause are passed on, and not blamed on the file", async () => {
+  const error = new Error("cancelled");
+  await expect(rowsOf(fileOf(columns, sampleRows(1)), { pause: () => Promise.reject(error) })).rejects.toBe(error);
+  const source = { path: "f", size: 99, read: () => Promise.reject(error) };
+  await expect(openParquet(source, { compression })).rejects.toBe(error);
+});
+
+test("a truncated file is an error, and a changed byte gives rows or an error with a position", async () => {
+  const bytes = fileOf(columns, sampleRows(20));
+  const position = /^Cannot read données.parquet at byte \d+/;
+  for (const length of [0, 4, 11, 12, 500, bytes.length - 1])
+    await expect(rowsOf(bytes.subarray(0, length))).rejects.toThrow(position);
+  const change = fc.tuple(fc.nat(bytes.length - 1), fc.constantFrom(0, 1, 0x7f, 0x80, 0xff));
+  for (const [at, byte] of fc.sample(change, { seed: 1, numRuns: 200 * scale, unbiased: true })) {
+    const error = await rowsOf(bytes.with(at, byte), { memoryBytes: 2 ** 22 }).then(
+      () => undefined,
+      (caught: unknown) => caught,
+    );
+    if (error !== undefined) expect(error instanceof FormatError && error.message, `${at}`).toMatch(position);
+  }
+});
