@@ -11,9 +11,9 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { atExit } from "../test/e2e/lib/at-exit.ts";
 import { hardware, isInMemory } from "./lib/hardware.ts";
-import { SPARK_WHAT } from "./lib/job-spark.ts";
 import { JobBench, jobBenchParts } from "./lib/job-bench.ts";
 import type { Measurement } from "./lib/job-runner.ts";
+import { SPARK_WHAT } from "./lib/job-spark.ts";
 
 interface Aim {
   readonly text: string;
@@ -38,7 +38,8 @@ export async function benchMapreduce(args: readonly string[]): Promise<void> {
     throw new Error(`Cannot measure: --part is one of ${jobBenchParts.join(", ")}`);
   const [megabytes = 0, largeGb = 0, seed = 0] = [values.megabytes, values["large-gb"], values.seed].map(Number);
   const parquetGb = Number(values["parquet-gb"]);
-  if (!(megabytes >= 1 && largeGb >= 0 && parquetGb >= 0)) throw new Error("Cannot measure: --megabytes, --large-gb and --parquet-gb are numbers");
+  if (!(megabytes >= 1 && largeGb >= 0 && parquetGb >= 0))
+    throw new Error("Cannot measure: --megabytes, --large-gb and --parquet-gb are numbers");
   const parent = resolve(values.dir);
   if (isInMemory(parent)) throw new Error(`Cannot measure in ${parent}: it is in memory`);
   const folder = mkdtempSync(join(parent, "althing-bench-mapreduce-"));
@@ -117,7 +118,11 @@ function aimsOf(measured: readonly Measurement[]): readonly Aim[] {
   ratio("sort, lines()", "Althing", "GNU sort", 2, "sort, lines(): at most 2 × the time of GNU sort");
   ratio("sum, parquet()", "Althing", "DuckDB", 4, "sum of a Parquet column: at most 4 × the time of DuckDB");
   for (const { who, seconds } of measured.filter(({ what }) => what === "small job on a cluster"))
-    add(`small job on a cluster, ${who.replace("Althing, ", "")}: at most 1 s`, `${seconds.toFixed(2)} s`, seconds <= 1);
+    add(
+      `small job on a cluster, ${who.replace("Althing, ", "")}: at most 1 s`,
+      `${seconds.toFixed(2)} s`,
+      seconds <= 1,
+    );
   const start = find("ten tasks", "Althing");
   if (start !== undefined) {
     add("ten tasks from the command line: at most 1.5 s", `${start.seconds.toFixed(2)} s`, start.seconds <= 1.5);

@@ -19,9 +19,20 @@ const PACKAGES = tsv("packages.tsv", "package: 'VARCHAR', section: 'VARCHAR', si
 const SMALL_ROUNDS = 5;
 
 /** Runs a job and a query, and compares their results. */
-async function compare(run: JobRunner, what: string, job: string, input: readonly string[], query: string): Promise<void> {
+async function compare(
+  run: JobRunner,
+  what: string,
+  job: string,
+  input: readonly string[],
+  query: string,
+): Promise<void> {
   await run.duck(what, `COPY (${query}) TO 'duck.tsv' (DELIMITER '\t', HEADER false)`);
-  const output = await run.ours(what, "Althing", jobFile(job), input.map((name) => run.path(name)));
+  const output = await run.ours(
+    what,
+    "Althing",
+    jobFile(job),
+    input.map((name) => run.path(name)),
+  );
   run.mustBe(run.sorted("duck.tsv"), run.sorted(`${output}/*`), `the results of "${what}"`);
 }
 
@@ -29,7 +40,13 @@ export async function measureLines(run: JobRunner): Promise<void> {
   mkdirSync(run.path("listing"));
   const listing = run.input("listing/files.tsv", writeListing);
   writePackages(run.path("packages.tsv"));
-  await compare(run, "count, lines()", "count-lines", ["listing"], `SELECT package, count(*) FROM ${LISTING} GROUP BY 1`);
+  await compare(
+    run,
+    "count, lines()",
+    "count-lines",
+    ["listing"],
+    `SELECT package, count(*) FROM ${LISTING} GROUP BY 1`,
+  );
   const joined = `SELECT package, section, sum(size) FROM ${LISTING} l JOIN ${PACKAGES} p USING (package) GROUP BY 1, 2`;
   await compare(run, "join, lines()", "join-lines", ["listing", "packages.tsv"], joined);
   // A stable sort by the first field, as the job's is.
@@ -62,7 +79,13 @@ function writeParquet(run: JobRunner, name: string, megabytes: number): void {
 export async function measureParquet(run: JobRunner, megabytes: number, largeGb: number): Promise<void> {
   const path = run.path("sales.parquet");
   writeParquet(run, path, megabytes);
-  await compare(run, "sum, parquet()", "sum-parquet", ["sales.parquet"], "SELECT 'cents', sum(cents) FROM 'sales.parquet'");
+  await compare(
+    run,
+    "sum, parquet()",
+    "sum-parquet",
+    ["sales.parquet"],
+    "SELECT 'cents', sum(cents) FROM 'sales.parquet'",
+  );
   if (largeGb > 0) {
     // Links to one file: a task reads at most 128 MB of it either way, and writing 5 GB would take minutes.
     const copies = Math.ceil((largeGb * 1e9) / statSync(path).size);
@@ -81,7 +104,7 @@ export async function measureParquet(run: JobRunner, megabytes: number, largeGb:
 
 /** From the call until the output is published, on three nodes. The first job also starts their workers. */
 export async function measureSmallJob(run: JobRunner): Promise<void> {
-  const cluster = await Cluster.start(althingSpec(), { ports: await freePorts(6) });
+  const cluster = await Cluster.start(althingSpec({ preferBuilt: true }), { ports: await freePorts(6) });
   const files = openHttpFiles(cluster.endpoints.map((endpoint) => `http://${endpoint}`));
   try {
     await files.createBucket("small");

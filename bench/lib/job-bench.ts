@@ -5,13 +5,26 @@ import { fileURLToPath } from "node:url";
 import { checkSorted, sumOfRecords, writeRecords } from "../../examples/sort-data.ts";
 import { measureLines, measureParquet, measureRows, measureSmallJob } from "./format-bench.ts";
 import { writeSales, writeText } from "./job-data.ts";
+import { type JobBenchOptions, JobRunner, type Measurement } from "./job-runner.ts";
 import { measureShuffle } from "./job-shuffle.ts";
 import { measureSpark, SPARK_WHAT } from "./job-spark.ts";
-import { type JobBenchOptions, JobRunner, type Measurement } from "./job-runner.ts";
 import { type Cost, childrenOf, costOf } from "./process-cost.ts";
 import { median } from "./stats.ts";
 
-export const jobBenchParts = ["words", "sort", "group", "lines", "rows", "parquet", "small", "start", "kill", "shuffle", "spark", "large"] as const;
+export const jobBenchParts = [
+  "words",
+  "sort",
+  "group",
+  "lines",
+  "rows",
+  "parquet",
+  "small",
+  "start",
+  "kill",
+  "shuffle",
+  "spark",
+  "large",
+] as const;
 export type JobBenchPart = (typeof jobBenchParts)[number];
 
 const jobs = {
@@ -176,7 +189,9 @@ export class JobBench {
     const path = this.#run.path("large.txt");
     writeRecords({ path, megabytes: largeGb * 1_000, seed });
     const before = await sumOfRecords([path]);
-    const output = await this.#run.withPeaks(largeGb * 1_000, () => this.#run.ours("large sort", "Althing", jobs.sort, path, {}));
+    const output = await this.#run.withPeaks(largeGb * 1_000, () =>
+      this.#run.ours("large sort", "Althing", jobs.sort, path, {}),
+    );
     await checkSorted(before, output);
     for (const old of [path, output]) rmSync(old, { recursive: true });
   }

@@ -73,7 +73,9 @@ const PACKAGES = 50_000;
 /** As Debian's Contents: a path, a TAB and a package. `hotShare` of the lines have the same package. */
 export function writeListing(file: DataFile, hotShare = 0): void {
   const words = wordsOf(PACKAGES);
-  const tops = ["usr/share/doc", "usr/lib/x86_64-linux-gnu", "usr/include", "usr/share/locale"].map((top) => Buffer.from(top));
+  const tops = ["usr/share/doc", "usr/lib/x86_64-linux-gnu", "usr/include", "usr/share/locale"].map((top) =>
+    Buffer.from(top),
+  );
   write(file, (page, from, random) => {
     let at = append(page, from, random.pick(tops));
     for (let depth = 0; depth < 4; depth++) {

@@ -27,7 +27,8 @@ export interface JobBenchOptions {
 }
 
 const WATCH_MS = 100;
-const duckVersion = (createRequire(import.meta.url)("@duckdb/node-api/package.json") as { readonly version: string }).version;
+const duckVersion = (createRequire(import.meta.url)("@duckdb/node-api/package.json") as { readonly version: string })
+  .version;
 
 export class JobRunner {
   readonly #options: JobBenchOptions;
@@ -36,7 +37,6 @@ export class JobRunner {
   constructor(options: JobBenchOptions) {
     this.#options = options;
   }
-
 
   input(name: string, write: (file: { path: string; megabytes: number; seed: number }) => void): string {
     const { megabytes, seed } = this.#options;
@@ -96,7 +96,6 @@ export class JobRunner {
     const { what, who, seconds, cpuSeconds } = measurement;
     this.#options.say(`${what}, ${who}: ${seconds.toFixed(2)} s, ${cpuSeconds.toFixed(2)} s of CPU`);
   }
-
 
   path(name: string): string {
     return join(this.#options.folder, name);

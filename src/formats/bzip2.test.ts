@@ -9,7 +9,9 @@ import { unpackBzip2 } from "./bzip2.ts";
 const packed = (input: Uint8Array): Buffer => execFileSync("bzip2", ["-1"], { input, maxBuffer: 2 ** 26 });
 
 async function unpacked(bytes: Uint8Array, pieces: Buffer[] = []): Promise<Buffer> {
-  const chunks = Array.from({ length: Math.ceil(bytes.length / 70_001) }, (_, i) => bytes.subarray(i * 70_001, (i + 1) * 70_001));
+  const chunks = Array.from({ length: Math.ceil(bytes.length / 70_001) }, (_, i) =>
+    bytes.subarray(i * 70_001, (i + 1) * 70_001),
+  );
   for await (const piece of unpackBzip2("é.bz2", Readable.from(chunks))) pieces.push(Buffer.from(piece));
   return Buffer.concat(pieces);
 }

@@ -13,7 +13,8 @@ export function recordOfFields(names: readonly string[]): RecordMaker<readonly u
 /** For a row of a batch, which has an array for each column. */
 export function recordOfColumns(names: readonly string[]): RecordMaker<readonly ArrayLike<unknown>[]> {
   return (
-    generated(names, "[row]") ?? ((columns, row) => Object.fromEntries(names.map((name, i) => [name, columns[i]?.[row]])))
+    generated(names, "[row]") ??
+    ((columns, row) => Object.fromEntries(names.map((name, i) => [name, columns[i]?.[row]])))
   );
 }
 

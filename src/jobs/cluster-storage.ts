@@ -51,7 +51,11 @@ export class ClusterStorage implements JobStorage {
     }
   }
 
-  async *read({ path, version, size }: StoredFile, from: number, to?: number): AsyncGenerator<Uint8Array, void, undefined> {
+  async *read(
+    { path, version, size }: StoredFile,
+    from: number,
+    to?: number,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
     if (from >= size) return;
     try {
       yield* this.#files.stream(path, { from, ...(to === undefined ? {} : { to }), ifMatch: version });

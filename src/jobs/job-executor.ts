@@ -296,7 +296,13 @@ class Executor {
     return this.#runStorage;
   }
 
-  async #read(task: MapTask, split: Split, job: AnyJob, onBytes: (length: number) => void, bytesMax?: number): Promise<void> {
+  async #read(
+    task: MapTask,
+    split: Split,
+    job: AnyJob,
+    onBytes: (length: number) => void,
+    bytesMax?: number,
+  ): Promise<void> {
     await readSplit(task, job, await this.#storages.at(split.type), split, onBytes, bytesMax);
   }
 

@@ -30,7 +30,11 @@ export class LocalStorage implements JobStorage {
     return await infos((await below(path)).map((name) => join(path, name)));
   }
 
-  async *read(file: StoredFile, from: number, to: number = Number.POSITIVE_INFINITY): AsyncGenerator<Uint8Array, void, undefined> {
+  async *read(
+    file: StoredFile,
+    from: number,
+    to: number = Number.POSITIVE_INFINITY,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
     const fd = opened(file);
     try {
       const page = new Uint8Array(Math.min(PAGE_BYTES, to - from));

@@ -14,20 +14,30 @@ import { type ParquetOptions, type ParquetOutputOptions, parquet, parquetOutput 
 import { runJobFile } from "./run-job.ts";
 
 const days = Array.from({ length: 100 }, (_, i) => [i, i % 10 === 0 ? null : `2026-01-${10 + (i % 20)}`]);
-const file = fileOf([{ name: "n", type: { type: "int64" } }, { name: "día", type: { type: "date" } }], days, { rowGroupBytes: 300 });
+const file = fileOf(
+  [
+    { name: "n", type: { type: "int64" } },
+    { name: "día", type: { type: "date" } },
+  ],
+  days,
+  { rowGroupBytes: 300 },
+);
 
 async function scanned(options: ParquetOptions, splitBytes = file.length, path = "f"): Promise<readonly unknown[]> {
   const records: unknown[] = [];
   const sink = { record: (record: unknown) => void records.push(record), bad: () => undefined };
   for (let start = 0; start < file.length; start += splitBytes) {
     const range = { start, end: start + splitBytes };
-    await Array.fromAsync(parquet([], options).format.columnar?.scan(sourceOfBytes(path, file), range, sink, { row: 0 }) ?? []);
+    await Array.fromAsync(
+      parquet([], options).format.columnar?.scan(sourceOfBytes(path, file), range, sink, { row: 0 }) ?? [],
+    );
   }
   return records;
 }
 
 test("job-input/row-group-ownership each row is read once, wherever the splits begin", async () => {
-  for (const size of [4, 333, file.length]) expect(await scanned({}, size)).toEqual(days.map(([n, día]) => ({ n, día })));
+  for (const size of [4, 333, file.length])
+    expect(await scanned({}, size)).toEqual(days.map(([n, día]) => ({ n, día })));
 });
 
 test("where selects rows by columns that are not read, and by directories", async () => {
@@ -74,13 +84,26 @@ test.each<readonly [ParquetOutputOptions["columns"], unknown, unknown, readonly 
 
 test("wrong options are rejected when the job is defined", () => {
   const invalid: unknown = expect.objectContaining({ code: "REQUEST_INVALID" });
-  for (const options of [{ column: [] }, { columns: "a" }, { where: { a: null } }, { where: { a: { eq: 1 } } }, { where: { a: {} } }])
+  for (const options of [
+    { column: [] },
+    { columns: "a" },
+    { where: { a: null } },
+    { where: { a: { eq: 1 } } },
+    { where: { a: {} } },
+  ])
     expect(() => parquet([], options as never)).toThrow(invalid);
-  for (const options of [undefined, { columns: {} }, { columns: { a: "text" } }, { columns: { a: "date" }, compression: "lzo" }])
+  for (const options of [
+    undefined,
+    { columns: {} },
+    { columns: { a: "text" } },
+    { columns: { a: "date" }, compression: "lzo" },
+  ])
     expect(() => parquetOutput("out", options as never)).toThrow(invalid);
 });
 
-test("a job over DuckDB's partitioned files equals DuckDB's query, and has no output after bad input", { timeout: 180_000 }, async () => {
+test("a job over DuckDB's partitioned files equals DuckDB's query, and has no output after bad input", {
+  timeout: 180_000,
+}, async () => {
   const directory = await mkdtemp(join(tmpdir(), "althing-parquet-job-"));
   const duckdb = await DuckDBInstance.create(":memory:", { threads: "1" });
   const connection = await duckdb.connect();
@@ -91,22 +114,29 @@ test("a job over DuckDB's partitioned files equals DuckDB's query, and has no ou
   });
   const [input, output] = [join(directory, "sales"), join(directory, "sums")];
   const program = fileURLToPath(new URL("./testing/parquet-job.ts", import.meta.url));
-  const start = (): Promise<unknown> => runJobFile(program, { input, output, executors: 1, partitions: 2, splitMb: 0.1 });
+  const start = (): Promise<unknown> =>
+    runJobFile(program, { input, output, executors: 1, partitions: 2, splitMb: 0.1 });
   await connection.run(`CREATE TABLE t AS SELECT i AS id, 'Zürich ' || i % 7 AS city, i % 999 AS cents, md5(i::VARCHAR) AS receipt,
     2024 + i % 3 AS year FROM range(60000) r(i); COPY t TO '${input}' (FORMAT parquet, PARTITION_BY year, ROW_GROUP_SIZE 4096)`);
   await writeFile(join(input, "year=2024/broken.parquet"), "never opened");
   await start();
   const rows = async (query: string): Promise<unknown> => (await connection.runAndReadAll(query)).getRows();
   expect(await rows(`FROM '${output}/*.parquet'`)).toEqual(
-    await rows("SELECT year::VARCHAR, city, sum(cents)::BIGINT FROM t WHERE year >= 2025 AND id < 50000 GROUP BY ALL ORDER BY ALL"),
+    await rows(
+      "SELECT year::VARCHAR, city, sum(cents)::BIGINT FROM t WHERE year >= 2025 AND id < 50000 GROUP BY ALL ORDER BY ALL",
+    ),
   );
   await rm(output, { recursive: true });
 
   const other = join(input, "year=2027/other.parquet");
   await mkdir(join(input, "year=2027"));
   await connection.run(`COPY (SELECT 1::BIGINT AS id, 'Köln' AS city, '5' AS cents) TO '${other}'`);
-  await expect(start()).rejects.toThrow(/other.parquet: its column "cents" is string, and in .*year=2025.* it is int64; read these/);
+  await expect(start()).rejects.toThrow(
+    /other.parquet: its column "cents" is string, and in .*year=2025.* it is int64; read these/,
+  );
   await writeFile(other, (await readFile(other)).subarray(0, 100));
-  await expect(start()).rejects.toThrow(/other.parquet at byte 92: it does not end with a Parquet footer; .* write it again/);
+  await expect(start()).rejects.toThrow(
+    /other.parquet at byte 92: it does not end with a Parquet footer; .* write it again/,
+  );
   expect(existsSync(output)).toBe(false);
 });

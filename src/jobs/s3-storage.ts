@@ -41,7 +41,11 @@ export class S3Storage implements JobStorage {
   }
 
   /** job-s3/one-version */
-  async *read({ path, size, version }: StoredFile, from: number, to?: number): AsyncGenerator<Uint8Array, void, undefined> {
+  async *read(
+    { path, size, version }: StoredFile,
+    from: number,
+    to?: number,
+  ): AsyncGenerator<Uint8Array, void, undefined> {
     const target = objectTarget(partsOf(path).key);
     const call = callFor(path);
     const rejected: S3Call["rejected"] = (status, reason) =>

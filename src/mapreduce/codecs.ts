@@ -93,7 +93,10 @@ export const u32: KeyCodec<number> = {
 
 /** Big-endian. The caller has checked the range. */
 const int32At = (all: Uint8Array, at: number): number =>
-  ((all[at] as number) << 24) | ((all[at + 1] as number) << 16) | ((all[at + 2] as number) << 8) | (all[at + 3] as number);
+  ((all[at] as number) << 24) |
+  ((all[at + 1] as number) << 16) |
+  ((all[at + 2] as number) << 8) |
+  (all[at + 3] as number);
 
 const float = new DataView(new ArrayBuffer(8));
 const SIGN = 1 << 31;

@@ -5,6 +5,7 @@ import { auditMutants } from "./audit.ts";
 import { availabilityMutants } from "./availability.ts";
 import { backupMutants } from "./backups.ts";
 import { catalogLeaseMutants } from "./catalog-leases.ts";
+import { changeFeedMutants } from "./change-feed.ts";
 import { confinementMutants } from "./confinement.ts";
 import { diskMutants } from "./disks.ts";
 import { encryptionMutants } from "./encryption.ts";
@@ -14,6 +15,7 @@ import { fileSessionMutants } from "./file-sessions.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
 import { fileSpaceMutants } from "./file-space.ts";
 import { filesMutants } from "./files.ts";
+import { formatMutants } from "./formats.ts";
 import { groupMutants } from "./group.ts";
 import { inodeMutants } from "./inodes.ts";
 import { keyspaceMutants } from "./keyspace.ts";
@@ -23,7 +25,6 @@ import { largeValueMutants } from "./large-values.ts";
 import { livenessMutants } from "./liveness.ts";
 import { lockAndBatchMutants } from "./locks-and-batches.ts";
 import { loopMutants } from "./loops.ts";
-import { formatMutants } from "./formats.ts";
 import { mapreduceMutants } from "./mapreduce.ts";
 import { monitoringMutants } from "./monitoring.ts";
 import { mountMutants } from "./mount.ts";
@@ -42,6 +43,7 @@ import { removalMutants } from "./removal.ts";
 import { replicationMutants } from "./replication.ts";
 import { s3Mutants } from "./s3.ts";
 import { sagaMutants } from "./saga.ts";
+import { sagaApiMutants } from "./saga-api.ts";
 import { sagaBoundaryMutants } from "./saga-boundaries.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { scaleMutants } from "./scale.ts";
@@ -70,6 +72,7 @@ export const mutants: readonly Mutant[] = [
   ...plannerMutants,
   ...largeStatementMutants,
   ...largeValueMutants,
+  ...changeFeedMutants,
   ...keyspaceMutants,
   ...livenessMutants,
   ...nodeMutants,
@@ -77,6 +80,7 @@ export const mutants: readonly Mutant[] = [
   ...sagaMutants,
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,
+  ...sagaApiMutants,
   ...threadMutants,
   ...unitMutants,
   ...objectMutants,

@@ -17,7 +17,9 @@ export const formatMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "parquet/safe-skipping",
     test: parquet,
-    edits: [{ file: "src/formats/parquet/parquet-reader.ts", find: "compare(highest) >= 0", replace: "compare(highest) > 0" }],
+    edits: [
+      { file: "src/formats/parquet/parquet-reader.ts", find: "compare(highest) >= 0", replace: "compare(highest) > 0" },
+    ],
     why: "rows with the greatest value of their row group are not found",
   },
   {

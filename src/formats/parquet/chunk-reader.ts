@@ -269,7 +269,8 @@ export class ChunkReader {
   }
 }
 
-const valueBytesOf = ({ type }: Leaf): number => VALUE_BYTES + (type.type === "decimal" ? type.precision + type.scale : 0);
+const valueBytesOf = ({ type }: Leaf): number =>
+  VALUE_BYTES + (type.type === "decimal" ? type.precision + type.scale : 0);
 
 const isNumber = (value: unknown): boolean => typeof value === "number";
 

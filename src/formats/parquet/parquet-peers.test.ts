@@ -73,7 +73,9 @@ if (process.env["ALTHING_LONG"] === "1") {
       "compression='brotli', use_dictionary=False, column_encoding={'c3': 'DELTA_BINARY_PACKED', 'c6': 'BYTE_STREAM_SPLIT', 'c8': 'DELTA_BYTE_ARRAY'}",
     ])("pyarrow with %s, and small pages", async (options) => {
       await connection.run(`COPY t TO '${theirs}'`);
-      python(`pq.write_table(pq.read_table('${theirs}'), '${theirs}', data_page_size=500, write_batch_size=33, ${options})`);
+      python(
+        `pq.write_table(pq.read_table('${theirs}'), '${theirs}', data_page_size=500, write_batch_size=33, ${options})`,
+      );
       expect(await copyAndCompare("zstd")).toBe(0);
       python(`for name in ['c7', 'c10', 'c12', 'c17', 'c18', 'c19']:
         assert pq.read_table('${ours}')[name].to_pylist() == pq.read_table('${theirs}')[name].to_pylist(), name`);

@@ -69,7 +69,14 @@ test.each<readonly [ColumnType, unknown]>([
 
 test("a read fetches only the chunks of its columns", async () => {
   const rows = Array.from({ length: 3_000 }, (_, i) => [i, `${i}`.repeat(50)]);
-  const bytes = fileOf([{ name: "n", type: { type: "int32" } }, { name: "s", type: string }], rows, { codec: "none" });
+  const bytes = fileOf(
+    [
+      { name: "n", type: { type: "int32" } },
+      { name: "s", type: string },
+    ],
+    rows,
+    { codec: "none" },
+  );
   let fetched = 0;
   const read = (from: number, to: number): Promise<Uint8Array> => {
     fetched += to - from;
@@ -124,7 +131,10 @@ function handMade({ page, count, rows = count, header, chunk, element }: HandMad
   const head = thrift({ field_1: 0, field_2: page.length, field_3: page.length, field_5: dataHeader, ...header });
   const meta = { field_4: 0, field_5: count, field_7: head.length + page.length, field_9: 4, ...chunk };
   const footer = thrift({
-    field_2: [{ field_4: "root", field_5: 1 }, { field_1: 1, field_3: 0, field_4: "n", ...element }],
+    field_2: [
+      { field_4: "root", field_5: 1 },
+      { field_1: 1, field_3: 0, field_4: "n", ...element },
+    ],
     field_3: rows,
     field_4: [{ field_1: [{ field_3: meta }], field_3: rows }],
   });

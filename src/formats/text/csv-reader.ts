@@ -12,7 +12,6 @@ import { LineReader } from "./line-reader.ts";
 import type { Range, RecordReader, RecordSink } from "./record-reader.ts";
 import type { Encoding } from "./transcode.ts";
 
-
 /** The header row must end within this many bytes. */
 export const CSV_HEAD_BYTES: number = 64 * 1024;
 
@@ -45,7 +44,11 @@ export class CsvReader implements RecordReader {
       record: (row: string) => this.#line(row),
       bad: (reason: string, raw: string) => this.#reject(reason, raw),
     };
-    this.#lines = new LineReader(range, recordBytesMax, target, { rows: quotedNewlines ? { path, separator } : undefined, encoding: options.encoding, onBlock: (text, from) => this.#block(text, from) });
+    this.#lines = new LineReader(range, recordBytesMax, target, {
+      rows: quotedNewlines ? { path, separator } : undefined,
+      encoding: options.encoding,
+      onBlock: (text, from) => this.#block(text, from),
+    });
     if (header && range.start > 0) this.#readNames(head, path);
   }
 

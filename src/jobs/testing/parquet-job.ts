@@ -10,5 +10,8 @@ export default job({
   map: (sale, emit) => emit([sale.year, sale.city], sale.cents),
   reduce: sum(),
   partition: "sorted",
-  output: parquetOutput(undefined, { columns: { year: "string", city: "string", cents: "int64" }, compression: "zstd" }),
+  output: parquetOutput(undefined, {
+    columns: { year: "string", city: "string", cents: "int64" },
+    compression: "zstd",
+  }),
 });

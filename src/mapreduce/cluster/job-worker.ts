@@ -310,7 +310,10 @@ export class JobWorker {
     const slots = (): number => this.#slots;
     const { timings } = this.#settings;
     const onAssigned = (): void => this.wake();
-    const master = new JobMaster({ ...this.#ports, timings, slots, onAssigned, log: (id, line) => this.#log(id, line) }, claimed);
+    const master = new JobMaster(
+      { ...this.#ports, timings, slots, onAssigned, log: (id, line) => this.#log(id, line) },
+      claimed,
+    );
     this.#masters.set(job, master);
     void this.#runMaster(claimed.header, master);
   }

@@ -126,7 +126,12 @@ export class MapTask {
   /** Maps a split of a columnar file. The offset of a record is its row number. */
   scan(split: SplitRange, format: Columnar<unknown>, source: FileSource): AsyncIterable<number> {
     const position = { row: 0 };
-    return format.scan(source, split, this.#sink(split.input, split.path, () => position.row), position);
+    return format.scan(
+      source,
+      split,
+      this.#sink(split.input, split.path, () => position.row),
+      position,
+    );
   }
 
   /** Maps records that are in memory already. */

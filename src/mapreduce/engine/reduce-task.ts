@@ -96,8 +96,7 @@ export function* reduceRecords(
   const initial = taskContext(identity, "reduce", counters, (name, key, value) => named.write(name, key, value));
   const output = new OutputWriter(format, target);
   const groupCount = yield* withHooks(job, initial, function* (context): TaskSteps<number> {
-    if (reduce === identityReduce && canCopy(plan, format))
-      return yield* copyRecords(records, output, heartbeat);
+    if (reduce === identityReduce && canCopy(plan, format)) return yield* copyRecords(records, output, heartbeat);
     if (!isAsync(reduce)) return yield* reduceGroups(reduce, plan, records, output, context, heartbeat);
     let count = 0;
     const emit = (key: unknown, value?: unknown): void => output.write(key, value);

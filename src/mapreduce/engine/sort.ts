@@ -107,9 +107,17 @@ function gatherKeys(cells: Uint32Array, order: Uint32Array, from: number, to: nu
 }
 
 /** The word is meaningless for a key that ends before it does. */
-function gatherWords(view: DataView, starts: Uint32Array, from: number, to: number, depth: number, words: Uint32Array): void {
+function gatherWords(
+  view: DataView,
+  starts: Uint32Array,
+  from: number,
+  to: number,
+  depth: number,
+  words: Uint32Array,
+): void {
   const last = view.byteLength - 4;
-  if (last >= 0) for (let i = from; i < to; i++) words[i] = view.getUint32(Math.min(last, (starts[i] as number) + depth));
+  if (last >= 0)
+    for (let i = from; i < to; i++) words[i] = view.getUint32(Math.min(last, (starts[i] as number) + depth));
 }
 
 /** All indexes are in range: they come from `order`, and loops go over what their caller has counted. */

@@ -35,7 +35,14 @@ export function csv(paths: string | readonly string[] = [], options: CsvOptions 
     canSplit: true,
     headBytes: header ? CSV_HEAD_BYTES : 0,
     ...(quotedNewlines ? { startsOf: (offsets, bytesMax) => new RowStarts(offsets, bytesMax, separator) } : {}),
-    open: (range, sink, read) => new CsvReader(range, withPartitions(sink, read.path, options), { ...read, header, separator, quotedNewlines, encoding }),
+    open: (range, sink, read) =>
+      new CsvReader(range, withPartitions(sink, read.path, options), {
+        ...read,
+        header,
+        separator,
+        quotedNewlines,
+        encoding,
+      }),
   }));
   return { format, paths: inputPaths("csv", paths) };
 }

@@ -7,7 +7,10 @@ import type { Format } from "./format.ts";
 import { encoded, type HiveOptions, type TextOptions, withPartitions } from "./text-options.ts";
 
 /** One JSON value for each line. Blank lines are skipped. `T` is an unchecked assertion by the caller. */
-export function jsonl<T = unknown>(paths: string | readonly string[] = [], options: TextOptions & HiveOptions = {}): Input<T> {
+export function jsonl<T = unknown>(
+  paths: string | readonly string[] = [],
+  options: TextOptions & HiveOptions = {},
+): Input<T> {
   // `paths.map(jsonl)` passes an index.
   if (typeof options !== "number") checkKnownOptions("read JSON lines", options, ["encoding", "hive"]);
   const format = encoded<unknown>(options, (encoding) => ({

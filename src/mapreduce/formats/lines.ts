@@ -13,7 +13,8 @@ export function lines(paths: string | readonly string[] = [], options: TextOptio
   const format = encoded<string>(options, (encoding) => ({
     canSplit: true,
     headBytes: 0,
-    open: (range, sink, { recordBytesMax }) => new LineReader(range, recordBytesMax, sink, { encoding, dropsReturn: true }),
+    open: (range, sink, { recordBytesMax }) =>
+      new LineReader(range, recordBytesMax, sink, { encoding, dropsReturn: true }),
   }));
   return { format, paths: inputPaths("lines", paths) };
 }

@@ -20,7 +20,9 @@ export function parquetEncoder(options: ParquetWriterOptions): FileEncoder {
 const isAbsent = (value: unknown): boolean => value === null || value === undefined;
 
 const isRecord = (value: unknown): value is object =>
-  typeof value === "object" && value !== null && [Object.prototype, null].includes(Object.getPrototypeOf(value) as null);
+  typeof value === "object" &&
+  value !== null &&
+  [Object.prototype, null].includes(Object.getPrototypeOf(value) as null);
 
 /** The key fills the first columns. The value fills the rest: an array by position, and an object by name. */
 function rowOf(columns: readonly Column[], key: unknown, value: unknown): readonly unknown[] {
@@ -38,6 +40,8 @@ function rowOf(columns: readonly Column[], key: unknown, value: unknown): readon
     given.delete(name);
   }
   for (const name of given.keys())
-    throw new TypeError(`Cannot write the property "${name}": the value's columns are ${rest.map((one) => one.name).join(", ")}`);
+    throw new TypeError(
+      `Cannot write the property "${name}": the value's columns are ${rest.map((one) => one.name).join(", ")}`,
+    );
   return row;
 }

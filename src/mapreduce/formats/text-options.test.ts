@@ -7,7 +7,10 @@ import { jsonl } from "./jsonl.ts";
 import { lines } from "./lines.ts";
 
 const table = 'città,n\r\n"Zoë\nÿ",1\r\nÅ,2\r\n';
-const rows = [{ città: "Zoë\nÿ", n: "1" }, { città: "Å", n: "2" }];
+const rows = [
+  { città: "Zoë\nÿ", n: "1" },
+  { città: "Å", n: "2" },
+];
 
 test.each([
   ["latin1", Buffer.from(table, "latin1")],
@@ -17,7 +20,10 @@ test.each([
   ["utf-16", Buffer.from(`\ufeff${table}`, "utf16le").swap16()],
 ] as const)("job-input/each-record-once csv() reads %s, however the file is cut", (encoding, file) => {
   for (let size = 1; size < 12; size++)
-    expect(read(csv([], { encoding }), new Uint8Array(file), size, 13 - size)).toMatchObject({ records: rows, bad: [] });
+    expect(read(csv([], { encoding }), new Uint8Array(file), size, 13 - size)).toMatchObject({
+      records: rows,
+      bad: [],
+    });
 });
 
 test("Windows-1252 differs from Latin-1 from 0x80 to 0x9F", () => {

@@ -205,7 +205,10 @@ async function checkSchemas(
     /** The first file that is not skipped. Every later command compares with it. */
     let first: readonly Split[] = [];
     for (let at = 0; at < all.length; at += COMPARED_MAX) {
-      const splits = [...first, ...all.slice(at, at + COMPARED_MAX).map((one) => ({ ...one, start: 0, end: undefined }))];
+      const splits = [
+        ...first,
+        ...all.slice(at, at + COMPARED_MAX).map((one) => ({ ...one, start: 0, end: undefined })),
+      ];
       const { params } = options;
       const command = { type: "align", stage, taskKey: "align", attempt: "align", params, sideFiles, splits } as const;
       const { starts } = await callWithRetries(ports, command, "aligned", "comparing the schemas", options);
