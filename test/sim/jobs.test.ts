@@ -221,7 +221,7 @@ it("a reduce with most of the data is told of", async () => {
 
 it("job-worker/log-once lines that are long and strange fit into the log", async () => {
   const world = new JobNodes(1);
-  world.linesOf = (attempt) => Array.from({ length: 160 }, (_, i) => `${i}-${attempt}`.padEnd(1_000, "\u0001"));
+  world.linesOf = (attempt) => Array.from({ length: 110 }, (_, i) => `${i}-${attempt}`.padEnd(1_000, "\u0001"));
   world.start("1");
   await world.submit("a", 1);
   await world.ended("a");

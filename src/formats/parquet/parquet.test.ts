@@ -112,7 +112,8 @@ test("parquet/safe-skipping a row group is skipped only if no row matches, for e
 
 function thrift(fields: Parameters<typeof serializeTCompactProtocol>[1]): Uint8Array {
   const out = new ByteWriter();
-  serializeTCompactProtocol(out, fields);
+  const byId = Object.entries(fields).sort(([a], [b]) => a.localeCompare(b, "en", { numeric: true }));
+  serializeTCompactProtocol(out, Object.fromEntries(byId));
   return out.getBytes();
 }
 

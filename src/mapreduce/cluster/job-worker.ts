@@ -153,7 +153,7 @@ export class JobWorker {
     await session?.end();
   }
 
-  /** Polls now, because a job was submitted or a task assigned. */
+  /** Polls now, because a job was submitted, a task assigned or a line printed. */
   wake(): void {
     this.#pause.wake();
   }
@@ -402,7 +402,9 @@ export class JobWorker {
   #log(job: string, line: string): void {
     const lines = this.#lines.get(job) ?? { count: 0, rows: 0, waiting: [], sending: undefined };
     this.#lines.set(job, lines);
-    if (lines.count++ < LINES_MAX) lines.waiting.push([Math.floor(this.#ports.clock.wallMs()), line.slice(0, 1_000)]);
+    if (lines.count++ >= LINES_MAX) return;
+    lines.waiting.push([Math.floor(this.#ports.clock.wallMs()), line.slice(0, 1_000)]);
+    this.wake(); // a small job may end before the next poll, and its submitter would miss the line
   }
 
   /** job-worker/log-once */
