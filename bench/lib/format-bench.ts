@@ -10,7 +10,16 @@ import { writeListing, writePackages, writeSales } from "./job-data.ts";
 import type { JobRunner } from "./job-runner.ts";
 import { median } from "./stats.ts";
 
-const jobFile = (name: string): string => fileURLToPath(new URL(`./jobs/${name}.ts`, import.meta.url));
+const jobs = {
+  countLines: fileURLToPath(new URL("./jobs/count-lines.ts", import.meta.url)),
+  joinLines: fileURLToPath(new URL("./jobs/join-lines.ts", import.meta.url)),
+  sortLines: fileURLToPath(new URL("./jobs/sort-lines.ts", import.meta.url)),
+  skewedKey: fileURLToPath(new URL("./jobs/skewed-key.ts", import.meta.url)),
+  sumCsv: fileURLToPath(new URL("./jobs/sum-csv.ts", import.meta.url)),
+  sumJsonl: fileURLToPath(new URL("./jobs/sum-jsonl.ts", import.meta.url)),
+  sumParquet: fileURLToPath(new URL("./jobs/sum-parquet.ts", import.meta.url)),
+  scanParquet: fileURLToPath(new URL("./jobs/scan-parquet.ts", import.meta.url)),
+};
 
 const tsv = (path: string, columns: string): string =>
   `read_csv('${path}', columns = {${columns}}, delim = '\t', quote = '', escape = '', header = false, auto_detect = false)`;
@@ -30,7 +39,7 @@ async function compare(
   const output = await run.ours(
     what,
     "Althing",
-    jobFile(job),
+    job,
     input.map((name) => run.path(name)),
   );
   run.mustBe(run.sorted("duck.tsv"), run.sorted(`${output}/*`), `the results of "${what}"`);
@@ -43,30 +52,30 @@ export async function measureLines(run: JobRunner): Promise<void> {
   await compare(
     run,
     "count, lines()",
-    "count-lines",
+    jobs.countLines,
     ["listing"],
     `SELECT package, count(*) FROM ${LISTING} GROUP BY 1`,
   );
   const joined = `SELECT package, section, sum(size) FROM ${LISTING} l JOIN ${PACKAGES} p USING (package) GROUP BY 1, 2`;
-  await compare(run, "join, lines()", "join-lines", ["listing", "packages.tsv"], joined);
+  await compare(run, "join, lines()", jobs.joinLines, ["listing", "packages.tsv"], joined);
   // A stable sort by the first field, as the job's is.
   await run.theirs("sort, lines()", "GNU sort", `sort -s -t '\t' -k1,1 -S 2G --parallel=2 ${listing} > sorted.txt`);
-  const output = await run.ours("sort, lines()", "Althing", jobFile("sort-lines"), listing);
+  const output = await run.ours("sort, lines()", "Althing", jobs.sortLines, listing);
   run.shell(`cat ${output}/* | cmp - sorted.txt && rm -r ${output} sorted.txt`);
   run.input("listing/files.tsv", (file) => writeListing(file, 0.9));
   const skewed = `SELECT package, count(*), sum(length(path)) FROM ${LISTING} GROUP BY 1`;
-  await compare(run, "skewed key, lines()", "skewed-key", ["listing"], skewed);
+  await compare(run, "skewed key, lines()", jobs.skewedKey, ["listing"], skewed);
   rmSync(listing);
 }
 
 export async function measureRows(run: JobRunner): Promise<void> {
   const sales = run.input("sales.csv", writeSales);
   const sums = (from: string): string => `SELECT city, sum(cents) FROM ${from} GROUP BY 1`;
-  await compare(run, "count, csv()", "sum-csv", ["sales.csv"], sums("'sales.csv'"));
+  await compare(run, "count, csv()", jobs.sumCsv, ["sales.csv"], sums("'sales.csv'"));
   // A line of JSON has about 90 bytes.
   const rowCount = Math.ceil(statSync(sales).size / 90);
   run.shell(run.duckCommand(`COPY (FROM 'sales.csv' LIMIT ${rowCount}) TO 'sales.jsonl' (FORMAT json)`));
-  await compare(run, "count, jsonl()", "sum-jsonl", ["sales.jsonl"], sums("'sales.jsonl'"));
+  await compare(run, "count, jsonl()", jobs.sumJsonl, ["sales.jsonl"], sums("'sales.jsonl'"));
   for (const name of ["sales.csv", "sales.jsonl"]) rmSync(run.path(name));
 }
 
@@ -82,7 +91,7 @@ export async function measureParquet(run: JobRunner, megabytes: number, largeGb:
   await compare(
     run,
     "sum, parquet()",
-    "sum-parquet",
+    jobs.sumParquet,
     ["sales.parquet"],
     "SELECT 'cents', sum(cents) FROM 'sales.parquet'",
   );
@@ -94,7 +103,7 @@ export async function measureParquet(run: JobRunner, megabytes: number, largeGb:
     const query = `SELECT city, sum(cents) * ${copies} FROM 'sales.parquet' GROUP BY 1`;
     run.shell(run.duckCommand(`COPY (${query}) TO 'duck.tsv' (DELIMITER '\t', HEADER false)`));
     const output = await run.withPeaks(Math.round((copies * statSync(path).size) / 1e6), () =>
-      run.ours("large Parquet", "Althing", jobFile("scan-parquet"), run.path("large")),
+      run.ours("large Parquet", "Althing", jobs.scanParquet, run.path("large")),
     );
     run.mustBe(run.sorted("duck.tsv"), run.sorted(`${output}/*`), "the sums of the large input");
     rmSync(run.path("large"), { recursive: true });
@@ -112,7 +121,7 @@ export async function measureSmallJob(run: JobRunner): Promise<void> {
     const seconds: number[] = [];
     for (let round = 0; round <= SMALL_ROUNDS; round++) {
       const [output, startedMs] = [`small/${round}`, performance.now()];
-      await runJobFile(jobFile("count-lines"), { input: "small/files.tsv", output, endpoints: cluster.endpoints });
+      await runJobFile(jobs.countLines, { input: "small/files.tsv", output, endpoints: cluster.endpoints });
       seconds.push((performance.now() - startedMs) / 1_000);
       run.mustBe("Köln\t5000\nZürich\t5000\n", await files.text(`${output}/part-00000`), "the counts of the small job");
     }

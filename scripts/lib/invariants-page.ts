@@ -227,6 +227,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "jobs/task-disk.ts": ["src/jobs/stored-runs.test.ts"],
   "jobs/shipped-program.ts": ["src/jobs/shipped-program.test.ts"],
   "jobs/cluster": ["test/e2e/jobs/jobs-cluster.test.ts"],
+  "formats/parquet": ["src/formats/parquet/parquet.test.ts"],
   "formats/text": ["src/mapreduce/formats/formats.test.ts"],
   "mapreduce/formats": ["src/mapreduce/formats/formats.test.ts"],
   saga: ["src/saga/saga.test.ts"],

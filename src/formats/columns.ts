@@ -9,7 +9,7 @@
  * | `string`, `uuid`, `json` | a string; for `json`, the JSON text |
  * | `bytes` | a `Uint8Array` |
  * | `date`, `time` | `2026-01-31`, `0044-03-15 BC`, `infinity`; `12:30:00.25` |
- * | `timestamp` | `2026-01-31T12:30:00.25`, followed by `Z` if `isUtc`. The writer also takes a space, an offset or a `Date` |
+ * | `timestamp` | `2026-01-31T12:30:00.25`, and `Z` if `isUtc`. The writer also takes an offset, or a `Date` |
  * | `list` | an array |
  * | `struct`, `map` | an object. The keys of a map become strings |
  */

@@ -1,4 +1,4 @@
-/** Creates the objects for the rows of a file. A generated object literal is five times faster than setting properties. */
+/** Creates the objects for the rows of a file. A generated object literal is faster than setting properties. */
 
 /** V8 stores larger objects as dictionaries anyway. */
 const GENERATED_COLUMNS_MAX = 127;

@@ -1,4 +1,4 @@
-/** Decimals, dates and times between their text (`columns.ts`) and integers. Parsers return undefined for other text. */
+/** Decimals, dates and times between text (`columns.ts`) and integers. Parsers return undefined for other text. */
 import { civilOfDays, daysInMonth, daysOfCivil } from "../base/civil-days.ts";
 
 const DAY_SECONDS = 86_400;

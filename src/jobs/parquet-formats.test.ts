@@ -28,9 +28,8 @@ async function scanned(options: ParquetOptions, splitBytes = file.length, path =
   const sink = { record: (record: unknown) => void records.push(record), bad: () => undefined };
   for (let start = 0; start < file.length; start += splitBytes) {
     const range = { start, end: start + splitBytes };
-    await Array.fromAsync(
-      parquet([], options).format.columnar?.scan(sourceOfBytes(path, file), range, sink, { row: 0 }) ?? [],
-    );
+    const { columnar } = parquet([], options).format;
+    for await (const _ of columnar?.scan(sourceOfBytes(path, file), range, sink, { row: 0 }) ?? []);
   }
   return records;
 }

@@ -127,7 +127,9 @@ function typeOf(name: string, given: unknown): ColumnType {
   const simple = simpleTypes.find((type) => type === given);
   if (simple !== undefined) return { type: simple };
   if (given === "timestamp" || given === "timestamptz") return { type: "timestamp", isUtc: given === "timestamptz" };
-  const [, precision = 0, scale = 0] = (/^decimal\((\d+), ?(\d+)\)$/.exec(String(given)) ?? []).map(Number);
+  const [, precision = 0, scale = 0] = (
+    /^decimal\((\d+), ?(\d+)\)$/.exec(typeof given === "string" ? given : "") ?? []
+  ).map(Number);
   if (precision >= 1 && precision <= 38 && scale <= precision) return { type: "decimal", precision, scale };
   const known = `${simpleTypes.join(", ")}, timestamp, timestamptz, decimal(P,S) with at most 38 digits`;
   throw invalid(`Cannot write Parquet: the type of "${name}" must be one of ${known}, a [list] or a { struct }`);

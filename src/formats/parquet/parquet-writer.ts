@@ -1,4 +1,4 @@
-/** Writes a Parquet file one row group at a time. It checks and converts the values, and hyparquet-writer encodes them. */
+/** Writes a Parquet file one row group at a time. It checks the values, and hyparquet-writer encodes them. */
 import { ByteWriter } from "hyparquet-writer/src/bytewriter.js";
 import { ParquetWriter as Encoder } from "hyparquet-writer/src/parquet-writer.js";
 import { utf8 } from "../../base/bytes.ts";
@@ -139,7 +139,8 @@ function stored(name: string, type: ColumnType, value: unknown, size: { bytes: n
   const isDate = value instanceof Date && type.type === "timestamp" && !Number.isNaN(value.getTime());
   const converted = isDate ? int64Of(BigInt(value.getTime()) * 1_000n) : scalar(type, value);
   if (converted !== undefined) return converted;
-  const shown = typeof value === "object" ? "an object" : `the ${typeof value} ${`${value as string}`.slice(0, 100)}`; // any primitive
+  // The cast stands for any primitive.
+  const shown = typeof value === "object" ? "an object" : `the ${typeof value} ${`${value as string}`.slice(0, 100)}`;
   throw new FormatError(
     `Cannot write ${shown} to the column "${name}" of type ${typeName(type)}; convert the value, or change the type`,
   );

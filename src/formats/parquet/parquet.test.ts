@@ -84,7 +84,9 @@ test("a read fetches only the chunks of its columns", async () => {
   };
   const file = await openParquet({ path: "f", size: bytes.length, read }, { compression });
   fetched = 0;
-  expect(await Array.fromAsync(file.read(0, ["n"]))).toMatchObject([{ rowCount: 3_000 }]);
+  const counts: number[] = [];
+  for await (const { rowCount } of file.read(0, ["n"])) counts.push(rowCount);
+  expect(counts).toEqual([3_000]);
   expect(fetched).toBeLessThan(13_000);
 });
 

@@ -133,7 +133,7 @@ function presentField(node: Node): Field {
   const [key, value] = fields;
   if (isCollection && annotation.startsWith("MAP") && key !== undefined && value !== undefined && fields.length === 2) {
     const pairs = listOf(child, { ...key, assemble: (all) => [keyText(key.assemble(all)), value.assemble(all)] });
-    const assemble: Field["assemble"] = (all) => Object.fromEntries(pairs.assemble(all) as [string, unknown][]); // as above
+    const assemble: Field["assemble"] = (all) => Object.fromEntries(pairs.assemble(all) as [string, unknown][]);
     return { name, leaves, type: { type: "map", key: key.type, value: value.type }, assemble };
   }
   if (isCollection && annotation.startsWith("MAP")) return { ...fieldOf(child), name }; // a set of keys
