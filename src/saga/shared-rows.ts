@@ -9,7 +9,7 @@ export interface SharedRows {
   get(key: string): Promise<string | undefined>;
   put(key: string, value: string): void;
   delete(key: string): void;
-  /** Rows whose keys begin with `prefix`, which ends in `/`, in the order of their UTF-8 bytes. `after`: a rest to skip to. */
+  /** Rows whose keys begin with `prefix`, which ends in `/`, in UTF-8 order. It starts after `prefix + after`. */
   scan(prefix: string, limit: number, after?: string): Promise<readonly (readonly [key: string, value: string])[]>;
 }
 

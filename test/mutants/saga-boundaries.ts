@@ -52,9 +52,9 @@ export const sagaBoundaryMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/saga/run/live-run.ts",
-        find: "Math.min(deadlineMs, createdMs + deadlineMs - this.#host.clock.wallMs())",
+        find: "Math.min(deadlineMs, startMs + deadlineMs - this.#host.clock.wallMs())",
         replace:
-          'this.#start.status === "stuck" ? deadlineMs : Math.min(deadlineMs, createdMs + deadlineMs - this.#host.clock.wallMs())',
+          'this.#start.status === "stuck" ? deadlineMs : Math.min(deadlineMs, startMs + deadlineMs - this.#host.clock.wallMs())',
       },
     ],
     why: "each takeover extends the deadline of a stuck run",

@@ -214,6 +214,16 @@ const probes: Probes = {
   ),
   ...probesOf("SagaEngine.", { start: [waiting, null, unknown], list: [unknown], fork: [run.id, unknown] }, engine),
   ...probesOf(
+    "Schedules.",
+    {
+      create: [{ id: "s", cron: "0 8 * * *", saga: waiting }, unknown],
+      update: ["s", {}, unknown],
+      "pause resume delete get": ["s", unknown],
+      list: [unknown],
+    },
+    engine.schedules,
+  ),
+  ...probesOf(
     "Run.",
     {
       "approve reject cancel pause skip": ["a", unknown],

@@ -1,6 +1,6 @@
 /**
- * What a run leaves behind when it ends or is suspended: free slots, and entries for whoever waits for it. They commit
- * with its status (saga-queue/slot-with-status, saga-due/with-cause).
+ * What a run leaves behind when it ends or is suspended: free slots, and entries for the runs that wait for it. They
+ * commit with its status (saga-queue/slot-with-status, saga-due/with-cause).
  *
  * A parent in this worker's memory needs no entry: it learns of its child's end directly. It is kept in memory until
  * then, and if the worker dies, the parent's replay finds that the child has ended.

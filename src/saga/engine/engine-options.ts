@@ -27,8 +27,8 @@ export type SagaEvent =
   /** A schedule could not start this run, and continues with its next occurrence. */
   | { readonly type: "schedule-failed"; readonly run: string; readonly saga: string; readonly reason: string }
   /**
-   * An occurrence of a schedule started no run. `late`: it was older than `catchupWindowMs`. `overlap`: the previous run
-   * had not ended. `run` is the id that its run would have had.
+   * An occurrence of a schedule started no run. `late`: it was older than `catchupWindowMs`. `overlap`: the previous
+   * run had not ended. `run` is the id that its run would have had.
    */
   | {
       readonly type: "schedule-missed";

@@ -70,7 +70,7 @@ export type Placement = Pick<RunHeader, "id" | "saga" | "queue" | "key" | "paren
 export const placementOf = ({ id, saga, queue, key, parent }: RunHeader): Placement | undefined =>
   (queue ?? key ?? parent) === undefined ? undefined : { id, saga, queue, key, parent };
 
-/** saga-queue/slot-with-status, saga-due/with-cause: the writes that commit with this status. `entries`: their count. */
+/** The writes that commit with this status (saga-due/with-cause). `entries`: the length of the run's history. */
 export function leavingWrites(run: Placement, status: RunStatus, entries: number, nowMs: number): readonly RowWrite[] {
   const { id, queue, parent } = run;
   const writes: RowWrite[] = [];

@@ -6,8 +6,8 @@
  * saga-schedule/one-run. Each occurrence yields one run or is missed, however many processes serve the schedule and
  *     wherever they die: the row names a decided occurrence until its run exists.
  * saga-schedule/catch-up. Occurrences that passed while no process was up are started late, if they are at most
- *     `catchupWindowMs` old. For a declared schedule, ended runs are retained at least that long: if its row is deleted,
- *     only they show which occurrences have had a run.
+ *     `catchupWindowMs` old. For a declared schedule, ended runs are retained at least that long: if its row is
+ *     deleted, only they show which occurrences have had a run.
  * saga-schedule/missed. A missed occurrence is counted in the row, and the process that counts it emits an event.
  * saga-schedule/skip-invalid. Transient failures are retried. A run that can never start is reported and skipped.
  */

@@ -160,7 +160,7 @@ export class Schedules {
     return await this.#setPaused(`resume the schedule ${id}`, id, false, options);
   }
 
-  /** Its runs continue. A declared schedule returns while a process declares it. Resolves with false if there is none. */
+  /** Its runs continue. A schedule that is still declared returns. Resolves with false if there is none. */
   async delete(id: string, options: WaitOptions = {}): Promise<boolean> {
     return await this.#call(`delete the schedule ${id}`, id, options, () =>
       this.#ports.journal.share(async (rows) => {

@@ -222,8 +222,8 @@ select is_committed from shared`,
 );
 
 /**
- * saga-journal/wake. $2: evictions by run. `has_unseen` is volatile, so it reads the inbox as it is after the lock was
- * acquired, and not as it was when the statement began.
+ * $2: evictions by run. `has_unseen` is volatile, so it reads the inbox as it is after the lock was acquired, and not
+ * as it was when the statement began (saga-journal/wake).
  */
 export const evict: SqlStatement = statement(
   "evict",
