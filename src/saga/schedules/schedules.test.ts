@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import type { StandardSchema } from "../context.ts";
 import type { SagaEngine } from "../engine/saga-engine.ts";
 import { saga } from "../saga.ts";
-import { journalKinds, SagaRig } from "../testing/saga-rig.ts";
+import { intercepted, journalKinds, SagaRig } from "../testing/saga-rig.ts";
 
 const report = saga("report", (ctx, to: string) => ctx.step("send", () => to));
 const slow = saga("slow", (ctx) => ctx.signal("end"));
@@ -98,6 +98,21 @@ describe("saga-schedule/missed: after a time without workers", () => {
     expect([missed.length, started.length]).toEqual([1_000, 3]);
     expect(missed.at(-1)?.reason).toContain("nor the later occurrences");
   });
+});
+
+it("saga-schedule/missed: a pause that overtakes the decision about an occurrence stands, and counts nothing", async () => {
+  const rig = new SagaRig();
+  const client = await rig.engine([]);
+  // The overlap policy reads the previous run between the read of the schedule and its write.
+  const pausing = intercepted(async (name, call) => {
+    if (name === "views") await client.schedules.pause("s");
+    return await call();
+  });
+  await rig.engine([slow], {}, pausing);
+  await rig.until(client.schedules.create({ id: "s", cron: every(1), saga: slow, overlap: "skip" }));
+  await passNext(rig, 1_000, 3);
+  expect(await rig.until(client.schedules.get("s"))).toMatchObject({ isPaused: true, missed: 0 });
+  expect([await runsOf(rig, client, "status"), missedIn(rig)]).toEqual([["running"], []]);
 });
 
 it("a run gets the highest registered version, which checks the input", async () => {

@@ -442,6 +442,25 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await expect.poll(() => page.getByRole("rowheader").allInnerTexts()).toEqual(["order-1"]);
     });
 
+    test("a schedule is created, changed, paused and deleted", async () => {
+      const page = await at("sagas");
+      await page.getByRole("link", { name: "Schedules" }).click();
+      const fields = { "Schedule id": "yearly", Saga: "order", "Cron expression": "0 8 1 1 *", "Input (JSON)": HTML };
+      for (const [name, value] of Object.entries(fields))
+        await page.getByRole("textbox", { name, exact: true }).fill(value);
+      await page.getByRole("button", { name: "Create schedule" }).click();
+      await page.getByRole("button", { name: "Edit" }).click();
+      await page.getByLabel("Overlap policy").selectOption("skip");
+      await page.getByRole("button", { name: "Save" }).click();
+      await page.getByRole("cell", { name: "skip" }).waitFor();
+      await page.getByRole("button", { name: "Pause" }).click();
+      await page.getByRole("button", { name: "Resume" }).waitFor();
+      expect(await engine.schedules.get("yearly")).toMatchObject({ input: JSON.stringify(HTML), isPaused: true });
+      await page.getByRole("button", { name: "Delete" }).click();
+      await page.getByRole("button", { name: "Confirm: Delete" }).click();
+      await page.getByText("No schedules yet.").waitFor();
+    });
+
     test.each(["light", "dark"] as const)(
       "all pages have enough contrast in the %s theme and fit a narrow screen",
       async (colorScheme) => {
