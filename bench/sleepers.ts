@@ -2,13 +2,13 @@
  * `npm run bench sleepers`: the memory of a worker, and the speed of new runs, before and after many runs have begun to
  * sleep. This process is the worker. See `README.md`.
  */
-import { mkdtempSync, rmSync } from "node:fs";
+import { chmodSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { connect } from "../src/client.ts";
-import { openEngine, type SagaEngine, saga } from "../src/saga.ts";
+import { openEngine, type SagaEngine, type SagaEvent, saga } from "../src/saga.ts";
 import { hardware } from "./lib/hardware.ts";
 import { althingOnNodes, onPostgres } from "./lib/saga-systems.ts";
 import { median } from "./lib/stats.ts";
@@ -21,6 +21,10 @@ const WOKEN = 20;
 
 const trial = saga("trial", async (ctx) => await ctx.signal<string>("upgrade", { timeoutMs: MONTH_MS }));
 const short = saga("short", (ctx) => ctx.step("work", () => 1));
+const progress = (text: string): void => void process.stderr.write(`${text}\n`);
+const onEvent = (event: SagaEvent): void => {
+  if (event.type !== "run-ended") progress("error" in event ? `${event.type}: ${String(event.error)}` : event.type);
+};
 const idOf = (index: number): string => `trial-${String(index).padStart(8, "0")}`;
 
 export async function benchSleepers(args: readonly string[]): Promise<void> {
@@ -29,14 +33,17 @@ export async function benchSleepers(args: readonly string[]): Promise<void> {
   const count = Number(values.runs);
   if (!Number.isInteger(count) || count < WOKEN) throw new Error(`--runs must be an integer of at least ${WOKEN}`);
   const folder = mkdtempSync(join(tmpdir(), "althing-sleepers-"));
+  chmodSync(folder, 0o755); // PostgreSQL runs as another user
   const system = values.postgres === true ? await onPostgres(folder, "althing") : await althingOnNodes(folder);
   const client = values.postgres === true ? undefined : await connect(system.url);
   try {
-    await using engine = await openEngine(client ?? system.url, { sagas: [trial, short], onEvent: () => undefined });
+    await using engine = await openEngine(client ?? system.url, { sagas: [trial, short], onEvent });
     await measure(engine); // warms up
     const before = await measure(engine);
+    progress(`before: ${before}`);
     const filled = await fill(engine, count);
     const after = await measure(engine);
+    progress(`after: ${after}`);
     const wokenMs = await wake(engine, count);
     const peakMb = Math.round(process.resourceUsage().maxRSS / 1_024);
     const { cores, cpu } = hardware(folder);
@@ -65,12 +72,13 @@ async function fill(engine: SagaEngine, count: number): Promise<number> {
   let next = 0;
   const starter = async (): Promise<void> => {
     while (next < count) {
-      if (++next % 50_000 === 0) process.stderr.write(`${next} runs\n`);
+      if (++next % 50_000 === 0) progress(`${next} runs`);
       await engine.start(trial, undefined, { id: idOf(next) });
     }
   };
   await Promise.all(Array.from({ length: FILL_CONCURRENCY }, starter));
   const seconds = (performance.now() - beganMs) / 1_000;
+  progress(`started in ${seconds.toFixed(1)} s`);
   // Runs that found the worker full are claimed in id order, so the last ones are evicted last.
   const from = idOf(Math.max(0, count - 20_000));
   const isAsleep = async (): Promise<boolean> => {
