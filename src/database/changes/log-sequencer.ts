@@ -150,7 +150,9 @@ export const noSuchLog = (log: string): AlthingError =>
 
 /** changes/one-sequencer */
 export function putState(calls: TransactionCalls, log: string, state: LogState): void {
-  calls.write("update a change log", encodeTuple(stateKey(log)), encodeJson(state));
+  const key = encodeTuple(stateKey(log));
+  calls.noteRead(key, true); // txn-runner/retry-locks-first: a busy reader must not starve the trimming
+  calls.write("update a change log", key, encodeJson(state));
 }
 
 export function deleteRows(calls: TransactionCalls, rows: readonly Row[]): void {

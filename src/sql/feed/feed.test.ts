@@ -91,6 +91,8 @@ const STATEMENTS = [
      when matched and op = 0 then delete when matched then update set n = 7 when not matched then insert values (s.id)`,
   `with gone as (delete from t where id = 500) insert into t values (501)`,
   `update t set "größe" = repeat('ß', 3000) where id = 5; update t set n = 99 where id = 5`,
+  `merge into t using (values (5)) s (id) on t.id = s.id when matched then update set n = 98`,
+  `insert into t values (5) on conflict (id) do update set n = 97`,
   `begin; savepoint a; delete from t; rollback to a; update t set n = -1 where id = 6; commit`,
   `begin; delete from t; rollback`,
   `insert into parts select g, 'v' from generate_series(90, 110) g`,

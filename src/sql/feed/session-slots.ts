@@ -52,7 +52,9 @@ export class SessionSlots {
   authorize(): void {
     const { roles, database } = this.#session;
     roles.requireClass("read", database.name);
-    if (roles.authority.ownsAll || roles.authority.role.isReplication) return;
+    const { role, isSuperuser, ownsAll } = roles.authority;
+    if (role.isReplication && !isSuperuser) return;
+    if (ownsAll) return roles.requireClass("ddl", database.name); // a guest is a superuser, whatever it may do
     throw new SqlError("42501", "must be superuser or replication role to use replication slots", {
       hint: `A superuser can run: ALTER ROLE "${roles.user}" REPLICATION`,
     });
@@ -79,7 +81,7 @@ export class SessionSlots {
     checkName(name);
     if (plugin !== PLUGIN)
       throw new SqlError("58P01", `output plugin "${plugin}" does not exist`, { hint: `Use ${PLUGIN}.` });
-    this.#checkHoldsNoLocks("create");
+    this.#checkMayChange("create");
     await this.#dropAbandoned();
     const bytesMax = 1024 * session.settings.number("max_slot_wal_keep_size");
     const slot = await changeOwnSubscribers(session, (change) => {
@@ -106,9 +108,11 @@ export class SessionSlots {
     return at;
   }
 
-  /** The catalog changes in another transaction, which would wait for this one forever. */
-  #checkHoldsNoLocks(verb: "create" | "drop"): void {
-    const { block } = this.#session;
+  /** The catalog changes in another transaction, which would wait forever for the locks of this one. */
+  #checkMayChange(verb: "create" | "drop"): void {
+    const { block, permissions, database } = this.#session;
+    if (permissions?.isWithinToken("write", database.name) === false)
+      throw new SqlError("42501", `permission denied to ${verb} a replication slot with a read-only token`);
     if (block === undefined) return;
     const { draft, lockedTables, explicitLocks } = block.state;
     const hasWritten = block.transaction.hasWritten || lockedTables.size > 0 || explicitLocks !== undefined;
@@ -128,7 +132,7 @@ export class SessionSlots {
 
   async drop(name: string, waits: boolean): Promise<void> {
     const slot = await this.find(name);
-    this.#checkHoldsNoLocks("drop");
+    this.#checkMayChange("drop");
     await this.acquire(slot, waits);
     await this.#dropAcquired(slot);
     if (this.#temporary.some(({ oid }) => oid === slot.oid)) this.release(slot);
