@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { type Change, type ChangeFeedOptions, start } from "../althing.ts";
 
 test("sql-changes/acknowledged-after-use: a feed resumes after the last transaction that its loop has passed", async () => {
-  const node = await start({ memory: true });
+  await using node = await start({ memory: true });
   const { sql } = node;
   const options = { slot: "s", publications: ["p"] };
   /** Leaves the loop at a commit. */
@@ -16,28 +16,26 @@ test("sql-changes/acknowledged-after-use: a feed resumes after the last transact
     return changes;
   };
   const typesOf = (changes: readonly Change<object>[]): string => changes.map(({ type }) => type).join();
-  const closing = (async (): Promise<unknown> => {
-    await sql.exec("create table t (id int8 primary key, tags text[], day date); create publication p for table t");
-    await expect(read(1)).rejects.toMatchObject({ code: "42704" });
-    await sql`select pg_create_logical_replication_slot('s', 'pgoutput')`;
-    const waiting = read(2, { autoAcknowledge: false });
-    await sql.exec("set datestyle = german; insert into t values (1, '{ä}', '2026-01-02'); reset datestyle");
-    await sql`update t set id = 2`;
-    await sql`delete from t`;
-    const [inserted, first, updated] = await waiting;
-    const row = { id: 1, tags: ["ä"], day: new Date("2026-01-02") };
-    expect(inserted).toEqual({ type: "insert", schema: "public", table: "t", new: row });
-    expect(updated).toEqual({ type: "update", schema: "public", table: "t", old: { id: 1 }, new: { ...row, id: 2 } });
-    const after = first?.type === "commit" ? first.position : "";
-    expect(typesOf(await read(1, { after }))).toBe("update,commit");
-    expect(typesOf(await read(3))).toBe("insert,commit,update,commit,delete,commit");
-    await expect(read(1, { after: "7FFFFFFF/0" })).rejects.toMatchObject({ code: "22023" });
-    const feed = sql.changes(options)[Symbol.asyncIterator]();
-    expect((await feed.next()).value).toMatchObject({ type: "delete", old: { id: 2 } });
-    await expect(read(1)).rejects.toMatchObject({ code: "55006" });
-    await feed.next();
-    return { last: feed.next().catch((error: unknown) => error) };
-  })();
-  const { last } = (await closing.finally(() => node.close())) as { readonly last: Promise<unknown> };
+  await sql.exec("create table t (id int8 primary key, tags text[], day date); create publication p for table t");
+  await expect(read(1)).rejects.toMatchObject({ code: "42704" });
+  await sql`select pg_create_logical_replication_slot('s', 'pgoutput')`;
+  const waiting = read(2, { autoAcknowledge: false });
+  await sql.exec("set datestyle = german; insert into t values (1, '{ä}', '2026-01-02'); reset datestyle");
+  await sql`update t set id = 2`;
+  await sql`delete from t`;
+  const [inserted, first, updated] = await waiting;
+  const row = { id: 1, tags: ["ä"], day: new Date("2026-01-02") };
+  expect(inserted).toEqual({ type: "insert", schema: "public", table: "t", new: row });
+  expect(updated).toEqual({ type: "update", schema: "public", table: "t", old: { id: 1 }, new: { ...row, id: 2 } });
+  const after = first?.type === "commit" ? first.position : "";
+  expect(typesOf(await read(1, { after }))).toBe("update,commit");
+  expect(typesOf(await read(3))).toBe("insert,commit,update,commit,delete,commit");
+  await expect(read(1, { after: "7FFFFFFF/0" })).rejects.toMatchObject({ code: "22023" });
+  const feed = sql.changes(options)[Symbol.asyncIterator]();
+  expect((await feed.next()).value).toMatchObject({ type: "delete", old: { id: 2 } });
+  await expect(read(1)).rejects.toMatchObject({ code: "55006" });
+  await feed.next();
+  const last = feed.next().catch((error: unknown) => error);
+  await node.close();
   expect(await last).toMatchObject({ code: "CLOSED" });
 });

@@ -16,7 +16,7 @@ import { hasState, SqlError } from "../../src/sql/sql-error.ts";
 import { defaultBatchSizes } from "../../src/sql/storage/batch-sizes.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import type { Client, End, Load } from "./lib/keyspace-loads.ts";
-import { keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { inSession, rowsOf } from "./lib/sql-load.ts";
 
 const firstSeed = Number(process.env["ALTHING_KEYSPACE_SEED"] ?? 1);
@@ -86,7 +86,7 @@ function feedLoad(): Load & { readonly replica: FeedReplica } {
       return { end };
     }
     if (client.random.chance(0.05)) replica.restart();
-    const acknowledge = `select althing_acknowledge_changes('s${slots}', '${replica.position || "0/0"}');`;
+    const acknowledge = `select althing_acknowledge_changes('s${slots}', '${replica.position}');`;
     const text = (client.random.chance(0.3) ? acknowledge : "") + replica.query(`s${slots}`, "p");
     const { end, value } = await inSession(client, (session) => textsOf(session, text).catch(asConflict));
     const page = value?.at(-1)?.[0];
@@ -100,9 +100,10 @@ function feedLoad(): Load & { readonly replica: FeedReplica } {
   /** The task of a real node, here on any node and concurrently with the reader. */
   const maintain = async (client: Client): Promise<End> => {
     const random = { unit: () => 0.5, below: () => 0, bytes: (length: number) => new Uint8Array(length) };
-    await client.call(client.anyNode(), ({ keyspace, clock }) =>
-      new ChangeLogs(keyspace.service, { clock, random }, changePages).maintain(() => undefined),
-    );
+    await client.call(client.anyNode(), (node) => {
+      const { keyspace, clock } = node as KeyspaceNode; // the nodes of this scenario
+      return new ChangeLogs(keyspace.service, { clock, random }, changePages).maintain(() => undefined);
+    });
     return "aborted";
   };
 

@@ -108,7 +108,7 @@ describe("ChangeLogs", () => {
     expect(await storedRows()).toBe(2);
     expect(await cluster.failureOf(logs.read(log))).toMatchObject({ code: "QUOTA_EXCEEDED" });
     await cluster.until(db.transaction((tx) => logs.drop(tx, log)));
-    await append(..."orphans");
+    await append(..."one orphan for each word".split(" "));
     expect(await cluster.failureOf(logs.read(log))).toMatchObject({ code: "NOT_FOUND" });
     expect(await maintain()).toEqual([]);
     expect(await storedRows()).toBe(0);

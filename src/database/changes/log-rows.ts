@@ -52,7 +52,7 @@ export const LOG_START: LogPosition = { at: 0, id: "" };
 export const endOfCommit = (at: number): LogPosition => ({ at, id: "~" });
 
 export const comparePositions = (a: LogPosition, b: LogPosition): number =>
-  a.at - b.at || (a.id < b.id ? -1 : Number(a.id > b.id));
+  a.at === b.at ? Number(a.id > b.id) - Number(a.id < b.id) : a.at - b.at;
 
 export const cursorKey = (log: string): Tuple => [CHANGE_ROWS, "cursor", log];
 export const stateKey = (log: string): Tuple => [CHANGE_ROWS, "log", log];

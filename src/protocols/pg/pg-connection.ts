@@ -441,7 +441,7 @@ export class PgConnection {
   }
 
   #query(text: string, session: SqlSession): MaybePromise<void> {
-    const command = this.#replication && parseReplicationCommand(text);
+    const command = this.#replication === undefined ? undefined : parseReplicationCommand(text);
     if (command !== undefined) return this.#replicate(command, session);
     return andThen(session.queryCached(text) ?? session.query(text), (results) =>
       andThen("type" in results ? this.#send(results, []) : this.#sendAll(results), () => this.#ready(session)),

@@ -4,42 +4,11 @@
  *
  * feed/no-subscriber-no-cost. A table without subscribers has no capture, and its writers do no additional work.
  */
+
 import type { Catalog } from "./catalog.ts";
 import { ancestorsOf, mapColumns } from "./partitions.ts";
-import { type CatalogObject, isTemporary, type Oid, type Relation, type Table } from "./relation.ts";
-
-export const publicationActions = ["insert", "update", "delete", "truncate"] as const;
-export type PublicationAction = (typeof publicationActions)[number];
-
-/** `schema` is 0: it belongs to none. */
-export interface Publication extends Pick<Relation, "oid" | "schema" | "name" | "owner" | "comment"> {
-  readonly kind: "publication";
-  readonly actions: readonly PublicationAction[];
-  readonly isAllTables: boolean;
-  /** `publish_via_partition_root` */
-  readonly isViaRoot: boolean;
-  readonly members: readonly PublicationMember[];
-}
-
-/** A table, or all tables of a schema. */
-export interface PublicationMember {
-  readonly oid: Oid;
-  readonly publication: Oid;
-  readonly type: "table" | "schema";
-  readonly target: Oid;
-  /** The numbers of the published columns, ascending. Absent: all. */
-  readonly columns?: readonly number[] | undefined;
-}
-
-/** The reader of a change log: a replication slot, which receives all published tables, or that of one table. */
-export interface Subscriber extends Pick<Relation, "oid" | "schema" | "name" | "owner" | "comment"> {
-  readonly kind: "subscriber";
-  readonly log: string;
-  /** Absent for a slot. The table may have been dropped. */
-  readonly table?: Oid;
-  /** The slot ends with its session. */
-  readonly isTemporarySlot?: boolean;
-}
+import type { Publication, PublicationAction, PublicationMember, Subscriber } from "./publication.ts";
+import { type CatalogObject, isTemporary, type Oid, type Table } from "./relation.ts";
 
 /** How a publication includes a table. */
 export interface Membership {

@@ -9,7 +9,7 @@
 
 import type { DictionaryDefinition, Mappings } from "../values/text-search/search-objects.ts";
 import type { Acl, DefaultAcl } from "./acl.ts";
-import type { Publication, Subscriber } from "./publications.ts";
+import type { Publication, Subscriber } from "./publication.ts";
 import type { Routine } from "./routine.ts";
 import type { Trigger } from "./trigger.ts";
 

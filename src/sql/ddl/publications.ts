@@ -10,14 +10,12 @@ import { ownedDatabase } from "../catalog/acl.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
 import {
-  isPublishable,
-  newlyCaptured,
   type Publication,
   type PublicationAction,
   type PublicationMember,
   publicationActions,
-  publicationsOf,
-} from "../catalog/publications.ts";
+} from "../catalog/publication.ts";
+import { isPublishable, newlyCaptured, publicationsOf } from "../catalog/publications.ts";
 import { isTemporary, type Table } from "../catalog/relation.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { nameOf, namesOf, nodesOf } from "../syntax/node-tag.ts";

@@ -10,7 +10,7 @@ import { hasCode } from "../../base/errors.ts";
 import type { LogPage } from "../../database/changes/change-logs.ts";
 import { endOfCommit, type LogPosition } from "../../database/changes/log-rows.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import type { Subscriber } from "../catalog/publications.ts";
+import type { Subscriber } from "../catalog/publication.ts";
 import {
   type ChangedTable,
   decodeTableChanges,

@@ -2,7 +2,7 @@
 import { AlthingError } from "../../base/errors.ts";
 import { endOfCommit } from "../../database/changes/log-rows.ts";
 import { sleep } from "../../ports/clock.ts";
-import type { Subscriber } from "../catalog/publications.ts";
+import type { Subscriber } from "../catalog/publication.ts";
 import type { ReplicationMessage, ReplicationStream } from "../contract/replication.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { committedBefore, endLsn, issuedBefore } from "./lsn.ts";

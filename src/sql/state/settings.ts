@@ -112,6 +112,7 @@ const definitions: readonly Definition[] = [
   define("plpgsql.check_asserts", boolean, "on", "Whether ASSERT checks its condition."),
   define("client_encoding", text, "UTF8", "UTF8, or SQL_ASCII for no conversion.", reported),
   define("client_min_messages", choice(...messages), "notice", "Which messages the client gets."),
+  define("data_directory_mode", text, "0700", "Has no effect. pg_recvlogical reads it.", fixed),
   define("DateStyle", { type: "date-style" }, "ISO, MDY", "How dates are written and read.", reported),
   define("default_tablespace", text, ""),
   define("default_table_access_method", text, "heap"),

@@ -3,13 +3,8 @@ import { oidOfRole } from "../../access/role-oids.ts";
 import { endOfCommit } from "../../database/changes/log-rows.ts";
 import { newSnapshot } from "../../database/held-snapshot.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import {
-  identityIndex,
-  type PublicationMember,
-  publicationsOf,
-  publishedTables,
-  slotsOf,
-} from "../catalog/publications.ts";
+import type { PublicationMember } from "../catalog/publication.ts";
+import { identityIndex, publicationsOf, publishedTables, slotsOf } from "../catalog/publications.ts";
 import type { Oid } from "../catalog/relation.ts";
 import { findPublication } from "../ddl/publications.ts";
 import type { SessionContext } from "../execution/session-context.ts";

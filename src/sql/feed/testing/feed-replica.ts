@@ -9,7 +9,7 @@ export class FeedReplica {
   /** The argument for the next page. */
   after = "0/0";
   /** The position of the last transaction that was applied. */
-  position = "";
+  position = "00000000/00000000";
   transactions = 0;
   readonly #tables = new Map<string, Map<string, ReplicaRow>>();
   #pending: FeedChanges[] = [];

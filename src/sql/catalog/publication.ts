@@ -1,0 +1,42 @@
+/** The descriptors of publications and subscribers. `publications.ts` interprets them. */
+
+interface Named {
+  readonly oid: number;
+  /** Always 0: it belongs to no schema. */
+  readonly schema: number;
+  readonly name: string;
+  readonly owner: string;
+  readonly comment?: string;
+}
+
+export const publicationActions = ["insert", "update", "delete", "truncate"] as const;
+export type PublicationAction = (typeof publicationActions)[number];
+
+export interface Publication extends Named {
+  readonly kind: "publication";
+  readonly actions: readonly PublicationAction[];
+  readonly isAllTables: boolean;
+  /** `publish_via_partition_root` */
+  readonly isViaRoot: boolean;
+  readonly members: readonly PublicationMember[];
+}
+
+/** A table, or all tables of a schema. */
+export interface PublicationMember {
+  readonly oid: number;
+  readonly publication: number;
+  readonly type: "table" | "schema";
+  readonly target: number;
+  /** The numbers of the published columns, ascending. Absent: all. */
+  readonly columns?: readonly number[] | undefined;
+}
+
+/** The reader of a change log: a replication slot, which receives all published tables, or that of one table. */
+export interface Subscriber extends Named {
+  readonly kind: "subscriber";
+  readonly log: string;
+  /** Absent for a slot. The table may have been dropped. */
+  readonly table?: number;
+  /** The slot ends with its session. */
+  readonly isTemporarySlot?: boolean;
+}
