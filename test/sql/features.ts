@@ -272,6 +272,7 @@ export const sqlFeatures: Readonly<Record<string, readonly SqlFeature[]>> = {
     },
     { name: "advisory locks", sql: "select pg_try_advisory_xact_lock(7)", cockroachdb: no },
     { name: "LISTEN and NOTIFY", sql: "listen news; notify news, 'x'", cockroachdb: no },
+    { name: "publications for logical replication", sql: "create publication news for table people (id, name)" },
     { name: "LOCK TABLE in all eight modes", sql: "lock table people in share mode nowait" },
   ],
   "Server-side programming": [
