@@ -55,6 +55,9 @@ const slow: readonly string[] = [
   "src/coordination/watch/{large-revision,watch-progress}.test.ts",
   "src/database/{held-snapshot,large-transactions}.test.ts",
   "src/database/remote/response-limits.test.ts",
+  "src/formats/bzip2.test.ts",
+  "src/formats/parquet/{parquet,parquet-peers}.test.ts",
+  "src/jobs/parquet-formats.test.ts",
   "src/embedded/{changes,node-thread}.test.ts",
   "src/fs/contents/contents.test.ts",
   "src/fs/erasure/shard-reader.test.ts",
@@ -90,6 +93,7 @@ const slow: readonly string[] = [
   "src/protocols/s3/{protection,responses,short-requests}.test.ts",
   "src/ring/{placements,slot-table}.test.ts",
   "src/saga/{batch-boundaries,corrupt-rows}.test.ts",
+  "src/saga/{admission/admitter,engine/evictor,schedules/schedules}.test.ts",
   "src/server/{access-limits,access-matrix,access-records,inode-access,job-saga-access,protocol-server,query-thread,sql-roles}.test.ts",
   "src/server/{sql-sagas,sql-steps}.test.ts",
   "src/server/tablet-reader-thread.test.ts",
@@ -175,12 +179,15 @@ export function tierOf(path: string): Tier {
 
 /** The files of a project in one tier, or in both if `tier` is undefined. */
 export function testFiles(project: Project, tier: Tier | undefined): readonly string[] {
-  const isLong = process.env["ALTHING_LONG"] === "1";
-  const omitted = isLong ? [] : tier === undefined ? long : [...long, ...extended];
+  const isInTier = (path: string): boolean => tier === undefined || (tierOf(path) === tier && !isLeftOutOfTiers(path));
   return allTestFiles().filter(
-    (path) => projectOf(path) === project && !matches(path, omitted) && (tier === undefined || tierOf(path) === tier),
+    (path) => projectOf(path) === project && (isLong() || !matches(path, long)) && isInTier(path),
   );
 }
+
+export const isLeftOutOfTiers = (path: string): boolean => !isLong() && matches(path, extended);
+
+const isLong = (): boolean => process.env["ALTHING_LONG"] === "1";
 
 const matches = (path: string, patterns: readonly string[]): boolean =>
   patterns.some((pattern) => matchesGlob(path, pattern));

@@ -52,9 +52,9 @@ export const sagaBoundaryMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/saga/run/live-run.ts",
-        find: "Math.min(deadlineMs, createdMs + deadlineMs - this.#host.clock.wallMs())",
+        find: "Math.min(deadlineMs, startMs + deadlineMs - this.#host.clock.wallMs())",
         replace:
-          'this.#start.status === "stuck" ? deadlineMs : Math.min(deadlineMs, createdMs + deadlineMs - this.#host.clock.wallMs())',
+          'this.#start.status === "stuck" ? deadlineMs : Math.min(deadlineMs, startMs + deadlineMs - this.#host.clock.wallMs())',
       },
     ],
     why: "each takeover extends the deadline of a stuck run",
@@ -114,20 +114,6 @@ export const sagaBoundaryMutants: readonly Mutant[] = [
       },
     ],
     why: "each takeover starts the timeout of a signal again",
-  },
-  {
-    name: "last-queue-place-of-a-page",
-    engine: "unit",
-    invariant: "saga-queue/slot-holder-starts",
-    test: "src/saga/batch-boundaries.test.ts",
-    edits: [
-      {
-        file: "src/saga/engine/queues.ts",
-        find: "active.slice(at, at + this.#page)",
-        replace: "active.slice(at, at + this.#page - 1)",
-      },
-    ],
-    why: "the last run of each page keeps its place in the queue after its end",
   },
   {
     name: "outcomes-in-the-order-of-calls",

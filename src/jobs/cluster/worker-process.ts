@@ -71,6 +71,9 @@ async function work(start: WorkerStart): Promise<void> {
     worker.close();
     setTimeout(() => process.exit(), 3_000).unref(); // job-process/exits-with-node: the node may no longer respond
   });
+  process.on("message", (message) => {
+    if (message === "submitted") worker.wake();
+  });
   await worker.run();
   await Promise.all(removals);
   process.exit();
@@ -152,7 +155,8 @@ type AskHost = (request: WorkerRequest) => Promise<HostResponse>;
 function hostRequests(): AskHost {
   const pending = new Map<number, (response: HostResponse) => void>();
   let count = 0;
-  process.on("message", (response: Numbered<HostResponse>) => {
+  process.on("message", (response: Numbered<HostResponse> | "submitted") => {
+    if (response === "submitted") return;
     pending.get(response.id)?.(response);
     pending.delete(response.id);
   });
