@@ -1,4 +1,4 @@
-/** What the replication protocol needs of a session. Types only. Calls fail with `SqlError`, as those of the session. */
+/** What the replication protocol needs of a session. Types only. Calls fail with `SqlError`. */
 
 export interface SqlReplication {
   /** Fails with 42501 unless the user may use replication slots. */

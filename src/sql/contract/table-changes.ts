@@ -1,6 +1,6 @@
 /**
- * The entries that SQL appends to change logs (`database/changes/`), and subscriptions to tables. Reading an entry needs
- * no catalog: it describes its table as it was when the rows changed.
+ * The entries that SQL appends to change logs (`database/changes/`), and subscriptions to tables. Reading an entry
+ * needs no catalog: it describes its table as it was when the rows changed.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 

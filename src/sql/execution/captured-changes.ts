@@ -9,8 +9,8 @@
  *     statement checks its keys only at its end. Deletions come first, then updates of keys, then all other changes.
  *     Updates of keys that might depend on each other become a deletion and an insertion.
  *
- * Without feed/applicable-order: `UPDATE t SET id = 3 - id` swaps the keys 1 and 2. A subscriber that applies "1 becomes
- * 2" fails, or overwrites the other row.
+ * Without feed/applicable-order: `UPDATE t SET id = 3 - id` swaps the keys 1 and 2. A subscriber that applies
+ * "1 becomes 2" fails, or overwrites the other row.
  */
 
 import { entryRows } from "../../database/changes/log-rows.ts";

@@ -2,7 +2,8 @@
  * Adds subscribers to the catalog and removes them. Each change is a transaction of its own, which a rollback of the
  * session's transaction does not undo.
  *
- * feed/row-security. A feed applies no policies, so a role that is subject to those of a table gets none of its changes.
+ * feed/row-security. A feed applies no policies, so a role that is subject to those of a table gets none of its
+ *     changes.
  */
 import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
 import { cursorKey, stateKey } from "../../database/changes/log-rows.ts";

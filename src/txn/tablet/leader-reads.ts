@@ -64,7 +64,7 @@ export function recordReads(timestampCache: TimestampCache, { locks, absent, rea
   for (const range of reads) timestampCache.raiseRange(range, at);
 }
 
-/** For the watch of a range: whether a key got its value after `after`, or is about to. True if that is costly to tell. */
+/** For the watch of a range: whether a key got its value after `after`, or is about to. True if in doubt. */
 export function mayHaveNewKeys(memory: LeaderMemory, range: KeyRange, after: Timestamp): boolean {
   const { state, limits, conflicts, deleted } = memory;
   if (after < state.horizon || conflicts.within(range, TIMESTAMP_MAX, undefined).length > 0) return true;

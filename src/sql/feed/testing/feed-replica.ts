@@ -1,4 +1,4 @@
-/** A subscriber for tests. It applies a feed as strictly as PostgreSQL: one change at a time, by the replica identity. */
+/** A subscriber for tests. As PostgreSQL does, it applies one change at a time, by the replica identity. */
 import { assert } from "../../../base/assert.ts";
 import type { FeedChanges, FeedPage } from "../../contract/feed-pages.ts";
 import type { TextRow } from "../../contract/table-changes.ts";
