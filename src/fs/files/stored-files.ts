@@ -407,12 +407,12 @@ function infoOf(bucket: string, info: ObjectInfo): FileInfo {
   };
 }
 
-function attributesOf(attributes: FileAttributes): ObjectAttributes {
+export function attributesOf(attributes: FileAttributes): ObjectAttributes {
   const { contentType, metadata = {} } = attributes;
   return { headers: contentType === undefined ? {} : { "content-type": contentType }, metadata, tags: {} };
 }
 
-function conditionsOf({ ifMatch, createNew }: WriteChecks): { readonly conditions?: WriteConditions } {
+export function conditionsOf({ ifMatch, createNew }: WriteChecks): { readonly conditions?: WriteConditions } {
   if (ifMatch === undefined && createNew !== true) return {};
   return {
     conditions: {
@@ -422,7 +422,7 @@ function conditionsOf({ ifMatch, createNew }: WriteChecks): { readonly condition
   };
 }
 
-function* chunksOf(bytes: Uint8Array): Generator<Uint8Array, void, undefined> {
+export function* chunksOf(bytes: Uint8Array): Generator<Uint8Array, void, undefined> {
   for (let at = 0; at < bytes.length; at += CHUNK_BYTES) yield bytes.subarray(at, at + CHUNK_BYTES);
 }
 

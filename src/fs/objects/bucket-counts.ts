@@ -77,6 +77,9 @@ export async function countedIn(reader: RowReader, id: string): Promise<Amount> 
   return total;
 }
 
+/** Adds an empty counter, whose key was read and is absent. */
+export const createCounter = (rows: TransactionRows, key: Tuple): void => rows.put(key, encode(NOTHING));
+
 /** Counts a change. Fails with QUOTA_EXCEEDED if it does not fit into the quota. */
 export async function countChange(
   rows: TransactionRows,

@@ -254,7 +254,7 @@ async function attempt(
   }
 }
 
-function sessionsOf(changes: readonly Change<unknown>[]): readonly number[] {
+export function sessionsOf(changes: readonly Change<unknown>[]): readonly number[] {
   const sessions = new Set<number>();
   for (const { contents = [] } of changes) {
     for (const content of contents) {

@@ -22,7 +22,7 @@ import { NameTree } from "../namespace/name-tree.ts";
 import { storedRows, TransactionRows } from "../namespace/transaction-rows.ts";
 import { append, TOKENS_MAX } from "./appends.ts";
 import { countedIn } from "./bucket-counts.ts";
-import { checkBucketName, checkKeyOf, checkObjectKey, isStagingName } from "./bucket-names.ts";
+import { checkBucketName, checkKeyOf, checkObjectKey } from "./bucket-names.ts";
 import type { RestoredBuckets } from "./bucket-restore.ts";
 import {
   type BucketRow,
@@ -42,8 +42,10 @@ import { FolderQuotas } from "./folder-quotas.ts";
 import { Garbage } from "./garbage.ts";
 import { addGarbage } from "./garbage-rows.ts";
 import { InodeIndex } from "./inode-index.ts";
+import { JoinedWrites } from "./joined-writes.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { idsOf } from "./new-ids.ts";
+import { deleteChange, putChange } from "./object-changes.ts";
 import { allBuckets, bucketKey, countKey, NAMES, rootDirectoryKey } from "./object-keys.ts";
 import { listObjects, listVersions } from "./object-lists.ts";
 import { checkLockSettings, ObjectLocks, requireObjectLock, type TimeBounds } from "./object-lock.ts";
@@ -68,7 +70,7 @@ import {
   type VersionPage,
   type WriteResult,
 } from "./object-store.ts";
-import { ObjectVersions, reportedId, resultOf, rowsOf, targetIn } from "./object-versions.ts";
+import { ObjectVersions, reportedId, rowsOf, targetIn } from "./object-versions.ts";
 import { owning } from "./owned-content.ts";
 import { PendingSpace } from "./pending-space.ts";
 import { prefetchRelated } from "./prefetch-related.ts";
@@ -79,7 +81,7 @@ import { pathsOutsideSnapshots, snapshotAt, sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
 import { Layouts } from "./stored-content.ts";
 import { TailMerger } from "./tail-merger.ts";
-import { DatabaseTrash, hasTrash, moveToTrash } from "./trash.ts";
+import { DatabaseTrash } from "./trash.ts";
 import { Uploads } from "./uploads.ts";
 
 export interface ObjectStoreOptions {
@@ -139,6 +141,8 @@ const PART_BYTES_MIN = 5 * 1024 * 1024;
 export interface OpenObjectStore extends ObjectStore, Pick<RestoredBuckets, "stageBucket" | "publishBucket"> {
   /** For the inodes, which work on the same rows. */
   readonly parts: StoreParts;
+  /** For files that commit with a SQL transaction. */
+  readonly joined: JoinedWrites;
   /** Starts taking part in applying lifecycle rules. */
   beginLifecycle(): void;
   /** Starts removing the rows that this or another node has left, for example when it stopped (`garbage.ts`). */
@@ -156,6 +160,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   readonly encryption: ObjectEncryption;
   readonly snapshots: DatabaseSnapshots;
   readonly trash: DatabaseTrash;
+  readonly joined: JoinedWrites;
   readonly #parts: StoreParts;
   readonly #node: string;
   readonly #buckets: BucketTable;
@@ -187,7 +192,12 @@ class DatabaseObjectStore implements OpenObjectStore {
       changeBucket: <R>(name: string, change: (rows: TransactionRows) => Promise<R>) =>
         this.#changeBuckets(name, change),
     };
-    const quotas = new FolderQuotas(own);
+    const locks = new ObjectLocks(clock, options.timeBounds);
+    const countingAs = (counter: string): Pick<StoreParts, "versions" | "quotas"> => {
+      const quotas = new FolderQuotas({ ...own, node: counter });
+      return { quotas, versions: new ObjectVersions({ clock, names, layouts, locks, quotas, node: counter, newId }) };
+    };
+    const { quotas, versions } = countingAs(node);
     this.snapshots = new DatabaseSnapshots({ ...own, removeGarbage });
     this.#node = node;
     this.#buckets = new BucketTable(database, clock);
@@ -200,15 +210,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       clock,
       kernels,
       names,
-      versions: new ObjectVersions({
-        clock,
-        names,
-        layouts,
-        locks: new ObjectLocks(clock, options.timeBounds),
-        quotas,
-        node,
-        newId,
-      }),
+      versions,
       quotas,
       changes: new ChangeQueue({
         ...tuning,
@@ -239,8 +241,17 @@ class DatabaseObjectStore implements OpenObjectStore {
       observer,
       tasks,
       layouts,
+      names,
       node,
       abortSome: (work, bucket, limit) => this.#uploads.abortSome(work, bucket, limit),
+    });
+    this.joined = new JoinedWrites({
+      node,
+      requireSessions,
+      pending: this.#pending,
+      partsOf: (counter) => ({ ...this.#parts, ...countingAs(counter) }),
+      load: async (rows, needs) => void (await this.#load(rows, needs)),
+      removeGarbage: (prefix) => this.#garbage.removeNow(prefix),
     });
     this.#uploads = new Uploads(this.#parts, node);
     this.#lifecycle = new Lifecycle({
@@ -414,27 +425,9 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   async #put(object: NewObject): Promise<WriteResult> {
-    const { key, content, etag, checksum, conditions, headers, metadata, tags, acl, lock } = object;
-    const { changes, versions, clock } = this.#parts;
-    const given = acl === undefined ? { headers, metadata, tags } : { headers, metadata, tags, acl };
-    const attributes = object.encryption === undefined ? given : { ...given, encryption: object.encryption };
-    return await owning(this.contents, [content], async () => {
+    return await owning(this.contents, [object.content], async () => {
       checkKeyOf(object);
-      return await changes.submit({
-        objects: [object],
-        contents: [content],
-        isPut: true,
-        run: async (work) => {
-          const target = await targetIn(work.rows, object);
-          if (lock !== undefined && !isStagingName(object.bucket)) requireObjectLock(target.bucket.settings, key);
-          const plain = { etag, attributes, content, lock, isShared: false, modifiedMs: clock.wallMs() };
-          const version = checksum === undefined ? plain : { ...plain, checksum };
-          const { posix } = object;
-          const added =
-            posix === undefined ? version : await versions.links.restored(work, target, { ...version, posix });
-          return resultOf(target.bucket, await versions.add(work, target, added, conditions));
-        },
-      });
+      return await this.#parts.changes.submit(putChange(this.#parts, object));
     });
   }
 
@@ -478,28 +471,10 @@ class DatabaseObjectStore implements OpenObjectStore {
   }
 
   async delete(name: ObjectName, options: Parameters<ObjectStore["delete"]>[1] = {}): Promise<DeleteResult> {
-    const { versionId, bypassGovernance } = options;
     checkKeyOf(name);
     const decoding = this.encryption.decoding(options.conditions);
     const conditions = decoding instanceof Promise ? await decoding : decoding;
-    const { changes, versions, clock } = this.#parts;
-    return await changes.submit({
-      objects: [name],
-      run: async (work) => {
-        const target = await targetIn(work.rows, name);
-        // Tools that delete what ListObjectVersions returns name the version `null`. That must not bypass the trash.
-        if (versionId !== undefined && (versionId !== null || !hasTrash(target.bucket))) {
-          return await versions.deleteVersion(work, { ...target, bypassGovernance }, versionId, conditions);
-        }
-        if (!hasTrash(target.bucket)) return await versions.delete(work, target, clock.wallMs(), conditions);
-        const found = await versions.find(work.rows, target);
-        if (found !== undefined) {
-          checkWrite(conditions ?? {}, found.newest, name.key);
-          await moveToTrash(this.#parts, work, target, found);
-        }
-        return { versionId: undefined, isDeleteMarker: false };
-      },
-    });
+    return await this.#parts.changes.submit(deleteChange(this.#parts, name, options, conditions));
   }
 
   async copy(source: CopySource, target: ObjectName, options: CopyOptions): Promise<WriteResult> {

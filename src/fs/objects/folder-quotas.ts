@@ -76,16 +76,21 @@ export class FolderQuotas {
     this.#options = options;
   }
 
-  /** Prefetches the rows that `count` needs for many objects, in two calls. Reads nothing if no folder has a quota. */
-  async load(rows: TransactionRows, objects: readonly ObjectIn[]): Promise<void> {
+  /**
+   * Prefetches the rows that `count` needs for many objects, in two calls, and returns the keys of the counters. Reads
+   * nothing if no folder has a quota.
+   */
+  async load(rows: TransactionRows, objects: readonly ObjectIn[]): Promise<readonly Tuple[]> {
     const keys = objects.flatMap(({ bucket, key }) =>
       bucket.hasFolderQuotas === true ? foldersOf(key).map((folder) => quotaKey(bucket.id, folder)) : [],
     );
-    if (keys.length === 0) return;
+    if (keys.length === 0) return [];
     await rows.load(keys);
     const found = await Promise.all(keys.map((key) => rows.get(key)));
     const quotas = found.filter((row) => row !== undefined).map(decode);
-    await rows.load(quotas.map(({ id }) => countKey(id, this.#options.node)));
+    const counters = quotas.map(({ id }) => countKey(id, this.#options.node));
+    await rows.load(counters);
+    return counters;
   }
 
   /** Counts a change of an object in all ancestor folders. Fails with QUOTA_EXCEEDED. */

@@ -7,6 +7,8 @@ import { garbageKey } from "./object-keys.ts";
 export type GarbageRow =
   | ({ readonly type: "parts" } & EndedUpload)
   | { readonly type: "bucket" }
+  /** The folders above a deleted file may be empty. */
+  | ({ readonly type: "folder"; readonly key: string } & CountingBucket)
   | { readonly type: "layout"; readonly bucket: string | undefined }
   | ({ readonly type: "snapshot" } & RetainedRows);
 

@@ -1,7 +1,7 @@
 /**
  * Garbage collection of rows that are no longer visible, in small steps: the parts of an ended upload, a layout without
- * users, the remains of a deleted bucket, and rows retained for a removed snapshot. They have an entry in the database
- * until they are gone (`garbage-rows.ts`), so any node can resume the work.
+ * users, the remains of a deleted bucket, rows retained for a removed snapshot, and folders that a SQL transaction has
+ * emptied. They have an entry in the database until they are gone (`garbage-rows.ts`), so any node can resume the work.
  *
  * fs-garbage/drop-with-row. References to blobs are dropped in the transaction that removes their row. The parts that a
  *     completed upload uses have passed their references to the object.
@@ -10,6 +10,7 @@
  */
 import type { Tuple } from "../../keyspace/tuple.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
+import type { NameTree } from "../namespace/name-tree.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { type Amount, countChange } from "./bucket-counts.ts";
 import { type BucketRow, decodeBucket, trashOf } from "./bucket-table.ts";
@@ -26,7 +27,7 @@ import {
 import { allGarbage, bucketKey, countsOf, garbageKey, partsOf } from "./object-keys.ts";
 import { countedBucket } from "./object-versions.ts";
 import { decodePart } from "./part-rows.ts";
-import { removeRetained } from "./snapshots.ts";
+import { removeRetained, snapshotsOf } from "./snapshots.ts";
 import type { Layouts } from "./stored-content.ts";
 
 /** Rows that one transaction removes. */
@@ -39,6 +40,7 @@ const EXTENTS_PER_ROW = 4;
 export interface GarbageOptions extends TaskPorts {
   readonly changes: ChangeQueue;
   readonly layouts: Layouts;
+  readonly names: NameTree;
   readonly node: string;
   /** Aborts some uploads of a deleted bucket. Returns whether there may be more. */
   readonly abortSome: (work: QueuedChange, bucket: string, limit: number) => Promise<boolean>;
@@ -78,14 +80,25 @@ export class Garbage {
     while (from !== undefined && !this.#task.signal.aborted) from = await this.#step(from);
   }
 
+  /** Processes the entries `PREFIX.N` before it resolves, and leaves the others and all failures to the task. */
+  async removeNow(prefix: string | undefined): Promise<void> {
+    try {
+      let from = prefix === undefined ? undefined : garbageKey(`${prefix}.`);
+      while (from !== undefined) from = await this.#step(from, garbageKey(`${prefix}/`));
+    } catch (error) {
+      this.#task.reportError(error);
+    }
+    this.wake();
+  }
+
   /** Works on the first entry from `from` on. Returns where to continue; undefined: there was none. */
-  async #step(from: Tuple): Promise<Tuple | undefined> {
+  async #step(from: Tuple, to: Tuple = allGarbage.to): Promise<Tuple | undefined> {
     let entry: Tuple | undefined;
     try {
       return await this.#options.changes.alone({
         objects: [],
         run: async (work) => {
-          for await (const [key, value] of work.rows.scan({ from, to: allGarbage.to, limit: 1 })) {
+          for await (const [key, value] of work.rows.scan({ from, to, limit: 1 })) {
             entry = key;
             const id = key.at(-1) as string; // `garbageKey` ends in it
             if (!(await this.#removeSome(work, id, decodeGarbage(value)))) work.rows.delete(key);
@@ -107,6 +120,8 @@ export class Garbage {
     switch (row.type) {
       case "bucket":
         return this.#ofBucket(work, id);
+      case "folder":
+        return this.#ofFolder(work, row);
       case "layout":
         return this.#options.layouts.removeRow(work, id);
       case "parts":
@@ -124,6 +139,13 @@ export class Garbage {
     const limit = Math.ceil(this.#stepRows / ROWS_PER_ENTRY);
     const hasQuotas = await removeSomeQuotas(rows, id, limit);
     return (await this.#options.abortSome(work, id, limit)) || hasQuotas;
+  }
+
+  async #ofFolder({ rows, emptied }: QueuedChange, folder: CountingBucket & { readonly key: string }): Promise<boolean> {
+    const bucket = await bucketOf(rows, folder);
+    const location = bucket && (await this.#options.names.find(rows, bucket.id, folder.key));
+    if (bucket !== undefined && location !== undefined) emptied.push({ ...location, snapshots: snapshotsOf(bucket) });
+    return false;
   }
 
   async #ofUpload(work: QueuedChange, id: string, upload: EndedUpload): Promise<boolean> {

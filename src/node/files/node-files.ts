@@ -16,13 +16,12 @@ import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
 import type { MasterKeys } from "../../fs/encryption/keyring.ts";
 import { openInodeStore } from "../../fs/inodes/database-inode-store.ts";
-import type { RestoredBuckets } from "../../fs/objects/bucket-restore.ts";
 import {
   type ObjectStoreOptions,
   type ObjectStoreTuning,
+  type OpenObjectStore,
   openObjectStore,
 } from "../../fs/objects/database-object-store.ts";
-import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { references } from "../../fs/objects/references.ts";
 import { NodeInodes } from "../../fs/sessions/node-inodes.ts";
 import type { SessionTuning } from "../../fs/sessions/session-table.ts";
@@ -79,7 +78,7 @@ export interface NodeFilesOptions {
 export class NodeFiles implements BlobExport {
   readonly contents: ContentStore & BlobExport;
   /** Buckets and objects. */
-  readonly objects: ObjectStore & RestoredBuckets;
+  readonly objects: OpenObjectStore;
   /** The same files, for POSIX access. */
   readonly inodes: NodeInodes;
   /** The replicas on this node's disk. */
