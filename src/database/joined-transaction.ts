@@ -17,7 +17,7 @@
 import { assert } from "../base/assert.ts";
 import { compareBytes, equalBytes } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
-import { timestamp } from "../base/timestamp.ts";
+import { TIMESTAMP_ZERO } from "../base/timestamp.ts";
 import { containsKey, type KeyRange } from "../keyspace/key-range.ts";
 import { keyName } from "../txn/key-name.ts";
 import type {
@@ -67,8 +67,6 @@ interface Read {
 
 /** A further attempt needs a concurrent change of a row that is not locked yet. */
 const ATTEMPTS_MAX = 20;
-/** A host has no timestamp before it commits, and the pages of a scan already share one snapshot. */
-const NO_TIMESTAMP = timestamp(0);
 
 /** `work` may be called several times, and may use the reserved rows. Fails with its errors, and with TXN_RETRY. */
 export async function runJoined<R>(
@@ -151,7 +149,7 @@ class Attempt implements PlainTransaction {
   async #run(writes: readonly PlainWrite[], step: TransactionStep): Promise<StepResult> {
     for (const write of writes) this.#writes.set(keyName(write.key), write);
     if (step.type === "read") return { type: "values", values: await this.#get(step.keys, step.lock === "update") };
-    if (step.type === "scan") return { type: "rows", rows: await this.#scan(step), at: NO_TIMESTAMP };
+    if (step.type === "scan") return { type: "rows", rows: await this.#scan(step), at: TIMESTAMP_ZERO };
     assert(step.type === "write" && step.writes.length === 0, "a joined function only gets, scans, puts and deletes");
     return { type: "written" };
   }

@@ -13,7 +13,7 @@
  *     unlinked fail with EIO. No later session sends a write that was accepted under a lost lock.
  */
 import { constants } from "node:fs";
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
 import { FILE_BYTES_MAX } from "../fs/inodes/inode-requests.ts";
 import type { InodeAttributes, InodeRef } from "../fs/inodes/inode-service.ts";
 import type { Cluster } from "./cluster.ts";
@@ -44,6 +44,10 @@ export class OpenFile implements OpenState {
   users = 0;
   /** The failure of a write-back that no application has been told of. */
   unreportedError: ErrnoName | undefined;
+  /** The ETag when it was opened or last reported to subscribers. Undefined: it is new. */
+  reportedEtag: string | undefined;
+  /** A write-back has failed, so it is not reported as complete. */
+  hasLostWrites = false;
   readonly #changes = new Set<Promise<unknown>>();
 
   constructor(inode: Inode, writes: WriteBack) {
@@ -125,11 +129,14 @@ export class OpenFiles {
   async open(request: Request): Promise<Reply> {
     const inode = this.#cache.get(request.nodeId);
     if (inode.removal !== undefined) await inode.removal;
+    const isFirst = !this.#files.has(inode);
     const handle = this.createHandle(inode, request.body.readUInt32LE(0));
+    if (isFirst) handle.file.reportedEtag = inode.attributes.etag;
     request.undo = () => void this.close(handle);
     try {
       await handle.file.drain();
       await this.#validate(handle); // mount/close-to-open
+      if (isFirst) handle.file.reportedEtag = inode.attributes.etag;
       await inode.invalidation;
     } catch (error) {
       request.undo();
@@ -216,6 +223,7 @@ export class OpenFiles {
     handle.reads.clear();
     if (handle.isWritable) await file.settle(); // pages of a mapping arrive after `close`
     await unlock?.();
+    if (handle.isWritable && file.inode.attributes.isWatched === true) await this.#reportClose(file);
     if (--file.users > 0) return;
     this.#files.delete(file.inode);
     file.inode.open = file.inode.xattrs = undefined;
@@ -269,9 +277,24 @@ export class OpenFiles {
         const file = this.#files.get(inode);
         if (file === undefined) return;
         file.unreportedError = errnoOf(error);
+        file.hasLostWrites = true;
         for (const handle of file.handles) handle.writeError ??= errnoOf(error);
       },
     };
+  }
+
+  /** Tells the bucket's subscribers that the last writer has closed a changed file. */
+  async #reportClose(file: OpenFile): Promise<void> {
+    const { inode, handles } = file;
+    const isChanged = file.reportedEtag !== inode.attributes.etag;
+    if (!isChanged || file.isKept || file.hasLostWrites || [...handles].some(({ isWritable }) => isWritable)) return;
+    file.reportedEtag = inode.attributes.etag;
+    const { cluster, warn } = this.#options;
+    await this.#cache
+      .withRef(inode, (ref) => cluster.change("setattr", { file: ref, isClosing: true }))
+      .catch((error: unknown) => {
+        if (!hasCode(error, "NOT_FOUND")) warn(`Cannot report to subscribers that ${inode.path} was closed`, error);
+      });
   }
 
   async #release(inode: Inode): Promise<void> {

@@ -56,7 +56,7 @@ export interface FileHandle extends AsyncDisposable {
   /** Shortens the file, or extends it with zeros that use no space. */
   truncate(size?: number, options?: WaitOptions): Promise<void>;
   stat(options?: WaitOptions): Promise<FileStats>;
-  /** Waits for the running calls. There is nothing to flush. */
+  /** Waits for the running calls, and reports a changed file to the bucket's subscribers. There is nothing to flush. */
   close(): Promise<void>;
 }
 
@@ -88,6 +88,8 @@ export class InodeHandle implements FileHandle {
   readonly #running = new Set<Promise<unknown>>();
   #file: InodeRef;
   #isClosed = false;
+  /** It has changed a file whose bucket has subscribers. */
+  #mustReport = false;
 
   constructor(parts: HandleParts, file: InodeRef, access: HandleAccess) {
     this.#parts = parts;
@@ -136,7 +138,7 @@ export class InodeHandle implements FileHandle {
     return this.#run("truncate", options, async (action, call) => {
       this.#requireWritable(action);
       checkOffset(action, "size", size);
-      this.#follow(
+      this.noteChange(
         await this.#parts.inSession((session) => session.change("setattr", { file: this.#file, size }, call)),
       );
     });
@@ -156,6 +158,17 @@ export class InodeHandle implements FileHandle {
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.allSettled(this.#running);
+    if (!this.#mustReport) return;
+    this.#mustReport = false;
+    const closing = this.#parts.inSession((session) => session.change("setattr", { file: this.#file, isClosing: true }));
+    await closing.catch((error: unknown) => {
+      if (!hasCode(error, "NOT_FOUND")) throw error; // its deletion was reported
+    });
+  }
+
+  /** Call with the response to a request that has created or changed the file. */
+  noteChange(found: Found): void {
+    this.#mustReport = this.#follow(found).attributes.isWatched === true;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -178,7 +191,7 @@ export class InodeHandle implements FileHandle {
     for (let at = 0; at < bytes.length && call.signal?.aborted !== true; at += WRITE_BYTES_MAX) {
       const part = bytes.subarray(at, at + WRITE_BYTES_MAX);
       const ranges = [{ offset: position === "end" ? position : position + at, byteCount: part.length }];
-      this.#follow(await this.#parts.inSession((session) => session.write({ file: this.#file, ranges }, part, call)));
+      this.noteChange(await this.#parts.inSession((session) => session.write({ file: this.#file, ranges }, part, call)));
     }
   }
 

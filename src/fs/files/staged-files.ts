@@ -85,8 +85,8 @@ export class StagedFiles {
     return { ...file, etag, last };
   }
 
-  /** The host's last step before its commit. */
-  async publish(host: HostTransaction, files: StagedChanges): Promise<void> {
+  /** The host's last step before its commit. `origin`: the run of a saga that has opened it, for events. */
+  async publish(host: HostTransaction, files: StagedChanges, origin?: string): Promise<void> {
     const deletions: ((parts: StoreParts) => Change<unknown>)[] = [];
     const puts: typeof deletions = [];
     const used = new Set<Content>();
@@ -101,7 +101,7 @@ export class StagedFiles {
       }
     }
     // Deletions come first, because they make room in a quota.
-    const ended = await this.#store.joined.join(host, (parts) => [...deletions, ...puts].map((of) => of(parts)));
+    const ended = await this.#store.joined.join(host, (parts) => [...deletions, ...puts].map((of) => of(parts)), origin);
     this.#published = { used, ended };
   }
 

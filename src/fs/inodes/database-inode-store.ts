@@ -186,6 +186,7 @@ class DatabaseInodeStore implements InodeStore {
         inTransaction(parts, request, { refs: [request.file] }, options, (work) => release(work, request)),
       setattr: (request, options) => {
         const { size } = request;
+        if (request.isClosing === true) return this.#reportClose(request, options);
         if (size === undefined) return this.#setAttributes(request, options, () => attributesIn(request));
         checkSize(size);
         return this.#changeContents(request, { size }, options);
@@ -209,6 +210,19 @@ class DatabaseInodeStore implements InodeStore {
       checkWritable(inode);
       await changeAttributes(work, inode, fieldsOf(inode));
       return foundOf(await work.find(inode));
+    });
+  }
+
+  async #reportClose(request: InodeCalls["setattr"]["request"], options: InodeOptions): Promise<Found> {
+    const changes = [request.size, ...Object.values(attributesIn(request))];
+    check(changes.every((one) => one === undefined), "close", "it changes no attribute");
+    const { versions } = this.#parts;
+    return await inTransaction(this.#parts, request, { refs: [request.file] }, options, async (work) => {
+      const file = regularFile(await work.open(request.file, "write"));
+      checkWritable(file);
+      for (const { target, found } of [file, ...(await versions.links.others(work.change, file))])
+        versions.events.report(work.change, target, "created", found.newest, "close");
+      return foundOf(file);
     });
   }
 

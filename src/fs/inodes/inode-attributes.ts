@@ -40,7 +40,10 @@ export function attributesOfFile(inode: string, { posix = {}, content, etag, mod
 /** A directory has one link, which tools read as "unknown" (as on Btrfs), until `inode-reads.ts` counts them. */
 export function foundOf(found: Inode): Found {
   const { path, inode, target } = found;
-  if (!found.isDirectory) return { path, attributes: attributesOfFile(inode, found.found.newest) };
+  if (!found.isDirectory) {
+    const attributes = attributesOfFile(inode, found.found.newest);
+    return { path, attributes: target.bucket.subscribers === undefined ? attributes : { ...attributes, isWatched: true } };
+  }
   const own = common(found.posix ?? {}, found.marker?.modifiedMs ?? target.bucket.createdMs);
   return { path, attributes: { inode, type: "directory", size: 0, storedBytes: 0, links: 1, ...own, etag: "" } };
 }

@@ -72,6 +72,8 @@ export interface InodeAttributes {
   readonly target?: string;
   /** Absent: it has no extended attributes. */
   readonly hasXattrs?: boolean;
+  /** The bucket has subscribers, so a client that has changed the file sends `isClosing`. */
+  readonly isWatched?: boolean;
 }
 
 /** `path` is where the client last saw the inode. If another client has renamed it, the node finds it by its number. */
@@ -175,7 +177,11 @@ export interface InodeCalls {
       AttributeChange & { readonly type: InodeType; readonly target?: string; readonly device?: number },
     Found
   >;
-  readonly setattr: Call<Sequenced & AttributeChange & { readonly file: InodeRef; readonly size?: number }, Found>;
+  /** `isClosing`: changes nothing, and reports to subscribers that the file is complete. It has no other field. */
+  readonly setattr: Call<
+    Sequenced & AttributeChange & { readonly file: InodeRef; readonly size?: number; readonly isClosing?: boolean },
+    Found
+  >;
   readonly link: Call<Sequenced & EntryRef & { readonly file: InodeRef }, Found>;
   /** `keep`: the inodes that the session has open. If one loses its last name, it exists until `release`. */
   readonly unlink: Call<Sequenced & EntryRef & { readonly keep?: readonly string[] }, { readonly kept?: InodeRef }>;

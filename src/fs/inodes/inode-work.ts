@@ -156,6 +156,7 @@ export async function inTransaction<R>(
   const isGuarded = guard !== undefined && "session" in request;
   const guarded = async (change: QueuedChange): Promise<R> => {
     const unused = [...contents];
+    change.cause = "write";
     const once = (): Promise<R> => {
       unused.length = 0;
       return run(new InodeWork(parts, change, bucket, options));

@@ -100,6 +100,7 @@ export async function link(work: InodeWork, request: Request<"link">): Promise<F
   const isShared = await shareVersion(versions, work.change, target, undefined, row);
   const { acl: _, ...attributes } = row.attributes; // as for a copy, publishing a name needs a permission of its own
   const version = { ...newVersionOf(row), attributes, isShared, posix: row.posix };
+  work.change.cause = "link";
   await versions.add(work.change, { ...target, key: entry.path }, version);
   await touchDirectory(work, entry.parent.path);
   return foundOf(existing(await work.fileAt(entry.path), entry.path));
@@ -116,6 +117,7 @@ export async function unlink(
   const file = existing(inode, path);
   checkWritable(parent, file);
   if (file.isDirectory) throw errnoError("EISDIR", `Cannot unlink ${path}: it is a directory`);
+  work.change.cause = "delete";
   const result = await keeping(work, file, request, async () => {
     const found = hasTrash(file.target.bucket) ? await versions.find(work.rows, file.target) : undefined;
     if (found === undefined) await versions.delete(work.change, file.target, clock.wallMs());
@@ -194,6 +196,7 @@ async function exchange(work: InodeWork, parent: DirectoryInode, a: Inode, b: In
     throw errnoError("EEXIST", `Cannot exchange ${a.path} and ${b.path}: ${why}`);
   }
   const aside = pathIn(parent.path, work.parts.newId());
+  work.change.unreported = aside;
   await move(work, a, a.path, aside);
   await move(work, b, b.path, a.path);
   await move(work, a, aside, b.path);

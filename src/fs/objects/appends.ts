@@ -72,6 +72,7 @@ export async function append(
       const attempt: Attempt = await parts.changes.submit({
         objects: [name],
         contents: unreferenced(),
+        cause: "append",
         run: (work) => attemptIn(parts, work, name, tried),
       });
       if (attempt.type === "done") {

@@ -12,6 +12,7 @@ import type { TreeSnapshot } from "../namespace/tree-snapshots.ts";
 import { isStagingName } from "./bucket-names.ts";
 import { allBuckets, bucketKey } from "./object-keys.ts";
 import { type BucketInfo, type BucketSettings, ObjectStoreError, type SnapshotInfo } from "./object-store.ts";
+import type { BucketSubscriber } from "./subscribers.ts";
 
 const FRESH_MS = 1_000;
 
@@ -30,6 +31,8 @@ export interface BucketRow {
   readonly snapshots?: readonly BucketSnapshot[];
   /** The number of the latest snapshot ever created. */
   readonly snapshotNumber?: number;
+  /** Absent: changes write no events. */
+  readonly subscribers?: readonly BucketSubscriber[] | undefined;
   /** Its staging name, if a restore has created it. */
   readonly restoredAs?: string;
   /** Never stored. Set for the tree of kept inodes: the id of the bucket that counts and indexes them. */

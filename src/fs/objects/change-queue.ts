@@ -34,6 +34,7 @@ import { BatchDelay } from "./batch-delay.ts";
 import { type ObjectName, ObjectStoreError } from "./object-store.ts";
 import { isInBlobs, mayHaveCommitted } from "./owned-content.ts";
 import type { PendingSpace } from "./pending-space.ts";
+import type { EventCause } from "./subscribers.ts";
 
 /** A transaction's rows and its side effects. */
 export class QueuedChange {
@@ -46,6 +47,12 @@ export class QueuedChange {
   bucket: string | undefined;
   /** The transaction adds an entry for `garbage.ts`. */
   hasGarbage = false;
+  /** For the events of the running change. */
+  cause: EventCause = "put";
+  /** A path that exists only during the running change, so it has no events. */
+  unreported: string | undefined;
+  /** The run of a saga that has opened the transaction. */
+  origin: string | undefined;
 
   constructor(rows: TransactionRows) {
     this.rows = rows;
@@ -61,6 +68,8 @@ export interface Change<R> extends Needs {
   readonly contents?: readonly Content[];
   /** The bucket that it writes to. Default: the bucket of the last of `objects`. */
   readonly bucket?: string;
+  /** For events. Default `put`. */
+  readonly cause?: EventCause;
   /** fs-write/guessed-reads: it writes an object that usually does not exist yet. */
   readonly isPut?: boolean;
   /** It must not see the folders that earlier changes of its batch have emptied. */
@@ -239,6 +248,8 @@ async function attempt(
   const [mark, locations, contents] = [rows.mark, emptied.length, released.length];
   const bucket = change.bucket ?? change.objects.at(-1)?.bucket;
   work.bucket = bucket;
+  work.cause = change.cause ?? "put";
+  work.unreported = undefined;
   try {
     const result = await change.run(work); // first, because its errors are final and a retry would not help
     if (bucket !== undefined && change.contents?.some(isInBlobs) === true)

@@ -31,6 +31,7 @@ export async function copy(
   checkObjectKey(target.key);
   return await changes.submit({
     objects: [source, target],
+    cause: "copy",
     run: async (work) => {
       const from = await sourceIn(work.rows, source);
       const to = await targetIn(work.rows, target);
@@ -127,11 +128,12 @@ export async function rename(
 }
 
 export async function moveFolder(
-  { names, quotas }: StoreParts,
-  { rows, emptied }: QueuedChange,
+  { names, quotas, versions }: StoreParts,
+  work: QueuedChange,
   bucket: string,
   { from, to }: { readonly from: string; readonly to: string },
 ): Promise<void> {
+  const { rows, emptied } = work;
   const row = (await targetIn(rows, { bucket, key: from })).bucket;
   await targetIn(rows, { bucket, key: to });
   if (row.settings.objectLock !== undefined) {
@@ -148,6 +150,7 @@ export async function moveFolder(
   followFolder(rows, bucket, row, id, left);
   await quotas.move(rows, row, from, to);
   if (from !== to) await new InodeIndex(rows, row.id).moveFolder(id, old, location);
+  await versions.events.reportFolder(work, names, row, { from, to });
 }
 
 /** inode/stable-number. Moves an existing object, and replaces the target. */
@@ -159,6 +162,7 @@ export async function moveObject(
 ): Promise<void> {
   const found = (await versions.find(work.rows, old)) as FoundObject; // the caller has found it
   const { newest: row } = found;
+  work.cause = "rename";
   const own = { isIndexed: true as const, draftMs: undefined, changed: timeOf(clock.wallMs()) };
   const moved = { ...newVersionOf(row), posix: { ...numbered(found.location, row), ...own } };
   if (old.bucket.settings.versioning === "never") {

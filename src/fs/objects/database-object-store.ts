@@ -46,6 +46,7 @@ import { JoinedWrites } from "./joined-writes.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { idsOf } from "./new-ids.ts";
 import { deleteChange, putChange } from "./object-changes.ts";
+import { ObjectEvents } from "./object-events.ts";
 import { allBuckets, bucketKey, countKey, NAMES, rootDirectoryKey } from "./object-keys.ts";
 import { listObjects, listVersions } from "./object-lists.ts";
 import { checkLockSettings, ObjectLocks, requireObjectLock, type TimeBounds } from "./object-lock.ts";
@@ -124,7 +125,7 @@ export interface ObjectStoreTuning {
   readonly joinMin?: number;
   /** Extents that the compaction of a file examines at a time. */
   readonly windowExtents?: number;
-  /** Objects that the rename of a folder counts for quotas. */
+  /** Objects that the rename of a folder counts for quotas, or reports to subscribers. */
   readonly movedMax?: number;
   /** How often a node checks whether it should apply lifecycle rules. Default: an hour. */
   readonly everyMs?: number;
@@ -193,9 +194,10 @@ class DatabaseObjectStore implements OpenObjectStore {
         this.#changeBuckets(name, change),
     };
     const locks = new ObjectLocks(clock, options.timeBounds);
+    const events = new ObjectEvents({ clock, random }, tuning.movedMax);
     const countingAs = (counter: string): Pick<StoreParts, "versions" | "quotas"> => {
       const quotas = new FolderQuotas({ ...own, node: counter });
-      return { quotas, versions: new ObjectVersions({ clock, names, layouts, locks, quotas, node: counter, newId }) };
+      return { quotas, versions: new ObjectVersions({ clock, names, layouts, locks, events, quotas, node: counter, newId }) };
     };
     const { quotas, versions } = countingAs(node);
     this.snapshots = new DatabaseSnapshots({ ...own, removeGarbage });
@@ -357,11 +359,13 @@ class DatabaseObjectStore implements OpenObjectStore {
 
   async deleteBucket(name: string): Promise<void> {
     await this.#changeBuckets(name, async (rows) => {
-      const { id, snapshots = [] } = await bucketIn(rows, name);
+      const { id, snapshots = [], subscribers = [] } = await bucketIn(rows, name);
       const { names } = this.#parts;
       const notEmpty = (why: string): ObjectStoreError =>
         new ObjectStoreError("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
       if (snapshots.length > 0) throw notEmpty(`it has ${snapshots.length} snapshots; remove them first`);
+      const saga = subscribers.find((subscriber) => subscriber.saga !== undefined)?.saga;
+      if (saga !== undefined) throw notEmpty(`it has the subscription ${saga}; run \`althing events remove ${saga}\``);
       if (!(await names.isEmpty(rows, id))) {
         throw notEmpty("it has objects, old versions or delete markers; delete them first");
       }

@@ -64,6 +64,7 @@ export class JoinedWrites {
   async join(
     host: HostTransaction,
     changesOf: (parts: StoreParts) => readonly Change<unknown>[],
+    origin: string | undefined,
   ): Promise<(outcome: HostOutcome) => Promise<void>> {
     const lane = this.#count++ % LANES;
     const counter = `${this.#options.node}.${lane}`;
@@ -71,7 +72,7 @@ export class JoinedWrites {
     const changes = changesOf(parts);
     for (let attempt = 1; ; attempt++) {
       try {
-        const done = await this.#run(host, parts, counter, changes);
+        const done = await this.#run(host, { parts, counter, origin }, changes);
         return (outcome) => this.#ended(parts, changes, done, outcome);
       } catch (error) {
         if (!(error instanceof NeedsCounters) || attempt === ATTEMPTS_MAX) throw error;
@@ -85,12 +86,17 @@ export class JoinedWrites {
     }
   }
 
-  #run(host: HostTransaction, parts: StoreParts, counter: string, changes: readonly Change<unknown>[]) {
+  #run(
+    host: HostTransaction,
+    { parts, counter, origin }: { parts: StoreParts; counter: string; origin: string | undefined },
+    changes: readonly Change<unknown>[],
+  ): Promise<Attempt> {
     const { load, requireSessions, pending } = this.#options;
     return runJoined(host, async (open): Promise<Attempt> => {
       const tx = open.withValues(storedRows);
       const work = new QueuedChange(new TransactionRows(tx, tx));
       const { rows, emptied } = work;
+      work.origin = origin;
       await load(rows, changes);
       await requireSessions(tx, sessionsOf(changes));
       if ((await missingCounters(rows, parts, counter, changes)).length > 0) throw new NeedsCounters();
@@ -99,6 +105,7 @@ export class JoinedWrites {
         const { objects, contents = [] } = change;
         const { bucket = "", key = "" } = objects[0] ?? {};
         work.bucket = bucket;
+        work.cause = change.cause ?? "put";
         await change.run(work);
         if (contents.some(isInBlobs)) await pending.check(rows, bucket, contents);
         const isEmptied = emptied.splice(0).some((location) => location.folders.length > 0);

@@ -183,6 +183,7 @@ export class Lifecycle {
     const { changes, versions } = this.#options.parts;
     await changes.submit({
       objects: [name],
+      cause: "lifecycle",
       run: async (work) => {
         const target = await targetIn(work.rows, name);
         const now = await versions.peek(work.rows, target, row.versionId);

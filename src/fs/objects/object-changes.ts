@@ -50,6 +50,7 @@ export function deleteChange(
   const { versions, clock } = parts;
   return {
     objects: [name],
+    cause: "delete",
     run: async (work) => {
       const target = await targetIn(work.rows, name);
       // Tools that delete what ListObjectVersions returns name the version `null`. That must not bypass the trash.

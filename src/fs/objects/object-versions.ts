@@ -31,6 +31,7 @@ import { checkWrite } from "./conditions.ts";
 import type { FolderQuotas } from "./folder-quotas.ts";
 import { HardLinks, indexedInode, withInodeOf } from "./hard-links.ts";
 import { joinLineage, leaveToSnapshots } from "./lineages.ts";
+import type { ObjectEvents } from "./object-events.ts";
 import { NAMES, RETAINED, tokensOf, versionKey, versionsOf } from "./object-keys.ts";
 import type { LockTarget, ObjectLocks } from "./object-lock.ts";
 import { decodeObject, encodeObject, type Mutable, type ObjectRow } from "./object-row.ts";
@@ -91,6 +92,7 @@ export class ObjectVersions {
   readonly layouts: Layouts;
   readonly links: HardLinks;
   readonly locks: ObjectLocks;
+  readonly events: ObjectEvents;
   readonly #names: NameTree;
   readonly #quotas: FolderQuotas;
   readonly #node: string;
@@ -101,12 +103,14 @@ export class ObjectVersions {
     names: NameTree;
     layouts: Layouts;
     locks: ObjectLocks;
+    events: ObjectEvents;
     quotas: FolderQuotas;
     node: string;
     newId: () => string;
   }) {
     this.layouts = options.layouts;
     this.locks = options.locks;
+    this.events = options.events;
     this.links = new HardLinks(this, options.clock);
     this.#names = options.names;
     this.#quotas = options.quotas;
@@ -172,6 +176,7 @@ export class ObjectVersions {
     if (older === undefined || older.versionId !== versionId) return { versionId: reported, isDeleteMarker: false };
     if (!older.isDeleteMarker) checkWrite(conditions, older, key);
     await this.#removeOlder(work, target, location, older);
+    this.events.report(work, target, "version-deleted", older);
     if (versionId === null) {
       const { nullNumber: _, ...rest } = newest;
       await this.#names.put(work.rows, location, encodeObject(rest));
@@ -225,6 +230,7 @@ export class ObjectVersions {
     await this.#names.put(work.rows, found.location, encodeObject({ ...checked, lineage: undefined }));
     const bytes = storedBytesOf(row.content) - storedBytesOf(found.newest.content);
     await this.#count(work, target, { bytes, objects: 0 });
+    this.events.report(work, target, "modified", row);
   }
 
   /** Extends the content of the newest version. Returns whether other rows may reference the old content. */
@@ -250,6 +256,7 @@ export class ObjectVersions {
     await this.#names.put(work.rows, found.location, encodeObject({ ...grown, ...stored }));
     const bytes = storedBytesOf(row.content) - storedBytesOf(found.newest.content);
     await this.#count(work, target, { bytes, objects: 0 });
+    if (row.etag !== found.newest.etag) this.events.report(work, target, "modified", row); // else blobs were merged
     return { ...grown, ...stored };
   }
 
@@ -292,9 +299,13 @@ export class ObjectVersions {
         const nullNumber = next.versionId === null ? undefined : newest.nullNumber;
         await this.#names.put(rows, location, encodeObject(asNewest(next, { ...newest, nullNumber, since })));
         rows.delete(key);
+        const isGone = next.isDeleteMarker && !newest.isDeleteMarker;
+        this.events.report(work, target, isGone ? "deleted" : "version-deleted", newest);
+        if (!next.isDeleteMarker) this.events.report(work, target, "created", next, "restore");
         return sharing;
       }
     }
+    this.events.report(work, target, newest.isDeleteMarker ? "version-deleted" : "deleted", newest);
     rows.delete(location.key);
     if (newest.tokenCount !== undefined) {
       for await (const [key] of rows.scan(tokensOf(location.key))) rows.delete(key);
@@ -366,6 +377,7 @@ export class ObjectVersions {
     await this.#countVersion(work, target, row, 1);
     if (left !== entered && left !== undefined) await this.links.detach(work, target, location, left);
     if (left !== entered && entered !== undefined) await this.links.attach(work, target, location, entered);
+    this.events.reportWrite(work, target, row);
     return row;
   }
 

@@ -72,6 +72,7 @@ export class DatabaseTrash implements TrashStore {
     const { versions, changes } = this.#options;
     await changes.submit({
       objects: [name],
+      cause: "restore",
       run: async (work) => {
         const target = await targetIn(work.rows, name);
         const trashed = inTrash(target);

@@ -272,6 +272,7 @@ export class Uploads {
     const conditions = await encryption.decoding(given);
     return await changes.alone({
       objects: [upload],
+      cause: "multipart",
       keys: [uploadKey(upload.uploadId)],
       run: async (work) => {
         const target = await targetIn(work.rows, upload);

@@ -76,7 +76,7 @@ export const inodeRequests: { readonly [Name in InodeCallName]: Schema<InodeCall
     target: optional(base64),
     device: optional(integer(0)),
   }),
-  setattr: fields({ ...sequenced, ...attributes, file, size: optional(offset) }),
+  setattr: fields({ ...sequenced, ...attributes, file, size: optional(offset), isClosing: optional(flag) }),
   link: fields({ ...sequenced, ...entry, file }),
   unlink: fields({ ...sequenced, ...entry, keep }),
   rmdir: fields({ ...sequenced, ...entry }),

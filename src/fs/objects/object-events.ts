@@ -1,0 +1,112 @@
+/**
+ * Events for the subscribers of a bucket. They are rows of the transaction that changes the object (ADR 175).
+ * Leaves  the order and the delivery to the change logs (`database/changes/`) and to `node/events/`.
+ *
+ * object-event/with-change. An event commits or is undone with its change. Subscribers are in the bucket's row, which
+ *     every change reads, so a change that commits after a subscription is reported to it.
+ * object-event/every-path. `object-versions.ts` reports each version that it adds, rewrites or removes. The only other
+ *     way to change a name is to rename a folder, which reports each file in it, or is rejected.
+ */
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { EntryIds, entryRows } from "../../database/changes/log-rows.ts";
+import type { RunPorts } from "../../database/transaction-runner.ts";
+import type { NameTree } from "../namespace/name-tree.ts";
+import { listTree } from "../namespace/tree-list.ts";
+import type { BucketRow } from "./bucket-table.ts";
+import type { QueuedChange } from "./change-queue.ts";
+import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
+import { ObjectStoreError } from "./object-store.ts";
+import { byteCountOf } from "./stored-content.ts";
+import type { BucketSubscriber, EventCause, ObjectEventType } from "./subscribers.ts";
+
+/** An entry of a subscriber's log. */
+export interface ObjectEvent {
+  readonly type: ObjectEventType;
+  readonly cause: EventCause;
+  readonly key: string;
+  readonly size: number;
+  /** Sealed, if the object is encrypted. */
+  readonly etag: string;
+  readonly contentType?: string | undefined;
+  /** Absent: the bucket never had versioning. */
+  readonly versionId?: string | null | undefined;
+  readonly isDeleteMarker: boolean;
+  /** The run whose step has made the change. */
+  readonly origin?: string | undefined;
+}
+
+/** object-event/every-path. One transaction writes their events. */
+export const RENAMED_FILES_MAX = 10_000;
+
+/** Throws SyntaxError. */
+export const decodeObjectEvent = (bytes: Uint8Array): ObjectEvent => JSON.parse(fromUtf8(bytes)) as ObjectEvent;
+
+export class ObjectEvents {
+  readonly #ports: RunPorts;
+  readonly #renamedMax: number;
+  #ids: EntryIds | undefined;
+
+  constructor(ports: RunPorts, renamedMax: number = RENAMED_FILES_MAX) {
+    this.#ports = ports;
+    this.#renamedMax = renamedMax;
+  }
+
+  /** object-event/with-change. Folders have no events. */
+  report(
+    work: QueuedChange,
+    { bucket, key }: { readonly bucket: BucketRow; readonly key: string },
+    type: ObjectEventType,
+    row: ObjectRow,
+    cause: EventCause = work.cause,
+  ): void {
+    if (bucket.subscribers === undefined || key.endsWith("/")) return;
+    if (work.unreported !== undefined && key.startsWith(work.unreported)) return;
+    const { etag, isDeleteMarker, content, attributes } = row;
+    const event: ObjectEvent = {
+      ...{ type, cause, key, size: byteCountOf(content), etag, isDeleteMarker, origin: work.origin },
+      contentType: attributes.headers["content-type"],
+      versionId: bucket.settings.versioning === "never" ? undefined : row.versionId,
+    };
+    for (const { log } of bucket.subscribers.filter((subscriber) => matches(subscriber, event))) {
+      this.#ids ??= new EntryIds(this.#ports);
+      for (const [at, value] of entryRows(log, this.#ids.next(), utf8(JSON.stringify(event)))) {
+        work.rows.noteAbsent(at);
+        work.rows.put(at, value);
+      }
+    }
+  }
+
+  /** Reports the version that `row` is, after it was added or has got other bytes. */
+  reportWrite(work: QueuedChange, target: Parameters<ObjectEvents["report"]>[1], row: ObjectRow): void {
+    // A file that is open for writing is complete only when it is closed.
+    const isOpen = work.cause === "write" && row.posix?.type === undefined;
+    this.report(work, target, row.isDeleteMarker ? "deleted" : isOpen ? "modified" : "created", row);
+  }
+
+  /** object-event/every-path. Call after the folder has moved. */
+  async reportFolder(
+    work: QueuedChange,
+    names: NameTree,
+    bucket: BucketRow,
+    { from, to }: { readonly from: string; readonly to: string },
+  ): Promise<void> {
+    const overlaps = ({ prefix }: BucketSubscriber): boolean =>
+      [from, to].some((folder) => folder.startsWith(prefix) || prefix.startsWith(folder));
+    if (from === to || bucket.subscribers?.some(overlaps) !== true) return;
+    const { files } = await listTree(names, work.rows, bucket.id, { prefix: to, limit: this.#renamedMax + 1 });
+    if (files.length > this.#renamedMax) {
+      const why = `the bucket has subscribers, and one rename can report ${this.#renamedMax} files to them`;
+      const next = "nothing was changed; move its subfolders or files separately";
+      throw new ObjectStoreError("precondition-failed", `Cannot rename ${from} to ${to}: ${why}; ${next}`);
+    }
+    for (const { path, value } of files) {
+      const row = decodeObjectValue(value);
+      this.report(work, { bucket, key: from + path.slice(to.length) }, "deleted", row, "rename");
+      this.report(work, { bucket, key: path }, "created", row, "rename");
+    }
+  }
+}
+
+function matches({ prefix, suffix, types }: BucketSubscriber, { key, type }: ObjectEvent): boolean {
+  return key.startsWith(prefix) && key.endsWith(suffix) && types.includes(type);
+}
