@@ -74,7 +74,7 @@ export class FileOpener {
     if (!Number.isInteger(mode) || mode < 0 || mode > 0o7777)
       throw invalid(action, "the mode must be an integer from 0 to 0o7777");
     const { parts, key } = this.#locate("open", path);
-    const file = await this.#within(action, options, async (call) => {
+    const { file, changed } = await this.#within(action, options, async (call) => {
       for (let attempt = 1; ; attempt++) {
         try {
           return await openInode(parts, key, { flags, mode }, call);
@@ -84,7 +84,9 @@ export class FileOpener {
         }
       }
     });
-    return new InodeHandle(parts, file, accessOf(flags));
+    const handle = new InodeHandle(parts, file, accessOf(flags));
+    if (changed !== undefined) handle.noteChange(changed);
+    return handle;
   }
 
   async truncate(path: string, size: number, options: WaitOptions): Promise<void> {
@@ -149,17 +151,18 @@ async function openInode(
   path: string,
   { flags, mode }: { readonly flags: OpenFlags; readonly mode: number },
   call: FileCallOptions,
-): Promise<InodeRef> {
+): Promise<{ readonly file: InodeRef; readonly changed?: Found }> {
   const { service, bucket, inSession } = parts;
-  if (flags.startsWith("r")) return regularFile(await service.call("resolve", { bucket, path }, call));
+  if (flags.startsWith("r")) return { file: regularFile(await service.call("resolve", { bucket, path }, call)) };
   const found = flags.includes("x") ? undefined : await find(parts, path, call);
   if (found === undefined) {
     const entry = await entryAt(parts, path, call);
-    return refOf(await inSession((session) => session.change("create", { ...entry, type: "file", mode }, call)));
+    const changed = await inSession((session) => session.change("create", { ...entry, type: "file", mode }, call));
+    return { file: refOf(changed), changed };
   }
   const file = regularFile(found);
-  if (flags.startsWith("w")) await inSession((session) => session.change("setattr", { file, size: 0 }, call));
-  return file;
+  if (!flags.startsWith("w")) return { file };
+  return { file, changed: await inSession((session) => session.change("setattr", { file, size: 0 }, call)) };
 }
 
 /** Creates the missing folders above the path, as `Files.write` does. */
