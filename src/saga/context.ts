@@ -314,5 +314,7 @@ export interface Saga<I, O> {
   readonly version: number;
   readonly deadlineMs: number | undefined;
   readonly schema: StandardSchema<I> | undefined;
+  /** The table or bucket whose changes start runs. */
+  readonly on?: object;
   readonly run: SagaFunction<I, O>;
 }

@@ -5,6 +5,7 @@
 
 import { checkKnownOptions } from "../base/known-options.ts";
 import type { Saga, SagaFunction, StandardSchema } from "./context.ts";
+import { type EventSource, resolvedSource, withDepthLimit } from "./event-source.ts";
 import { invalid } from "./failure.ts";
 import { retryOf } from "./run/retry-rule.ts";
 import { functionOf, type ListedStep, type StepResults } from "./step-list.ts";
@@ -19,6 +20,11 @@ export interface SagaOptions<I> {
   readonly input?: StandardSchema<I>;
   /** The time in milliseconds after which a run is cancelled, unless it has passed its pivot. Default: none. */
   readonly deadlineMs?: number;
+  /**
+   * Starts a run for each change of a table's rows or a bucket's files, with a `TableEvent` or a `FileEvent` as its
+   * input. The subscription begins when an engine with this saga first opens, and lasts until it is removed.
+   */
+  readonly on?: EventSource;
 }
 
 /** Any saga, where its types do not matter. */
@@ -28,7 +34,7 @@ export type AnySaga = Saga<any, unknown>;
 export const NAME_MAX = 128;
 /** PostgreSQL's `integer`. */
 const VERSION_MAX = 2 ** 31 - 1;
-const options = ["version", "input", "deadlineMs"] as const satisfies readonly (keyof SagaOptions<unknown>)[];
+const options = ["version", "input", "deadlineMs", "on"] as const satisfies readonly (keyof SagaOptions<unknown>)[];
 
 /**
  * Defines a durable workflow. After a crash the function is replayed from the beginning, and completed steps return
@@ -61,12 +67,14 @@ export function saga<I>(
   const program = isList(process) ? listed(doing, process) : process;
   if (typeof program !== "function") throw invalid(doing, "its last argument must be the function, or a list of steps");
   checkKnownOptions(doing, chosen, options);
-  const { version = 1, input, deadlineMs } = chosen;
+  const { version = 1, input, deadlineMs, on } = chosen;
   if (!Number.isInteger(version) || version < 1 || version > VERSION_MAX) {
     throw invalid(doing, `version must be an integer from 1 to ${VERSION_MAX}`);
   }
   if (deadlineMs !== undefined && !(deadlineMs > 0)) throw invalid(doing, "deadlineMs must be a number above 0");
-  return { name, version, deadlineMs, schema: input, run: program };
+  const defined = { name, version, deadlineMs, schema: input, run: program };
+  if (on === undefined) return defined;
+  return { ...defined, on: resolvedSource(doing, on), schema: withDepthLimit(input, on) };
 }
 
 const isList = (given: unknown): given is readonly ListedStep<never>[] => Array.isArray(given);

@@ -64,6 +64,8 @@ export const s3Actions: Readonly<Record<S3Action, ActionRule>> = {
   "s3:DeleteBucketPolicy": manage,
   "s3:GetBucketTagging": manage,
   "s3:PutBucketTagging": manage,
+  "s3:GetBucketNotification": manage,
+  "s3:PutBucketNotification": manage,
   "s3:GetLifecycleConfiguration": manage,
   "s3:PutLifecycleConfiguration": manage,
   "s3:GetEncryptionConfiguration": manage,

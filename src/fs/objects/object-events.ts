@@ -9,11 +9,14 @@
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { EntryIds, entryRows } from "../../database/changes/log-rows.ts";
+import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import type { RunPorts } from "../../database/transaction-runner.ts";
 import type { NameTree } from "../namespace/name-tree.ts";
+import { storedRows } from "../namespace/transaction-rows.ts";
 import { listTree } from "../namespace/tree-list.ts";
-import type { BucketRow } from "./bucket-table.ts";
+import { type BucketRow, bucketIn, encodeBucket } from "./bucket-table.ts";
 import type { QueuedChange } from "./change-queue.ts";
+import { bucketKey } from "./object-keys.ts";
 import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
 import { ObjectStoreError } from "./object-store.ts";
 import { byteCountOf } from "./stored-content.ts";
@@ -40,6 +43,25 @@ export const RENAMED_FILES_MAX = 10_000;
 
 /** Throws SyntaxError. */
 export const decodeObjectEvent = (bytes: Uint8Array): ObjectEvent => JSON.parse(fromUtf8(bytes)) as ObjectEvent;
+
+type AnyTransaction = Pick<DatabaseTransaction<unknown>, "withValues">;
+
+/** Fails with NOT_FOUND. */
+export async function subscribersOf(tx: AnyTransaction, bucket: string): Promise<readonly BucketSubscriber[]> {
+  return (await bucketIn(tx.withValues(storedRows, "reserved"), bucket)).subscribers ?? [];
+}
+
+/** Fails with NOT_FOUND. */
+export async function changeSubscribers(
+  open: AnyTransaction,
+  bucket: string,
+  change: (subscribers: readonly BucketSubscriber[]) => readonly BucketSubscriber[],
+): Promise<void> {
+  const tx = open.withValues(storedRows, "reserved");
+  const row = await bucketIn(tx, bucket);
+  const subscribers = change(row.subscribers ?? []);
+  tx.put(bucketKey(bucket), encodeBucket({ ...row, subscribers: subscribers.length === 0 ? undefined : subscribers }));
+}
 
 export class ObjectEvents {
   readonly #ports: RunPorts;

@@ -5,7 +5,6 @@
  * an open file. `version-deleted`: a version was removed, and that did not delete the key.
  */
 export type ObjectEventType = "created" | "deleted" | "modified" | "version-deleted";
-export const objectEventTypes: readonly ObjectEventType[] = ["created", "deleted", "modified", "version-deleted"];
 
 /** `write` and `close` come from mounts and file handles. `restore`: from the trash, or of an older version. */
 export type EventCause =

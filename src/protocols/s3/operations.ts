@@ -22,6 +22,7 @@ import {
   listParts,
   uploadPart,
 } from "./multipart-operations.ts";
+import { getBucketNotification, putBucketNotification } from "./notifications.ts";
 import * as objects from "./object-operations.ts";
 import { PATH_STYLE_HINT } from "./s3-address.ts";
 import type { S3Context, S3Request, S3Response } from "./s3-request.ts";
@@ -139,6 +140,8 @@ export const operations: readonly S3Operation[] = [
     buckets.putBucketLifecycle,
   ),
   bucket("DELETE ?lifecycle", "DeleteBucketLifecycle", "s3:PutLifecycleConfiguration", buckets.deleteBucketLifecycle),
+  bucket("GET ?notification", "GetBucketNotificationConfiguration", "s3:GetBucketNotification", getBucketNotification),
+  bucket("PUT ?notification", "PutBucketNotificationConfiguration", "s3:PutBucketNotification", putBucketNotification),
 
   bucket("GET ?versions", "ListObjectVersions", "s3:ListBucketVersions", listObjectVersions),
   bucket("GET ?uploads", "ListMultipartUploads", "s3:ListBucketMultipartUploads", listMultipartUploads),
@@ -176,7 +179,6 @@ export const operations: readonly S3Operation[] = [
 /** Query parameters of unsupported features, and the features' names. They are rejected with NotImplemented. */
 export const unsupportedFeatures: Readonly<Record<string, string>> = {
   website: "website hosting",
-  notification: "notifications",
   select: "S3 Select",
   replication: "replication",
   logging: "access logs",

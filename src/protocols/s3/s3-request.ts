@@ -3,6 +3,7 @@ import type { Authorizer } from "../../access/authorizer.ts";
 import { isUser, type Principal } from "../../access/principal.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import type { VersionLock } from "../../fs/objects/retention.ts";
+import type { Subscriptions } from "../../node/events/subscriptions.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import type { HttpClient } from "../trusted-proxies.ts";
@@ -79,6 +80,7 @@ export interface S3Context {
   /** The region that `?location` returns. */
   readonly region: string;
   readonly hasUser: (name: string) => boolean;
+  readonly subscriptions?: Pick<Subscriptions, "notifications" | "setNotifications"> | undefined;
 }
 
 /** The owner name for resources that a caller creates. */

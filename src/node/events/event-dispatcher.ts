@@ -1,0 +1,176 @@
+/**
+ * Delivers the events of all subscriptions, on the leader of the meta group (ADR 175). Leadership only avoids duplicate
+ * work: a deposed leader that continues starts no run twice (event-run/exactly-once).
+ *
+ * event-dispatch/isolated. Each subscription has its own log and its own task, so one that fails or hangs delays no
+ *     other. Its backlog is bounded by the limit of its log.
+ */
+import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
+import type { Directory } from "../../coordination/directory.ts";
+import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
+import { sleep } from "../../ports/clock.ts";
+import { EventRuns, type EventRunsOptions } from "./event-runs.ts";
+import type { Subscription } from "./subscription-rows.ts";
+import { CHANGED_ENTRY, type Subscriptions } from "./subscriptions.ts";
+import { callWebhook, type WebhookCallsOptions } from "./webhook-calls.ts";
+
+export interface EventDispatcherOptions
+  extends Omit<EventRunsOptions, "ports">,
+    Pick<WebhookCallsOptions, "outbound" | "bodyOf"> {
+  readonly ports: EventRunsOptions["ports"] & TaskPorts & Pick<WebhookCallsOptions, "clock">;
+  readonly subscriptions: Subscriptions;
+  readonly directory: Pick<Directory, "get" | "onChange">;
+  readonly meta: {
+    readonly nodeId: number;
+    readonly leader: number | undefined;
+    onChange(listener: () => void): () => void;
+  };
+}
+
+export type DeliveryCounts = Record<Subscription["type"], { delivered: number; failures: number }>;
+
+interface Delivery {
+  subscription: Subscription;
+  /** As in the subscription's row. */
+  failure: string | undefined;
+  isDrained: boolean;
+  readonly task: BackgroundTask;
+}
+
+/** Finds the subscriptions whose hint was lost, such as those of a restored cluster. */
+const SCAN_MS = 60_000;
+/** After a crash, at most this many events are sent to a webhook again. */
+const PAGE_ENTRIES = 200;
+
+export class EventDispatcher {
+  readonly counts: DeliveryCounts = { saga: { delivered: 0, failures: 0 }, webhook: { delivered: 0, failures: 0 } };
+  readonly #options: EventDispatcherOptions;
+  readonly #runs: EventRuns;
+  readonly #task: BackgroundTask;
+  /** By log. */
+  readonly #deliveries = new Map<string, Delivery>();
+  readonly #stops: readonly (() => void)[];
+  #seen = 0;
+
+  constructor(options: EventDispatcherOptions) {
+    const { ports, directory, meta } = options;
+    this.#options = options;
+    this.#runs = new EventRuns(options);
+    this.#task = new BackgroundTask(ports, {
+      name: "event-dispatch",
+      step: () => this.#scan(),
+      intervalMs: SCAN_MS,
+      backlog: () => [...this.#deliveries.values()].filter(({ isDrained }) => !isDrained).length,
+    });
+    const onChange = (): void => {
+      const version = this.#isLeader ? (directory.get(CHANGED_ENTRY)?.version ?? 0) : 0;
+      if (version !== this.#seen) this.#task.wake();
+      this.#seen = version;
+    };
+    this.#stops = [directory.onChange(onChange), meta.onChange(onChange)];
+    onChange();
+  }
+
+  /** The names of the subscriptions whose last delivery by this node has failed. */
+  get failing(): readonly string[] {
+    return [...this.#deliveries.values()].flatMap((it) => (it.failure === undefined ? [] : [it.subscription.name]));
+  }
+
+  /** Does not wait for running transactions. The next leader continues after what they have committed. */
+  close(): void {
+    for (const stop of this.#stops) stop();
+    this.#task.stop();
+    for (const { task } of this.#deliveries.values()) task.stop();
+  }
+
+  get #isLeader(): boolean {
+    return this.#options.meta.leader === this.#options.meta.nodeId;
+  }
+
+  async #scan(): Promise<StepResult> {
+    const { subscriptions } = this.#options;
+    const all = this.#isLeader ? await subscriptions.all() : [];
+    if (this.#task.signal.aborted) return "done";
+    const logs = new Set(all.map(({ log }) => log));
+    for (const [log, { task }] of this.#deliveries) {
+      if (logs.has(log)) continue;
+      task.stop();
+      this.#deliveries.delete(log);
+    }
+    for (const subscription of all) {
+      const delivery = this.#deliveries.get(subscription.log) ?? this.#open(subscription);
+      delivery.subscription = subscription;
+      delivery.task.wake(); // a webhook may have a new URL
+    }
+    for (const subscription of all) {
+      if (subscription.type !== "webhook" || !(await subscriptions.isOrphan(subscription))) continue;
+      if (await this.#hasNothingLeft(subscription)) await subscriptions.removeOrphan(subscription);
+    }
+    return "idle";
+  }
+
+  async #hasNothingLeft({ log }: Subscription): Promise<boolean> {
+    try {
+      return (await this.#options.logs.read(log, { entriesMax: 1 })).entries.length === 0;
+    } catch (error) {
+      if (isEnded(error)) return true;
+      throw error;
+    }
+  }
+
+  /** event-dispatch/isolated. The task is not listed, because there may be a thousand. */
+  #open(subscription: Subscription): Delivery {
+    const { clock, observer } = this.#options.ports;
+    const step = (signal: AbortSignal): Promise<StepResult> => this.#step(delivery, signal);
+    const task = new BackgroundTask({ clock, observer }, { name: `event-dispatch ${subscription.name}`, step });
+    const delivery: Delivery = { subscription, failure: subscription.failure, isDrained: false, task };
+    this.#deliveries.set(subscription.log, delivery);
+    return delivery;
+  }
+
+  async #step(delivery: Delivery, signal: AbortSignal): Promise<StepResult> {
+    const { logs } = this.#options;
+    const { log, type } = delivery.subscription;
+    try {
+      const page = await logs.read(log, { entriesMax: PAGE_ENTRIES });
+      delivery.isDrained = page.entries.length === 0;
+      if (!delivery.isDrained) await this.#deliver(delivery.subscription, page, signal);
+      await this.#setFailure(delivery, undefined);
+      if (delivery.isDrained) await logs.wait(log, page, signal);
+      return "busy";
+    } catch (error) {
+      if (isEnded(error) && (await logs.status(log))?.isInvalid !== false) return "done";
+      if (signal.aborted) throw error;
+      this.counts[type].failures++;
+      await this.#setFailure(delivery, messageOf(error));
+      // An administrator can write the rows of subscriptions and logs.
+      if (error instanceof SyntaxError || error instanceof TypeError)
+        throw new AlthingError("DATA_CORRUPT", `Cannot deliver an event: ${error.message}`, { cause: error });
+      throw error;
+    }
+  }
+
+  async #deliver(subscription: Subscription, page: Parameters<EventRuns["start"]>[1], signal: AbortSignal) {
+    const { ports, subscriptions } = this.#options;
+    const { clock } = ports;
+    if (subscription.type === "webhook") {
+      const calls = { ...this.#options, clock, webhook: (name: string) => subscriptions.webhook(name) };
+      await callWebhook(calls, subscription, page, { signal, onSent: () => void this.counts.webhook.delivered++ });
+      return;
+    }
+    const beganMs = clock.monotonicMs();
+    const started = await this.#runs.start(subscription, page);
+    this.counts.saga.delivered += started;
+    const earlyMs = beganMs + (1_000 * started) / subscription.source.maxRunsPerSecond - clock.monotonicMs();
+    if (earlyMs > 0) await sleep(clock, earlyMs, signal);
+  }
+
+  async #setFailure(delivery: Delivery, failure: string | undefined): Promise<void> {
+    if (delivery.failure === failure) return;
+    await this.#options.subscriptions.setFailure(delivery.subscription, failure);
+    delivery.failure = failure;
+  }
+}
+
+/** The log was dropped, or has exceeded its limit. */
+const isEnded = (error: unknown): boolean => hasCode(error, "NOT_FOUND") || hasCode(error, "QUOTA_EXCEEDED");

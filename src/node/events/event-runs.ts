@@ -1,0 +1,135 @@
+/**
+ * Starts the runs for a page of a saga's events.
+ *
+ * event-run/exactly-once. One transaction starts the runs and acknowledges their entries. It does nothing if another
+ *     dispatcher has acknowledged them.
+ * event-run/key-order. The runs of one row or file have the same key, and are started in commit order. So they execute
+ *     one at a time, in that order.
+ */
+import { hexOf } from "../../base/bytes.ts";
+import type { ChangeLogs, LogEntry, LogPage } from "../../database/changes/change-logs.ts";
+import type { Database } from "../../database/database.ts";
+import type { RunPorts } from "../../database/transaction-runner.ts";
+import type { ObjectEncryption } from "../../fs/encryption/object-encryption.ts";
+import { decodeObjectEvent } from "../../fs/objects/object-events.ts";
+import type { FileEvent, TableEvent, TableEventType } from "../../saga/event-source.ts";
+import { LATEST_VERSION, type RunHeader } from "../../saga/journal.ts";
+import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
+import { PAYLOAD_CHARS_MAX } from "../../saga/journals/journal-rules.ts";
+import { startIn } from "../../saga/journals/run-writes.ts";
+import { encodePayload } from "../../saga/payload.ts";
+import { type ChangedTable, decodeTableChanges, rowAsJson, type TextRow } from "../../sql/contract/table-changes.ts";
+import type { SagaSubscription } from "./subscription-rows.ts";
+
+export interface EventRunsOptions {
+  readonly database: Database;
+  readonly logs: ChangeLogs;
+  readonly ports: RunPorts;
+  readonly encryption: Pick<ObjectEncryption, "withEtag">;
+}
+
+interface Start {
+  readonly input: string | undefined;
+  readonly key: string | undefined;
+  readonly depth: number;
+}
+
+/** A transaction ends with the entry that reaches this number. */
+const BATCH_RUNS = 200;
+/** Longer keys are cut, which only orders more runs than necessary. */
+const KEY_CHARS_MAX = 1_024;
+
+/** The id of a run ends in its depth. A child run has its parent's id before a slash. */
+const RUN_ID = /^event-[0-9a-f]+-(\d{1,9})(?:\/|$)/;
+
+/** saga-event/bounded-depth. `origin` is the id of the run that has made the change. */
+const depthAfter = (origin: string | undefined): number => Number(RUN_ID.exec(origin ?? "")?.[1] ?? 0) + 1;
+
+export class EventRuns {
+  readonly #options: EventRunsOptions;
+  readonly #journals = new Map<string, DatabaseJournal>();
+
+  constructor(options: EventRunsOptions) {
+    this.#options = options;
+  }
+
+  /** Processes the first entries of the page, and resolves with the number of runs that it has started. */
+  async start(subscription: SagaSubscription, { from, entries }: LogPage): Promise<number> {
+    const { database, logs } = this.#options;
+    const { namespace, log, source } = subscription;
+    const starts: Start[] = [];
+    let end = from;
+    for (const entry of entries) {
+      if (starts.length >= Math.min(BATCH_RUNS, source.maxRunsPerSecond)) break;
+      if ("table" in source) starts.push(...tableStarts(entry, source.events));
+      else starts.push(await this.#fileStart(entry, source.bucket));
+      end = entry.position;
+    }
+    const journal = this.#journals.get(namespace) ?? new DatabaseJournal(database, undefined, namespace);
+    this.#journals.set(namespace, journal);
+    const headers = starts.map((start, i) => this.#headerOf(subscription, start, i));
+    const byKey = Map.groupBy(headers, ({ key, id }) => key ?? id);
+    return await database.transaction(async (tx) => {
+      if (!(await logs.acknowledge(tx, log, { from, end }))) return 0; // event-run/exactly-once
+      const rows = journal.within(tx);
+      const startAll = async (ofKey: readonly RunHeader[]): Promise<void> => {
+        for (const header of ofKey) await startIn(rows, header, true); // event-run/key-order
+      };
+      await Promise.all([...byKey.values()].map(startAll));
+      return headers.length;
+    });
+  }
+
+  /** Ids begin with the time and the position in the batch, so that listings show the runs in order. */
+  #headerOf({ saga, user }: SagaSubscription, { input, key, depth }: Start, index: number): RunHeader {
+    const { clock, random } = this.#options.ports;
+    const createdMs = clock.wallMs();
+    const time = Math.floor(createdMs).toString(16).padStart(11, "0") + index.toString(16).padStart(3, "0");
+    return {
+      id: `event-${time}${hexOf(random.bytes(8))}-${depth}`,
+      ...{ saga, version: LATEST_VERSION, isUnchecked: true, input, createdMs, seed: hexOf(random.bytes(12)) },
+      ...(key !== undefined && { key: key.slice(0, KEY_CHARS_MAX).toWellFormed() }),
+      ...(user !== "" && { startedBy: user }),
+    };
+  }
+
+  async #fileStart({ bytes, position }: LogEntry, bucket: string): Promise<Start> {
+    const { origin, isDeleteMarker: _, ...stored } = await this.#options.encryption.withEtag(decodeObjectEvent(bytes));
+    const depth = depthAfter(origin);
+    const committedMs = Math.floor(position.at / 1_000);
+    const event: FileEvent = { ...stored, bucket, path: `${bucket}/${stored.key}`, committedMs, depth };
+    return { input: encodePayload(event), key: stored.key, depth };
+  }
+}
+
+function tableStarts({ bytes, position }: LogEntry, types: readonly TableEventType[]): readonly Start[] {
+  const { table, changes, origin } = decodeTableChanges(bytes);
+  const depth = depthAfter(origin);
+  const common = { schema: table.schema, table: table.name, committedMs: Math.floor(position.at / 1_000), depth };
+  const isKey = (_: unknown, i: number): boolean => table.columns[i]?.isKey === true;
+  const keyColumns: ChangedTable = { ...table, columns: table.columns.filter(isKey) };
+  const json = (row: TextRow | undefined) => (row === undefined ? null : rowAsJson(table, row));
+  return changes
+    .filter(({ type }) => types.includes(type))
+    .map((change) => {
+      const [before, after] = ["old" in change ? change.old : undefined, "new" in change ? change.new : undefined];
+      const values = (after ?? before ?? []).filter(isKey);
+      const key = values.length === 0 ? {} : rowAsJson(keyColumns, values);
+      const bare: TableEvent = { type: change.type, ...common, key, new: null, old: null };
+      const chars = [...(before ?? []), ...(after ?? [])].reduce((sum, text) => sum + (text?.length ?? 0), 0);
+      const whole = chars > PAYLOAD_CHARS_MAX ? undefined : inputOf({ ...bare, new: json(after), old: json(before) });
+      const input = whole ?? inputOf({ ...bare, isTooLarge: true }) ?? inputOf({ ...bare, key: {}, isTooLarge: true });
+      return { input, key: values.length === 0 ? undefined : JSON.stringify(values), depth };
+    });
+}
+
+/** Undefined: the event is too long, or a JSON value in it is nested too deeply. */
+function inputOf(event: TableEvent): string | undefined {
+  try {
+    const text = encodePayload(event) ?? "";
+    return text.length <= PAYLOAD_CHARS_MAX ? text : undefined;
+  } catch (error) {
+    if (error instanceof TypeError || error instanceof RangeError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,290 @@
+/**
+ * Creates, lists and removes subscriptions. Any node does so. The caller checks permissions.
+ * Leaves  writing events to `fs/objects/object-events.ts` and to SQL, and their delivery to `event-dispatcher.ts`.
+ *
+ * subscription/from-now-on. Once `subscribe` or `setNotifications` has resolved, every change that commits is reported.
+ * subscription/stable-log. Declaring a subscription again keeps its log, so a deployment loses no event. An older
+ *     version of the saga does not revert what a newer one has declared.
+ */
+import { AlthingError, hasCode } from "../../base/errors.ts";
+import type { Directory } from "../../coordination/directory.ts";
+import type { ChangeLogs } from "../../database/changes/change-logs.ts";
+import type { Database } from "../../database/database.ts";
+import type { DatabaseTransaction } from "../../database/database-transaction.ts";
+import { retryIdempotent } from "../../database/retry-idempotent.ts";
+import { changeSubscribers, subscribersOf } from "../../fs/objects/object-events.ts";
+import type { BucketSubscriber } from "../../fs/objects/subscribers.ts";
+import type { ResolvedSource, Subscribed, SubscribeRequest } from "../../saga/event-source.ts";
+import {
+  bucketOf,
+  type Notification,
+  rowsBelow,
+  type SagaSubscription,
+  SUBSCRIPTIONS,
+  type Subscription,
+  subscriptionKey,
+  subscriptionRows,
+  unknownSubscription,
+  WEBHOOKS,
+  type Webhook,
+  type WebhookSubscription,
+  webhookKey,
+  webhookRows,
+} from "./subscription-rows.ts";
+
+/** Attaches logs to tables. Fails with AlthingError; `attach` with NOT_FOUND, ACCESS_DENIED or REQUEST_INVALID. */
+export interface TableLogs {
+  attach(database: string, table: string, log: string): Promise<void>;
+  detach(database: string, log: string): Promise<void>;
+}
+
+export interface SubscriptionsOptions {
+  readonly database: Database;
+  readonly logs: ChangeLogs;
+  readonly directory: Pick<Directory, "update">;
+  /** With all permissions. */
+  readonly tables: TableLogs;
+  /** The size limit of a new subscription's backlog. Default: that of change logs. */
+  readonly backlogBytesMax?: number | undefined;
+}
+
+export interface SubscriptionStatus {
+  readonly subscription: Subscription;
+  readonly state: "active" | "failing" | "overflowed";
+  /** As of a few seconds ago. */
+  readonly backlogBytes: number;
+}
+
+/** An entry of the directory. Its changes wake the dispatcher, which also looks for subscriptions once a minute. */
+export const CHANGED_ENTRY = "events/changed";
+/** Each has a long poll, and a change of a bucket writes an event for each of its subscribers. */
+const SUBSCRIPTIONS_MAX = 1_000;
+const OF_BUCKET_MAX = 100;
+const WEBHOOKS_MAX = 1_000;
+
+type Transaction = DatabaseTransaction<Subscription | undefined>;
+
+export class Subscriptions {
+  readonly #options: SubscriptionsOptions;
+  readonly #db: Database<Subscription | undefined>;
+
+  constructor(options: SubscriptionsOptions) {
+    this.#options = options;
+    this.#db = options.database.withValues(subscriptionRows, "reserved");
+  }
+
+  all(): Promise<readonly Subscription[]> {
+    return rowsBelow(this.#db, SUBSCRIPTIONS);
+  }
+
+  /** Fails with NOT_FOUND. */
+  async get(name: string): Promise<Subscription> {
+    const found = await this.#db.get(subscriptionKey(name));
+    if (found === undefined) throw unknownSubscription(name);
+    return found;
+  }
+
+  async status(subscription: Subscription): Promise<SubscriptionStatus> {
+    const log = await this.#options.logs.status(subscription.log);
+    const state = log?.isInvalid === true ? "overflowed" : subscription.failure === undefined ? "active" : "failing";
+    return { subscription, state, backlogBytes: log?.bytes ?? 0 };
+  }
+
+  /** Idempotent. `tables` has the caller's permissions. Fails with NOT_FOUND, CONFLICT, and as `tables` does. */
+  async subscribe(request: SubscribeRequest, user = "", tables = this.#options.tables): Promise<Subscribed> {
+    const { source } = request;
+    let row = await this.#change((tx) => this.#declare(tx, request, user));
+    if ("table" in source) {
+      const { name, log } = row;
+      await tables.attach(source.database, source.table, log).catch(async (error: unknown) => {
+        // Another caller may have succeeded meanwhile.
+        const isFinal = error instanceof AlthingError && error.retry === "never";
+        const isUnused = (now: Subscription): boolean => now.log === log && now.type === "saga" && !now.isAttached;
+        if (isFinal) await this.#change((tx) => this.#dropIf(tx, name, isUnused));
+        throw error;
+      });
+      row = await this.#change((tx) => this.#declare(tx, request, user, log));
+    }
+    return { hasOverflowed: (await this.status(row)).state === "overflowed" };
+  }
+
+  /** subscription/stable-log. A table's declaration takes effect once the caller has `attached` its log. */
+  async #declare(tx: Transaction, request: SubscribeRequest, user: string, attached?: string) {
+    const { namespace, saga, version, source } = request;
+    const name = `${namespace}/${saga}`;
+    const found = await tx.get(subscriptionKey(name));
+    const old = found?.type === "saga" ? found : undefined;
+    const conflict = (why: string): AlthingError =>
+      new AlthingError("CONFLICT", `Cannot subscribe the saga ${saga} to ${describe(source)}: ${why}`);
+    if (old !== undefined && describe(old.source) !== describe(source)) {
+      const next = `nothing was changed; run \`althing events remove ${name}\`, or give the saga another name`;
+      throw conflict(`it is subscribed to ${describe(old.source)}; ${next}`);
+    }
+    if (attached !== undefined && old?.log !== attached) throw conflict("it was removed meanwhile; try again");
+    const isAttached = "bucket" in source || attached !== undefined;
+    if (old !== undefined && (!isAttached || (old.isAttached && old.version > version))) return old;
+    const log = old?.log ?? (await this.#newLog(tx, name));
+    const row: SagaSubscription = { name, log, user, ...old, type: "saga", ...request, isAttached };
+    if (JSON.stringify(row) === JSON.stringify(old)) return row;
+    tx.put(subscriptionKey(name), row);
+    if ("table" in source) return row;
+    const { bucket, prefix, suffix, events: types } = source;
+    await this.#setSubscribers(tx, bucket, (all) => [
+      ...all.filter((other) => other.log !== log),
+      { log, prefix, suffix, types, saga: name },
+    ]);
+    return row;
+  }
+
+  /** Discards the events that were not delivered yet. */
+  async remove(subscription: Subscription): Promise<void> {
+    const { name, log } = subscription;
+    if (subscription.type === "saga" && "table" in subscription.source)
+      await this.#options.tables.detach(subscription.source.database, log);
+    await this.#change((tx) => this.#dropIf(tx, name, (now) => now.log === log));
+  }
+
+  /** Removes a notification whose bucket was deleted. The caller has delivered its events. */
+  async removeOrphan({ name, log, bucket }: WebhookSubscription): Promise<void> {
+    await this.#change(async (tx) => {
+      if (!(await isInBucket(tx, bucket, log))) await this.#dropIf(tx, name, (now) => now.log === log);
+    });
+  }
+
+  isOrphan({ bucket, log }: WebhookSubscription): Promise<boolean> {
+    return this.#db.transaction(async (tx) => !(await isInBucket(tx, bucket, log)));
+  }
+
+  async setFailure({ name, log }: Subscription, failure: string | undefined): Promise<void> {
+    await this.#db.transaction(async (tx) => {
+      const now = await tx.get(subscriptionKey(name));
+      if (now?.log === log && now.failure !== failure) tx.put(subscriptionKey(name), { ...now, failure });
+    });
+  }
+
+  notifications(bucket: string): Promise<readonly Notification[]> {
+    return this.#db.transaction(async (tx) => {
+      const rows = await notificationsOf(tx, bucket);
+      const subscribers = await subscribersOf(tx, bucket);
+      return subscribers.flatMap(({ log }) => rows.find((row) => row.log === log)?.notification ?? []);
+    });
+  }
+
+  /** Replaces all notifications of a bucket. One with the same id keeps its backlog, unless that has overflowed. */
+  async setNotifications(
+    bucket: string,
+    notifications: readonly (Notification & Pick<BucketSubscriber, "types">)[],
+    user: string,
+  ): Promise<void> {
+    const { logs } = this.#options;
+    await this.#change(async (tx) => {
+      const kept = new Map<string, WebhookSubscription>();
+      for (const row of await notificationsOf(tx, bucket)) {
+        const isWanted = notifications.some(({ id }) => id === row.notification.id);
+        if (isWanted && (await logs.status(row.log))?.isInvalid === false) kept.set(row.name, row);
+        else await this.#dropIf(tx, row.name, () => true);
+      }
+      const subscribers: BucketSubscriber[] = [];
+      for (const { types, ...notification } of notifications) {
+        const { id, webhook, prefix, suffix } = notification;
+        if ((await tx.withValues(webhookRows).get(webhookKey(webhook))) === undefined) {
+          const next = `an administrator can run \`althing events webhook set ${webhook} URL\``;
+          const why = `there is no webhook ${webhook}; nothing was changed; ${next}`;
+          throw new AlthingError("REQUEST_INVALID", `Cannot set the notifications of ${bucket}: ${why}`);
+        }
+        const name = `s3:${bucket}/${id}`;
+        const log = kept.get(name)?.log ?? (await this.#newLog(tx, name));
+        tx.put(subscriptionKey(name), { ...kept.get(name), type: "webhook", name, log, user, bucket, notification });
+        subscribers.push({ log, prefix, suffix, types });
+      }
+      await this.#setSubscribers(tx, bucket, (all) => [...all.filter(({ saga }) => saga !== undefined), ...subscribers]);
+    });
+  }
+
+  webhooks(): Promise<readonly Webhook[]> {
+    return rowsBelow(this.#db.withValues(webhookRows), WEBHOOKS);
+  }
+
+  webhook(name: string): Promise<Webhook | undefined> {
+    return this.#db.withValues(webhookRows).get(webhookKey(name));
+  }
+
+  /** Events that are waiting go to the new URL. */
+  async setWebhook(webhook: Webhook): Promise<void> {
+    await this.#change(async (open) => {
+      const tx = open.withValues(webhookRows);
+      const others = (await rowsBelow(tx, WEBHOOKS)).filter(({ name }) => name !== webhook.name);
+      if (others.length >= WEBHOOKS_MAX) throw tooMany(`add the webhook ${webhook.name}`, "the cluster", WEBHOOKS_MAX);
+      tx.put(webhookKey(webhook.name), webhook);
+    });
+  }
+
+  /** Fails with NOT_FOUND, and with CONFLICT while a notification names it. */
+  async removeWebhook(name: string): Promise<void> {
+    const action = `Cannot remove the webhook ${name}`;
+    if ((await this.webhook(name)) === undefined) throw new AlthingError("NOT_FOUND", `${action}: it does not exist`);
+    await this.#change(async (tx) => {
+      const all = await rowsBelow(tx, SUBSCRIPTIONS);
+      const user = all.find((row) => row.type === "webhook" && row.notification.webhook === name)?.name;
+      if (user !== undefined)
+        throw new AlthingError("CONFLICT", `${action}: it is in use; run \`althing events remove ${user}\` first`);
+      tx.delete(webhookKey(name));
+    });
+  }
+
+  async #newLog(tx: Transaction, name: string): Promise<string> {
+    if ((await rowsBelow(tx, SUBSCRIPTIONS)).length >= SUBSCRIPTIONS_MAX)
+      throw tooMany(`create the subscription ${name}`, "the cluster", SUBSCRIPTIONS_MAX);
+    return this.#options.logs.create(tx, { kind: "subscription", name }, this.#options.backlogBytesMax);
+  }
+
+  async #dropIf(tx: Transaction, name: string, isMeant: (now: Subscription) => boolean): Promise<void> {
+    const row = await tx.get(subscriptionKey(name));
+    if (row === undefined || !isMeant(row)) return;
+    tx.delete(subscriptionKey(name));
+    this.#options.logs.drop(tx, row.log);
+    const bucket = bucketOf(row);
+    if (bucket !== undefined && (await isInBucket(tx, bucket, row.log)))
+      await changeSubscribers(tx, bucket, (all) => all.filter(({ log }) => log !== row.log));
+  }
+
+  #setSubscribers(...[tx, bucket, change]: Parameters<typeof changeSubscribers>): Promise<void> {
+    return changeSubscribers(tx, bucket, (old) => {
+      const all = change(old);
+      if (all.length > OF_BUCKET_MAX) throw tooMany(`subscribe to ${bucket}`, "a bucket", OF_BUCKET_MAX);
+      return all;
+    });
+  }
+
+  async #change<R>(work: (tx: Transaction) => Promise<R>): Promise<R> {
+    const result = await retryIdempotent(() => this.#db.transaction(work));
+    const changes = [{ name: CHANGED_ENTRY, bytes: Uint8Array.of(1) }];
+    await this.#options.directory.update({ expect: [], changes }).catch((error: unknown) => {
+      if (!(error instanceof AlthingError)) throw error; // the entry is only a hint
+    });
+    return result;
+  }
+}
+
+export const describe = (source: ResolvedSource): string =>
+  "table" in source ? `the table ${source.table} of the database ${source.database}` : `the bucket ${source.bucket}`;
+
+async function notificationsOf(tx: Transaction, bucket: string): Promise<readonly WebhookSubscription[]> {
+  const rows: WebhookSubscription[] = [];
+  // "0" follows "/"
+  for await (const [, row] of tx.scan({ from: subscriptionKey(`s3:${bucket}/`), to: subscriptionKey(`s3:${bucket}0`) }))
+    if (row?.type === "webhook") rows.push(row);
+  return rows;
+}
+
+async function isInBucket(tx: Transaction, bucket: string, log: string): Promise<boolean> {
+  try {
+    return (await subscribersOf(tx, bucket)).some((subscriber) => subscriber.log === log);
+  } catch (error) {
+    if (hasCode(error, "NOT_FOUND")) return false;
+    throw error;
+  }
+}
+
+const tooMany = (action: string, owner: string, limit: number): AlthingError =>
+  new AlthingError("REQUEST_INVALID", `Cannot ${action}: ${owner} can have ${limit}; nothing was changed; remove one`);
