@@ -1,0 +1,79 @@
+/** `althing events list | remove | webhook …`. */
+
+import { readFile } from "node:fs/promises";
+import * as v from "valibot";
+import { messageOf } from "../../base/errors.ts";
+import { apiClient } from "../api-client.ts";
+import type { ClientOptions, CommandContext } from "../context.ts";
+import { UsageError } from "../usage-error.ts";
+
+const subscriptionsResponse = v.looseObject({
+  subscriptions: v.array(
+    v.looseObject({
+      ...{ name: v.string(), source: v.string(), target: v.string(), state: v.string() },
+      ...{ backlogBytes: v.number(), failure: v.nullable(v.string()) },
+    }),
+  ),
+});
+const webhooksResponse = v.looseObject({ webhooks: v.array(v.looseObject({ name: v.string(), url: v.string() })) });
+const nothing = v.looseObject({});
+
+const arnOf = (name: string): string => `arn:althing:sqs::${name}:webhook`;
+
+export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
+  const { output } = context;
+  const { subscriptions } = await (await apiClient(context, options)).get("events/subscriptions", subscriptionsResponse);
+  output.record({ subscriptions });
+  if (subscriptions.length === 0) return output.line("There are no subscriptions.");
+  output.table(
+    ["NAME", "SOURCE", "TARGET", "STATE", "BACKLOG"].map((title) => ({ title })),
+    subscriptions.map(({ name, source, target, state, backlogBytes }) => [name, source, target, state, `${backlogBytes} B`]),
+  );
+  for (const { name, state, failure } of subscriptions) {
+    if (state === "overflowed") output.line(`${name}: its events were discarded; remove it, and subscribe again`);
+    else if (failure !== null) output.line(`${name}: ${failure}`);
+  }
+}
+
+export async function remove(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
+  await (await apiClient(context, options)).post("events/unsubscribe", { name }, nothing, {});
+  context.output.record({ removed: name });
+  context.output.line(`Removed the subscription ${name}.`);
+}
+
+export async function listWebhooks(context: CommandContext, options: ClientOptions): Promise<void> {
+  const found = await (await apiClient(context, options)).get("events/webhooks", webhooksResponse);
+  const webhooks = found.webhooks.map((webhook) => ({ ...webhook, arn: arnOf(webhook.name) }));
+  context.output.record({ webhooks });
+  context.output.table(
+    ["NAME", "ARN", "URL"].map((title) => ({ title })),
+    webhooks.map(({ name, arn, url }) => [name, arn, url]),
+  );
+}
+
+export async function setWebhook(
+  context: CommandContext,
+  name: string,
+  url: string,
+  options: ClientOptions & { readonly bearerFile?: string },
+): Promise<void> {
+  const token = options.bearerFile === undefined ? undefined : await readToken(options.bearerFile);
+  const client = await apiClient(context, options);
+  await client.post("events/set-webhook", { name, url, token }, nothing, { idempotent: true });
+  context.output.record({ name, arn: arnOf(name) });
+  context.output.line(arnOf(name));
+}
+
+export async function removeWebhook(context: CommandContext, name: string, options: ClientOptions): Promise<void> {
+  await (await apiClient(context, options)).post("events/remove-webhook", { name }, nothing, {});
+  context.output.record({ removed: name });
+  context.output.line(`Removed the webhook ${name}.`);
+}
+
+async function readToken(file: string): Promise<string> {
+  try {
+    return (await readFile(file, "utf8")).trim();
+  } catch (error) {
+    throw new UsageError(`Cannot read --bearer-file: ${messageOf(error)}`);
+  }
+}

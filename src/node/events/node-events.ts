@@ -1,0 +1,33 @@
+/** Wires the subscriptions and the dispatcher of one node. */
+import { assert } from "../../base/assert.ts";
+import { ChangeLogs } from "../../database/changes/change-logs.ts";
+import type { Ports } from "../../ports/ports.ts";
+import type { SqlServer } from "../../sql/contract/sql-session.ts";
+import type { AlthingNode } from "../node.ts";
+import { EventDispatcher, type EventDispatcherOptions } from "./event-dispatcher.ts";
+import { Subscriptions } from "./subscriptions.ts";
+import { tableLogs } from "./table-logs.ts";
+
+export interface NodeEventsOptions extends Pick<EventDispatcherOptions, "outbound" | "bodyOf"> {
+  readonly node: AlthingNode;
+  readonly ports: Pick<Ports, "clock" | "random" | "observer">;
+  readonly sql: Pick<SqlServer, "open">;
+  readonly backlogBytesMax?: number;
+}
+
+export interface NodeEvents {
+  readonly subscriptions: Subscriptions;
+  readonly dispatcher: EventDispatcher;
+  close(): void;
+}
+
+export function openEvents({ node, ports, sql, backlogBytesMax, ...calls }: NodeEventsOptions): NodeEvents {
+  const { keyspace, files, group: meta, tasks } = node;
+  assert(keyspace !== undefined && files !== undefined, "an acceptor has no events");
+  const { database, service } = keyspace;
+  const shared = { database, logs: new ChangeLogs(service, ports), directory: node.coordination.directory };
+  const subscriptions = new Subscriptions({ ...shared, tables: tableLogs(sql), backlogBytesMax });
+  const { encryption } = files.objects;
+  const dispatcher = new EventDispatcher({ ...shared, ...calls, ports: { ...ports, tasks }, subscriptions, meta, encryption });
+  return { subscriptions, dispatcher, close: () => dispatcher.close() };
+}

@@ -1,0 +1,170 @@
+/**
+ * Subscriptions and webhooks in the JSON API. Changes are POST requests with names in the body, because names contain
+ * slashes.
+ *
+ * event-access/subscribe. A subscription copies data into the runs of a namespace. So it needs `work` there, and the
+ *     permissions to read what it reports.
+ * event-access/webhooks. Only an administrator chooses, or sees, a URL that nodes call.
+ */
+import * as v from "valibot";
+import { CLUSTER, isUser } from "../../access/principal.ts";
+import { hasCode } from "../../base/errors.ts";
+import { bucketOf, type Subscription, unknownSubscription } from "../../node/events/subscription-rows.ts";
+import type { SubscriptionStatus, Subscriptions } from "../../node/events/subscriptions.ts";
+import { tableLogs } from "../../node/events/table-logs.ts";
+import { type EventSource, resolvedSource } from "../../saga/event-source.ts";
+import { checkNamespace } from "../../saga/namespace.ts";
+import { checkName } from "../../saga/saga.ts";
+import type { SqlServer } from "../../sql/contract/sql-session.ts";
+import { type HttpAccess, MONITOR, OPERATE, type Requirement } from "../http/http-access.ts";
+import { SessionPermissions } from "../pg/sql-permissions.ts";
+import { fields, integer, none, parseRequest, text } from "./fields.ts";
+import type { FileGuard } from "./file-guard.ts";
+import type { ApiCall, ApiRoute } from "./route.ts";
+import { allowsNamespace } from "./saga-access.ts";
+
+export interface EventRoutesOptions {
+  readonly subscriptions: Subscriptions;
+  readonly sql: SqlServer;
+  readonly guard: FileGuard;
+  readonly access: HttpAccess["access"];
+}
+
+/** event-access/webhooks. With this permission a user can obtain every other one. */
+const ADMINISTER: Requirement = ["users", CLUSTER];
+
+const subscribeFields = fields({ namespace: text, saga: text, version: integer(1), source: v.unknown() });
+const nameFields = fields({ name: v.pipe(text, v.maxLength(400, "is too long")) });
+const webhookName = v.pipe(text, v.regex(/^[\w-]{1,63}$/, "must have 1 to 63 letters, digits, _ or -"));
+const webhookFields = fields({
+  name: webhookName,
+  url: v.pipe(
+    text,
+    v.maxLength(2_048, "is too long"),
+    v.check((url) => /^https?:$/.test(URL.parse(url)?.protocol ?? ""), "must be an http:// or https:// URL"),
+  ),
+  token: v.exactOptional(v.pipe(text, v.regex(/^[!-~]{1,4096}$/, "must be printable ASCII without spaces"))),
+});
+
+export function eventRoutes(options: EventRoutesOptions): readonly ApiRoute[] {
+  const { subscriptions, access } = options;
+  const record = ({ principal }: ApiCall, action: string, target: string): object => {
+    access.record(principal, { category: "admin", action, target, outcome: "success" });
+    return {};
+  };
+  const post = (path: string, rule: ApiRoute["rule"], handle: ApiRoute["handle"]): ApiRoute => ({
+    ...{ method: "POST", path: `events/${path}` },
+    ...{ rule, handle },
+  });
+  return [
+    post("subscribe", "handler", (call) => subscribe(options, call)),
+    { method: "GET", path: "events/subscriptions", rule: "handler", handle: (call) => list(options, call) },
+    post("unsubscribe", "handler", async (call) => record(call, "subscription.remove", await remove(options, call))),
+    {
+      method: "GET",
+      path: "events/webhooks",
+      rule: ADMINISTER,
+      handle: async ({ input }) => {
+        parseRequest(none, input, "list the webhooks");
+        const all = await subscriptions.webhooks();
+        return { webhooks: all.map(({ name, url, token }) => ({ name, url, hasToken: token !== undefined })) };
+      },
+    },
+    post("set-webhook", ADMINISTER, async (call) => {
+      const webhook = parseRequest(webhookFields, call.input, "set the webhook");
+      await subscriptions.setWebhook(webhook);
+      return record(call, "webhook.set", webhook.name);
+    }),
+    post("remove-webhook", ADMINISTER, async (call) => {
+      const { name } = parseRequest(fields({ name: webhookName }), call.input, "remove the webhook");
+      await subscriptions.removeWebhook(name);
+      return record(call, "webhook.remove", name);
+    }),
+  ];
+}
+
+/** event-access/subscribe */
+async function subscribe({ subscriptions, access, guard, sql }: EventRoutesOptions, call: ApiCall): Promise<object> {
+  const { principal } = call;
+  const request = parseRequest(subscribeFields, call.input, "subscribe");
+  const { namespace, saga } = request;
+  checkNamespace(namespace);
+  checkName("subscribe", saga, "the name of its saga");
+  const action = `subscribe the saga ${saga}`;
+  const source = resolvedSource(action, request.source as EventSource); // which validates it
+  const sagas = { type: "saga", name: `${namespace}/*` } as const;
+  await access.whenCurrent(principal, access.allow(principal, "work", sagas));
+  access.require(principal, "work", sagas, action);
+  if ("bucket" in source) {
+    const path = `${source.bucket}/${source.prefix}`;
+    await guard.check(call.request, principal, [
+      ["s3:ListBucket", path],
+      ["s3:GetObject", path, { isPrefix: true }],
+    ]);
+  }
+  const user = isUser(principal) ? principal.user : "";
+  const permissionsOf = (database: string): SessionPermissions => new SessionPermissions(access, principal, database);
+  const tables = tableLogs(sql, { user: user === "" ? "althing" : user, permissionsOf });
+  return await subscriptions.subscribe({ ...request, source }, user, tables);
+}
+
+/** Whether the caller has the permission on the subscription's namespace, or manages its bucket. */
+async function isOwn(
+  { access, guard }: EventRoutesOptions,
+  { principal, request }: ApiCall,
+  subscription: Subscription,
+  action: "read" | "work",
+): Promise<boolean> {
+  if (subscription.type === "saga" && allowsNamespace(access, principal, action, subscription.namespace)) return true;
+  const bucket = bucketOf(subscription);
+  if (bucket === undefined) return false;
+  const needed = action === "read" ? "s3:GetBucketNotification" : "s3:PutBucketNotification";
+  return await guard.allows(request, principal, [[needed, bucket]]).catch((error: unknown) => {
+    if (hasCode(error, "NOT_FOUND")) return false;
+    throw error;
+  });
+}
+
+/** Omits the subscriptions that the caller may not see. */
+async function list(options: EventRoutesOptions, call: ApiCall): Promise<object> {
+  const { subscriptions, access } = options;
+  parseRequest(none, call.input, "list the subscriptions");
+  const seesAll = access.allow(call.principal, ...MONITOR);
+  const visible: object[] = [];
+  for (const subscription of await subscriptions.all()) {
+    if (seesAll || (await isOwn(options, call, subscription, "read")))
+      visible.push(jsonOf(await subscriptions.status(subscription)));
+  }
+  return { subscriptions: visible };
+}
+
+async function remove(options: EventRoutesOptions, call: ApiCall): Promise<string> {
+  const { subscriptions, access } = options;
+  const { principal } = call;
+  const { name } = parseRequest(nameFields, call.input, "remove the subscription");
+  const found = await subscriptions.get(name);
+  const isAllowed =
+    access.allow(principal, ...OPERATE) ||
+    (found === undefined
+      ? allowsNamespace(access, principal, "work", name.split("/")[0] ?? "")
+      : await isOwn(options, call, found, "work"));
+  const missing = "the caller needs work on its namespace, manage on its bucket, or operate on the cluster";
+  if (!isAllowed) throw access.denial(principal, `remove the subscription ${name}`, missing);
+  if (found === undefined) throw unknownSubscription(name);
+  await subscriptions.remove(found);
+  return name;
+}
+
+function jsonOf({ subscription, state, backlogBytes }: SubscriptionStatus): object {
+  const { name, user, failure = null } = subscription;
+  const common = { name, user, state, backlogBytes, failure };
+  if (subscription.type === "webhook") {
+    const { webhook, prefix, suffix, events } = subscription.notification;
+    return { ...common, source: filesOf(subscription.bucket, prefix, suffix), events, target: `webhook ${webhook}` };
+  }
+  const { source: of, saga } = subscription;
+  const source = "table" in of ? `table ${of.table} in ${of.database}` : filesOf(of.bucket, of.prefix, of.suffix);
+  return { ...common, source, events: of.events, target: `saga ${saga}` };
+}
+
+const filesOf = (bucket: string, prefix: string, suffix: string): string => `files ${bucket}/${prefix}*${suffix}`;
