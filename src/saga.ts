@@ -29,6 +29,7 @@ import type { NodeId } from "./base/ids.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
 import { credentialsByEndpoints } from "./client/credentials.ts";
 import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-heartbeat.ts";
+import { subscribeSagas } from "./client/sagas/subscribe-sagas.ts";
 import { internalDatabase } from "./database/database.ts";
 import type { Database } from "./database/database-api.ts";
 import { attemptScope } from "./host/attempt-scope.ts";
@@ -80,6 +81,7 @@ export type { QueueOptions, SagaEvent, Schedule, StartRunOptions } from "./saga/
 export type { ForkOptions } from "./saga/engine/fork.ts";
 export type { ApprovalDecision, Run } from "./saga/engine/run-handle.ts";
 export type { Entry } from "./saga/entry.ts";
+export type { BucketSource, FileEvent, TableEvent, TableSource } from "./saga/event-source.ts";
 export { Cancelled, RetryLater, SagaAbort, StepFailed } from "./saga/failure.ts";
 export type { RunView } from "./saga/journal.ts";
 export type { RunStatus } from "./saga/run/run-events.ts";
@@ -170,6 +172,8 @@ async function open(
   const calendar = schedules.length === 0 ? undefined : (await import("./host/cron-calendar.ts")).cronCalendar;
   const { namespace = DEFAULT_NAMESPACE } = settings;
   checkNamespace(namespace, typeof source === "string");
+  const onOverflowed = (saga: string, reason: string): void => onEvent({ type: "subscription-overflowed", saga, reason });
+  await subscribeSagas(sagas, { source, address: addressOf(source, namespace), namespace, signal, onOverflowed });
   const isWorker = sagas.length > 0;
   const home = isWorker && namespace === DEFAULT_NAMESPACE ? await homeOf(source, clock, onEvent) : undefined;
   const journal = await journalOf(source, { home, namespace, isWorker });
@@ -280,6 +284,8 @@ function warn(event: SagaEvent): void {
       "AlthingSaga",
     );
   }
+  if (event.type === "subscription-overflowed")
+    process.emitWarning(`No event starts the saga ${event.saga}: ${event.reason}`, "AlthingSaga");
   if (event.type === "journal-corrupt")
     process.emitWarning(`The journal has a corrupt row: ${event.message}`, "AlthingSaga");
   const state = needsOperator[event.type];

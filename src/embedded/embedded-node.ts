@@ -4,6 +4,7 @@ import { AlthingError } from "../base/errors.ts";
 import { checkNoOptions } from "../base/known-options.ts";
 import { clock } from "../client/clock.ts";
 import { type KeyValue, KvClient } from "../client/etcd/key-value.ts";
+import { subscribersByNode } from "../client/sagas/subscribe-sagas.ts";
 import { openSql, type Sql } from "../client/sql/sql.ts";
 import type { Database } from "../database/database-api.ts";
 import type { FileApi } from "../fs/files/files.ts";
@@ -72,6 +73,7 @@ export class OpenNode implements EmbeddedNode {
     this.keyspace = keyspaceServices(node.keyspace, clock);
     this.endpoints = node.address === "" ? [] : [clientUrlOf(node.address, { insecure })];
     this.failed = node.failed;
+    subscribersByNode.set(this, node.subscribe);
   }
 
   get address(): string {

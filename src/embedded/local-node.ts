@@ -33,6 +33,7 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
     sql,
     pg,
     keyspace: (call) => callAdmin(admin, call),
+    subscribe: (request) => server.subscribe(request),
     status: async () => server.node.status(),
     close: () => Promise.all([sql.end(), pg.closeAll()]).then(() => server.close()),
   };

@@ -17,6 +17,8 @@ const ownNames = [
   "transaction",
   /** A method of `KeyspaceAdmin`, as a `KeyspaceCall`. */
   "keyspace",
+  /** The subscription of a saga to a table or a bucket. */
+  "subscribe",
   "events",
   "close",
 ] as const;

@@ -93,6 +93,7 @@ class NodeThread {
       sql: sqlClient(this.port),
       pg: pgClient(this.port),
       keyspace: async (call) => decodeData(await this.port.call("keyspace", encodeData(call))),
+      subscribe: async (request) => decodeData(await this.port.call("subscribe", encodeData(request))),
       status: async () => decodeData<AlthingNodeStatus>(await this.port.call("status", EMPTY_BYTES)),
       close: () => this.#close(),
     };

@@ -111,6 +111,9 @@ function handlersOf(
     keyspace: (body, call) => {
       callAdmin(admin, decodeData<KeyspaceCall>(body)).then(encodeData).then(call.respond, call.fail);
     },
+    subscribe: (body, call) => {
+      server.subscribe(decodeData(body)).then(encodeData).then(call.respond, call.fail);
+    },
     status: (_, call) => call.respond(encodeData(node.status())),
     failed: (_, call) => void server.failed.then(call.fail),
     close: (_, call) => {

@@ -1,5 +1,6 @@
 /** The services of an embedded node. `node-thread.ts` implements them across threads, `local-node.ts` directly. */
 import { withKnownOptions } from "../base/known-options.ts";
+import type { Subscribe } from "../client/sagas/subscribe-sagas.ts";
 import type { SqlService } from "../client/sql/sql-service.ts";
 import type { Coordination } from "../coordination/coordination.ts";
 import type { Database } from "../database/database.ts";
@@ -34,6 +35,7 @@ export interface NodeServices {
   readonly sql: SqlService;
   readonly pg: PgTransport;
   readonly keyspace: (call: KeyspaceCall) => Promise<unknown>;
+  readonly subscribe: Subscribe;
   status(): Promise<AlthingNodeStatus>;
   close(): Promise<void>;
 }

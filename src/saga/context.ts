@@ -315,6 +315,6 @@ export interface Saga<I, O> {
   readonly deadlineMs: number | undefined;
   readonly schema: StandardSchema<I> | undefined;
   /** The table or bucket whose changes start runs. */
-  readonly on?: object;
+  readonly on?: ResolvedSource;
   readonly run: SagaFunction<I, O>;
 }

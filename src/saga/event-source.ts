@@ -5,7 +5,6 @@
  *     step. So a saga that triggers itself through `ctx.sql` stops, and no event is dropped.
  */
 import { checkKnownOptions } from "../base/known-options.ts";
-import type { StandardSchema } from "./context.ts";
 import { invalid } from "./failure.ts";
 
 export type TableEventType = "insert" | "update" | "delete" | "truncate";
@@ -98,7 +97,7 @@ export interface Subscribed {
   readonly hasOverflowed: boolean;
 }
 
-const DEPTH_MAX = 16;
+export const DEPTH_MAX = 16;
 const RUNS_PER_SECOND = 1_000;
 const TEXT_MAX = 1_024;
 
@@ -130,22 +129,4 @@ export function resolvedSource(doing: string, on: EventSource): ResolvedSource {
   if (text("bucket", bucket, 1).includes("/")) throw invalid(doing, "on.bucket has no /; put the folder into on.prefix");
   const filter = { prefix: text("prefix", prefix, 0), suffix: text("suffix", suffix, 0) };
   return { bucket, ...filter, events: typesOf(events, fileEventTypes), maxRunsPerSecond };
-}
-
-/** saga-event/bounded-depth. A worker parks a run whose input this schema rejects. */
-export function withDepthLimit<I>(
-  schema: StandardSchema<I> | undefined,
-  { maxDepth = DEPTH_MAX }: EventLimits,
-): StandardSchema<I> {
-  return {
-    "~standard": {
-      validate: (input: unknown) => {
-        const { depth = 1 }: Partial<CommittedEvent> = input ?? {};
-        // Without a schema, the input is what the saga's author declares.
-        if (!(depth > maxDepth)) return schema?.["~standard"].validate(input) ?? { value: input as I };
-        const cause = `a chain of ${depth - 1} runs has caused its event, so a saga probably triggers itself in a loop`;
-        return { issues: [{ message: `${cause}; cancel the run, or raise on.maxDepth and resume it` }] };
-      },
-    },
-  };
 }

@@ -5,7 +5,7 @@
 
 import { checkKnownOptions } from "../base/known-options.ts";
 import type { Saga, SagaFunction, StandardSchema } from "./context.ts";
-import { type EventSource, resolvedSource, withDepthLimit } from "./event-source.ts";
+import { type CommittedEvent, DEPTH_MAX, type EventLimits, type EventSource, resolvedSource } from "./event-source.ts";
 import { invalid } from "./failure.ts";
 import { retryOf } from "./run/retry-rule.ts";
 import { functionOf, type ListedStep, type StepResults } from "./step-list.ts";
@@ -106,4 +106,24 @@ export async function checkedInput<I>(saga: Saga<I, unknown>, input: I): Promise
   if (result.issues === undefined) return result.value;
   const reason = result.issues.map((issue) => issue.message).join("; ");
   throw invalid(`start the saga ${saga.name}`, `its input is wrong: ${reason}`);
+}
+
+/** saga-event/bounded-depth. A worker parks a run whose input this schema rejects. */
+function withDepthLimit<I>(
+  schema: StandardSchema<I> | undefined,
+  { maxDepth = DEPTH_MAX }: EventLimits,
+): StandardSchema<I> {
+  return {
+    "~standard": {
+      version: 1,
+      vendor: "althing",
+      validate: (input: unknown) => {
+        const { depth = 1 }: Partial<CommittedEvent> = input ?? {};
+        // Without a schema, the input is what the saga's author declares.
+        if (!(depth > maxDepth)) return schema?.["~standard"].validate(input) ?? { value: input as I };
+        const cause = `a chain of ${depth - 1} runs has caused its event, so a saga probably triggers itself in a loop`;
+        return { issues: [{ message: `${cause}; cancel the run, or raise on.maxDepth and resume it` }] };
+      },
+    },
+  };
 }

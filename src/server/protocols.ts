@@ -16,6 +16,7 @@ import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { ClusterAudit } from "../node/cluster-audit.ts";
+import type { NodeEvents } from "../node/events/node-events.ts";
 import type { JobRuns } from "../node/jobs/job-runs.ts";
 import type { MasterKeyRotation } from "../node/master-key-rotation.ts";
 import type { Replication } from "../node/replication/replication.ts";
@@ -27,6 +28,7 @@ import { auditRoutes } from "../protocols/api/audit-routes.ts";
 import { ClientCalls } from "../protocols/api/client-calls.ts";
 import { ClusterSessions } from "../protocols/api/cluster-sessions.ts";
 import { encryptionRoutes } from "../protocols/api/encryption-routes.ts";
+import { eventRoutes } from "../protocols/api/event-routes.ts";
 import { FILES_PATH, FileContents } from "../protocols/api/file-contents.ts";
 import { FileGuard } from "../protocols/api/file-guard.ts";
 import { InodeContents } from "../protocols/api/inode-contents.ts";
@@ -77,6 +79,7 @@ export interface DataServices {
   readonly masterKeys: MasterKeyRotation;
   readonly objects: ObjectStore;
   readonly inodes: NodeInodes;
+  readonly events: NodeEvents;
   /** The intermediate output of jobs, for the tasks that run on this node. */
   readonly runs: Pick<JobRuns, "read">;
   /** etcd's keys, for the console. */
@@ -183,6 +186,9 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...[...sagaRoutes(sagas, ports.random), ...sagaPageRoutes(sagas, ports)],
       ...(backups === undefined ? [] : [...backupRoutes(backups, access), restoreRoute(backups, access)]),
       ...(inodes === undefined || files === undefined ? [] : inodeRoutes(inodes, files.guard)),
+      ...(services.events === undefined || files === undefined || sql === undefined
+        ? []
+        : eventRoutes({ subscriptions: services.events.subscriptions, guard: files.guard, sql, access })),
       ...(auditLogs === undefined ? [] : auditRoutes(auditLogs)),
       ...(scrub === undefined ? [] : scrubRoutes(scrub)),
       ...(services.masterKeys === undefined ? [] : encryptionRoutes(services.masterKeys)),
@@ -251,11 +257,12 @@ export function runCopy(port: Port, { runs, keyspace }: Pick<DataServices, "runs
   };
 }
 
-export function s3(port: Port, { objects }: Pick<DataServices, "objects">): Protocol {
+export function s3(port: Port, { objects, events }: Pick<DataServices, "objects"> & Partial<DataServices>): Protocol {
   const { observer, authenticator, traffic, timings = {} } = port;
   const server = new S3Http({
     ...{ authenticator, observer },
     store: objects,
+    subscriptions: events?.subscriptions,
     kernels: nodeKernels,
     region: REGION,
     trustHosts: trustsHosts(port),

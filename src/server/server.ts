@@ -8,6 +8,7 @@ import { existsSync } from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
 import { NodeBackups } from "../backup/node-backups.ts";
+import { assert } from "../base/assert.ts";
 import { AlthingError } from "../base/errors.ts";
 import { Scope } from "../base/scope.ts";
 import type { GuestAccess, NodeConfig } from "../config/node-config.ts";
@@ -26,11 +27,13 @@ import { fanOut } from "../host/observers/fan-out.ts";
 import { MetricsObserver } from "../host/observers/metrics-observer.ts";
 import { rateLimited } from "../host/observers/rate-limited.ts";
 import { RecentLog } from "../host/observers/recent-log.ts";
+import { NodeOutbound } from "../host/outbound/node-outbound.ts";
 import { siblingModule } from "../host/sibling-module.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
 import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
 import { rangesOverlap } from "../keyspace/key-range.ts";
 import { ClusterAudit } from "../node/cluster-audit.ts";
+import { type NodeEvents, openEvents } from "../node/events/node-events.ts";
 import { MasterKeyRotation } from "../node/master-key-rotation.ts";
 import { AlthingNode } from "../node/node.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
@@ -46,6 +49,8 @@ import { CallCounts } from "../protocols/grpc/call-counts.ts";
 import { explainedStatus, type KnownProblems, removedNodeStatus } from "../protocols/grpc/status-mapping.ts";
 import { SessionCancels } from "../protocols/pg/session-cancels.ts";
 import { Traffic } from "../protocols/request-metrics.ts";
+import { eventMessage } from "../protocols/s3/event-messages.ts";
+import type { Subscribed, SubscribeRequest } from "../saga/event-source.ts";
 import type { MemoryPool } from "../sql/budget/memory-pool.ts";
 import type { CatalogLeaseCounts } from "../sql/catalog/catalog-leases.ts";
 import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
@@ -59,6 +64,7 @@ import { ADMIN_TOKEN_FILE, openAdminToken, readAdminToken } from "./config/admin
 import { openMasterKeyFile } from "./config/master-key-file.ts";
 import { diskMetrics } from "./disk-metrics.ts";
 import { encryptionMetrics } from "./encryption-metrics.ts";
+import { eventMetrics } from "./event-metrics.ts";
 import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import { workloadReader } from "./monitoring/workload.ts";
@@ -143,17 +149,19 @@ export class Server {
   readonly files: StoredFiles | undefined;
   /** Undefined on an acceptor. */
   readonly sql: SqlServer | undefined;
+  readonly events: NodeEvents | undefined;
   readonly #server: ProtocolServer | undefined;
   readonly #scope: Scope;
 
   constructor(
-    { node, files, sql }: Pick<Server, "node" | "files" | "sql">,
+    { node, files, sql, events }: Pick<Server, "node" | "files" | "sql" | "events">,
     server: ProtocolServer | undefined,
     scope: Scope,
   ) {
     this.node = node;
     this.files = files;
     this.sql = sql;
+    this.events = events;
     this.#server = server;
     this.#scope = scope;
   }
@@ -172,6 +180,12 @@ export class Server {
   serveApi(socket: Socket): void {
     if (this.#server === undefined) socket.destroy();
     else this.#server.serveApi(socket);
+  }
+
+  /** For the application that embeds the node, which has all permissions. */
+  subscribe(request: SubscribeRequest): Promise<Subscribed> {
+    assert(this.events !== undefined, "a node that is embedded holds the state");
+    return this.events.subscriptions.subscribe(request);
   }
 
   get peerAddress(): string {
@@ -242,7 +256,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   const data = dataServices(scope, node, ports, options);
   const sql = data?.sql;
   applyConfiguration(scope, node, { ...ports, tasks: node.tasks }, options);
-  if (options.listen === false) return new Server({ node, files, sql }, undefined, scope.move());
+  if (options.listen === false) return new Server({ node, files, sql, events: data?.events }, undefined, scope.move());
   const isRemoved = (): boolean => node.group.status().removedAsOf !== undefined;
   const adminToken =
     givenToken ?? (options.dir === undefined ? undefined : await openAdminToken(join(options.dir, ADMIN_TOKEN_FILE)));
@@ -308,11 +322,12 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     metrics.addSource(() => gcMetrics(keyspace.gcHorizon));
     metrics.addSource(() => scrubMetrics(keyspace.scrub.known, keyspace.rebuiltReplicas));
     metrics.addSource(() => encryptionMetrics(data.objects.encryption.keyring));
+    metrics.addSource(() => eventMetrics(data.events.dispatcher));
     metrics.addSource(() => readMetrics(keyspace.readCounts));
     metrics.addSource(() => sqlMetrics(sqlMemory, sqlCounts));
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
   }
-  return new Server({ node, files, sql }, server, scope.move());
+  return new Server({ node, files, sql, events: data?.events }, server, scope.move());
 }
 
 /** Starts the tasks that copy options into the replicated state. An acceptor has none. */
@@ -406,8 +421,10 @@ function dataServices(
     nodes: () => node.group.members.map(({ id }) => id),
     cancel: (processId, key) => sql.cancel(processId, key),
   });
+  const outbound = new NodeOutbound({ allowPrivate: true }); // event-access/webhooks
   return {
     keyspace,
+    events: scope.own(openEvents({ node, ports, sql, outbound, bodyOf: eventMessage })),
     auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),
     settings: node.coordination.settings,
     replication,

@@ -7,7 +7,7 @@
 import type { ActionOn } from "../principal.ts";
 
 type BucketAction =
-  | `s3:${"Get" | "Put"}Bucket${"Acl" | "CORS" | "Policy" | "Tagging" | "Versioning"}`
+  | `s3:${"Get" | "Put"}Bucket${"Acl" | "CORS" | "Notification" | "Policy" | "Tagging" | "Versioning"}`
   | `s3:${"Get" | "Put"}Bucket${"ObjectLockConfiguration" | "OwnershipControls" | "PublicAccessBlock"}`
   | `s3:${"Get" | "Put"}${"Lifecycle" | "Encryption"}Configuration`
   | `s3:GetBucket${"Location" | "PolicyStatus"}`

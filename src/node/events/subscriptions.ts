@@ -24,7 +24,6 @@ import {
   type Subscription,
   subscriptionKey,
   subscriptionRows,
-  unknownSubscription,
   WEBHOOKS,
   type Webhook,
   type WebhookSubscription,
@@ -77,11 +76,8 @@ export class Subscriptions {
     return rowsBelow(this.#db, SUBSCRIPTIONS);
   }
 
-  /** Fails with NOT_FOUND. */
-  async get(name: string): Promise<Subscription> {
-    const found = await this.#db.get(subscriptionKey(name));
-    if (found === undefined) throw unknownSubscription(name);
-    return found;
+  get(name: string): Promise<Subscription | undefined> {
+    return this.#db.get(subscriptionKey(name));
   }
 
   async status(subscription: Subscription): Promise<SubscriptionStatus> {
@@ -266,7 +262,7 @@ export class Subscriptions {
   }
 }
 
-export const describe = (source: ResolvedSource): string =>
+const describe = (source: ResolvedSource): string =>
   "table" in source ? `the table ${source.table} of the database ${source.database}` : `the bucket ${source.bucket}`;
 
 async function notificationsOf(tx: Transaction, bucket: string): Promise<readonly WebhookSubscription[]> {

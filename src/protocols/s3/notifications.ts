@@ -8,7 +8,7 @@ import type { Notification } from "../../node/events/subscription-rows.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { childOf, childrenOf, onlyChildren, readXml, requiredText, textOf, type XmlElement } from "../aws/xml-reader.ts";
 import { element, field, xmlDocument } from "../aws/xml-writer.ts";
-import { receiveText, XML_BYTES_MAX } from "./body.ts";
+import { receiveText } from "./body.ts";
 import { eventNames } from "./event-messages.ts";
 import { nameOf, type S3Context, type S3Request, type S3Response, xmlResponse } from "./s3-request.ts";
 
@@ -19,6 +19,7 @@ const destinations: Readonly<Record<string, string>> = {
 };
 const ARN = /^arn:(?:althing|minio):(?:sqs|sns|lambda):[\w-]{0,32}:([\w-]{1,63}):webhook$/;
 const NOTIFICATIONS_MAX = 100;
+const XML_BYTES_MAX = 64 * 1024;
 
 function serviceOf({ subscriptions }: S3Context): NonNullable<S3Context["subscriptions"]> {
   if (subscriptions === undefined) throw new S3Error("NotImplemented", "This server has no notifications");

@@ -34,6 +34,7 @@ export type SagaEvent =
   /** The heartbeat thread has failed. A step that blocks the event loop now loses its run after three seconds. */
   | { readonly type: "heartbeat-thread-failed"; readonly error: unknown }
   /** A row of the journal cannot be read, and was skipped. Corrupt entries and signals park their run instead. */
+  | { readonly type: "subscription-overflowed"; readonly saga: string; readonly reason: string }
   | { readonly type: "journal-corrupt"; readonly message: string }
   | { readonly type: "journal-failed"; readonly operation: string; readonly error: unknown };
 
