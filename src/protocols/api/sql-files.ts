@@ -1,0 +1,33 @@
+/**
+ * The files of SQL transactions, with the permissions of S3 and of the file API.
+ *
+ * sql-files/both-users. After SET ROLE, and in a function with SECURITY DEFINER, both the client and the current user
+ *     need the permission.
+ */
+import type { Authorizer } from "../../access/authorizer.ts";
+import { type JoiningStore, StagedFiles } from "../../fs/files/staged-files.ts";
+import type { FileClient, SqlFiles, TransactionFiles } from "../../sql/contract/sql-files.ts";
+import { fileDenial } from "./file-guard.ts";
+
+export class NodeSqlFiles implements SqlFiles {
+  readonly #store: JoiningStore;
+  readonly #access: Authorizer;
+
+  constructor(store: JoiningStore, access: Authorizer) {
+    this.#store = store;
+    this.#access = access;
+  }
+
+  async authorize({ principal, role, connection }: FileClient, action: "write" | "delete", path: string): Promise<void> {
+    const sender = () => ({ address: connection.address ?? "", isSecure: connection.tls !== undefined, headers: {} });
+    const needed = [action === "write" ? "s3:PutObject" : "s3:DeleteObject", path] as const;
+    for (const user of [principal, role === undefined ? undefined : this.#access.principalOf(role)]) {
+      const deny = user && (await fileDenial(this.#access, this.#store, user, sender, [needed]));
+      if (deny !== undefined) throw deny();
+    }
+  }
+
+  begin(): TransactionFiles {
+    return new StagedFiles(this.#store);
+  }
+}
