@@ -5,6 +5,7 @@ import type { SagaPage, SagaRun } from "../../src/protocols/console/run-routes.t
 import type { RunStatus } from "../../src/saga/run/run-events.ts";
 import type { TimelineRow } from "../../src/saga/timeline.ts";
 import { Alert, ConfirmButton, Pager, State, type Tone } from "../components/basics.tsx";
+import { Subscriptions } from "../components/subscriptions.tsx";
 import { formatMs, formatTime } from "../data/format.ts";
 import { useAction, usePolling } from "../data/hooks.ts";
 import { useObservable } from "../data/observable.ts";
@@ -32,7 +33,13 @@ export function Sagas(): JSX.Element {
   const { rest, query } = useObservable(route);
   const namespace = query.get("namespace") ?? "";
   const scope: Scope = namespace === "" ? {} : { namespace };
-  return rest === "" ? <RunList key={namespace} scope={scope} /> : <RunPage key={rest} id={rest} scope={scope} />;
+  if (rest !== "") return <RunPage key={rest} id={rest} scope={scope} />;
+  return (
+    <>
+      <RunList key={namespace} scope={scope} />
+      <Subscriptions />
+    </>
+  );
 }
 
 /** The query of links and requests. Empty for the default namespace. */

@@ -15,6 +15,7 @@ import { defineDoctor, defineMember, defineStatus } from "./grammar/cluster.ts";
 import { common, oneShot } from "./grammar/command.ts";
 import { defineDebug, defineSession } from "./grammar/diagnostics.ts";
 import { defineEncryption } from "./grammar/encryption.ts";
+import { defineEvents } from "./grammar/events.ts";
 import { defineFs } from "./grammar/files.ts";
 import { defineJob } from "./grammar/job.ts";
 import { defineDb, defineTablet, defineTx } from "./grammar/keyspace.ts";
@@ -143,6 +144,7 @@ export function createProgram(): Command {
   defineSql(program);
   defineJob(program);
   defineSaga(program);
+  defineEvents(program);
   defineRing(program);
   program.commandsGroup("Test:");
   defineSim(program);

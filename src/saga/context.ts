@@ -5,6 +5,7 @@
  */
 import type { DatabaseTransaction } from "../database/database-api.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
+import type { ResolvedSource } from "./event-source.ts";
 
 /** One attempt of an action or compensation. */
 export interface Attempt {

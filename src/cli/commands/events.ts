@@ -5,7 +5,7 @@ import * as v from "valibot";
 import { messageOf } from "../../base/errors.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { UsageError } from "../usage-error.ts";
+import { CliFailure } from "../failure.ts";
 
 const subscriptionsResponse = v.looseObject({
   subscriptions: v.array(
@@ -74,6 +74,6 @@ async function readToken(file: string): Promise<string> {
   try {
     return (await readFile(file, "utf8")).trim();
   } catch (error) {
-    throw new UsageError(`Cannot read --bearer-file: ${messageOf(error)}`);
+    throw new CliFailure("usage", `Cannot read --bearer-file: ${messageOf(error)}`);
   }
 }

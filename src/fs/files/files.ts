@@ -34,6 +34,7 @@ import type {
   WriteChecks,
 } from "./file-service.ts";
 import { type FileSplit, splitsOf } from "./splits.ts";
+import { checkedTransaction, type FileTransaction, removeIn, writeIn } from "./sql-writes.ts";
 import { digestOf, type UploadOptions, upload } from "./upload.ts";
 
 export interface ReadOptions extends WaitOptions {
@@ -59,7 +60,15 @@ export interface AppendOptions extends WaitOptions {
   readonly token?: string;
 }
 
-export interface WriteOptions extends Omit<UploadOptions, "signal">, WaitOptions {}
+export interface TransactionOption {
+  /**
+   * A SQL transaction of the same cluster. The file changes if and only if it commits, with the permissions of its
+   * connection. The call then fails with the errors of that connection, and the commit checks conditions and quotas.
+   */
+  readonly tx?: FileTransaction;
+}
+
+export interface WriteOptions extends Omit<UploadOptions, "signal">, WaitOptions, TransactionOption {}
 
 /** The part of `Files` that applications see. The node or the client that owns it closes it. */
 export type FileApi = Omit<Files, "close" | "rejectNewCalls" | typeof Symbol.asyncDispose>;
@@ -245,11 +254,16 @@ export class Files {
    * change during the call.
    */
   async write(path: string, data: FileData, options: WriteOptions = {}): Promise<{ readonly etag: string }> {
-    const attributeNames = ["contentType", "metadata", "ifMatch", "createNew"] as const;
+    const attributeNames = ["contentType", "metadata", "ifMatch", "createNew", "tx"] as const;
     checkKnownOptions(`write ${path}`, options, [...waitOptionNames, ...attributeNames]);
-    const { signal, timeoutMs, ...attributes } = options;
+    const { signal, timeoutMs, tx, ...attributes } = options;
     if (/[^\t -~]/.test(attributes.contentType ?? ""))
       throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: contentType must be printable ASCII`);
+    if ("tx" in options) {
+      const checked = checkedTransaction(`write ${path}`, tx);
+      const write = (call: FileCallOptions): Promise<string> => writeIn(checked, path, data, { ...attributes, ...call });
+      return { etag: await this.#within(`write ${path}`, options, write) };
+    }
     const { etag } = await this.#within(`write ${path}`, options, (call) =>
       upload(this.#service, this.#ports.kernels, path, data, { ...attributes, ...call }),
     );
@@ -338,8 +352,15 @@ export class Files {
    * Removes a file. With `recursive`, removes the contents of a bucket or of a folder, whose path ends in `/`. A
    * missing file is not an error. Returns the number of removed files, which is always 1 without `recursive`.
    */
-  async remove(path: string, options: { readonly recursive?: boolean } & WaitOptions = {}): Promise<number> {
-    checkKnownOptions(`remove ${path}`, options, [...waitOptionNames, "recursive"]);
+  async remove(path: string, options: { readonly recursive?: boolean } & WaitOptions & TransactionOption = {}): Promise<number> {
+    checkKnownOptions(`remove ${path}`, options, [...waitOptionNames, "recursive", "tx"]);
+    if ("tx" in options) {
+      const tx = checkedTransaction(`remove ${path}`, options.tx);
+      if (options.recursive === true)
+        throw new AlthingError("REQUEST_INVALID", `Cannot remove ${path}: with tx, remove each file separately`);
+      await this.#within(`remove ${path}`, options, () => removeIn(tx, path));
+      return 1;
+    }
     if (options.recursive !== true) {
       await this.#send("remove", { paths: [path] }, options);
       return 1;

@@ -16,8 +16,8 @@ const PARTS_PER_SIZE = 1_500;
 const PUT = "select althing.put_file($1, $2, $3, $4, $5, $6, $7) as etag";
 const PUT_PART = "select althing.put_file_part($1, $2, $3) as etag";
 
-export function checkTransaction(action: string, tx: FileTransaction): void {
-  if (typeof tx?.query === "function") return;
+export function checkedTransaction(action: string, tx: FileTransaction | undefined): FileTransaction {
+  if (typeof tx?.query === "function") return tx;
   const what = "the sql of sql.transaction(), or a client of pg";
   throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: tx must be a SQL transaction, such as ${what}`);
 }

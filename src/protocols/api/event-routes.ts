@@ -30,6 +30,15 @@ export interface EventRoutesOptions {
   readonly access: HttpAccess["access"];
 }
 
+export interface ListedSubscription extends Omit<SubscriptionStatus, "subscription"> {
+  readonly name: string;
+  readonly user: string;
+  readonly source: string;
+  readonly events: readonly string[];
+  readonly target: string;
+  readonly failure: string | null;
+}
+
 /** event-access/webhooks. With this permission a user can obtain every other one. */
 const ADMINISTER: Requirement = ["users", CLUSTER];
 
@@ -155,7 +164,7 @@ async function remove(options: EventRoutesOptions, call: ApiCall): Promise<strin
   return name;
 }
 
-function jsonOf({ subscription, state, backlogBytes }: SubscriptionStatus): object {
+function jsonOf({ subscription, state, backlogBytes }: SubscriptionStatus): ListedSubscription {
   const { name, user, failure = null } = subscription;
   const common = { name, user, state, backlogBytes, failure };
   if (subscription.type === "webhook") {

@@ -67,6 +67,7 @@ export interface SqlTransactionOptions {
   readonly batchSizes?: BatchSizes | undefined;
 }
 
+type EndListener = (outcome: "committed" | "rolled-back" | "unknown") => Promise<void>;
 type TabletStarts = (range: KeyRange) => readonly Uint8Array[];
 
 /** Effectively no timeout. */
@@ -115,6 +116,7 @@ export class SqlTransaction {
   readonly #waits: SessionWaits | undefined;
   #waitKey: Uint8Array | undefined;
   #leaseHold: LeaseHold | undefined;
+  #onEnded: EndListener | undefined;
 
   constructor(service: TransactionService, options: SqlTransactionOptions) {
     const { level, lockTimeoutMs, check, pause } = options;
@@ -155,6 +157,19 @@ export class SqlTransaction {
   /** True if the transaction has committed or never will. */
   get hasEnded(): boolean {
     return this.#isDone && !this.#isInDoubt;
+  }
+
+  /** Sets the only listener, which must not fail. A commit waits for it. */
+  whenEnded(listener: EndListener): void {
+    assert(this.#onEnded === undefined, "a transaction has one listener");
+    if (this.hasEnded) void listener("rolled-back");
+    else this.#onEnded = listener;
+  }
+
+  #notify(outcome: Parameters<EndListener>[0]): Promise<void> | undefined {
+    const listener = this.#onEnded;
+    this.#onEnded = undefined;
+    return listener?.(outcome);
   }
 
   /** For `SessionWaits`. undefined: the transaction holds no locks. */
@@ -276,7 +291,7 @@ export class SqlTransaction {
   commit(): Promise<void> | undefined {
     if (this.#begun !== undefined || this.#hasWritten) return this.#commit();
     this.#end(); // sql-txn/local-read: it has made no call
-    return undefined;
+    return this.#notify("committed");
   }
 
   async #commit(): Promise<void> {
@@ -290,11 +305,14 @@ export class SqlTransaction {
     try {
       outcome = await plain.commit(writes);
     } catch (error) {
+      void this.#notify("unknown");
       throwAsSql(error);
     } finally {
       this.#leaseHold?.end();
     }
     this.#isInDoubt = outcome.type === "unknown";
+    if (this.#onEnded !== undefined)
+      await this.#notify(outcome.type === "committed" || outcome.type === "unknown" ? outcome.type : "rolled-back");
     if (outcome.type !== "committed") throw outcomeError(outcome, this.#level === "serializable");
   }
 
@@ -304,6 +322,7 @@ export class SqlTransaction {
     this.#begun?.abort();
     this.#leaseHold?.end();
     this.#readers?.abort();
+    if (!this.#isInDoubt) void this.#notify("rolled-back");
   }
 
   /** Fails the statement's running call with 57014. */
