@@ -152,6 +152,8 @@ const rows: Readonly<Record<string, Row>> = {
     "jobs/{}/log": ["reader", undefined, "jobs/job/log"],
     "console/jobs/{}": ["reader", undefined, "console/jobs/job"],
     scrub: "reader",
+    "events/subscriptions": "tenant", // it omits what the principal may not read
+    "events/webhooks": "administrator",
     encryption: "reader",
     settings: "reader",
     replication: "reader",
@@ -179,6 +181,12 @@ const rows: Readonly<Record<string, Row>> = {
     "users/{}/password": ["administrator", { password: "new" }],
     ...each(["administrator", { permissions: permissionsOf(["users cluster"]) }], "users/{}/grant roles/{}/grant"),
     ...each(["administrator", grant], "users/{}/revoke roles/{}/revoke"),
+    ...under("events/", {
+      subscribe: ["writer", { namespace: "default", saga: "aaa", version: 1, source: { ...bucket, prefix: "none/" } }],
+      unsubscribe: ["writer", { name: "default/none" }],
+      "set-webhook": ["administrator", { name: "hook", url: "http://127.0.0.1:1" }],
+      "remove-webhook": ["administrator", { name: "hook" }],
+    }),
     "scrub/run": ["administrator", {}],
     "encryption/rotate": ["administrator", {}],
     "settings/{}/set": ["administrator", { value: "3" }, "settings/replication.factor/set"],

@@ -10,10 +10,11 @@ import type { Authorizer } from "../../access/authorizer.ts";
 import { isUser, type Principal } from "../../access/principal.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { RelationOutline } from "../../sql/contract/outline.ts";
-import type { RowsResult, SqlResult, SqlServer, SqlSession } from "../../sql/contract/sql-session.ts";
+import type { RowsResult, SqlResult, SqlServer, SqlSession, SqlSessionOptions } from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { fields, parseRequest, text } from "../api/fields.ts";
 import type { ApiRoute } from "../api/route.ts";
+import { connectionOf } from "../pg/client-connection.ts";
 import { SessionPermissions } from "../pg/sql-permissions.ts";
 
 export interface SqlRoutesOptions {
@@ -87,10 +88,10 @@ export function sqlRoutes({ sql, access }: SqlRoutesOptions): readonly ApiRoute[
       path: "console/sql",
       rule: "handler",
       carriesData: true,
-      handle: async ({ input, signal, principal }): Promise<SqlOutcome> => {
+      handle: async ({ input, signal, principal, request: { socket } }): Promise<SqlOutcome> => {
         const request = parseRequest(runFields, input, "run the statements");
         access.require(principal, "connect", { type: "database", name: request.database }, "run the statements");
-        return await run({ sql, access }, principal, request, signal);
+        return await run({ sql, access }, principal, { ...request, connection: connectionOf(socket) }, signal);
       },
     },
   ];
@@ -111,7 +112,7 @@ async function outline(sql: SqlServer, database: string): Promise<SqlOutline> {
 async function run(
   { sql, access }: SqlRoutesOptions,
   principal: Principal,
-  { database, text }: { readonly database: string; readonly text: string },
+  { database, text, connection }: Pick<SqlSessionOptions, "database" | "connection"> & { readonly text: string },
   signal: AbortSignal,
 ): Promise<SqlOutcome> {
   const from = performance.now();
@@ -129,6 +130,7 @@ async function run(
       user: isUser(principal) ? principal.user : "althing",
       permissions,
       database,
+      ...(connection && { connection }),
       settings: new Map([["application_name", "console"]]),
       listener: {
         notice: ({ severity, message }) => notices.length < NOTICES_MAX && notices.push(`${severity}: ${message}`),

@@ -133,7 +133,6 @@ describe("buckets", () => {
     const Bucket = await newBucket();
     for (const command of [
       new s3.GetBucketWebsiteCommand({ Bucket }),
-      new s3.GetBucketNotificationConfigurationCommand({ Bucket }),
       new s3.GetBucketReplicationCommand({ Bucket }),
     ]) {
       await expect(client.send(command as s3.GetBucketWebsiteCommand)).rejects.toEqual(refused(501, "NotImplemented"));

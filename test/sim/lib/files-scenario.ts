@@ -81,6 +81,7 @@ export interface FilesTally {
 }
 
 type Client = SimClient<FilesNode>;
+type Checker = Pick<Client, "nodes" | "call">;
 
 interface Stored {
   readonly key: string;
@@ -325,7 +326,7 @@ function anyThree(nodes: number): readonly (readonly number[])[] {
 }
 
 /** What one of the nodes still has to do for its copies. */
-async function untidy(client: Client): Promise<string | undefined> {
+export async function untidy(client: Checker): Promise<string | undefined> {
   for (let node = 1; node <= client.nodes; node++) {
     const call = await client.call(node, (at) => at.files.state(), { timeoutMs: 20_000 });
     if (call.type !== "response") return `node ${node} does not answer`;
@@ -340,7 +341,7 @@ async function untidy(client: Client): Promise<string | undefined> {
 }
 
 /** No node audits before the first blob was to be written. In a few seeds only small files get through. */
-async function mayHaveBlobs(client: Client, node: number): Promise<boolean> {
+async function mayHaveBlobs(client: Checker, node: number): Promise<boolean> {
   const call = await client.call(node, (at) => sessionCount(at.database), { timeoutMs: 20_000 });
   return call.type !== "response" || call.value > 0;
 }
@@ -372,7 +373,7 @@ const blobsWithNames = async (node: FilesNode): Promise<readonly BlobId[]> =>
   (await namedBlobs(node)).map(({ id }) => id);
 
 /** Compares the disks of all nodes with what the rows name, without asking those who should have seen to it. */
-async function wrongCopy(client: Client): Promise<string | undefined> {
+export async function wrongCopy(client: Checker): Promise<string | undefined> {
   const named = new Map<string, NamedBlob>();
   const look = async (node: FilesNode): Promise<undefined> => {
     for (const blob of await namedBlobs(node)) named.set(blobIdText(blob.id), blob);

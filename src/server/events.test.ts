@@ -1,0 +1,181 @@
+/** Sagas and webhooks that subscribe to tables and buckets, on a whole node with real clients. */
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
+import * as s3 from "@aws-sdk/client-s3";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+import { runInProcess } from "../cli/testing/run-in-process.ts";
+import { connect } from "../client.ts";
+import type { AnySaga } from "../saga/saga.ts";
+import { type FileEvent, openEngine, saga, type TableEvent } from "../saga.ts";
+import { type Account, SecuredNode } from "./testing/secured-node.ts";
+
+const WAIT = { timeout: 40_000 };
+let node: SecuredNode;
+let ada: Account;
+let client: Awaited<ReturnType<typeof connect>>;
+
+beforeAll(async () => {
+  node = await SecuredNode.open();
+  ada = await node.addUser("ada", "admin");
+  client = await connect(node.endpoint, { token: ada.token });
+});
+afterAll(async () => {
+  await client.close();
+  await node.close();
+});
+
+async function engineOf(sagas: readonly AnySaga[], { token }: Account = ada, namespace = "default") {
+  const own = await connect(node.endpoint, { token });
+  onTestFinished(() => own.close());
+  const engine = await openEngine(own, { sagas, namespace, onEvent: () => undefined });
+  onTestFinished(() => engine.close());
+  return engine;
+}
+
+function cli({ token }: Account, ...args: readonly string[]): ReturnType<typeof runInProcess> {
+  vi.stubEnv("ALTHING_TOKEN", token);
+  return runInProcess(["events", ...args, "--endpoints", node.endpoint]).finally(() => vi.unstubAllEnvs());
+}
+
+const recorder = <E>(name: string, options: Parameters<typeof saga<E>>[1], seen: E[]): AnySaga =>
+  saga<E, void>(name, options, async (ctx, event) => void (await ctx.step("record", () => seen.push(event))));
+
+describe("on", () => {
+  test("subscription/from-now-on, subscription/stable-log: a table's committed changes start runs in order", async () => {
+    const { sql } = client;
+    await sql.exec("create table größen (id int primary key, note text, at date); insert into größen values (0)");
+    const seen: TableEvent[] = [];
+    const sagas = [recorder("sizes", { on: { table: "größen" } }, seen)];
+    await (await engineOf(sagas)).close();
+    await sql.exec("begin; insert into größen values (9); rollback");
+    await sql.exec("insert into größen values (1, 'é', '2026-01-02'); update größen set note = 'b' where id = 1");
+    await sql.exec("update größen set note = repeat('x', 2000000) where id = 1; update größen set note = null where id = 1");
+    await sql.exec("delete from größen where id = 1; truncate größen");
+    await engineOf(sagas);
+    await vi.waitFor(() => expect(seen).toHaveLength(5), WAIT);
+    const common = { schema: "public", table: "größen", key: { id: 1 }, depth: 1 };
+    expect(seen).toMatchObject([
+      { ...common, type: "insert", old: null, new: { id: 1, note: "é", at: "2026-01-02" } },
+      { ...common, type: "update", old: { note: "é" }, new: { note: "b" } },
+      ...[1, 2].map(() => ({ ...common, type: "update", old: null, new: null, isTooLarge: true })),
+      { ...common, type: "delete", old: { note: null }, new: null },
+    ]);
+  });
+
+  test("a bucket's files start runs until the subscription is removed", async () => {
+    const { files, sql } = client;
+    await files.createBucket("uploads");
+    const seen: FileEvent[] = [];
+    await engineOf([recorder("uploaded", { on: { bucket: "uploads", prefix: "in/", suffix: ".txt" } }, seen)]);
+    for (const key of ["out/a.txt", "in/a.png"]) await files.write(`uploads/${key}`, "ignored");
+    const { etag } = await files.write("uploads/in/é.txt", "one", { contentType: "text/plain" });
+    await sql.exec("begin; select althing.put_file('uploads/in/é.txt', 'undone'); rollback");
+    await sql`select althing.put_file('uploads/in/é.txt', 'four')`;
+    const handle = await files.open("uploads/in/é.txt", "w");
+    for (const text of ["hello", " you"]) await handle.appendFile(text);
+    await handle.close();
+    await files.remove("uploads/in/é.txt");
+    await vi.waitFor(() => expect(seen).toHaveLength(4), WAIT);
+    const lines = seen.map(({ type, cause, size }) => `${type} ${cause} ${size}`);
+    expect(lines).toEqual(["created put 3", "created put 4", "created close 9", "deleted delete 9"]);
+    expect(seen[0]).toMatchObject({ path: "uploads/in/é.txt", key: "in/é.txt", etag, contentType: "text/plain" });
+    expect((await cli(ada, "list")).stdout).toMatch(/default\/uploaded +files uploads\/in\/\*\.txt +saga uploaded +active/);
+    await files.remove("uploads", { recursive: true });
+    await expect(files.removeBucket("uploads")).rejects.toThrow("althing events remove default/uploaded");
+    expect(await cli(ada, "remove", "default/uploaded")).toMatchObject({ code: 0 });
+    await files.removeBucket("uploads");
+  });
+
+  test("saga-event/bounded-depth: sagas that trigger each other through a table and a bucket are parked", async () => {
+    await client.files.createBucket("loop");
+    await client.sql`create table loop (id serial primary key)`;
+    const ping = saga("ping", { on: { table: "loop", maxDepth: 4 } }, async (ctx) => {
+      await ctx.sql("put", async (sql) => void (await sql`select althing.put_file('loop/a', 'a')`));
+    });
+    const pong = saga("pong", { on: { bucket: "loop" } }, async (ctx) => {
+      await ctx.sql("insert", async (sql) => void (await sql`insert into loop default values`));
+    });
+    const engine = await engineOf([ping, pong], ada, "loop");
+    await client.sql`insert into loop default values`;
+    const statuses = [...Array.from({ length: 4 }, () => "completed"), "parked"];
+    await vi.waitFor(async () => expect((await engine.list()).map(({ status }) => status).sort()).toEqual(statuses), WAIT);
+    expect((await engine.list()).find(({ status }) => status === "parked")?.note).toMatch(/chain of 4 runs.*loop/);
+  });
+
+  test("event-access/subscribe: an engine does not open with a source that is missing, changed or unreadable", async () => {
+    await client.files.createBucket("secret");
+    await client.sql`create table secret (id int)`;
+    const bob = await node.addUser("bob", "work saga:bob/*", "connect database:althing", "read,list bucket:secret/bob/*");
+    const open = (on: object, namespace = "bob", account = bob) =>
+      engineOf([saga("one", { on: on as never }, async () => undefined)], account, namespace);
+    for (const on of [{ table: "secret" }, { bucket: "secret" }])
+      await expect(open(on)).rejects.toMatchObject({ code: "ACCESS_DENIED" });
+    const own = { bucket: "secret", prefix: "bob/" };
+    await expect(open(own, "other")).rejects.toMatchObject({ code: "ACCESS_DENIED" });
+    for (const on of [{ table: "missing" }, { table: "secret", database: "missing" }, { bucket: "missing" }])
+      await expect(open(on, "bob", ada)).rejects.toMatchObject({ code: "NOT_FOUND" });
+    for (const on of [{}, { ...own, table: "t" }, { ...own, events: ["insert"] }, { table: "t", prefix: "" }])
+      expect(() => open(on)).toThrow("Cannot define the saga one");
+    await open(own);
+    await expect(open({ bucket: "loop" }, "bob", ada)).rejects.toMatchObject({ code: "CONFLICT" });
+    const listed = JSON.parse((await cli(bob, "list", "--json")).stdout) as unknown;
+    expect(listed).toMatchObject({ subscriptions: [{ name: "bob/one", user: "bob" }] });
+    expect((await cli(bob, "remove", "default/sizes")).stderr).toContain("work on its namespace");
+  });
+});
+
+test("webhook/at-least-once, event-dispatch/isolated: notifications are retried, and a silent webhook delays no other", async () => {
+  const received: { readonly EventName: string; readonly authorization: string | undefined }[] = [];
+  let isFailing = true;
+  const server = createServer((request, response) => {
+    void json(request).then((body) => {
+      if (request.url === "/silent") return;
+      if (!isFailing) received.push({ ...(body as { EventName: string }), authorization: request.headers.authorization });
+      response.writeHead(isFailing ? 503 : 200).end();
+    });
+  }).listen(0, "127.0.0.1");
+  onTestFinished(() => void server.close().closeAllConnections());
+  await once(server, "listening");
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const eve = await node.addUser("eve", "all bucket:hooks");
+  const key = await node.administer("users/eve/access-keys", {});
+  const credentials = { accessKeyId: String(key["id"]), secretAccessKey: String(key["secret"]) };
+  const aws = new s3.S3Client({ endpoint: node.endpoint, region: "us-east-1", forcePathStyle: true, credentials });
+  onTestFinished(() => aws.destroy());
+  const Bucket = "hooks";
+  await aws.send(new s3.CreateBucketCommand({ Bucket }));
+  const Filter = { Key: { FilterRules: [{ Name: "prefix" as const, Value: "größe/" }] } };
+  const queue = (Id: string, ...Events: s3.Event[]) => ({ Id, QueueArn: `arn:althing:sqs::${Id}:webhook`, Events, Filter });
+  const configure = (...QueueConfigurations: s3.QueueConfiguration[]) =>
+    aws.send(new s3.PutBucketNotificationConfigurationCommand({ Bucket, NotificationConfiguration: { QueueConfigurations } }));
+  const queues = [queue("silent", "s3:ObjectCreated:*"), queue("good", "s3:ObjectCreated:Put", "s3:ObjectRemoved:*")];
+  await expect(configure(...queues)).rejects.toThrow("there is no webhook silent");
+  await expect(configure({ ...queue("a", "s3:ObjectCreated:*"), QueueArn: url })).rejects.toThrow("A destination must be");
+  await expect(configure(queue("a", "s3:ObjectRestore:*"))).rejects.toThrow("is not supported");
+  expect((await cli(eve, "webhook", "set", "silent", url)).code).not.toBe(0); // event-access/webhooks
+  expect((await cli(ada, "webhook", "set", "silent", `${url}/silent`)).stdout).toBe("arn:althing:sqs::silent:webhook\n");
+  await node.administer("events/set-webhook", { name: "good", url, token: "secret" });
+  await configure(...queues);
+  expect(await aws.send(new s3.GetBucketNotificationConfigurationCommand({ Bucket }))).toMatchObject({ QueueConfigurations: queues });
+
+  const { ETag } = await aws.send(new s3.PutObjectCommand({ Bucket, Key: "größe/a b+c", Body: "hello" }));
+  await client.files.copy("hooks/größe/a b+c", "hooks/größe/copy");
+  await aws.send(new s3.DeleteObjectCommand({ Bucket, Key: "größe/a b+c" }));
+  await vi.waitFor(async () => expect((await cli(eve, "list")).stdout).toContain("responded with the status 503"), WAIT);
+  expect(await (await node.fetch(ada, "/metrics")).text()).toMatch(/^althing_events_failing_subscriptions\S* [12]$/m);
+  isFailing = false;
+  await configure(...queues);
+  await vi.waitFor(() => expect(received).toHaveLength(2), WAIT);
+  const object = { key: "gr%C3%B6%C3%9Fe/a+b%2Bc", size: 5, eTag: ETag?.replaceAll('"', "") };
+  const Records = [{ eventName: "ObjectCreated:Put", s3: { configurationId: "good", bucket: { name: Bucket }, object } }];
+  expect(received).toMatchObject([
+    { EventName: "s3:ObjectCreated:Put", Key: "hooks/größe/a b+c", Records, authorization: "Bearer secret" },
+    { EventName: "s3:ObjectRemoved:Delete" },
+  ]);
+  expect((await cli(ada, "webhook", "remove", "good")).stderr).toContain("it is in use");
+  await configure();
+  expect(await cli(ada, "webhook", "remove", "good")).toMatchObject({ code: 0 });
+  expect((await cli(ada, "webhook", "list")).stdout).toMatch(/^NAME.*\nsilent .*\/silent\n$/);
+});

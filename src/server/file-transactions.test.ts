@@ -1,0 +1,123 @@
+/** Rows and files in one transaction, through the PostgreSQL protocol and the client library. */
+import { randomBytes } from "node:crypto";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { connect } from "../client.ts";
+import { SecuredNode } from "./testing/secured-node.ts";
+
+const WAIT = { timeout: 30_000 };
+let node: SecuredNode;
+let client: Awaited<ReturnType<typeof connect>>;
+
+beforeAll(async () => {
+  node = await SecuredNode.open();
+  client = await connect(node.endpoint, { token: (await node.addUser("ada", "admin")).token });
+  await client.files.createBucket("invoices");
+  await client.sql`create table invoices (id int primary key, etag text)`;
+});
+afterAll(async () => {
+  await client.close();
+  await node.close();
+});
+
+const blobs = async (): Promise<number | undefined> => (await node.server.node.files?.state())?.blobs;
+const stateOf = (work: Promise<unknown>): Promise<unknown> => work.then(() => "ok", ({ code }: { code: string }) => code);
+
+test("sql-files/with-commit: a file of several parts appears with its row, and a rollback frees its blobs", async () => {
+  const { sql, files } = client;
+  const data = randomBytes(2_500_000);
+  const store = (id: number, andThen: () => unknown): Promise<void> =>
+    sql.transaction(async (tx) => {
+      const options = { tx, contentType: "application/pdf", metadata: { by: "zoë" } };
+      const { etag } = await files.write(`invoices/größe/${id}.pdf`, data, options);
+      await tx`insert into invoices values (${id}, ${etag})`;
+      expect([await files.exists(`invoices/größe/${id}.pdf`), await blobs()]).toEqual([false, 3]);
+      await andThen();
+    });
+  await expect(store(1, () => Promise.reject(new Error("no")))).rejects.toThrow("no");
+  await vi.waitFor(async () => expect(await blobs()).toBe(0), WAIT);
+  await store(2, () => undefined);
+  const { etag, ...info } = await files.stat("invoices/größe/2.pdf");
+  expect(await sql`select * from invoices`).toEqual([{ id: 2, etag }]);
+  expect(info).toMatchObject({ size: data.length, contentType: "application/pdf", metadata: { by: "zoë" } });
+  expect(data.equals(await files.bytes("invoices/größe/2.pdf"))).toBe(true);
+  await sql.transaction(async (tx) => {
+    await tx`delete from invoices`;
+    await files.remove("invoices/größe/2.pdf", { tx });
+  }, { isolation: "serializable" });
+  expect(await Array.fromAsync(files.list("invoices", { delimiter: "/" }))).toEqual([]);
+  await vi.waitFor(async () => expect(await blobs()).toBe(0), WAIT);
+  const gone = await node.connectSql("ada");
+  await gone.query("begin");
+  await files.write("invoices/lost", data, { tx: gone });
+  await gone.end();
+  await vi.waitFor(async () => expect(await blobs()).toBe(0), WAIT);
+});
+
+test("savepoints, triggers and exception blocks", async () => {
+  await client.sql.exec(`
+    create table notes (name text primary key, body text);
+    create function store() returns trigger language plpgsql as $$ begin
+      if tg_op = 'DELETE' then perform althing.delete_file('invoices/' || old.name); return old; end if;
+      perform althing.put_file('invoices/' || new.name, convert_to(new.body, 'UTF8'));
+      begin perform althing.put_file('invoices/caught', 'x'); raise 'no'; exception when others then null; end;
+      return new;
+    end $$;
+    create trigger store after insert or update or delete on notes for each row execute function store();
+    begin isolation level repeatable read;
+    insert into notes values ('a', 'één'), ('b', 'two');
+    savepoint s; update notes set body = 'undone'; rollback to s;
+    delete from notes where name = 'b';
+    commit`);
+  expect((await Array.fromAsync(client.files.list("invoices"))).map(({ path }) => path)).toEqual(["invoices/a"]);
+  expect(await client.files.text("invoices/a")).toBe("één");
+});
+
+test("a statement that is retried adds its part once", async () => {
+  const [first, second] = [await node.connectSql("ada"), await node.connectSql("ada")];
+  await first.query("create table counter (n int); insert into counter values (0); begin; update counter set n = 1");
+  await second.query("begin; select althing.put_file('invoices/parts', 'a', more => true)");
+  const retried = second.query("update counter set n = n + length(althing.put_file_part('invoices/parts', 'b', true))");
+  const waiting = "select from pg_stat_activity where wait_event_type = 'Lock'";
+  await vi.waitFor(async () => expect(await client.sql.query(waiting)).toHaveLength(1), WAIT);
+  await first.query("commit");
+  await retried;
+  await second.query("select althing.put_file_part('invoices/parts', 'c'); commit");
+  expect(await client.files.text("invoices/parts")).toBe("abc");
+});
+
+test.each([
+  ["select althing.put_file('invoices/x', 'a', more => true)", "55000"], // sql-files/complete
+  ["select althing.put_file_part('invoices/x', 'a')", "55000"],
+  ["select althing.put_file('invoices/x', 'a', if_match => 'other')", "58P01"],
+  ["select althing.put_file('invoices/taken', 'a', create_new => true)", "23514"],
+  ["select althing.put_file('missing/x', 'a')", "58P01"],
+  ["select althing.delete_file('invoices')", "22023"],
+  ["select althing.put_file('invoices/' || repeat('é', 600), 'a')", "54000"],
+  ["select althing.put_file('invoices/x', null)", "22004"],
+  ["select althing.put_file('invoices/x', 'a', e'a\\nb')", "22023"],
+  [`select althing.put_file('invoices/x', 'a', metadata => '{"a": 1}')`, "22023"],
+  ["select althing.put_file('invoices/x' || n, 'a') from generate_series(0, 1000) n", "54000"],
+  ["set transaction read only; select althing.put_file('invoices/x', 'a')", "25006"],
+])("%s fails with %s, and changes nothing", async (statement, state) => {
+  await client.files.write("invoices/taken", "old");
+  const script = `${statement}; insert into invoices values (9)`;
+  expect(await stateOf(client.sql.exec(script))).toBe(state);
+  expect([await client.files.exists("invoices/x"), await client.sql`select from invoices`]).toEqual([false, []]);
+});
+
+test("sql-files/both-users: permissions and bucket policies apply", async () => {
+  await node.addUser("bob", "all database:althing", "write bucket:invoices/bob/*");
+  const deny = { Effect: "Deny", Principal: "*", Action: "s3:PutObject", Resource: "arn:aws:s3:::invoices/bob/no/*" };
+  const documents = { policy: JSON.stringify({ Version: "2012-10-17", Statement: [deny] }) };
+  await node.server.node.files?.objects.changeBucket("invoices", (settings) => ({ ...settings, documents }));
+  const [bob, ada] = [await node.connectSql("bob"), await node.connectSql("ada")];
+  onTestFinished(() => bob.end());
+  await ada.query("set role bob");
+  for (const session of [bob, ada]) {
+    const calls = ["put_file('invoices/bob/a', 'a')", "put_file('invoices/a', 'a')", "put_file('invoices/bob/no/a', 'a')"];
+    const states = [];
+    for (const call of [...calls, "delete_file('invoices/bob/a')"])
+      states.push(await stateOf(session.query(`select althing.${call}`)));
+    expect(states).toEqual(["ok", "42501", "42501", "42501"]);
+  }
+});
