@@ -24,6 +24,7 @@ function faultsOf(seed: number): readonly Fault[] {
   const kills = [1, 2, 3].map(
     (node): Fault => ({
       ...{ type: "kill-at-write", atMs: 1_000 * node + prng.below(500), node, write: 1 + prng.below(12) },
+      when: prng.pick(["before", "after"] as const),
       ...{ mode: prng.pick(["process", "power"] as const), downMs: prng.between(10, 300) },
     }),
   );

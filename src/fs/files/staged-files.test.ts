@@ -131,7 +131,7 @@ describe("StagedFiles", () => {
       await configure(world, { versioning: "enabled", objectLock });
       expect(await run((host) => host.put("locked", "1"))).toBe("ok");
       const { versionId } = (await store.get(world.nameOf("locked"))).info;
-      expect(await outcomeOf(store.delete(world.nameOf("locked"), { versionId }))).toBe("ACCESS_DENIED");
+      expect(await outcomeOf(store.delete(world.nameOf("locked"), { versionId }))).toBe("EPERM");
       expect([world.contents.blobs.size, world.contents.unsettled.size]).toEqual([2, 0]);
     }, TUNING));
 });

@@ -81,7 +81,7 @@ describe("object-event/every-path", () => {
       await world.put("old", "1");
       await configure(world, { lifecycle: [{ id: "all", isEnabled: true, prefix: "", tags: {}, expireAtMs: 0 }] });
       store.beginLifecycle();
-      await sleep(store.parts.clock, 60_000);
+      await sleep(store.parts.clock, 10_000);
       await store.close();
       expect(await taken()).toEqual(["created put old 1", "deleted lifecycle old 0"]);
     }, TUNING));
