@@ -28,10 +28,12 @@ import { AlthingError } from "./base/errors.ts";
 import type { NodeId } from "./base/ids.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
 import { credentialsByEndpoints } from "./client/credentials.ts";
+import { loadTracing } from "./client/sagas/open-telemetry.ts";
 import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-heartbeat.ts";
 import { subscribeSagas } from "./client/sagas/subscribe-sagas.ts";
 import { internalDatabase } from "./database/database.ts";
 import type { Database } from "./database/database-api.ts";
+import type { Sql } from "./database/sql-api.ts";
 import { attemptScope } from "./host/attempt-scope.ts";
 import { expectRejection } from "./host/expected-rejections.ts";
 import { NodeClock } from "./host/node-clock.ts";
@@ -39,6 +41,7 @@ import { NodeProcesses } from "./host/node-processes.ts";
 import { NodeRandom } from "./host/node-random.ts";
 import { NodeOutbound, type NodeOutboundOptions } from "./host/outbound/node-outbound.ts";
 import { PgLink } from "./host/postgres/pg-link.ts";
+import { SagaJobs } from "./jobs/cluster/saga-jobs.ts";
 import type { Clock } from "./ports/clock.ts";
 import { type WaitOptions, waitOptionNames, withDeadline } from "./ports/deadline.ts";
 import type * as api from "./saga/engine/engine-api.ts";
@@ -59,11 +62,13 @@ import { prepareTables } from "./saga/journals/postgres/tables.ts";
 import { checkNamespace, DEFAULT_NAMESPACE } from "./saga/namespace.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
+export type { AttributeChanges, Attributes } from "./saga/attributes.ts";
 export type {
   Action,
   Approval,
   ApprovalOptions,
   Attempt,
+  ClusterSqlOptions,
   ForwardContext,
   ForwardOptions,
   HttpOptions,
@@ -79,11 +84,14 @@ export type {
 export type { ListRunsOptions, SagaEngine } from "./saga/engine/engine-api.ts";
 export type { QueueOptions, SagaEvent, Schedule, StartRunOptions } from "./saga/engine/engine-options.ts";
 export type { ForkOptions } from "./saga/engine/fork.ts";
+export type { RunFilter } from "./saga/engine/run-filter.ts";
 export type { ApprovalDecision, Run } from "./saga/engine/run-handle.ts";
+export type { RunUpdate, StreamOptions } from "./saga/engine/run-stream.ts";
 export type { Entry } from "./saga/entry.ts";
 export type { BucketSource, FileEvent, TableEvent, TableSource } from "./saga/event-source.ts";
 export { Cancelled, RetryLater, SagaAbort, StepFailed } from "./saga/failure.ts";
 export type { RunView } from "./saga/journal.ts";
+export type { JobStepOptions, JobStepResult } from "./saga/run/job-step.ts";
 export type { RunStatus } from "./saga/run/run-events.ts";
 export { type SagaOptions, saga } from "./saga/saga.ts";
 export type { ListedStep, StepResults } from "./saga/step-list.ts";
@@ -93,7 +101,9 @@ export type { TimelineRow } from "./saga/timeline.ts";
  * Where the journal is stored: in the cluster of a node (`start`) or client (`connect`), or in the PostgreSQL database
  * with this URL, which requires the `pg` package.
  */
-export type JournalSource = { readonly db: Database; readonly endpoints?: readonly string[] } | string;
+export type JournalSource =
+  | { readonly db: Database; readonly sql?: Sql; readonly endpoints?: readonly string[] }
+  | string;
 
 /** The members that an embedded node has and a client lacks. */
 interface Embedded {
@@ -114,6 +124,8 @@ export interface EngineOptions extends Partial<Omit<EngineSettings, "onAttempt" 
    * cluster. Default `default`.
    */
   readonly namespace?: string;
+  /** Creates OpenTelemetry spans, if `@opentelemetry/api` is installed. Default true. */
+  readonly tracing?: boolean;
 }
 
 const known = [
@@ -126,6 +138,7 @@ const known = [
   "schedules",
   "http",
   "namespace",
+  "tracing",
   ...waitOptionNames,
 ] as const satisfies readonly (keyof EngineOptions)[];
 const RUNS_MAX = 10_000;
@@ -168,6 +181,9 @@ async function open(
       "REQUEST_INVALID",
       "Cannot open the engine: shutdownTimeoutMs must be a number of at least 0",
     );
+  if (!["boolean", "undefined"].includes(typeof settings.tracing))
+    throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: tracing must be true or false");
+  const tracing = settings.tracing === false ? undefined : await loadTracing();
   checkQueues(queues);
   const calendar = schedules.length === 0 ? undefined : (await import("./host/cron-calendar.ts")).cronCalendar;
   const { namespace = DEFAULT_NAMESPACE } = settings;
@@ -177,10 +193,14 @@ async function open(
   const isWorker = sagas.length > 0;
   const home = isWorker && namespace === DEFAULT_NAMESPACE ? await homeOf(source, clock, onEvent) : undefined;
   const journal = await journalOf(source, { home, namespace, isWorker });
+  const cluster = typeof source === "string" ? undefined : addressOf(source, namespace);
   const services = {
-    participants: new Participants(new NodeOutbound(http), clock, http.secrets),
+    participants: new Participants(new NodeOutbound(http), clock, http.secrets, tracing),
+    jobs: cluster === undefined || "postgres" in cluster ? undefined : new SagaJobs(cluster),
+    tracing,
     attempts: attemptScope,
     expectRejection,
+    cluster: typeof source === "string" ? undefined : { sql: source.sql, namespace },
   };
   const address = sagas.length === 0 ? undefined : addressOf(source, namespace);
   const standby = address === undefined ? undefined : standbyHeartbeat(address, onEvent);

@@ -55,8 +55,6 @@ export interface HostTransaction {
   lock(keys: readonly Uint8Array[], strength: Strength): Promise<readonly Value[]>;
   /** Each key occurs once, and is locked or has never been used. */
   write(writes: readonly PlainWrite[]): Promise<void>;
-  /** Called after a successful commit. */
-  afterCommit(callback: () => void): void;
 }
 
 interface Read {
@@ -68,7 +66,10 @@ interface Read {
 /** A further attempt needs a concurrent change of a row that is not locked yet. */
 const ATTEMPTS_MAX = 20;
 
-/** `work` may be called several times, and may use the reserved rows. Fails with its errors, and with TXN_RETRY. */
+/**
+ * `work` may be called several times. It may get, scan, put and delete, also in the reserved rows, and gets no callback
+ * after the commit. Fails with its errors, and with TXN_RETRY.
+ */
 export async function runJoined<R>(
   host: HostTransaction,
   work: (tx: DatabaseTransaction<Uint8Array>) => Promise<R>,
@@ -82,7 +83,6 @@ export async function runJoined<R>(
     await calls.flush();
     if (!(await attempt.validate())) continue; // joined-txn/locked-reads
     await host.write(attempt.writes());
-    for (const callback of calls.afterCommit) host.afterCommit(callback);
     return result;
   }
   throw new AlthingError("TXN_RETRY", "Cannot commit: other transactions keep changing the same rows; retry it");

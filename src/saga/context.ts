@@ -4,8 +4,13 @@
  *         parallel branches. The pivot, after which a saga only goes forward: Mehrotra et al. 1992.
  */
 import type { DatabaseTransaction } from "../database/database-api.ts";
+import type { IsolationOption } from "../database/isolation-level.ts";
+import type { Sql } from "../database/sql-api.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
 import type { ResolvedSource } from "./event-source.ts";
+import type { AttributeChanges } from "./attributes.ts";
+import type { ErrorClass } from "./error-record.ts";
+import type { JobStepOptions, JobStepResult } from "./run/job-step.ts";
 
 /** One attempt of an action or compensation. */
 export interface Attempt {
@@ -94,6 +99,11 @@ export type ClientOf<P extends SqlPool> = P["connect"] extends {
 export interface SqlStepOptions<T, I, C> extends Omit<StepOptions<T, I>, "compensate"> {
   /** Undoes the work in a transaction that takes effect exactly once. It runs only if the work has committed. */
   readonly compensate?: (client: C, undo: Undo<T, I> & { readonly output: T }) => unknown;
+}
+
+export interface ClusterSqlOptions<T, I> extends SqlStepOptions<T, I, Sql> {
+  /** The isolation level of the work and of its compensation. Default READ COMMITTED. */
+  readonly isolation?: IsolationOption;
 }
 
 export interface TxStepOptions<T, I> extends Omit<StepOptions<T, I>, "compensate"> {
@@ -189,6 +199,12 @@ export interface CommonContext {
   random(): number;
   /** Returns a random UUID. A replay returns the same value. */
   uuid(): string;
+  /** Sets attributes by which the run can be found. The others keep their values. Not allowed inside a step. */
+  setAttributes(changes: AttributeChanges): void;
+  /** Publishes the state of the run, for `run.state()` and `run.stream()`. A replay does not publish it again. */
+  setState(state: unknown): void;
+  /** Adds a report to `run.stream()`. A replay does not add it again, but each attempt of a step that calls it does. */
+  progress(report: unknown): void;
 }
 
 export interface SagaContext<I = unknown> extends CommonContext {
@@ -221,6 +237,12 @@ export interface SagaContext<I = unknown> extends CommonContext {
     options?: SqlStepOptions<T, I, SqlClientOf<D>>,
   ): Promise<T>;
   /**
+   * Executes a SQL transaction in the cluster exactly once: it commits together with its journal record. `work` may be
+   * retried, as with `sql.transaction`. A constraint violation, an invalid value and RAISE EXCEPTION are not retried:
+   * they throw `SagaAbort`, whose `code` is the SQLSTATE. `sql.pg()` adapts the transaction to Drizzle and Kysely.
+   */
+  sql<T>(name: string, work: (sql: Sql) => T | Promise<T>, options?: ClusterSqlOptions<T, I>): Promise<T>;
+  /**
    * Calls an HTTP service as a step, and returns the response body. The request has an idempotency key, and is signed
    * if the engine has a secret for its origin. Status 409 throws `SagaAbort`, and other failures are retried;
    * `docs/guide/sagas.md` lists all statuses. `T` is an unchecked assertion by the caller.
@@ -241,6 +263,11 @@ export interface SagaContext<I = unknown> extends CommonContext {
    * may execute in another process. Cancelling this run also cancels the child.
    */
   child<J, O>(name: string, saga: Saga<J, O>, input: J, options?: Pick<StepOptions<O, I>, "compensate">): Promise<O>;
+  /**
+   * Submits the MapReduce job that `file` exports to the nodes, once, and waits for its result across crashes. Throws
+   * `SagaAbort` if the job fails. Cancelling this run also cancels the job.
+   */
+  job(name: string, file: string | URL, options?: JobStepOptions<I>): Promise<JobStepResult>;
   /** Runs branches concurrently and returns their results by name. If one fails, cancels the others and rethrows. */
   all<B extends Branches<SagaContext<I>>>(branches: B): Promise<BranchResults<B>>;
   /** Returns the first branch that succeeds. The others are cancelled and compensated. */
@@ -282,6 +309,11 @@ export interface ForwardContext<P = unknown> extends CommonContext {
     work: (client: SqlClientOf<D>) => T | Promise<T>,
     options?: ForwardOptions,
   ): Promise<T>;
+  sql<T>(
+    name: string,
+    work: (sql: Sql) => T | Promise<T>,
+    options?: ForwardOptions & Pick<ClusterSqlOptions<T, unknown>, "isolation">,
+  ): Promise<T>;
   http<T>(
     name: string,
     url: string,
@@ -317,5 +349,6 @@ export interface Saga<I, O> {
   readonly schema: StandardSchema<I> | undefined;
   /** The table or bucket whose changes start runs. */
   readonly on?: ResolvedSource;
+  readonly errors?: readonly ErrorClass[];
   readonly run: SagaFunction<I, O>;
 }

@@ -51,6 +51,8 @@ import { SessionCancels } from "../protocols/pg/session-cancels.ts";
 import { Traffic } from "../protocols/request-metrics.ts";
 import { eventMessage } from "../protocols/s3/event-messages.ts";
 import type { Subscribed, SubscribeRequest } from "../saga/event-source.ts";
+import type { SqlFiles } from "../sql/contract/sql-files.ts";
+import type { SqlSagas } from "../sql/contract/sql-sagas.ts";
 import type { MemoryPool } from "../sql/budget/memory-pool.ts";
 import type { CatalogLeaseCounts } from "../sql/catalog/catalog-leases.ts";
 import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
@@ -379,6 +381,12 @@ function dataServices(
   const nodes = () => node.group.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));
   const self = node.group.nodeId;
   const askPeers = activityCalls({ self, calls: keyspace.calls, nodes, answer: (it) => sql.answer(it) });
+  let sagas: Promise<SqlSagas> | undefined;
+  const loadSagas = async (): Promise<SqlSagas> =>
+    new (await import("../protocols/api/sql-sagas.ts")).NodeSqlSagas(keyspace.database, node.access, ports);
+  let sqlFiles: Promise<SqlFiles> | undefined;
+  const loadFiles = async (): Promise<SqlFiles> =>
+    new (await import("../protocols/api/sql-files.ts")).NodeSqlFiles(files.objects, node.access);
   const sql: LazySqlServer = scope.own(
     new LazySqlServer({
       beforeLoad: options.beforeSql,
@@ -400,6 +408,8 @@ function dataServices(
       observer,
       tasks: node.tasks,
       roles: users.sqlRoles,
+      files: () => (sqlFiles ??= loadFiles()),
+      sagas: () => (sagas ??= loadSagas()),
       placement: (range) =>
         keyspace.descriptors
           .filter((tablet) => rangesOverlap(tablet.range, range))

@@ -19,6 +19,7 @@ import { backupMetrics } from "../../src/server/backup-metrics.ts";
 import { certificateMetrics } from "../../src/server/certificates.ts";
 import { diskMetrics } from "../../src/server/disk-metrics.ts";
 import { encryptionMetrics } from "../../src/server/encryption-metrics.ts";
+import { eventMetrics } from "../../src/server/event-metrics.ts";
 import { workloadMetrics } from "../../src/server/monitoring/workload-metrics.ts";
 import {
   accessMetrics,
@@ -98,6 +99,7 @@ describe("undocumentedMetrics()", () => {
     ...backupMetrics({ state: undefined, ended: new Map() }, { writtenBytes: 0 }, 0),
     ...workloadMetrics({}),
     ...encryptionMetrics({ failures: 0 }),
+    ...eventMetrics({ counts: { saga: { delivered: 0, failures: 0 }, webhook: { delivered: 0, failures: 0 } }, failing: [] }),
     ...scrubMetrics({ running: null, last: null }, {}),
     ...certificateMetrics({ certificates: [], reloadError: undefined }),
     ...accessMetrics(

@@ -23,7 +23,6 @@ function begin({ cluster, store: own }: InodeWorld, store: JoiningStore = own) {
     write: async (writes) => {
       for (const { key, value } of writes) calls.write("write", key, value);
     },
-    afterCommit: (callback) => void calls.afterCommit.push(callback),
   };
   const files = new StagedFiles(store);
   const changes = new Map<string, StagedFile | undefined>();

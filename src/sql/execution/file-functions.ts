@@ -127,8 +127,8 @@ export const fileFunctions: readonly SessionFunction[] = [
   }),
 ];
 
-/** sql-files/with-commit. Resolves with the function to call after the commit. */
-export async function publishFiles({ services }: SessionContext, block: TransactionBlock): Promise<() => void> {
+/** sql-files/with-commit. The caller commits next, or rolls back. */
+export async function publishFiles({ services }: SessionContext, block: TransactionBlock): Promise<void> {
   const { transaction, state, origin } = block;
   const changes = [...(state.files ?? [])];
   const [incomplete] = changes.find(([, { isIncomplete }]) => isIncomplete) ?? [];
@@ -138,7 +138,6 @@ export async function publishFiles({ services }: SessionContext, block: Transact
       hint: "Send its last part with althing.put_file_part(path, data), in the same transaction.",
     });
   }
-  const callbacks: (() => void)[] = [];
   const host: HostTransaction = {
     limits: services.transactions.limits,
     snapshot: () => {
@@ -161,11 +160,7 @@ export async function publishFiles({ services }: SessionContext, block: Transact
       }
       await statement.finish();
     },
-    afterCommit: (callback) => void callbacks.push(callback),
   };
   const files = new Map(changes.map(([path, { file }]) => [path, file]));
   await filesByTransaction.get(transaction)?.publish(host, files, origin).catch(throwAsSqlError);
-  return () => {
-    for (const callback of callbacks) callback();
-  };
 }

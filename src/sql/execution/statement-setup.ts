@@ -292,6 +292,8 @@ export class StatementSetup {
       catalog,
       statement,
       checked,
+      sagaWritesBefore: block.state.sagaWrites,
+      filesBefore: block.state.files,
     };
   }
 

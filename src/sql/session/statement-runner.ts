@@ -27,6 +27,7 @@ import type { StatementChange } from "../dml/plan-change.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { ConstraintChecks } from "../execution/constraint-checks.ts";
+import { publishFiles } from "../execution/file-functions.ts";
 import { HeldNotices } from "../execution/held-notices.ts";
 import { undoNestedEffects } from "../execution/nested-effects.ts";
 import { DescribedPlan, PlanCache } from "../execution/plan-cache.ts";
@@ -38,6 +39,7 @@ import {
   resultTypeChanged,
   shapeOf,
 } from "../execution/planned-statement.ts";
+import { applySagaWrites } from "../execution/saga-writes.ts";
 import type { RunOptions, SessionContext, SessionExecution, StatementServices } from "../execution/session-context.ts";
 import { checkStatement, checkWritable } from "../execution/statement-permissions.ts";
 import { hasSameTypes, StatementPlans } from "../execution/statement-plans.ts";
@@ -472,7 +474,9 @@ export class StatementRunner implements StatementServices {
     if (block.hasDeferredWork) yield* awaited(this.constraints.beforeCommit(block));
     const actions = runCommitActions(this, block);
     if (actions !== undefined) yield* awaited(actions);
-    const { notifications, channels } = block.state;
+    const { notifications, channels, sagaWrites, files } = block.state;
+    if (files !== undefined) yield* awaited(publishFiles(this.session, block));
+    const notifyWorkers = sagaWrites && (yield* awaited(applySagaWrites(this.session, block)));
     if (channels !== undefined && channels.size > 0) yield* awaited(services.notifications.listen(this.session));
     if (notifications.length > 0)
       yield* awaited(services.notifications.write(this.session, block.transaction, notifications.all()));
@@ -485,6 +489,7 @@ export class StatementRunner implements StatementServices {
           ? block.transaction.commit()
           : this.session.roles.commitWith(roles, () => block.transaction.commit()),
       );
+      notifyWorkers?.();
       if (block.changedRows !== undefined) services.analyzer.committed(database.oid, block.changedRows);
     } finally {
       if (block.transaction.hasWritten) this.#followerReads.catchUp(); // also if the outcome is unknown
