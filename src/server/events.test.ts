@@ -107,7 +107,7 @@ describe("on", () => {
   test("event-access/subscribe: an engine does not open with a source that is missing, changed or unreadable", async () => {
     await client.files.createBucket("secret");
     await client.sql`create table secret (id int)`;
-    const bob = await node.addUser("bob", "work saga:bob/*", "connect database:althing", "read,list bucket:secret/bob/*");
+    const bob = await node.addUser("bob", "work saga:bob/*", "connect database:althing", "read,list bucket:secret/bob/");
     const open = (on: object, namespace = "bob", account = bob) =>
       engineOf([saga("one", { on: on as never }, async () => undefined)], account, namespace);
     for (const on of [{ table: "secret" }, { bucket: "secret" }])

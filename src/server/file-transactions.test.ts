@@ -62,7 +62,8 @@ test("savepoints, triggers and exception blocks", async () => {
       begin perform althing.put_file('invoices/caught', 'x'); raise 'no'; exception when others then null; end;
       return new;
     end $$;
-    create trigger store after insert or update or delete on notes for each row execute function store();
+    create trigger store after insert or update or delete on notes for each row execute function store()`);
+  await client.sql.exec(`
     begin isolation level repeatable read;
     insert into notes values ('a', 'één'), ('b', 'two');
     savepoint s; update notes set body = 'undone'; rollback to s;
@@ -74,7 +75,8 @@ test("savepoints, triggers and exception blocks", async () => {
 
 test("a statement that is retried adds its part once", async () => {
   const [first, second] = [await node.connectSql("ada"), await node.connectSql("ada")];
-  await first.query("create table counter (n int); insert into counter values (0); begin; update counter set n = 1");
+  await first.query("create table counter (n int); insert into counter values (0)");
+  await first.query("begin; update counter set n = 1");
   await second.query("begin; select althing.put_file('invoices/parts', 'a', more => true)");
   const retried = second.query("update counter set n = n + length(althing.put_file_part('invoices/parts', 'b', true))");
   const waiting = "select from pg_stat_activity where wait_event_type = 'Lock'";
@@ -106,7 +108,7 @@ test.each([
 });
 
 test("sql-files/both-users: permissions and bucket policies apply", async () => {
-  await node.addUser("bob", "all database:althing", "write bucket:invoices/bob/*");
+  await node.addUser("bob", "all database:althing", "write bucket:invoices/bob/");
   const deny = { Effect: "Deny", Principal: "*", Action: "s3:PutObject", Resource: "arn:aws:s3:::invoices/bob/no/*" };
   const documents = { policy: JSON.stringify({ Version: "2012-10-17", Statement: [deny] }) };
   await node.server.node.files?.objects.changeBucket("invoices", (settings) => ({ ...settings, documents }));

@@ -9,6 +9,7 @@ import { confinementMutants } from "./confinement.ts";
 import { diskMutants } from "./disks.ts";
 import { encryptionMutants } from "./encryption.ts";
 import { erasureMutants } from "./erasure.ts";
+import { eventMutants } from "./events.ts";
 import { fileApiMutants } from "./file-api.ts";
 import { fileSessionMutants } from "./file-sessions.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
@@ -98,6 +99,7 @@ export const mutants: readonly Mutant[] = [
   ...filesMutants,
   ...erasureMutants,
   ...fileApiMutants,
+  ...eventMutants,
   ...fileSessionMutants,
   ...mountMutants,
   ...s3Mutants,
