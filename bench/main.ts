@@ -44,6 +44,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchTxn } = await import("./txn.ts");
     await benchTxn(args);
   },
+  events: async (args) => {
+    const { benchEvents } = await import("./events.ts");
+    await benchEvents(args);
+  },
   embedded: async (args) => {
     const { benchEmbedded } = await import("./embedded.ts");
     await benchEmbedded(args);

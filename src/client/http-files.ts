@@ -24,6 +24,7 @@ import type {
 } from "../fs/files/file-service.ts";
 import { Files } from "../fs/files/files.ts";
 import { digestOf } from "../fs/files/upload.ts";
+import { attemptScope } from "../host/attempt-scope.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
@@ -54,7 +55,7 @@ export function openHttpFiles(urls: readonly string[], credentials?: Credentials
   const service = new HttpFiles({ urls, credentials, clock: sharedClock });
   const inodes = new HttpInodes({ urls, credentials, clock: sharedClock, timeoutMs: RETRY_MS });
   const handles = { service: inodes, clock: new NodeClock(), client: `${hostname()}, pid ${process.pid}` };
-  return new Files(service, { clock: sharedClock, kernels: nodeKernels, random: new NodeRandom(), handles });
+  return new Files(service, { clock: sharedClock, kernels: nodeKernels, random: new NodeRandom(), handles, currentRun: attemptScope.current });
 }
 
 /** http-files/idempotent-retries. `once`: a retry could fail, or undo a change that another client made in between. */
@@ -124,7 +125,7 @@ export class HttpFiles implements FileService {
     const request = {
       method: "PUT",
       path: `${pathOf(target.path)}${query}`,
-      headers: { ...headers, "content-md5": Buffer.from(md5).toString("base64") },
+      headers: { ...headers, ...("origin" in target && { "x-althing-origin": target.origin }), "content-md5": Buffer.from(md5).toString("base64") },
       body,
       readOnly: target.type === "part", // a part changes no file until its upload is completed
       signal,

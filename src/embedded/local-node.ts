@@ -1,6 +1,7 @@
 /** A node in the thread of its application, for `thread: false`. */
 import { assert } from "../base/assert.ts";
 import { Files } from "../fs/files/files.ts";
+import { attemptScope } from "../host/attempt-scope.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
@@ -30,7 +31,7 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
     failed: server.failed,
     coordination,
     db: database,
-    files: new Files(files, { clock: new NodeClock(), kernels: nodeKernels, random: new NodeRandom(), handles }),
+    files: new Files(files, { clock: new NodeClock(), kernels: nodeKernels, random: new NodeRandom(), handles, currentRun: attemptScope.current }),
     sql,
     pg,
     keyspace: (call) => callAdmin(admin, call),

@@ -15,6 +15,7 @@ import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import { type Database, openDatabase } from "../database/database.ts";
 import { RemoteTransactions } from "../database/remote/remote-transactions.ts";
 import { Files } from "../fs/files/files.ts";
+import { attemptScope } from "../host/attempt-scope.ts";
 import { closeWriteGate, type WriteGate } from "../host/lmdb/write-gate.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
@@ -85,6 +86,7 @@ class NodeThread {
       coordination: this.#coordination(),
       db: this.#database(limits),
       files: new Files(fileClient(this.port, this.#streams), {
+        currentRun: attemptScope.current,
         clock: new NodeClock(),
         kernels: nodeKernels,
         random: new NodeRandom(),

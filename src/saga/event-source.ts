@@ -2,7 +2,7 @@
  * The option `on` of a saga, and the events that start its runs. Nodes start them (`node/events/`, ADR 175).
  *
  * saga-event/bounded-depth. A run whose event ends a chain of more than `maxDepth` runs is parked before its first
- *     step. So a saga that triggers itself through `ctx.sql` stops, and no event is dropped.
+ *     step. So a saga that triggers itself through `ctx.sql` or the file API stops, and no event is dropped.
  */
 import { checkKnownOptions } from "../base/known-options.ts";
 import { invalid } from "./failure.ts";
@@ -44,7 +44,7 @@ export type EventSource = TableSource | BucketSource;
 export interface CommittedEvent {
   /** The commit time in milliseconds since 1970, by the cluster's clock. */
   readonly committedMs: number;
-  /** 1, or one more than the depth of the run whose `ctx.sql` step has caused the event. */
+  /** 1, or one more than the depth of the run whose step has caused the event. */
   readonly depth: number;
 }
 

@@ -104,6 +104,25 @@ describe("on", () => {
     expect((await engine.list()).find(({ status }) => status === "parked")?.note).toMatch(/chain of 4 runs.*loop/);
   });
 
+  test("saga-event/bounded-depth: so is a saga whose steps change its own bucket in any way", async () => {
+    const { files } = client;
+    await files.createBucket("own");
+    const changes = [
+      (path: string) => files.write(`${path}+`, "text"),
+      (path: string) => files.copy(path, `${path}+`),
+      (path: string) => files.rename(path, `${path}+`),
+      (path: string) => files.append(`${path}+`, "text"),
+    ];
+    const on = { bucket: "own", events: ["created"], maxDepth: changes.length } as const;
+    const again = saga("again", { on }, async (ctx, { path, depth }: FileEvent) => {
+      await ctx.step("change", async () => void (await changes[depth - 1]?.(path)));
+    });
+    const engine = await engineOf([again], ada, "own");
+    await files.write("own/a", "text");
+    const parked = { status: "parked", note: expect.stringContaining("chain of 4 runs") as unknown };
+    await vi.waitFor(async () => expect(await engine.list()).toContainEqual(expect.objectContaining(parked)), WAIT);
+  });
+
   test("event-access/subscribe: an engine does not open with a source that is missing, changed or unreadable", async () => {
     await client.files.createBucket("secret");
     await client.sql`create table secret (id int)`;

@@ -126,7 +126,7 @@ export async function copyFile(
   parts: { readonly store: ObjectStore; readonly kernels: Kernels },
   source: ObjectName,
   target: ObjectName,
-  options: Pick<CopyOptions, "conditions">,
+  options: Pick<CopyOptions, "conditions" | "origin">,
 ): Promise<WriteResult> {
   const { store } = parts;
   if ((await keyForPath(store, target, "replace")) === undefined) return await store.copy(source, target, options);

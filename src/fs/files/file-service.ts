@@ -104,6 +104,11 @@ export interface WriteChecks {
   readonly createNew?: boolean;
 }
 
+export interface Traced {
+  /** The run whose step makes the change (`traced-service.ts`). */
+  readonly origin?: string;
+}
+
 export interface FileAttributes {
   readonly contentType?: string;
   readonly metadata?: Readonly<Record<string, string>>;
@@ -128,11 +133,11 @@ export interface FileCalls {
     { readonly path: string; readonly delimiter?: string; readonly next?: string; readonly limit?: number },
     FilePage
   >;
-  readonly copy: Call<{ readonly from: string; readonly to: string } & WriteChecks, { readonly etag: string }>;
+  readonly copy: Call<{ readonly from: string; readonly to: string } & WriteChecks & Traced, { readonly etag: string }>;
   /** Within a bucket. Paths of folders end in `/`. */
-  readonly rename: Call<{ readonly from: string; readonly to: string; readonly replace?: boolean }, object>;
+  readonly rename: Call<{ readonly from: string; readonly to: string; readonly replace?: boolean } & Traced, object>;
   /** Missing files are ignored. */
-  readonly remove: Call<{ readonly paths: readonly string[] }, object>;
+  readonly remove: Call<{ readonly paths: readonly string[] } & Traced, object>;
   readonly usage: Call<{ readonly path: string }, Usage>;
   /** The quota of a bucket or a folder. With `bytes` or `files` it also sets them. */
   readonly quota: Call<{ readonly path: string } & Partial<Quota>, Quota>;
@@ -178,7 +183,7 @@ export interface FileCalls {
   readonly "start-upload": Call<{ readonly path: string } & FileAttributes, { readonly upload: string }>;
   readonly parts: Call<UploadRef, { readonly parts: readonly UploadedPart[] }>;
   readonly "complete-upload": Call<
-    UploadRef & { readonly parts: readonly Pick<UploadedPart, "part" | "etag">[] } & WriteChecks,
+    UploadRef & { readonly parts: readonly Pick<UploadedPart, "part" | "etag">[] } & WriteChecks & Traced,
     { readonly etag: string }
   >;
   readonly "abort-upload": Call<UploadRef, object>;
@@ -199,11 +204,11 @@ export interface UploadRef {
 /** The destination of a write. */
 export type WriteTarget =
   /** The bytes become the whole file. */
-  | ({ readonly type: "file"; readonly path: string } & FileAttributes & WriteChecks)
+  | ({ readonly type: "file"; readonly path: string } & FileAttributes & WriteChecks & Traced)
   /** A part of an upload. All parts but the last have at least 5 MiB. Uploading it again replaces it. */
   | ({ readonly type: "part"; readonly part: number } & UploadRef)
   /** The bytes are appended to the file. A retry with the same token changes nothing, and returns the same offset. */
-  | { readonly type: "append"; readonly path: string; readonly token: string };
+  | ({ readonly type: "append"; readonly path: string; readonly token: string } & Traced);
 
 export interface Written {
   readonly etag: string;

@@ -35,6 +35,7 @@ import type {
 } from "./file-service.ts";
 import { type FileSplit, splitsOf } from "./splits.ts";
 import { checkedTransaction, type FileTransaction, removeIn, writeIn } from "./sql-writes.ts";
+import { tracedService } from "./traced-service.ts";
 import { digestOf, type UploadOptions, upload } from "./upload.ts";
 
 export interface ReadOptions extends WaitOptions {
@@ -79,6 +80,8 @@ export interface FilesPorts {
   readonly random: Random;
   /** Absent: `open` and `truncate` fail. */
   readonly handles?: HandlePorts | undefined;
+  /** The run of a saga whose step is calling. */
+  readonly currentRun?: () => string | undefined;
 }
 
 /** Bytes that one call can append. */
@@ -99,7 +102,7 @@ export class Files {
   #rejectsCalls = false;
 
   constructor(service: FileService, ports: FilesPorts) {
-    this.#service = service;
+    this.#service = ports.currentRun === undefined ? service : tracedService(service, ports.currentRun);
     this.#ports = ports;
     this.#opener = new FileOpener(ports.handles, (action, options, work) => this.#within(action, options, work));
   }

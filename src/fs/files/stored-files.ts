@@ -20,7 +20,6 @@ import {
   ObjectStoreError,
   type QuotaLimits,
   type ReadConditions,
-  type WriteConditions,
 } from "../objects/object-store.ts";
 import { erasureOf } from "./bucket-erasure.ts";
 import { bucketAndPrefix, fileName } from "./file-path.ts";
@@ -34,6 +33,7 @@ import type {
   OpenedFile,
   Quota,
   ReadRequest,
+  Traced,
   UploadedPart,
   WriteChecks,
   WriteTarget,
@@ -177,7 +177,7 @@ export class StoredFiles implements FileService {
         );
         return { etag };
       case "append":
-        return await this.#store.append(name, content, { token: target.token, authorizeLink });
+        return await this.#store.append(name, content, { token: target.token, origin: target.origin, authorizeLink });
     }
   }
 }
@@ -220,19 +220,19 @@ function handlersOf(store: ObjectStore, kernels: Kernels, pageFiles: number): Ha
       );
       return { etag };
     },
-    rename: async ({ from, to, replace = false }) => {
+    rename: async ({ from, to, replace = false, origin }) => {
       const [source, target] = [fileName("rename", from), fileName("rename to", to)];
       if (source.bucket !== target.bucket) {
         const why = "a rename stays within a bucket; copy it, and remove the old one";
         throw new AlthingError("REQUEST_INVALID", `Cannot rename ${from} to ${to}: ${why}`);
       }
-      await store.rename(source.bucket, source.key, target.key, { replace });
+      await store.rename(source.bucket, source.key, target.key, { replace, origin });
       return {};
     },
-    remove: async ({ paths }) => {
+    remove: async ({ paths, origin }) => {
       const names = paths.map((path) => fileName("remove", path));
       for (let i = 0; i < names.length; i += REMOVALS) {
-        await Promise.all(names.slice(i, i + REMOVALS).map((name) => store.delete(name)));
+        await Promise.all(names.slice(i, i + REMOVALS).map((name) => store.delete(name, { origin })));
       }
       return {};
     },
@@ -412,9 +412,11 @@ export function attributesOf(attributes: FileAttributes): ObjectAttributes {
   return { headers: contentType === undefined ? {} : { "content-type": contentType }, metadata, tags: {} };
 }
 
-export function conditionsOf({ ifMatch, createNew }: WriteChecks): { readonly conditions?: WriteConditions } {
-  if (ifMatch === undefined && createNew !== true) return {};
+export function conditionsOf(request: WriteChecks & Traced): Pick<NewObject, "conditions" | "origin"> {
+  const { ifMatch, createNew, origin } = request;
+  if (ifMatch === undefined && createNew !== true) return origin === undefined ? {} : { origin };
   return {
+    origin,
     conditions: {
       ...(ifMatch === undefined ? {} : { ifMatch }),
       ...(createNew === true ? { ifNoneMatch: "*" as const } : {}),

@@ -73,6 +73,7 @@ export async function append(
         objects: [name],
         contents: unreferenced(),
         cause: "append",
+        origin: options.origin,
         run: (work) => attemptIn(parts, work, name, tried),
       });
       if (attempt.type === "done") {

@@ -31,7 +31,7 @@ import { EncryptionError } from "../encryption/encryption-error.ts";
 import type { NameTree, RetainingLocation } from "../namespace/name-tree.ts";
 import { TransactionRows } from "../namespace/transaction-rows.ts";
 import { BatchDelay } from "./batch-delay.ts";
-import { type ObjectName, ObjectStoreError } from "./object-store.ts";
+import { type ObjectName, ObjectStoreError, type Origin } from "./object-store.ts";
 import { isInBlobs, mayHaveCommitted } from "./owned-content.ts";
 import type { PendingSpace } from "./pending-space.ts";
 import type { EventCause } from "./subscribers.ts";
@@ -49,10 +49,9 @@ export class QueuedChange {
   hasGarbage = false;
   /** For the events of the running change. */
   cause: EventCause = "put";
+  origin: string | undefined;
   /** A path that exists only during the running change, so it has no events. */
   unreported: string | undefined;
-  /** The run of a saga that has opened the transaction. */
-  origin: string | undefined;
 
   constructor(rows: TransactionRows) {
     this.rows = rows;
@@ -63,7 +62,7 @@ export class QueuedChange {
   }
 }
 
-export interface Change<R> extends Needs {
+export interface Change<R> extends Needs, Origin {
   /** New blobs that the change references. */
   readonly contents?: readonly Content[];
   /** The bucket that it writes to. Default: the bucket of the last of `objects`. */
@@ -249,6 +248,7 @@ async function attempt(
   const bucket = change.bucket ?? change.objects.at(-1)?.bucket;
   work.bucket = bucket;
   work.cause = change.cause ?? "put";
+  work.origin = change.origin;
   work.unreported = undefined;
   try {
     const result = await change.run(work); // first, because its errors are final and a retry would not help

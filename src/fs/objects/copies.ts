@@ -14,6 +14,7 @@ import {
   type CopySource,
   type ObjectName,
   ObjectStoreError,
+  type Origin,
   type WriteResult,
 } from "./object-store.ts";
 import { type FoundObject, type NewVersion, resultOf, type Target, targetIn } from "./object-versions.ts";
@@ -26,12 +27,13 @@ export async function copy(
   { changes, versions, clock }: StoreParts,
   source: CopySource,
   target: ObjectName,
-  { replace, conditions, checksum, lock }: CopyOptions,
+  { replace, conditions, checksum, lock, origin }: CopyOptions,
 ): Promise<WriteResult> {
   checkObjectKey(target.key);
   return await changes.submit({
     objects: [source, target],
     cause: "copy",
+    origin,
     run: async (work) => {
       const from = await sourceIn(work.rows, source);
       const to = await targetIn(work.rows, target);
@@ -98,7 +100,7 @@ export function newVersionOf(row: ObjectRow): NewVersion {
 export async function rename(
   parts: StoreParts,
   bucket: string,
-  { from, to, replace = false }: { readonly from: string; readonly to: string; readonly replace?: boolean },
+  { from, to, replace = false, origin }: Origin & { readonly from: string; readonly to: string; readonly replace?: boolean },
 ): Promise<void> {
   const { changes, versions } = parts;
   checkObjectKey(from);
@@ -106,11 +108,12 @@ export async function rename(
   const source = { bucket, key: from };
   const target = { bucket, key: to };
   if (from.endsWith("/") || to.endsWith("/")) {
-    await changes.alone({ objects: [], run: (work) => moveFolder(parts, work, bucket, { from, to }) });
+    await changes.alone({ objects: [], origin, run: (work) => moveFolder(parts, work, bucket, { from, to }) });
     return;
   }
   await changes.submit({
     objects: [source, target],
+    origin,
     run: async (work) => {
       const [old, location] = [await targetIn(work.rows, source), await targetIn(work.rows, target)];
       await versions.get(work.rows, old);

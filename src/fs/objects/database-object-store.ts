@@ -560,7 +560,7 @@ class DatabaseObjectStore implements OpenObjectStore {
   readonly listUploads: ObjectStore["listUploads"] = (request) => this.#uploads.list(request);
   readonly listParts: ObjectStore["listParts"] = (upload, options) => this.#uploads.listParts(upload, options);
 
-  rename(bucket: string, from: string, to: string, options: { readonly replace?: boolean } = {}): Promise<void> {
+  rename(bucket: string, from: string, to: string, options: Parameters<ObjectStore["rename"]>[3] = {}): Promise<void> {
     return rename(this.#parts, bucket, { from, to, ...options });
   }
 

@@ -8,6 +8,7 @@ import type {
   LockOptions,
   NewObject,
   ObjectName,
+  Origin,
   WriteConditions,
   WriteResult,
 } from "./object-store.ts";
@@ -28,6 +29,7 @@ export function putChange(
     objects: [object],
     contents: [content],
     isPut: true,
+    origin: object.origin,
     run: async (work) => {
       const target = await targetIn(work.rows, object);
       if (lock !== undefined && !isStagingName(object.bucket)) requireObjectLock(target.bucket.settings, key);
@@ -44,13 +46,14 @@ export function putChange(
 export function deleteChange(
   parts: StoreParts,
   name: ObjectName,
-  { versionId, bypassGovernance }: LockOptions = {},
+  { versionId, bypassGovernance, origin }: LockOptions & Origin = {},
   conditions?: WriteConditions,
 ): Change<DeleteResult> {
   const { versions, clock } = parts;
   return {
     objects: [name],
     cause: "delete",
+    origin,
     run: async (work) => {
       const target = await targetIn(work.rows, name);
       // Tools that delete what ListObjectVersions returns name the version `null`. That must not bypass the trash.

@@ -260,7 +260,12 @@ export interface WriteConditions extends EtagDecoder {
   readonly ifModifiedAtMs?: number;
 }
 
-export interface NewObject extends ObjectName, ObjectAttributes {
+export interface Origin {
+  /** The run of a saga whose step makes the change. Its events record it. */
+  readonly origin?: string | undefined;
+}
+
+export interface NewObject extends ObjectName, ObjectAttributes, Origin {
   /** Only for a restore. */
   readonly posix?: PosixFields | undefined;
   readonly content: Content;
@@ -384,7 +389,7 @@ export interface ObjectStore {
     options?: { readonly versionId?: string | null; readonly conditions?: ReadConditions },
   ): Promise<StoredObject>;
   /** Deleting a missing object succeeds, as in S3. */
-  delete(name: ObjectName, options?: LockOptions & { readonly conditions?: WriteConditions }): Promise<DeleteResult>;
+  delete(name: ObjectName, options?: LockOptions & Origin & { readonly conditions?: WriteConditions }): Promise<DeleteResult>;
   /** The blobs are shared, not copied. `replace`: the new attributes; absent: those of the source, except its ACL. */
   copy(source: CopySource, target: ObjectName, options: CopyOptions): Promise<WriteResult>;
   /** Changes tags or the ACL of a version; nothing else of an object can change. */
@@ -432,7 +437,7 @@ export interface ObjectStore {
   completeUpload(
     upload: UploadName,
     parts: readonly ChosenPart[],
-    options?: { readonly conditions?: WriteConditions; readonly checksum?: Checksum },
+    options?: Origin & { readonly conditions?: WriteConditions; readonly checksum?: Checksum },
   ): Promise<WriteResult & Pick<ObjectInfo, "checksum" | "encryption">>;
   abortUpload(upload: UploadName): Promise<void>;
   listUploads(request: {
@@ -459,7 +464,7 @@ export interface ObjectStore {
   // extensions to S3, for the native API
 
   /** Moves an object, or a folder (names end in `/`) with all its objects and versions, in one transaction. */
-  rename(bucket: string, from: string, to: string, options?: { readonly replace?: boolean }): Promise<void>;
+  rename(bucket: string, from: string, to: string, options?: Origin & { readonly replace?: boolean }): Promise<void>;
   /**
    * Appends bytes to an object, which is created if it is missing. Any number of writers may append concurrently; each
    * append is atomic and applied once. `token`: a retry with the same token changes nothing and returns the first
@@ -490,13 +495,13 @@ export interface LockOptions {
   readonly bypassGovernance?: boolean;
 }
 
-export interface AppendOptions {
+export interface AppendOptions extends Origin {
   readonly token?: string;
   /** inode/all-names-writable. Is called with the key of each other hard link, and fails with ACCESS_DENIED. */
   readonly authorizeLink?: ((key: string) => Promise<void>) | undefined;
 }
 
-export interface CopyOptions {
+export interface CopyOptions extends Origin {
   /** The lock of the source is never copied. */
   readonly lock?: VersionLock | undefined;
   /** The copy shares the bytes, so `encryption` must be that of the source. */

@@ -266,13 +266,14 @@ export class Uploads {
   async complete(
     upload: UploadName,
     chosen: readonly ChosenPart[],
-    { conditions: given, checksum: declared }: NonNullable<Parameters<ObjectStore["completeUpload"]>[2]> = {},
+    { conditions: given, checksum: declared, origin }: NonNullable<Parameters<ObjectStore["completeUpload"]>[2]> = {},
   ): ReturnType<ObjectStore["completeUpload"]> {
     const { changes, versions, clock, kernels, encryption } = this.#parts;
     const conditions = await encryption.decoding(given);
     return await changes.alone({
       objects: [upload],
       cause: "multipart",
+      origin,
       keys: [uploadKey(upload.uploadId)],
       run: async (work) => {
         const target = await targetIn(work.rows, upload);

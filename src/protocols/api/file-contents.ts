@@ -18,6 +18,7 @@ import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { bucketAndPrefix } from "../../fs/files/file-path.ts";
 import type { OpenedFile, WriteTarget } from "../../fs/files/file-service.ts";
 import type { ChunkDigest, StoredFiles, VersionRequest } from "../../fs/files/stored-files.ts";
+import { isOrigin } from "../../fs/files/traced-service.ts";
 import { ObjectStoreError } from "../../fs/objects/object-store.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import type { Observer } from "../../ports/observer.ts";
@@ -247,7 +248,10 @@ function targetOf(url: RequestUrl, request: IncomingMessage): WriteTarget {
   const [upload, token] = [query.get("upload"), query.get("append")];
   const parameters = token !== null ? ["append"] : upload !== null ? ["upload", "part"] : [];
   rejectOthers(url, request, { parameters, hasConditions: parameters.length === 0 });
-  if (token !== null) return { type: "append", path, token };
+  const origin = headers["x-althing-origin"]?.toString();
+  if (origin !== undefined && !isOrigin(origin)) throw writeError(path, "x-althing-origin must be the id of a run");
+  const traced = origin === undefined ? {} : { origin };
+  if (token !== null) return { type: "append", path, token, ...traced };
   if (upload !== null) {
     const part = Number(query.get("part"));
     if (Number.isSafeInteger(part) && part >= 1) return { type: "part", path, upload, part };
@@ -264,6 +268,7 @@ function targetOf(url: RequestUrl, request: IncomingMessage): WriteTarget {
     ...(metadata === undefined ? {} : { metadata: metadataIn(path, String(metadata)) }),
     ...(match === undefined ? {} : { ifMatch: bareEtag(match) }),
     ...(none === undefined ? {} : { createNew: true }),
+    ...traced,
   };
 }
 

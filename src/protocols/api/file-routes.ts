@@ -3,6 +3,7 @@
 import * as v from "valibot";
 import { LOGIN_TTL_MS } from "../../access/authenticator.ts";
 import type { FileCallName, FileCalls, FileService } from "../../fs/files/file-service.ts";
+import { isOrigin } from "../../fs/files/traced-service.ts";
 import { MONITOR } from "../http/http-access.ts";
 import { fields, flag, integer, none, oneOf, parseRequest, type Schema, text } from "./fields.ts";
 import { accessesOf, type FileGuard } from "./file-guard.ts";
@@ -12,6 +13,7 @@ const bucket = { bucket: text };
 const path = { path: text };
 const upload = { path: text, upload: text };
 const checks = { ifMatch: v.exactOptional(text), createNew: v.exactOptional(flag) };
+const traced = { origin: v.exactOptional(v.pipe(text, v.check(isOrigin, "must be the id of a run"))) };
 const limit = v.exactOptional(
   v.union([integer(0), v.null()], "must be an integer of at least 0, or null for no limit"),
 );
@@ -28,10 +30,11 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
     next: v.exactOptional(text),
     limit: v.exactOptional(integer(1)),
   }),
-  copy: fields({ from: text, to: text, ...checks }),
-  rename: fields({ from: text, to: text, replace: v.exactOptional(flag) }),
+  copy: fields({ from: text, to: text, ...checks, ...traced }),
+  rename: fields({ from: text, to: text, replace: v.exactOptional(flag), ...traced }),
   remove: fields({
     paths: v.pipe(v.array(text, "must be a list of paths"), v.maxLength(1_000, "has over 1000 paths")),
+    ...traced,
   }),
   usage: fields(path),
   quota: fields({ ...path, bytes: limit, files: limit }),
@@ -68,6 +71,7 @@ const requests: { readonly [Name in FileCallName]: Schema<FileCalls[Name]["reque
     ...upload,
     parts: v.array(fields({ part: integer(1), etag: text }), "must be a list of parts"),
     ...checks,
+    ...traced,
   }),
   "abort-upload": fields(upload),
 };
