@@ -106,14 +106,15 @@ function tableStarts({ bytes, position }: LogEntry, types: readonly TableEventTy
   const { table, changes, origin } = decodeTableChanges(bytes);
   const depth = depthAfter(origin);
   const common = { schema: table.schema, table: table.name, committedMs: Math.floor(position.at / 1_000), depth };
-  const isKey = (_: unknown, i: number): boolean => table.columns[i]?.isKey === true;
-  const keyColumns: ChangedTable = { ...table, columns: table.columns.filter(isKey) };
+  const { columns, primaryKey } = table;
+  const keyColumns: ChangedTable = { ...table, columns: primaryKey.flatMap((at) => columns[at] ?? []) };
   const json = (row: TextRow | undefined) => (row === undefined ? null : rowAsJson(table, row));
   return changes
     .filter(({ type }) => types.includes(type))
     .map((change) => {
       const [before, after] = ["old" in change ? change.old : undefined, "new" in change ? change.new : undefined];
-      const values = (after ?? before ?? []).filter(isKey);
+      const row = after ?? before;
+      const values = row === undefined ? [] : primaryKey.map((at) => row[at] ?? null);
       const key = values.length === 0 ? {} : rowAsJson(keyColumns, values);
       const bare: TableEvent = { type: change.type, ...common, key, new: null, old: null };
       const chars = [...(before ?? []), ...(after ?? [])].reduce((sum, text) => sum + (text?.length ?? 0), 0);
