@@ -7,6 +7,10 @@ import * as s3 from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { connect } from "../client.ts";
+import { ChangeLogs } from "../database/changes/change-logs.ts";
+import { NodeClock } from "../host/node-clock.ts";
+import { NodeRandom } from "../host/node-random.ts";
+import { Subscriptions } from "../node/events/subscriptions.ts";
 import type { AnySaga } from "../saga/saga.ts";
 import { type FileEvent, openEngine, saga, type TableEvent } from "../saga.ts";
 import { type Account, SecuredNode } from "./testing/secured-node.ts";
@@ -197,4 +201,28 @@ test("webhook/at-least-once, event-dispatch/isolated: notifications are retried,
   await configure();
   expect(await cli(ada, "webhook", "remove", "good")).toMatchObject({ code: 0 });
   expect((await cli(ada, "webhook", "list")).stdout).toMatch(/^NAME.*\nsilent .*\/silent\n$/);
+});
+
+test("a backlog that overflows is discarded visibly, and does not affect writers", async () => {
+  const { keyspace = expect.unreachable(), coordination } = node.server.node;
+  const logs = new ChangeLogs(keyspace.service, { clock: new NodeClock(), random: new NodeRandom() });
+  const tables = { attach: expect.unreachable, detach: expect.unreachable };
+  const { directory } = coordination;
+  const small = new Subscriptions({ database: keyspace.database, logs, directory, tables, backlogBytesMax: 1_000 });
+  await client.files.createBucket("busy");
+  await small.setWebhook({ name: "closed", url: "http://127.0.0.1:1" });
+  const notification = { id: "a", element: "", arn: "", webhook: "closed", events: ["s3:ObjectCreated:*"] };
+  const configure = () => small.setNotifications("busy", [{ ...notification, prefix: "", suffix: "", types: ["created"] }], "");
+  const status = async () => await small.status((await small.get("s3:busy/a")) ?? expect.unreachable());
+  await configure();
+  for (let i = 0; i < 10; i++) await client.files.write(`busy/${i}`, "text");
+  await logs.maintain(() => undefined);
+  expect(await status()).toMatchObject({ state: "overflowed", backlogBytes: 0 });
+  expect((await cli(ada, "list")).stdout).toContain("s3:busy/a: its events were discarded");
+  await client.files.remove("busy", { recursive: true });
+  await configure();
+  expect(await status()).toMatchObject({ state: "active" });
+  await client.files.removeBucket("busy");
+  await small.setWebhook({ name: "closed", url: "http://127.0.0.1:2" }); // wakes the dispatcher
+  await vi.waitFor(async () => expect(await small.get("s3:busy/a")).toBeUndefined(), WAIT);
 });

@@ -1,17 +1,20 @@
 import { describe, expect, test } from "vitest";
-import { utf8 } from "../../base/bytes.ts";
+import { fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
 import type { HostTransaction } from "../../database/joined-transaction.ts";
 import { pageIn, TransactionCalls, valuesIn } from "../../database/transaction-calls.ts";
+import { nodeKernels } from "../../host/node-kernels.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { BucketSettings } from "../objects/object-store.ts";
 import { outcomeOf } from "../testing/inode-paths.ts";
-import { type InodeWorld, inWorld } from "../testing/inode-world.ts";
-import { type JoiningStore, type StagedFile, StagedFiles } from "./staged-files.ts";
+import { InodeWorld, inWorld } from "../testing/inode-world.ts";
+import { type StagedFile, StagedFiles } from "./staged-files.ts";
+import { StoredFiles } from "./stored-files.ts";
+import { digestOf } from "./upload.ts";
 
 const TUNING = { blobBytes: 4 };
 
 /** A transaction at READ COMMITTED, as SQL has. */
-function begin({ cluster, store: own }: InodeWorld, store: JoiningStore = own) {
+function begin({ cluster, store }: InodeWorld) {
   const calls = new TransactionCalls(cluster.gateway, { level: "read-committed", run: 1, readOnly: false });
   const host: HostTransaction = {
     limits: calls.limits,
@@ -106,6 +109,25 @@ describe("StagedFiles", () => {
       expect([await other, await namesIn(world)]).toEqual(["QUOTA_EXCEEDED", ["a/", "a/1"]]);
     }, TUNING),
   );
+
+  test("encrypts the bytes and the ETag in a bucket with default encryption", async () => {
+    const world = new InodeWorld(TUNING, () => Promise.resolve([new Uint8Array(32).fill(1)]));
+    const files = new StoredFiles(world.store, nodeKernels);
+    const check = async (): Promise<void> => {
+      await configure(world, { isEncrypted: true });
+      const host = begin(world);
+      await host.put("one", "abc");
+      await host.put("parts", "ab", "cdefgh");
+      await host.commit();
+      const { file, bytes } = await files.open({ path: "photos/parts" });
+      expect([file.size, (await Array.fromAsync(bytes, fromUtf8)).join("")]).toEqual([8, "abcdefgh"]);
+      expect((await files.call("stat", { path: "photos/one" })).etag).toBe(hexOf(digestOf(nodeKernels, utf8("abc"))));
+      for (const blob of world.contents.blobs.values()) expect(blob.every((it) => it >= 97 && it <= 104)).toBe(false);
+      expect((await world.store.get(world.nameOf("one"))).info.encryption).toBeDefined();
+    };
+    await world.bucket();
+    await world.until(check());
+  });
 
   test("respects quotas, snapshots, the trash and the default retention", () =>
     inWorld(async (world) => {

@@ -12,7 +12,6 @@ export interface NodeEventsOptions extends Pick<EventDispatcherOptions, "outboun
   readonly node: AlthingNode;
   readonly ports: Pick<Ports, "clock" | "random" | "observer">;
   readonly sql: Pick<SqlServer, "open">;
-  readonly backlogBytesMax?: number;
 }
 
 export interface NodeEvents {
@@ -21,12 +20,12 @@ export interface NodeEvents {
   close(): void;
 }
 
-export function openEvents({ node, ports, sql, backlogBytesMax, ...calls }: NodeEventsOptions): NodeEvents {
+export function openEvents({ node, ports, sql, ...calls }: NodeEventsOptions): NodeEvents {
   const { keyspace, files, group: meta, tasks } = node;
   assert(keyspace !== undefined && files !== undefined, "an acceptor has no events");
   const { database, service } = keyspace;
   const shared = { database, logs: new ChangeLogs(service, ports), directory: node.coordination.directory };
-  const subscriptions = new Subscriptions({ ...shared, tables: tableLogs(sql), backlogBytesMax });
+  const subscriptions = new Subscriptions({ ...shared, tables: tableLogs(sql) });
   const { encryption } = files.objects;
   const dispatcher = new EventDispatcher({ ...shared, ...calls, ports: { ...ports, tasks }, subscriptions, meta, encryption });
   return { subscriptions, dispatcher, close: () => dispatcher.close() };
