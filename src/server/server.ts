@@ -51,10 +51,10 @@ import { SessionCancels } from "../protocols/pg/session-cancels.ts";
 import { Traffic } from "../protocols/request-metrics.ts";
 import { eventMessage } from "../protocols/s3/event-messages.ts";
 import type { Subscribed, SubscribeRequest } from "../saga/event-source.ts";
-import type { SqlFiles } from "../sql/contract/sql-files.ts";
-import type { SqlSagas } from "../sql/contract/sql-sagas.ts";
 import type { MemoryPool } from "../sql/budget/memory-pool.ts";
 import type { CatalogLeaseCounts } from "../sql/catalog/catalog-leases.ts";
+import type { SqlFiles } from "../sql/contract/sql-files.ts";
+import type { SqlSagas } from "../sql/contract/sql-sagas.ts";
 import type { StatementCounts } from "../sql/contract/sql-server-options.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
@@ -69,6 +69,7 @@ import { encryptionMetrics } from "./encryption-metrics.ts";
 import { eventMetrics } from "./event-metrics.ts";
 import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
+import { ChangeLogUpkeep } from "./monitoring/change-log-upkeep.ts";
 import { workloadReader } from "./monitoring/workload.ts";
 import { workloadMetrics } from "./monitoring/workload-metrics.ts";
 import {
@@ -316,6 +317,11 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   metrics.addSource(() => accessMetrics(node.audit.counts, node.access.counts));
   if (data !== undefined) {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
+    // A read would create the keyspace.
+    const isResponsible = (): boolean => node.group.leader === node.group.nodeId && keyspace.tabletCount !== 0;
+    const changeLogs = new ChangeLogUpkeep({ ...ports, tasks: node.tasks }, keyspace.service, isResponsible);
+    scope.defer(() => changeLogs.task.stop());
+    metrics.addSource(() => changeLogs.metrics());
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
     metrics.addSource(() => replicationMetrics(data.replication.controller));
     metrics.addSource(() => diskMetrics(node.files?.local.disks ?? []));

@@ -20,6 +20,7 @@ import { certificateMetrics } from "../../src/server/certificates.ts";
 import { diskMetrics } from "../../src/server/disk-metrics.ts";
 import { encryptionMetrics } from "../../src/server/encryption-metrics.ts";
 import { eventMetrics } from "../../src/server/event-metrics.ts";
+import { changeLogMetrics } from "../../src/server/monitoring/change-log-upkeep.ts";
 import { workloadMetrics } from "../../src/server/monitoring/workload-metrics.ts";
 import {
   accessMetrics,
@@ -98,6 +99,7 @@ describe("undocumentedMetrics()", () => {
     ...replicationMetrics({ report: undefined, moves: { repair: 0, zone: 0, disk: 0, load: 0, bytes: 0, leaders: 0 } }),
     ...backupMetrics({ state: undefined, ended: new Map() }, { writtenBytes: 0 }, 0),
     ...workloadMetrics({}),
+    ...changeLogMetrics([]),
     ...encryptionMetrics({ failures: 0 }),
     ...eventMetrics({ counts: { saga: { delivered: 0, failures: 0 }, webhook: { delivered: 0, failures: 0 } }, failing: [] }),
     ...scrubMetrics({ running: null, last: null }, {}),
