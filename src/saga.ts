@@ -189,7 +189,8 @@ async function open(
   const calendar = schedules.length === 0 ? undefined : (await import("./host/cron-calendar.ts")).cronCalendar;
   const { namespace = DEFAULT_NAMESPACE } = settings;
   checkNamespace(namespace, typeof source === "string");
-  const onOverflowed = (saga: string, reason: string): void => onEvent({ type: "subscription-overflowed", saga, reason });
+  const onOverflowed = (saga: string, reason: string): void =>
+    onEvent({ type: "subscription-overflowed", saga, reason });
   await subscribeSagas(sagas, { source, address: addressOf(source, namespace), namespace, signal, onOverflowed });
   const isWorker = sagas.length > 0;
   const home = isWorker && namespace === DEFAULT_NAMESPACE ? await homeOf(source, clock, onEvent) : undefined;

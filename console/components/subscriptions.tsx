@@ -7,7 +7,11 @@ import { request } from "../data/request.ts";
 import { Alert, ConfirmButton, State, type Tone } from "./basics.tsx";
 
 const POLL_MS = 4_000;
-const tones: Readonly<Record<ListedSubscription["state"], Tone>> = { active: "good", failing: "warn", overflowed: "bad" };
+const tones: Readonly<Record<ListedSubscription["state"], Tone>> = {
+  active: "good",
+  failing: "warn",
+  overflowed: "bad",
+};
 const OVERFLOWED = "Its events were discarded. Remove it, and subscribe again.";
 
 /** Shows nothing if there are no subscriptions. */

@@ -55,7 +55,13 @@ export function openHttpFiles(urls: readonly string[], credentials?: Credentials
   const service = new HttpFiles({ urls, credentials, clock: sharedClock });
   const inodes = new HttpInodes({ urls, credentials, clock: sharedClock, timeoutMs: RETRY_MS });
   const handles = { service: inodes, clock: new NodeClock(), client: `${hostname()}, pid ${process.pid}` };
-  return new Files(service, { clock: sharedClock, kernels: nodeKernels, random: new NodeRandom(), handles, currentRun: attemptScope.current });
+  return new Files(service, {
+    clock: sharedClock,
+    kernels: nodeKernels,
+    random: new NodeRandom(),
+    handles,
+    currentRun: attemptScope.current,
+  });
 }
 
 /** http-files/idempotent-retries. `once`: a retry could fail, or undo a change that another client made in between. */
@@ -125,7 +131,11 @@ export class HttpFiles implements FileService {
     const request = {
       method: "PUT",
       path: `${pathOf(target.path)}${query}`,
-      headers: { ...headers, ...("origin" in target && { "x-althing-origin": target.origin }), "content-md5": Buffer.from(md5).toString("base64") },
+      headers: {
+        ...headers,
+        ...("origin" in target && { "x-althing-origin": target.origin }),
+        "content-md5": Buffer.from(md5).toString("base64"),
+      },
       body,
       readOnly: target.type === "part", // a part changes no file until its upload is completed
       signal,

@@ -99,7 +99,18 @@ class Rig {
     const { size, version } = this.stored;
     const times = { accessed: [0, 0], modified: [0, 0], changed: [0, 0] } as const;
     const identity = { inode: String(path.codePointAt(0) ?? 1), type: path === "" ? "directory" : "file" } as const;
-    return { path, attributes: { ...identity, ...times, size, storedBytes: size, links: 1, etag: String(version), isWatched: this.isWatched } };
+    return {
+      path,
+      attributes: {
+        ...identity,
+        ...times,
+        size,
+        storedBytes: size,
+        links: 1,
+        etag: String(version),
+        isWatched: this.isWatched,
+      },
+    };
   }
 }
 

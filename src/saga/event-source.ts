@@ -126,7 +126,8 @@ export function resolvedSource(doing: string, on: EventSource): ResolvedSource {
     return { ...names, events: typesOf(events, tableEventTypes), maxRunsPerSecond };
   }
   const { bucket, prefix = "", suffix = "", events = ["created", "deleted"] } = on;
-  if (text("bucket", bucket, 1).includes("/")) throw invalid(doing, "on.bucket has no /; put the folder into on.prefix");
+  if (text("bucket", bucket, 1).includes("/"))
+    throw invalid(doing, "on.bucket has no /; put the folder into on.prefix");
   const filter = { prefix: text("prefix", prefix, 0), suffix: text("suffix", suffix, 0) };
   return { bucket, ...filter, events: typesOf(events, fileEventTypes), maxRunsPerSecond };
 }

@@ -40,7 +40,13 @@ export type AnySaga = Saga<any, unknown>;
 export const NAME_MAX = 128;
 /** PostgreSQL's `integer`. */
 const VERSION_MAX = 2 ** 31 - 1;
-const options = ["version", "input", "deadlineMs", "errors", "on"] as const satisfies readonly (keyof SagaOptions<unknown>)[];
+const options = [
+  "version",
+  "input",
+  "deadlineMs",
+  "errors",
+  "on",
+] as const satisfies readonly (keyof SagaOptions<unknown>)[];
 
 /**
  * Defines a durable workflow. After a crash the function is replayed from the beginning, and completed steps return

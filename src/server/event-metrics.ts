@@ -2,7 +2,10 @@
 import type { SampledMetric } from "../host/observers/sampled-metrics.ts";
 import type { EventDispatcher } from "../node/events/event-dispatcher.ts";
 
-export function eventMetrics({ counts, failing }: Pick<EventDispatcher, "counts" | "failing">): readonly SampledMetric[] {
+export function eventMetrics({
+  counts,
+  failing,
+}: Pick<EventDispatcher, "counts" | "failing">): readonly SampledMetric[] {
   const byTarget = (name: "delivered" | "failures"): SampledMetric["samples"] =>
     Object.entries(counts).map(([target, count]) => ({ labels: { target }, value: count[name] }));
   return [

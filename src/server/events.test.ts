@@ -55,7 +55,9 @@ describe("on", () => {
     await (await engineOf(sagas)).close();
     await sql.exec("begin; insert into größen values (9); rollback");
     await sql.exec("insert into größen values (1, 'é', '2026-01-02'); update größen set note = 'b' where id = 1");
-    await sql.exec("update größen set note = repeat('x', 2000000) where id = 1; update größen set note = null where id = 1");
+    await sql.exec(
+      "update größen set note = repeat('x', 2000000) where id = 1; update größen set note = null where id = 1",
+    );
     await sql.exec("delete from größen where id = 1; truncate größen");
     await engineOf(sagas);
     await vi.waitFor(() => expect(seen).toHaveLength(5), WAIT);
@@ -85,7 +87,9 @@ describe("on", () => {
     const lines = seen.map(({ type, cause, size }) => `${type} ${cause} ${size}`);
     expect(lines).toEqual(["created put 3", "created put 4", "created close 9", "deleted delete 9"]);
     expect(seen[0]).toMatchObject({ path: "uploads/in/é.txt", key: "in/é.txt", etag, contentType: "text/plain" });
-    expect((await cli(ada, "list")).stdout).toMatch(/default\/uploaded +files uploads\/in\/\*\.txt +saga uploaded +active/);
+    expect((await cli(ada, "list")).stdout).toMatch(
+      /default\/uploaded +files uploads\/in\/\*\.txt +saga uploaded +active/,
+    );
     await files.remove("uploads", { recursive: true });
     await expect(files.removeBucket("uploads")).rejects.toThrow("althing events remove default/uploaded");
     expect(await cli(ada, "remove", "default/uploaded")).toMatchObject({ code: 0 });
@@ -104,7 +108,10 @@ describe("on", () => {
     const engine = await engineOf([ping, pong], ada, "loop");
     await client.sql`insert into loop default values`;
     const statuses = [...Array.from({ length: 4 }, () => "completed"), "parked"];
-    await vi.waitFor(async () => expect((await engine.list()).map(({ status }) => status).sort()).toEqual(statuses), WAIT);
+    await vi.waitFor(
+      async () => expect((await engine.list()).map(({ status }) => status).sort()).toEqual(statuses),
+      WAIT,
+    );
     expect((await engine.list()).find(({ status }) => status === "parked")?.note).toMatch(/chain of 4 runs.*loop/);
   });
 
@@ -130,7 +137,12 @@ describe("on", () => {
   test("event-access/subscribe: an engine does not open with a source that is missing, changed or unreadable", async () => {
     await client.files.createBucket("secret");
     await client.sql`create table secret (id int)`;
-    const bob = await node.addUser("bob", "work saga:bob/*", "connect database:althing", "read,list bucket:secret/bob/");
+    const bob = await node.addUser(
+      "bob",
+      "work saga:bob/*",
+      "connect database:althing",
+      "read,list bucket:secret/bob/",
+    );
     const open = (on: object, namespace = "bob", account = bob) =>
       engineOf([saga("one", { on: on as never }, async () => undefined)], account, namespace);
     for (const on of [{ table: "secret" }, { bucket: "secret" }])
@@ -155,7 +167,8 @@ test("webhook/at-least-once, event-dispatch/isolated: notifications are retried,
   const server = createServer((request, response) => {
     void json(request).then((body) => {
       if (request.url === "/silent") return;
-      if (!isFailing) received.push({ ...(body as { EventName: string }), authorization: request.headers.authorization });
+      if (!isFailing)
+        received.push({ ...(body as { EventName: string }), authorization: request.headers.authorization });
       response.writeHead(isFailing ? 503 : 200).end();
     });
   }).listen(0, "127.0.0.1");
@@ -170,29 +183,47 @@ test("webhook/at-least-once, event-dispatch/isolated: notifications are retried,
   const Bucket = "hooks";
   await aws.send(new s3.CreateBucketCommand({ Bucket }));
   const Filter = { Key: { FilterRules: [{ Name: "prefix" as const, Value: "größe/" }] } };
-  const queue = (Id: string, ...Events: s3.Event[]) => ({ Id, QueueArn: `arn:althing:sqs::${Id}:webhook`, Events, Filter });
+  const queue = (Id: string, ...Events: s3.Event[]) => ({
+    Id,
+    QueueArn: `arn:althing:sqs::${Id}:webhook`,
+    Events,
+    Filter,
+  });
   const configure = (...QueueConfigurations: s3.QueueConfiguration[]) =>
-    aws.send(new s3.PutBucketNotificationConfigurationCommand({ Bucket, NotificationConfiguration: { QueueConfigurations } }));
+    aws.send(
+      new s3.PutBucketNotificationConfigurationCommand({ Bucket, NotificationConfiguration: { QueueConfigurations } }),
+    );
   const queues = [queue("silent", "s3:ObjectCreated:*"), queue("good", "s3:ObjectCreated:Put", "s3:ObjectRemoved:*")];
   await expect(configure(...queues)).rejects.toThrow("there is no webhook silent");
-  await expect(configure({ ...queue("a", "s3:ObjectCreated:*"), QueueArn: url })).rejects.toThrow("A destination must be");
+  await expect(configure({ ...queue("a", "s3:ObjectCreated:*"), QueueArn: url })).rejects.toThrow(
+    "A destination must be",
+  );
   await expect(configure(queue("a", "s3:ObjectRestore:*"))).rejects.toThrow("is not supported");
   expect((await cli(eve, "webhook", "set", "silent", url)).code).not.toBe(0); // event-access/webhooks
-  expect((await cli(ada, "webhook", "set", "silent", `${url}/silent`)).stdout).toBe("arn:althing:sqs::silent:webhook\n");
+  expect((await cli(ada, "webhook", "set", "silent", `${url}/silent`)).stdout).toBe(
+    "arn:althing:sqs::silent:webhook\n",
+  );
   await node.administer("events/set-webhook", { name: "good", url, token: "secret" });
   await configure(...queues);
-  expect(await aws.send(new s3.GetBucketNotificationConfigurationCommand({ Bucket }))).toMatchObject({ QueueConfigurations: queues });
+  expect(await aws.send(new s3.GetBucketNotificationConfigurationCommand({ Bucket }))).toMatchObject({
+    QueueConfigurations: queues,
+  });
 
   const { ETag } = await aws.send(new s3.PutObjectCommand({ Bucket, Key: "größe/a b+c", Body: "hello" }));
   await client.files.copy("hooks/größe/a b+c", "hooks/größe/copy");
   await aws.send(new s3.DeleteObjectCommand({ Bucket, Key: "größe/a b+c" }));
-  await vi.waitFor(async () => expect((await cli(eve, "list")).stdout).toContain("responded with the status 503"), WAIT);
+  await vi.waitFor(
+    async () => expect((await cli(eve, "list")).stdout).toContain("responded with the status 503"),
+    WAIT,
+  );
   expect(await (await node.fetch(ada, "/metrics")).text()).toMatch(/^althing_events_failing_subscriptions\S* [12]$/m);
   isFailing = false;
   await configure(...queues);
   await vi.waitFor(() => expect(received).toHaveLength(2), WAIT);
   const object = { key: "gr%C3%B6%C3%9Fe/a+b%2Bc", size: 5, eTag: ETag?.replaceAll('"', "") };
-  const Records = [{ eventName: "ObjectCreated:Put", s3: { configurationId: "good", bucket: { name: Bucket }, object } }];
+  const Records = [
+    { eventName: "ObjectCreated:Put", s3: { configurationId: "good", bucket: { name: Bucket }, object } },
+  ];
   expect(received).toMatchObject([
     { EventName: "s3:ObjectCreated:Put", Key: "hooks/größe/a b+c", Records, authorization: "Bearer secret" },
     { EventName: "s3:ObjectRemoved:Delete" },
@@ -212,7 +243,8 @@ test("a backlog that overflows is discarded visibly, and does not affect writers
   await client.files.createBucket("busy");
   await small.setWebhook({ name: "closed", url: "http://127.0.0.1:1" });
   const notification = { id: "a", element: "", arn: "", webhook: "closed", events: ["s3:ObjectCreated:*"] };
-  const configure = () => small.setNotifications("busy", [{ ...notification, prefix: "", suffix: "", types: ["created"] }], "");
+  const configure = () =>
+    small.setNotifications("busy", [{ ...notification, prefix: "", suffix: "", types: ["created"] }], "");
   const status = async () => await small.status((await small.get("s3:busy/a")) ?? expect.unreachable());
   await configure();
   for (let i = 0; i < 10; i++) await client.files.write(`busy/${i}`, "text");

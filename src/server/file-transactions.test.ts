@@ -20,7 +20,11 @@ afterAll(async () => {
 });
 
 const blobs = async (): Promise<number | undefined> => (await node.server.node.files?.state())?.blobs;
-const stateOf = (work: Promise<unknown>): Promise<unknown> => work.then(() => "ok", ({ code }: { code: string }) => code);
+const stateOf = (work: Promise<unknown>): Promise<unknown> =>
+  work.then(
+    () => "ok",
+    ({ code }: { code: string }) => code,
+  );
 
 test("sql-files/with-commit: a file of several parts appears with its row, and a rollback frees its blobs", async () => {
   const { sql, files } = client;
@@ -40,10 +44,13 @@ test("sql-files/with-commit: a file of several parts appears with its row, and a
   expect(await sql`select * from invoices`).toEqual([{ id: 2, etag }]);
   expect(info).toMatchObject({ size: data.length, contentType: "application/pdf", metadata: { by: "zoë" } });
   expect(data.equals(await files.bytes("invoices/größe/2.pdf"))).toBe(true);
-  await sql.transaction(async (tx) => {
-    await tx`delete from invoices`;
-    await files.remove("invoices/größe/2.pdf", { tx });
-  }, { isolation: "serializable" });
+  await sql.transaction(
+    async (tx) => {
+      await tx`delete from invoices`;
+      await files.remove("invoices/größe/2.pdf", { tx });
+    },
+    { isolation: "serializable" },
+  );
   expect(await Array.fromAsync(files.list("invoices", { delimiter: "/" }))).toEqual([]);
   await vi.waitFor(async () => expect(await blobs()).toBe(0), WAIT);
   const gone = await node.connectSql("ada");
@@ -116,7 +123,11 @@ test("sql-files/both-users: permissions and bucket policies apply", async () => 
   onTestFinished(() => bob.end());
   await ada.query("set role bob");
   for (const session of [bob, ada]) {
-    const calls = ["put_file('invoices/bob/a', 'a')", "put_file('invoices/a', 'a')", "put_file('invoices/bob/no/a', 'a')"];
+    const calls = [
+      "put_file('invoices/bob/a', 'a')",
+      "put_file('invoices/a', 'a')",
+      "put_file('invoices/bob/no/a', 'a')",
+    ];
     const states = [];
     for (const call of [...calls, "delete_file('invoices/bob/a')"])
       states.push(await stateOf(session.query(`select althing.${call}`)));

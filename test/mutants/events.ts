@@ -36,7 +36,11 @@ export const eventMutants: readonly Mutant[] = [
     name: "host-without-a-counter",
     invariant: "joined-write/no-phantoms",
     edits: [
-      { file: "src/fs/objects/joined-writes.ts", find: ".length > 0) throw new Needs", replace: ".length > 9) throw new Needs" },
+      {
+        file: "src/fs/objects/joined-writes.ts",
+        find: ".length > 0) throw new Needs",
+        replace: ".length > 9) throw new Needs",
+      },
     ],
     why: "a SQL transaction and the first PUT of another node together exceed the quota",
   },
@@ -44,7 +48,9 @@ export const eventMutants: readonly Mutant[] = [
     ...staged,
     name: "replaced-blobs-released-by-a-rollback",
     invariant: "joined-write/with-commit",
-    edits: [{ file: "src/fs/objects/joined-writes.ts", find: '    if (outcome !== "committed") return;\n', replace: "" }],
+    edits: [
+      { file: "src/fs/objects/joined-writes.ts", find: '    if (outcome !== "committed") return;\n', replace: "" },
+    ],
     why: "a commit that fails deletes the bytes of the file that it would have replaced",
   },
   {
@@ -53,7 +59,11 @@ export const eventMutants: readonly Mutant[] = [
     invariant: "object-event/every-path",
     test: "src/fs/objects/object-events.test.ts",
     edits: [
-      { file: "src/fs/objects/object-events.ts", find: "folder.startsWith(prefix) || prefix.startsWith(folder)", replace: "prefix.startsWith(folder)" },
+      {
+        file: "src/fs/objects/object-events.ts",
+        find: "folder.startsWith(prefix) || prefix.startsWith(folder)",
+        replace: "prefix.startsWith(folder)",
+      },
     ],
     why: "files that are moved with their folder into a watched prefix start no run",
   },
@@ -75,7 +85,11 @@ export const eventMutants: readonly Mutant[] = [
     name: "staged-blobs-kept-after-a-rollback",
     invariant: "staged-file/settled",
     edits: [
-      { file: "src/sql/storage/sql-transaction.ts", find: '    if (!this.#isInDoubt) void this.#notify("rolled-back");\n', replace: "" },
+      {
+        file: "src/sql/storage/sql-transaction.ts",
+        find: '    if (!this.#isInDoubt) void this.#notify("rolled-back");\n',
+        replace: "",
+      },
     ],
     why: "the bytes of a transaction that has rolled back stay on the disks until the node restarts",
   },

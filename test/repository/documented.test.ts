@@ -101,7 +101,10 @@ describe("undocumentedMetrics()", () => {
     ...workloadMetrics({}),
     ...changeLogMetrics([]),
     ...encryptionMetrics({ failures: 0 }),
-    ...eventMetrics({ counts: { saga: { delivered: 0, failures: 0 }, webhook: { delivered: 0, failures: 0 } }, failing: [] }),
+    ...eventMetrics({
+      counts: { saga: { delivered: 0, failures: 0 }, webhook: { delivered: 0, failures: 0 } },
+      failing: [],
+    }),
     ...scrubMetrics({ running: null, last: null }, {}),
     ...certificateMetrics({ certificates: [], reloadError: undefined }),
     ...accessMetrics(

@@ -22,12 +22,21 @@ const arnOf = (name: string): string => `arn:althing:sqs::${name}:webhook`;
 
 export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
   const { output } = context;
-  const { subscriptions } = await (await apiClient(context, options)).get("events/subscriptions", subscriptionsResponse);
+  const { subscriptions } = await (await apiClient(context, options)).get(
+    "events/subscriptions",
+    subscriptionsResponse,
+  );
   output.record({ subscriptions });
   if (subscriptions.length === 0) return output.line("There are no subscriptions.");
   output.table(
     ["NAME", "SOURCE", "TARGET", "STATE", "BACKLOG"].map((title) => ({ title })),
-    subscriptions.map(({ name, source, target, state, backlogBytes }) => [name, source, target, state, `${backlogBytes} B`]),
+    subscriptions.map(({ name, source, target, state, backlogBytes }) => [
+      name,
+      source,
+      target,
+      state,
+      `${backlogBytes} B`,
+    ]),
   );
   for (const { name, state, failure } of subscriptions) {
     if (state === "overflowed") output.line(`${name}: its events were discarded; remove it, and subscribe again`);

@@ -40,6 +40,10 @@ async function subscribeOne(request: SubscribeRequest, { source, address, signal
   }
   const [{ ApiClient }, v] = await Promise.all([import("../http/api-client.ts"), import("valibot")]);
   const { urls, credentials } = address;
-  const api = new ApiClient(urls, { credentials, timeoutMs: TIMEOUT_MS, signal: signal ?? new AbortController().signal });
+  const api = new ApiClient(urls, {
+    credentials,
+    timeoutMs: TIMEOUT_MS,
+    signal: signal ?? new AbortController().signal,
+  });
   return await api.post("events/subscribe", request, v.object({ hasOverflowed: v.boolean() }), { idempotent: true });
 }

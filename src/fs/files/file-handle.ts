@@ -160,7 +160,9 @@ export class InodeHandle implements FileHandle {
     await Promise.allSettled(this.#running);
     if (!this.#mustReport) return;
     this.#mustReport = false;
-    const closing = this.#parts.inSession((session) => session.change("setattr", { file: this.#file, isClosing: true }));
+    const closing = this.#parts.inSession((session) =>
+      session.change("setattr", { file: this.#file, isClosing: true }),
+    );
     await closing.catch((error: unknown) => {
       if (!hasCode(error, "NOT_FOUND")) throw error; // its deletion was reported
     });
@@ -191,7 +193,9 @@ export class InodeHandle implements FileHandle {
     for (let at = 0; at < bytes.length && call.signal?.aborted !== true; at += WRITE_BYTES_MAX) {
       const part = bytes.subarray(at, at + WRITE_BYTES_MAX);
       const ranges = [{ offset: position === "end" ? position : position + at, byteCount: part.length }];
-      this.noteChange(await this.#parts.inSession((session) => session.write({ file: this.#file, ranges }, part, call)));
+      this.noteChange(
+        await this.#parts.inSession((session) => session.write({ file: this.#file, ranges }, part, call)),
+      );
     }
   }
 

@@ -264,7 +264,8 @@ export class Files {
       throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: contentType must be printable ASCII`);
     if ("tx" in options) {
       const checked = checkedTransaction(`write ${path}`, tx);
-      const write = (call: FileCallOptions): Promise<string> => writeIn(checked, path, data, { ...attributes, ...call });
+      const write = (call: FileCallOptions): Promise<string> =>
+        writeIn(checked, path, data, { ...attributes, ...call });
       return { etag: await this.#within(`write ${path}`, options, write) };
     }
     const { etag } = await this.#within(`write ${path}`, options, (call) =>
@@ -355,7 +356,10 @@ export class Files {
    * Removes a file. With `recursive`, removes the contents of a bucket or of a folder, whose path ends in `/`. A
    * missing file is not an error. Returns the number of removed files, which is always 1 without `recursive`.
    */
-  async remove(path: string, options: { readonly recursive?: boolean } & WaitOptions & TransactionOption = {}): Promise<number> {
+  async remove(
+    path: string,
+    options: { readonly recursive?: boolean } & WaitOptions & TransactionOption = {},
+  ): Promise<number> {
     checkKnownOptions(`remove ${path}`, options, [...waitOptionNames, "recursive", "tx"]);
     if ("tx" in options) {
       const tx = checkedTransaction(`remove ${path}`, options.tx);

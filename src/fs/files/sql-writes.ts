@@ -23,7 +23,12 @@ export function checkedTransaction(action: string, tx: FileTransaction | undefin
 }
 
 /** Fails with the errors of `tx`. After a failure in a later part, the transaction cannot commit. */
-export async function writeIn(tx: FileTransaction, path: string, data: FileData, options: UploadOptions): Promise<string> {
+export async function writeIn(
+  tx: FileTransaction,
+  path: string,
+  data: FileData,
+  options: UploadOptions,
+): Promise<string> {
   const { contentType = null, metadata, ifMatch = null, createNew = false, signal } = options;
   const attributes = [contentType, metadata === undefined ? null : JSON.stringify(metadata), ifMatch, createNew];
   let result: unknown;

@@ -95,19 +95,23 @@ describe("StagedFiles", () => {
       expect([await namesIn(world), await namesIn(world, "/")]).toEqual([["a/2"], ["a/"]]);
     }, TUNING));
 
-  test.each(["bucket", "folder"])("joined-write/no-phantoms: the first puts of two nodes share the quota of a %s", (of) =>
-    inWorld(async (world) => {
-      await world.put("a/", "");
-      if (of === "bucket") await configure(world, { quota: { bytes: 10 } });
-      else await world.store.changeFolderQuota("photos", "a/", () => ({ bytes: 10 }));
-      const host = begin(world);
-      await host.put("a/1", "123456");
-      await host.prepare();
-      const other = outcomeOf(world.open({ tuning: TUNING, contents: world.contents }).put(world.objectOf("a/2", "123456")));
-      await sleep(world.store.parts.clock, 100);
-      await host.finish();
-      expect([await other, await namesIn(world)]).toEqual(["QUOTA_EXCEEDED", ["a/", "a/1"]]);
-    }, TUNING),
+  test.each(["bucket", "folder"])(
+    "joined-write/no-phantoms: the first puts of two nodes share the quota of a %s",
+    (of) =>
+      inWorld(async (world) => {
+        await world.put("a/", "");
+        if (of === "bucket") await configure(world, { quota: { bytes: 10 } });
+        else await world.store.changeFolderQuota("photos", "a/", () => ({ bytes: 10 }));
+        const host = begin(world);
+        await host.put("a/1", "123456");
+        await host.prepare();
+        const other = outcomeOf(
+          world.open({ tuning: TUNING, contents: world.contents }).put(world.objectOf("a/2", "123456")),
+        );
+        await sleep(world.store.parts.clock, 100);
+        await host.finish();
+        expect([await other, await namesIn(world)]).toEqual(["QUOTA_EXCEEDED", ["a/", "a/1"]]);
+      }, TUNING),
   );
 
   test("encrypts the bytes and the ETag in a bucket with default encryption", async () => {

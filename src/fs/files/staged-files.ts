@@ -101,7 +101,11 @@ export class StagedFiles {
       }
     }
     // Deletions come first, because they make room in a quota.
-    const ended = await this.#store.joined.join(host, (parts) => [...deletions, ...puts].map((of) => of(parts)), origin);
+    const ended = await this.#store.joined.join(
+      host,
+      (parts) => [...deletions, ...puts].map((of) => of(parts)),
+      origin,
+    );
     this.#published = { used, ended };
   }
 
@@ -145,7 +149,12 @@ export class StagedFiles {
         await writer.write(chunk);
         if (chunk.length < bytes.length) await new Promise<void>((resolve) => clock.laterIteration(resolve));
       }
-      return { content: this.#own(await writer.finish()), byteCount: bytes.length, etag: hexOf(md5.digest()), previous };
+      return {
+        content: this.#own(await writer.finish()),
+        byteCount: bytes.length,
+        etag: hexOf(md5.digest()),
+        previous,
+      };
     } catch (error) {
       writer.abandon();
       throw error;

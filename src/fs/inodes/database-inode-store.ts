@@ -215,7 +215,11 @@ class DatabaseInodeStore implements InodeStore {
 
   async #reportClose(request: InodeCalls["setattr"]["request"], options: InodeOptions): Promise<Found> {
     const changes = [request.size, ...Object.values(attributesIn(request))];
-    check(changes.every((one) => one === undefined), "close", "it changes no attribute");
+    check(
+      changes.every((one) => one === undefined),
+      "close",
+      "it changes no attribute",
+    );
     const { versions } = this.#parts;
     return await inTransaction(this.#parts, request, { refs: [request.file] }, options, async (work) => {
       const file = regularFile(await work.open(request.file, "write"));

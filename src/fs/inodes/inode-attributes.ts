@@ -42,7 +42,10 @@ export function foundOf(found: Inode): Found {
   const { path, inode, target } = found;
   if (!found.isDirectory) {
     const attributes = attributesOfFile(inode, found.found.newest);
-    return { path, attributes: target.bucket.subscribers === undefined ? attributes : { ...attributes, isWatched: true } };
+    return {
+      path,
+      attributes: target.bucket.subscribers === undefined ? attributes : { ...attributes, isWatched: true },
+    };
   }
   const own = common(found.posix ?? {}, found.marker?.modifiedMs ?? target.bucket.createdMs);
   return { path, attributes: { inode, type: "directory", size: 0, storedBytes: 0, links: 1, ...own, etag: "" } };

@@ -100,7 +100,12 @@ export function newVersionOf(row: ObjectRow): NewVersion {
 export async function rename(
   parts: StoreParts,
   bucket: string,
-  { from, to, replace = false, origin }: Origin & { readonly from: string; readonly to: string; readonly replace?: boolean },
+  {
+    from,
+    to,
+    replace = false,
+    origin,
+  }: Origin & { readonly from: string; readonly to: string; readonly replace?: boolean },
 ): Promise<void> {
   const { changes, versions } = parts;
   checkObjectKey(from);

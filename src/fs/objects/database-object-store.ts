@@ -197,7 +197,10 @@ class DatabaseObjectStore implements OpenObjectStore {
     const events = new ObjectEvents({ clock, random }, tuning.movedMax);
     const countingAs = (counter: string): Pick<StoreParts, "versions" | "quotas"> => {
       const quotas = new FolderQuotas({ ...own, node: counter });
-      return { quotas, versions: new ObjectVersions({ clock, names, layouts, locks, events, quotas, node: counter, newId }) };
+      return {
+        quotas,
+        versions: new ObjectVersions({ clock, names, layouts, locks, events, quotas, node: counter, newId }),
+      };
     };
     const { quotas, versions } = countingAs(node);
     this.snapshots = new DatabaseSnapshots({ ...own, removeGarbage });

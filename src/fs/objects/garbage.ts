@@ -141,7 +141,10 @@ export class Garbage {
     return (await this.#options.abortSome(work, id, limit)) || hasQuotas;
   }
 
-  async #ofFolder({ rows, emptied }: QueuedChange, folder: CountingBucket & { readonly key: string }): Promise<boolean> {
+  async #ofFolder(
+    { rows, emptied }: QueuedChange,
+    folder: CountingBucket & { readonly key: string },
+  ): Promise<boolean> {
     const bucket = await bucketOf(rows, folder);
     const location = bucket && (await this.#options.names.find(rows, bucket.id, folder.key));
     if (bucket !== undefined && location !== undefined) emptied.push({ ...location, snapshots: snapshotsOf(bucket) });

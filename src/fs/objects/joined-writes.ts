@@ -148,7 +148,10 @@ async function missingCounters(
     targets.push({ bucket: await bucketIn(rows, bucket), key });
   const limited = targets.filter(({ bucket }) => bucket.settings.quota !== undefined);
   const missing: Tuple[] = [];
-  for (const key of [...limited.map(({ bucket }) => countKey(bucket.id, counter)), ...(await quotas.load(rows, targets))])
+  for (const key of [
+    ...limited.map(({ bucket }) => countKey(bucket.id, counter)),
+    ...(await quotas.load(rows, targets)),
+  ])
     if ((await rows.get(key)) === undefined) missing.push(key);
   return missing;
 }

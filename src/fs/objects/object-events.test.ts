@@ -55,9 +55,13 @@ describe("object-event/every-path", () => {
         ...["deleted rename c 5", "created rename größe/c 5"],
         ...["deleted rename größe/a 5", "created rename new/a 5", "deleted rename größe/c 5", "created rename new/c 5"],
       ]);
-      for (const token of "1234566") await store.append(world.nameOf("log"), contents.store(utf8("x"), false), { token });
+      for (const token of "1234566")
+        await store.append(world.nameOf("log"), contents.store(utf8("x"), false), { token });
       await world.quiet();
-      expect(await taken()).toEqual(["created append log 1", ...[2, 3, 4, 5, 6].map((n) => `modified append log ${n}`)]);
+      expect(await taken()).toEqual([
+        "created append log 1",
+        ...[2, 3, 4, 5, 6].map((n) => `modified append log ${n}`),
+      ]);
       await store.delete(world.nameOf("missing"));
       await store.delete(world.nameOf("log"));
       await configure(world, { trashDays: 1 });

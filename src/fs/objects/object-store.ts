@@ -389,7 +389,10 @@ export interface ObjectStore {
     options?: { readonly versionId?: string | null; readonly conditions?: ReadConditions },
   ): Promise<StoredObject>;
   /** Deleting a missing object succeeds, as in S3. */
-  delete(name: ObjectName, options?: LockOptions & Origin & { readonly conditions?: WriteConditions }): Promise<DeleteResult>;
+  delete(
+    name: ObjectName,
+    options?: LockOptions & Origin & { readonly conditions?: WriteConditions },
+  ): Promise<DeleteResult>;
   /** The blobs are shared, not copied. `replace`: the new attributes; absent: those of the source, except its ACL. */
   copy(source: CopySource, target: ObjectName, options: CopyOptions): Promise<WriteResult>;
   /** Changes tags or the ACL of a version; nothing else of an object can change. */

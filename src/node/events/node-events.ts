@@ -27,6 +27,13 @@ export function openEvents({ node, ports, sql, ...calls }: NodeEventsOptions): N
   const shared = { database, logs: new ChangeLogs(service, ports), directory: node.coordination.directory };
   const subscriptions = new Subscriptions({ ...shared, tables: tableLogs(sql) });
   const { encryption } = files.objects;
-  const dispatcher = new EventDispatcher({ ...shared, ...calls, ports: { ...ports, tasks }, subscriptions, meta, encryption });
+  const dispatcher = new EventDispatcher({
+    ...shared,
+    ...calls,
+    ports: { ...ports, tasks },
+    subscriptions,
+    meta,
+    encryption,
+  });
   return { subscriptions, dispatcher, close: () => dispatcher.close() };
 }

@@ -71,7 +71,10 @@ const isObject = (value: unknown): boolean => typeof value === "object" && value
 /** An administrator can write these rows. One that lacks its essential fields is read as undefined. */
 function checked<T>(isValid: (fields: Readonly<Record<string, unknown>>) => boolean): ValueCodec<T | undefined> {
   const codec = jsonOf<T | undefined>();
-  return { encode: (row) => codec.encode(row), decode: (bytes) => (isValid(jsonFields(bytes)) ? codec.decode(bytes) : undefined) };
+  return {
+    encode: (row) => codec.encode(row),
+    decode: (bytes) => (isValid(jsonFields(bytes)) ? codec.decode(bytes) : undefined),
+  };
 }
 
 export const subscriptionRows: ValueCodec<Subscription | undefined> = checked(

@@ -193,7 +193,10 @@ export class Subscriptions {
         tx.put(subscriptionKey(name), { ...kept.get(name), type: "webhook", name, log, user, bucket, notification });
         subscribers.push({ log, prefix, suffix, types });
       }
-      await this.#setSubscribers(tx, bucket, (all) => [...all.filter(({ saga }) => saga !== undefined), ...subscribers]);
+      await this.#setSubscribers(tx, bucket, (all) => [
+        ...all.filter(({ saga }) => saga !== undefined),
+        ...subscribers,
+      ]);
     });
   }
 

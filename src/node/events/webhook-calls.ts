@@ -58,7 +58,10 @@ async function post(
   body: string,
   stop: AbortSignal,
 ): Promise<void> {
-  const headers = { "content-type": "application/json", ...(token !== undefined && { authorization: `Bearer ${token}` }) };
+  const headers = {
+    "content-type": "application/json",
+    ...(token !== undefined && { authorization: `Bearer ${token}` }),
+  };
   const failed = (why: string, cause?: unknown): AlthingError =>
     new AlthingError("UNREACHABLE", `Cannot call the webhook ${name}: ${why}; the event will be sent again`, { cause });
   const { status } = await withDeadline(clock, "call it", { signal: stop, timeoutMs: TIMEOUT_MS }, (signal = stop) =>

@@ -18,7 +18,11 @@ export class NodeSqlFiles implements SqlFiles {
     this.#access = access;
   }
 
-  async authorize({ principal, role, connection }: FileClient, action: "write" | "delete", path: string): Promise<void> {
+  async authorize(
+    { principal, role, connection }: FileClient,
+    action: "write" | "delete",
+    path: string,
+  ): Promise<void> {
     const sender = () => ({ address: connection.address ?? "", isSecure: connection.tls !== undefined, headers: {} });
     const needed = [action === "write" ? "s3:PutObject" : "s3:DeleteObject", path] as const;
     for (const user of [principal, role === undefined ? undefined : this.#access.principalOf(role)]) {

@@ -10,7 +10,13 @@ import type { Authorizer } from "../../access/authorizer.ts";
 import { isUser, type Principal } from "../../access/principal.ts";
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { RelationOutline } from "../../sql/contract/outline.ts";
-import type { RowsResult, SqlResult, SqlServer, SqlSession, SqlSessionOptions } from "../../sql/contract/sql-session.ts";
+import type {
+  RowsResult,
+  SqlResult,
+  SqlServer,
+  SqlSession,
+  SqlSessionOptions,
+} from "../../sql/contract/sql-session.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { fields, parseRequest, text } from "../api/fields.ts";
 import type { ApiRoute } from "../api/route.ts";

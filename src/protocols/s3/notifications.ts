@@ -6,7 +6,15 @@
 import type { ObjectEventType } from "../../fs/objects/subscribers.ts";
 import type { Notification } from "../../node/events/subscription-rows.ts";
 import { S3Error } from "../aws/s3-error.ts";
-import { childOf, childrenOf, onlyChildren, readXml, requiredText, textOf, type XmlElement } from "../aws/xml-reader.ts";
+import {
+  childOf,
+  childrenOf,
+  onlyChildren,
+  readXml,
+  requiredText,
+  textOf,
+  type XmlElement,
+} from "../aws/xml-reader.ts";
 import { element, field, xmlDocument } from "../aws/xml-writer.ts";
 import { receiveText } from "./body.ts";
 import { eventNames } from "./event-messages.ts";
@@ -65,7 +73,8 @@ function notificationOf(xml: XmlElement, id: string): Notification {
   const events = [...new Set(childrenOf(xml, "Event").map(({ text }) => text.trim()))];
   const unknown = events.find((name) => !eventNames.includes(name));
   if (events.length === 0 || unknown !== undefined) {
-    const what = unknown === undefined ? "A notification needs an Event" : `The event ${unknown.slice(0, 64)} is not supported`;
+    const what =
+      unknown === undefined ? "A notification needs an Event" : `The event ${unknown.slice(0, 64)} is not supported`;
     throw new S3Error("InvalidArgument", `${what}; use ${eventNames.join(", ")}`);
   }
   return { id, element: xml.name, arn, webhook, events, ...filterOf(xml) };

@@ -78,7 +78,12 @@ export class CapturedChanges implements PendingWrites, RowRecorder {
   /** Updates of keys depend on each other, or are too many to find out. */
   #splitsMoves = false;
 
-  constructor(writes: WriteSet, catalog: Catalog, environment: SqlEnvironment, { id, origin }: { readonly id: string; readonly origin: string | undefined }) {
+  constructor(
+    writes: WriteSet,
+    catalog: Catalog,
+    environment: SqlEnvironment,
+    { id, origin }: { readonly id: string; readonly origin: string | undefined },
+  ) {
     this.#writes = writes;
     this.#catalog = catalog;
     this.#environment = { ...environment, settings: defaultValueSettings };

@@ -52,7 +52,12 @@ function throwAsSqlError(error: unknown): never {
   throw state === undefined ? storageError(error) : new SqlError(state, error.message);
 }
 
-type Work = (files: TransactionFiles, path: string, args: Arguments, old: FileChange | undefined) => Promise<FileChange>;
+type Work = (
+  files: TransactionFiles,
+  path: string,
+  args: Arguments,
+  old: FileChange | undefined,
+) => Promise<FileChange>;
 
 const fileFunction = (signature: string, action: "write" | "delete", work: Work): SessionFunction =>
   althingFunction(signature, async ({ owner, block }, args) => {
@@ -95,7 +100,8 @@ function optionsOf({ content_type: type, metadata, if_match: ifMatch, create_new
 /** S3 returns the entries as headers. */
 function metadataOf(json: string): Readonly<Record<string, string>> {
   const parsed: unknown = json.length > 8 * METADATA_BYTES_MAX ? undefined : JSON.parse(json);
-  const entries = typeof parsed === "object" && parsed !== null && !Array.isArray(parsed) ? Object.entries(parsed) : undefined;
+  const entries =
+    typeof parsed === "object" && parsed !== null && !Array.isArray(parsed) ? Object.entries(parsed) : undefined;
   const isValid = ([name, value]: readonly [string, unknown]): boolean =>
     /^[a-z0-9!#$%&'*+.^_`|~-]+$/.test(name) && typeof value === "string" && !/\p{Cc}/u.test(value);
   if (entries?.every(isValid) === true && utf8(entries.flat().join("")).length <= METADATA_BYTES_MAX)

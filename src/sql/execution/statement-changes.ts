@@ -86,12 +86,10 @@ export class StatementChanges implements ChangeSession {
 
   capturedChanges({ statement: { writes }, environment }: ChangeExecution): CapturedChanges {
     if (writes.pending instanceof CapturedChanges) return writes.pending;
-    return (writes.pending = new CapturedChanges(
-      writes,
-      this.#scope.catalog,
-      environment,
-      { id: this.#services.changeLogs.newId(), origin: this.#scope.block.origin },
-    ));
+    return (writes.pending = new CapturedChanges(writes, this.#scope.catalog, environment, {
+      id: this.#services.changeLogs.newId(),
+      origin: this.#scope.block.origin,
+    }));
   }
 
   nextValue(oid: number): bigint | Promise<bigint> {

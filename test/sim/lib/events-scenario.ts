@@ -108,7 +108,9 @@ export function eventsScenario(seed: number, faults: readonly Fault[], durationM
     const call = await c.call(c.anyNode(), ({ query }) => query(script), CALL);
     if (call.type === "error") {
       const { error } = call;
-      assert(error instanceof SqlError && /^(40|53|55P03|57|58000)/.test(error.sqlState), "a transient error", { error });
+      assert(error instanceof SqlError && /^(40|53|55P03|57|58000)/.test(error.sqlState), "a transient error", {
+        error,
+      });
     } else if (call.type === "response") {
       if (script.endsWith("commit")) committed++;
       c.progress();
@@ -128,12 +130,19 @@ export function eventsScenario(seed: number, faults: readonly Fault[], durationM
     const bytes = listed.objects.reduce((sum, { byteCount }) => sum + byteCount, 0);
     if ((await objects.usage("docs")).bytes !== bytes) return "the usage of the bucket is wrong";
     const runs = await new DatabaseJournal(database).list({ limit: 10_000 });
-    for (const [name, lineOf, expected] of [["rows", rowLine, rows], ["files", fileLine, files]] as const) {
+    for (const [name, lineOf, expected] of [
+      ["rows", rowLine, rows],
+      ["files", fileLine, files],
+    ] as const) {
       const started = runs.filter((run) => run.saga === name).map(({ input }) => lineOf(decodePayload(input)));
       if (started.sort().join() !== expected.toSorted().join())
         return `the runs of ${name} are ${started.join()}, and the commits ${expected.join()}`;
     }
-    for (const [name, expected] of [["rows", rows], ["files", files], ["webhook", files]] as const) {
+    for (const [name, expected] of [
+      ["rows", rows],
+      ["files", files],
+      ["webhook", files],
+    ] as const) {
       const found = ofDocuments([...seen[name].values()]);
       if (found !== ofDocuments(expected)) return `${name} has seen ${found}, and not ${ofDocuments(expected)}`;
     }
