@@ -57,6 +57,7 @@ const slow: readonly string[] = [
   "src/database/remote/response-limits.test.ts",
   "src/embedded/{changes,node-thread}.test.ts",
   "src/fs/contents/contents.test.ts",
+  "src/fs/objects/object-events.test.ts",
   "src/fs/erasure/shard-reader.test.ts",
   "src/fs/encryption/encryption.test.ts",
   "src/fs/inodes/{file-contents,inode-model,inode-restore,inodes-as-objects}.test.ts",

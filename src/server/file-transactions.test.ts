@@ -2,6 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { connect } from "../client.ts";
+import { collected } from "../database/testing/memory-database.ts";
 import { SecuredNode } from "./testing/secured-node.ts";
 
 const WAIT = { timeout: 30_000 };
@@ -51,7 +52,7 @@ test("sql-files/with-commit: a file of several parts appears with its row, and a
     },
     { isolation: "serializable" },
   );
-  expect(await Array.fromAsync(files.list("invoices", { delimiter: "/" }))).toEqual([]);
+  expect(await collected(files.list("invoices", { delimiter: "/" }))).toEqual([]);
   await vi.waitFor(async () => expect(await blobs()).toBe(0), WAIT);
   const gone = await node.connectSql("ada");
   await gone.query("begin");
@@ -76,7 +77,7 @@ test("savepoints, triggers and exception blocks", async () => {
     savepoint s; update notes set body = 'undone'; rollback to s;
     delete from notes where name = 'b';
     commit`);
-  expect((await Array.fromAsync(client.files.list("invoices"))).map(({ path }) => path)).toEqual(["invoices/a"]);
+  expect((await collected(client.files.list("invoices"))).map(({ path }) => path)).toEqual(["invoices/a"]);
   expect(await client.files.text("invoices/a")).toBe("één");
 });
 

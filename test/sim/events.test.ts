@@ -20,7 +20,7 @@ beforeAll(loadParser);
 /** Besides the drawn faults, each node dies once in the middle of a write: at another one in each seed. */
 function faultsOf(seed: number): readonly Fault[] {
   const prng = new Prng(seed);
-  const plan = { meanGapMs: 2_000, electionMs: 1_000, directories: [], swarm: true };
+  const plan = { meanGapMs: 2_000, electionMs: 1_000, directories: [], rotPrefix: "blobs/", swarm: true };
   const kills = [1, 2, 3].map(
     (node): Fault => ({
       ...{ type: "kill-at-write", atMs: 1_000 * node + prng.below(500), node, write: 1 + prng.below(12) },

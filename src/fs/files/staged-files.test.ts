@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
 import type { HostTransaction } from "../../database/joined-transaction.ts";
+import { collected } from "../../database/testing/memory-database.ts";
 import { pageIn, TransactionCalls, valuesIn } from "../../database/transaction-calls.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { sleep } from "../../ports/clock.ts";
@@ -124,7 +125,7 @@ describe("StagedFiles", () => {
       await host.put("parts", "ab", "cdefgh");
       await host.commit();
       const { file, bytes } = await files.open({ path: "photos/parts" });
-      expect([file.size, (await Array.fromAsync(bytes, fromUtf8)).join("")]).toEqual([8, "abcdefgh"]);
+      expect([file.size, (await collected(bytes)).map(fromUtf8).join("")]).toEqual([8, "abcdefgh"]);
       expect((await files.call("stat", { path: "photos/one" })).etag).toBe(hexOf(digestOf(nodeKernels, utf8("abc"))));
       for (const blob of world.contents.blobs.values()) expect(blob.every((it) => it >= 97 && it <= 104)).toBe(false);
       expect((await world.store.get(world.nameOf("one"))).info.encryption).toBeDefined();

@@ -20,6 +20,7 @@
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
+import type { Tuple } from "../../keyspace/tuple.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { NameTree } from "../namespace/name-tree.ts";
 import type { RowReader, TransactionRows } from "../namespace/transaction-rows.ts";

@@ -44,8 +44,8 @@ describe("object-event/every-path", () => {
       await world.put("größe/", "");
       const upload = { ...world.nameOf("b"), uploadId: "" };
       upload.uploadId = await store.startUpload(upload, { headers: {}, metadata: {}, tags: {}, owner: "" });
-      const part = await store.putPart(upload, { partNumber: 1, content: contents.store(utf8("parts")), etag: "e" });
-      for (const _ of "12") await store.completeUpload(upload, [part]);
+      await store.putPart(upload, { partNumber: 1, content: contents.store(utf8("parts")), etag: "e" });
+      for (const _ of "12") await store.completeUpload(upload, [{ partNumber: 1, etag: "e" }]);
       await store.copy(world.nameOf("b"), world.nameOf("c"), {});
       await store.setAttributes(world.nameOf("c"), { tags: { a: "b" } });
       await store.rename("photos", "c", "größe/c");

@@ -4,9 +4,10 @@
  *     ["althing events", "subscription", name]     NAMESPACE/SAGA, or s3:BUCKET/ID for a bucket's notification
  *     ["althing events", "webhook", name]          a URL that notifications may name
  */
+import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Reader } from "../../database/database-transaction.ts";
-import { jsonFields, jsonOf, type ValueCodec } from "../../database/value-codec.ts";
+import { jsonFields, type ValueCodec } from "../../database/value-codec.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { ResolvedSource } from "../../saga/event-source.ts";
 
@@ -70,10 +71,12 @@ const isObject = (value: unknown): boolean => typeof value === "object" && value
 
 /** An administrator can write these rows. One that lacks its essential fields is read as undefined. */
 function checked<T>(isValid: (fields: Readonly<Record<string, unknown>>) => boolean): ValueCodec<T | undefined> {
-  const codec = jsonOf<T | undefined>();
   return {
-    encode: (row) => codec.encode(row),
-    decode: (bytes) => (isValid(jsonFields(bytes)) ? codec.decode(bytes) : undefined),
+    encode: (row) => utf8(JSON.stringify(row)),
+    decode: (bytes) => {
+      const fields = jsonFields(bytes);
+      return isValid(fields) ? (fields as T) : undefined; // written by `encode`
+    },
   };
 }
 

@@ -87,7 +87,7 @@ export class Subscriptions {
   }
 
   /** Idempotent. `tables` has the caller's permissions. Fails with NOT_FOUND, CONFLICT, and as `tables` does. */
-  async subscribe(request: SubscribeRequest, user = "", tables = this.#options.tables): Promise<Subscribed> {
+  async subscribe(request: SubscribeRequest, user = "", tables: TableLogs = this.#options.tables): Promise<Subscribed> {
     const { source } = request;
     let row = await this.#change((tx) => this.#declare(tx, request, user));
     if ("table" in source) {
@@ -212,7 +212,7 @@ export class Subscriptions {
   async setWebhook(webhook: Webhook): Promise<void> {
     await this.#change(async (open) => {
       const tx = open.withValues(webhookRows);
-      const others = (await rowsBelow(tx, WEBHOOKS)).filter(({ name }) => name !== webhook.name);
+      const others = (await rowsBelow<Webhook>(tx, WEBHOOKS)).filter(({ name }) => name !== webhook.name);
       if (others.length >= WEBHOOKS_MAX) throw tooMany(`add the webhook ${webhook.name}`, "the cluster", WEBHOOKS_MAX);
       tx.put(webhookKey(webhook.name), webhook);
     });
@@ -223,7 +223,7 @@ export class Subscriptions {
     const action = `Cannot remove the webhook ${name}`;
     if ((await this.webhook(name)) === undefined) throw new AlthingError("NOT_FOUND", `${action}: it does not exist`);
     await this.#change(async (tx) => {
-      const all = await rowsBelow(tx, SUBSCRIPTIONS);
+      const all = await rowsBelow<Subscription>(tx, SUBSCRIPTIONS);
       const user = all.find((row) => row.type === "webhook" && row.notification.webhook === name)?.name;
       if (user !== undefined)
         throw new AlthingError("CONFLICT", `${action}: it is in use; run \`althing events remove ${user}\` first`);
@@ -232,7 +232,7 @@ export class Subscriptions {
   }
 
   async #newLog(tx: Transaction, name: string): Promise<string> {
-    if ((await rowsBelow(tx, SUBSCRIPTIONS)).length >= SUBSCRIPTIONS_MAX)
+    if ((await rowsBelow<Subscription>(tx, SUBSCRIPTIONS)).length >= SUBSCRIPTIONS_MAX)
       throw tooMany(`create the subscription ${name}`, "the cluster", SUBSCRIPTIONS_MAX);
     return this.#options.logs.create(tx, { kind: "subscription", name }, this.#options.backlogBytesMax);
   }

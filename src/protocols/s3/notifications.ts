@@ -85,9 +85,9 @@ function filterOf(xml: XmlElement): Pick<Notification, "prefix" | "suffix"> {
   const key = childOf(filter, "S3Key");
   onlyChildren(filter, ["S3Key"]);
   onlyChildren(key, ["FilterRule"]);
-  if (childrenOf(xml, "Filter").length > 1 || childrenOf(filter, "S3Key").length > 1) throw new S3Error("MalformedXML");
+  if (childrenOf(xml, "Filter").length > 1 || (filter?.children.length ?? 0) > 1) throw new S3Error("MalformedXML");
   const rules = new Map<string, string>();
-  for (const rule of childrenOf(key, "FilterRule")) {
+  for (const rule of key?.children ?? []) {
     const [name, value] = [requiredText(rule, "Name").toLowerCase(), childOf(rule, "Value")?.text ?? ""];
     if ((name !== "prefix" && name !== "suffix") || rules.has(name) || value.length > 1_024)
       throw new S3Error("InvalidArgument", "A filter has at most one prefix and one suffix, of up to 1024 characters");
