@@ -109,6 +109,8 @@ const s3Cases: readonly Case[] = [
   op("GetBucketLifecycleConfiguration", { GetLifecycleConfiguration: "manage" }),
   op("PutBucketLifecycleConfiguration", { PutLifecycleConfiguration: "manage" }),
   op("DeleteBucketLifecycle", { PutLifecycleConfiguration: "manage" }),
+  op("GetBucketNotificationConfiguration", { GetBucketNotification: "manage" }),
+  op("PutBucketNotificationConfiguration", { PutBucketNotification: "manage" }),
   op("ListObjectVersions", { ListBucketVersions: "list" }),
   op("ListMultipartUploads", { ListBucketMultipartUploads: "list" }),
   op("ListParts", { ListMultipartUploadParts: "write" }),

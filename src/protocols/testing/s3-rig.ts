@@ -14,6 +14,9 @@ import type { ObservedEvent } from "../../ports/observer.ts";
 import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { openTestServer, type TestServerOptions } from "../../server/testing/test-server.ts";
 import { memoryEtcd } from "./memory-etcd.ts";
+import { ChangeLogs } from "../../database/changes/change-logs.ts";
+import { NodeRandom } from "../../host/node-random.ts";
+import { Subscriptions } from "../../node/events/subscriptions.ts";
 
 export interface S3RigOptions extends TestServerOptions {
   /** False: the cluster has no users, and requires no authentication. */
@@ -41,6 +44,7 @@ export class S3Rig {
       observer: { observe: (event) => events.push(event) },
       authenticator,
       objects: world.store,
+      subscriptions: subscriptionsOf(world),
       ...options,
     });
     const rig = new S3Rig(world, contents, users, server, events);
@@ -206,4 +210,12 @@ export async function rawCall(endpoint: string, call: RawCall): Promise<RawRespo
     if (hasLength) request.write(Buffer.from(sent.body));
     request.end(hasLength ? undefined : sent.body);
   });
+}
+
+/** Stores the notifications of buckets. No dispatcher delivers their events. */
+function subscriptionsOf({ cluster }: ObjectWorld): Subscriptions {
+  const logs = new ChangeLogs(cluster.gateway, { clock: cluster.link.clock, random: new NodeRandom() });
+  const none = (): Promise<void> => Promise.reject(new Error("Cannot use a table: the rig has no SQL"));
+  const directory = { update: () => Promise.resolve(true) };
+  return new Subscriptions({ database: cluster.db, logs, directory, tables: { attach: none, detach: none } });
 }

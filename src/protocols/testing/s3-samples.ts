@@ -166,6 +166,8 @@ export function sampleRequests({ bucket, uploadId }: SampleBucket): Readonly<Rec
       `<LifecycleConfiguration>${rule}</LifecycleConfiguration>`,
     ),
     DeleteBucketLifecycle: onBucket("DELETE", "lifecycle"),
+    GetBucketNotificationConfiguration: onBucket("GET", "notification"),
+    PutBucketNotificationConfiguration: onBucket("PUT", "notification", "<NotificationConfiguration/>"),
     ListObjectVersions: onBucket("GET", "versions"),
     ListMultipartUploads: onBucket("GET", "uploads"),
     ListObjectsV2: onBucket("GET", "list-type=2"),

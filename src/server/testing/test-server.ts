@@ -2,25 +2,26 @@
 import { memoryAccess } from "../../access/testing/memory-access.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { ETCD_VERSION } from "../../coordination/coordination.ts";
+import type { Subscriptions } from "../../node/events/subscriptions.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import type { Port, Protocol } from "../protocol-router.ts";
 import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
 import type { ProtocolServerOptions } from "../protocol-server-options.ts";
 import { acceptorProtocols, type DataServices, fileContents, keyspaceApi, runCopy, s3 } from "../protocols.ts";
 
-export type TestServerOptions = Partial<ProtocolServerOptions & Pick<DataServices, "keyspace" | "objects" | "runs">>;
+export type TestServerOptions = Partial<ProtocolServerOptions & Pick<DataServices, "keyspace" | "objects" | "runs">> & { readonly subscriptions?: Subscriptions };
 
 export function openTestServer(
   options: TestServerOptions & Pick<ProtocolServerOptions, "coordination">,
 ): Promise<ProtocolServer> {
-  const { keyspace, objects, runs } = options;
+  const { keyspace, objects, runs, subscriptions } = options;
   const protocolsOf = (port: Port): readonly Protocol[] => {
     return [
       ...acceptorProtocols(port),
       keyspace && keyspaceApi(port, { ...options, keyspace }),
       objects && fileContents(port, { objects }),
       keyspace && runs && runCopy(port, { runs, keyspace }),
-      objects && s3(port, { objects }),
+      objects && s3(port, { objects, events: subscriptions && { subscriptions } }),
     ].filter((protocol) => protocol !== undefined);
   };
   const defaults = {
