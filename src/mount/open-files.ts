@@ -23,7 +23,7 @@ import { numberReply, openReply, readU64 } from "./fuse/protocol.ts";
 import type { Inode, InodeCache, OpenState } from "./inode-cache.ts";
 import { lengthOf, ReadAhead, ReadMemory } from "./read-ahead.ts";
 import type { Statistics } from "./statistics.ts";
-import { WriteBack, WriteMemory, type WriteBackTarget } from "./write-back.ts";
+import { WriteBack, type WriteBackTarget, WriteMemory } from "./write-back.ts";
 
 const WRITE_MEMORY_BYTES = 40 * 1024 * 1024;
 const READ_MEMORY_BYTES = 40 * 1024 * 1024;

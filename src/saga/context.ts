@@ -7,9 +7,9 @@ import type { DatabaseTransaction } from "../database/database-api.ts";
 import type { IsolationOption } from "../database/isolation-level.ts";
 import type { Sql } from "../database/sql-api.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
-import type { ResolvedSource } from "./event-source.ts";
 import type { AttributeChanges } from "./attributes.ts";
 import type { ErrorClass } from "./error-record.ts";
+import type { ResolvedSource } from "./event-source.ts";
 import type { JobSettings, JobStepResult } from "./job-settings.ts";
 
 /** One attempt of an action or compensation. */

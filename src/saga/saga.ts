@@ -5,8 +5,8 @@
 
 import { checkKnownOptions } from "../base/known-options.ts";
 import type { Saga, SagaFunction, StandardSchema } from "./context.ts";
-import { type CommittedEvent, DEPTH_MAX, type EventLimits, type EventSource, resolvedSource } from "./event-source.ts";
 import type { ErrorClass } from "./error-record.ts";
+import { type CommittedEvent, DEPTH_MAX, type EventLimits, type EventSource, resolvedSource } from "./event-source.ts";
 import { invalid } from "./failure.ts";
 import { retryOf } from "./run/retry-rule.ts";
 import { functionOf, type ListedStep, type StepResults } from "./step-list.ts";

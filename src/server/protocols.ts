@@ -258,7 +258,13 @@ export function runCopy(port: Port, { runs, keyspace }: Pick<DataServices, "runs
   };
 }
 
-export function s3(port: Port, { objects, events }: Pick<DataServices, "objects"> & { readonly events?: Pick<NodeEvents, "subscriptions"> | undefined }): Protocol {
+export function s3(
+  port: Port,
+  {
+    objects,
+    events,
+  }: Pick<DataServices, "objects"> & { readonly events?: Pick<NodeEvents, "subscriptions"> | undefined },
+): Protocol {
   const { observer, authenticator, traffic, timings = {} } = port;
   const server = new S3Http({
     ...{ authenticator, observer },

@@ -236,7 +236,9 @@ function rejectOthers(
   const ignored = Object.keys(headers).find((name) =>
     name === "if-match" || name === "if-none-match"
       ? !hasConditions
-      : /^(if-unmodified-since$|content-range$|x-althing-(?!metadata$|origin$)|x-amz-(?!date$|content-sha256$))/.test(name),
+      : /^(if-unmodified-since$|content-range$|x-althing-(?!metadata$|origin$)|x-amz-(?!date$|content-sha256$))/.test(
+          name,
+        ),
   );
   if (ignored !== undefined) throw writeError(url.path(), `the header ${ignored.slice(0, 64)} is not supported here`);
 }

@@ -6,17 +6,17 @@ import { SignatureV4 } from "@smithy/signature-v4";
 import type { StoredUsers } from "../../access/stored-users.ts";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
 import type { AccessKey, NewUser } from "../../access/users.ts";
+import { ChangeLogs } from "../../database/changes/change-logs.ts";
 import { INLINE_BYTES_MAX } from "../../fs/contents/content-store.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { MemoryContents } from "../../fs/testing/memory-contents.ts";
 import { ObjectWorld } from "../../fs/testing/object-world.ts";
+import { NodeRandom } from "../../host/node-random.ts";
+import { Subscriptions } from "../../node/events/subscriptions.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import type { ProtocolServer } from "../../server/protocol-server.ts";
 import { openTestServer, type TestServerOptions } from "../../server/testing/test-server.ts";
 import { memoryEtcd } from "./memory-etcd.ts";
-import { ChangeLogs } from "../../database/changes/change-logs.ts";
-import { NodeRandom } from "../../host/node-random.ts";
-import { Subscriptions } from "../../node/events/subscriptions.ts";
 
 export interface S3RigOptions extends TestServerOptions {
   /** False: the cluster has no users, and requires no authentication. */

@@ -9,7 +9,9 @@ import { openProtocolServer, type ProtocolServer } from "../protocol-server.ts";
 import type { ProtocolServerOptions } from "../protocol-server-options.ts";
 import { acceptorProtocols, type DataServices, fileContents, keyspaceApi, runCopy, s3 } from "../protocols.ts";
 
-export type TestServerOptions = Partial<ProtocolServerOptions & Pick<DataServices, "keyspace" | "objects" | "runs">> & { readonly subscriptions?: Subscriptions };
+export type TestServerOptions = Partial<ProtocolServerOptions & Pick<DataServices, "keyspace" | "objects" | "runs">> & {
+  readonly subscriptions?: Subscriptions;
+};
 
 export function openTestServer(
   options: TestServerOptions & Pick<ProtocolServerOptions, "coordination">,
