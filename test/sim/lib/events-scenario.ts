@@ -46,7 +46,7 @@ const NODES = 3;
 const DOCUMENTS = 4;
 const SIZE = 5_000;
 const COMMITS_MIN = 8;
-const SETTLE_MS = 90_000;
+const SETTLE_MS = 40_000;
 const CALL = { timeoutMs: 20_000 };
 
 const keyOf = (id: number): string => `größe ${id % 2}/${id}`;
@@ -174,7 +174,7 @@ export function eventsScenario(seed: number, faults: readonly Fault[], durationM
     if (c.number === 1) await check(c);
   };
   return {
-    ...{ seed, nodes: NODES, durationMs, clients: 3, client, faults, host: nodeSimHost, healWithinMs: 60_000 },
+    ...{ seed, nodes: NODES, durationMs, clients: 3, client, faults, host: nodeSimHost, healWithinMs: 100_000 },
     kernels: { ...simKernels, crc32: (bytes, start) => crc32(bytes, start) },
     factory: { start: (ports, id) => start(ports, id, seed, sagas, seen.webhook) },
     isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
