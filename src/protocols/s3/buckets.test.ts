@@ -129,6 +129,17 @@ describe("buckets", () => {
     );
   });
 
+  test("have no notifications at first, and accept none for an unknown webhook", async () => {
+    const Bucket = await newBucket();
+    const queue: s3.QueueConfiguration = { QueueArn: "arn:minio:sqs::none:webhook", Events: ["s3:ObjectCreated:*"] };
+    const NotificationConfiguration = { QueueConfigurations: [queue] };
+    await expect(
+      client.send(new s3.PutBucketNotificationConfigurationCommand({ Bucket, NotificationConfiguration })),
+    ).rejects.toThrow("there is no webhook none");
+    const { QueueConfigurations } = await client.send(new s3.GetBucketNotificationConfigurationCommand({ Bucket }));
+    expect(QueueConfigurations).toBeUndefined();
+  });
+
   test("reject unsupported features with NotImplemented", async () => {
     const Bucket = await newBucket();
     for (const command of [
