@@ -50,6 +50,7 @@ import { sagaJournalMutants } from "./saga-journals.ts";
 import { scaleMutants } from "./scale.ts";
 import { sqlMutants } from "./sql.ts";
 import { sqlObjectMutants } from "./sql-objects.ts";
+import { sqlSagaMutants } from "./sql-sagas.ts";
 import { threadMutants } from "./threads.ts";
 import { tlsMutants } from "./tls.ts";
 import { txnMutants } from "./txn.ts";
@@ -81,6 +82,7 @@ export const mutants: readonly Mutant[] = [
   ...sagaMutants,
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,
+  ...sqlSagaMutants,
   ...sagaFlowMutants,
   ...sagaApiMutants,
   ...threadMutants,

@@ -1,6 +1,6 @@
 /**
  * Rows, files and their events on whole nodes under faults. `lib/events-scenario.ts` says what must hold.
- * To run more seeds, or one again: `ALTHING_EVENTS_SEED=9 ALTHING_EVENTS_SEEDS=1 npx vitest run test/sim/events.test.ts`.
+ * To run other seeds: `ALTHING_EVENTS_SEED=9 ALTHING_EVENTS_SEEDS=1 npx vitest run test/sim/events.test.ts`.
  */
 import { beforeAll, test } from "vitest";
 import { Prng } from "../../src/base/prng.ts";

@@ -1,4 +1,4 @@
-/** Creates the subscriptions of an engine's sagas (`saga/event-source.ts`), through an embedded node or the JSON API. */
+/** Subscribes an engine's sagas (`saga/event-source.ts`), through an embedded node or the JSON API. */
 import { AlthingError } from "../../base/errors.ts";
 import type { Subscribed, SubscribeRequest } from "../../saga/event-source.ts";
 import type { AnySaga } from "../../saga/saga.ts";

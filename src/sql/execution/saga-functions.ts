@@ -1,9 +1,9 @@
 /** `althing.start`, `althing.signal` and `althing.cancel`, and the functions that an engine calls for its steps. */
 import type { MessageRequest, SagaCall, SqlSagas, StartRequest, StepRequest } from "../contract/sql-sagas.ts";
-import type { SessionFunction } from "../query/query-plan.ts";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { Interval, type SqlValue } from "../values/sql-value.ts";
 import { type Arguments, althingFunction } from "./althing-function.ts";
+import type { SessionFunction } from "../query/query-plan.ts";
 import { warn } from "./notices.ts";
 import { sagaCallOf, sagasOf, throwAsSqlError } from "./saga-writes.ts";
 import type { SessionExecution } from "./session-context.ts";
@@ -18,6 +18,8 @@ const sagaFunction = (signature: string, work: Work): SessionFunction =>
     const { owner, block } = execution;
     const name = `althing.${signature.slice(0, signature.indexOf("("))}()`;
     checkWritable(owner, block, name);
+    // A schema change may evaluate an expression several times for one row.
+    if (execution.sequences !== undefined) throw notSupported(`${name} in a schema change`);
     if (owner.roles.isRestricted) throw restricted(`call ${name}`);
     return await work(await sagasOf(owner), sagaCallOf(execution), args, execution).catch(throwAsSqlError);
   });
@@ -72,8 +74,6 @@ const stepOf = ({ namespace, worker, run, path }: Arguments): StepRequest => ({
 
 const START_OPTIONS =
   "id? text, queue? text, delay? interval, start_at? timestamptz, priority? int4, key? text, namespace? text, version? int4, traceparent? text";
-/** Enough for the id of the run that an event has started, which begins those of its children. */
-const ORIGIN_CHARS_MAX = 64;
 const STEP = "namespace text, worker text, run text, path text";
 
 export const sagaFunctions: readonly SessionFunction[] = [
@@ -90,8 +90,7 @@ export const sagaFunctions: readonly SessionFunction[] = [
     });
   }),
   // For `ctx.sql`.
-  sagaFunction(`begin_step(${STEP}, timeout_ms int4) text`, async (sagas, call, args, { owner, block }) => {
-    block.origin = stepOf(args).run.slice(0, ORIGIN_CHARS_MAX);
+  sagaFunction(`begin_step(${STEP}, timeout_ms int4) text`, async (sagas, call, args, { owner }) => {
     // A worker that is suspended must not keep its locks from the next owner of the run.
     changeSetting(owner, "idle_in_transaction_session_timeout", String(numberOf(args["timeout_ms"])), true);
     return (await sagas.beginStep(call, stepOf(args))) ?? null;

@@ -162,7 +162,9 @@ export function eventsScenario(seed: number, faults: readonly Fault[], durationM
   const client = async (c: Client): Promise<void> => {
     working++;
     while (!isSetUp) {
-      if (c.number === 1) isSetUp = (await c.call(c.anyNode(), setUp, CALL)).type === "response";
+      const call = c.number === 1 ? await c.call(c.anyNode(), setUp, CALL) : undefined;
+      if (call?.type === "response") isSetUp = true;
+      else if (call !== undefined) assert(c.nowMs < durationMs + SETTLE_MS, "the subscriptions are created", { call });
       await c.sleep(50);
     }
     while (!c.stopping || committed < COMMITS_MIN) {
