@@ -172,7 +172,7 @@ test("webhook/at-least-once, event-dispatch/isolated: notifications are retried,
       response.writeHead(isFailing ? 503 : 200).end();
     });
   }).listen(0, "127.0.0.1");
-  onTestFinished(() => void server.close().closeAllConnections());
+  onTestFinished(() => server.close().closeAllConnections());
   await once(server, "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const eve = await node.addUser("eve", "all bucket:hooks");

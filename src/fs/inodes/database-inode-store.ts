@@ -214,7 +214,7 @@ class DatabaseInodeStore implements InodeStore {
   }
 
   async #reportClose(request: InodeCalls["setattr"]["request"], options: InodeOptions): Promise<Found> {
-    const changes = [request.size, ...Object.values(attributesIn(request))];
+    const changes: unknown[] = Object.values({ ...attributesIn(request), size: request.size });
     check(
       changes.every((one) => one === undefined),
       "close",

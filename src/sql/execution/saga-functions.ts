@@ -74,6 +74,8 @@ const stepOf = ({ namespace, worker, run, path }: Arguments): StepRequest => ({
 
 const START_OPTIONS =
   "id? text, queue? text, delay? interval, start_at? timestamptz, priority? int4, key? text, namespace? text, version? int4, traceparent? text";
+/** Enough for the id of the run that an event has started, which begins those of its children. */
+const ORIGIN_CHARS_MAX = 64;
 const STEP = "namespace text, worker text, run text, path text";
 
 export const sagaFunctions: readonly SessionFunction[] = [
@@ -90,7 +92,8 @@ export const sagaFunctions: readonly SessionFunction[] = [
     });
   }),
   // For `ctx.sql`.
-  sagaFunction(`begin_step(${STEP}, timeout_ms int4) text`, async (sagas, call, args, { owner }) => {
+  sagaFunction(`begin_step(${STEP}, timeout_ms int4) text`, async (sagas, call, args, { owner, block }) => {
+    block.origin = stepOf(args).run.slice(0, ORIGIN_CHARS_MAX);
     // A worker that is suspended must not keep its locks from the next owner of the run.
     changeSetting(owner, "idle_in_transaction_session_timeout", String(numberOf(args["timeout_ms"])), true);
     return (await sagas.beginStep(call, stepOf(args))) ?? null;

@@ -212,7 +212,11 @@ async function start(ports: Ports, id: number, seed: number, sagas: readonly Any
   const query = async (script: string): ReturnType<typeof rowsOf> => {
     const listener = { notice: () => undefined, notification: () => undefined, setting: () => undefined };
     const session = await sql.open({ user: "althing", database: "althing", settings: new Map(), listener });
-    return await rowsOf(session, script).finally(() => session.close());
+    try {
+      return await rowsOf(session, script);
+    } finally {
+      await session.close();
+    }
   };
   const close = async (): Promise<void> => {
     engine.kill();
