@@ -22,6 +22,8 @@ export function checkedTransaction(action: string, tx: FileTransaction | undefin
   throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: tx must be a SQL transaction, such as ${what}`);
 }
 
+const partBytesOf = (index: number): number => PART_BYTES * 2 ** Math.floor(index / PARTS_PER_SIZE);
+
 /** Fails with the errors of `tx`. After a failure in a later part, the transaction cannot commit. */
 export async function writeIn(
   tx: FileTransaction,
@@ -32,7 +34,7 @@ export async function writeIn(
   const { contentType = null, metadata, ifMatch = null, createNew = false, signal } = options;
   const attributes = [contentType, metadata === undefined ? null : JSON.stringify(metadata), ifMatch, createNew];
   let result: unknown;
-  for await (const { bytes, isLast } of partsOf(data, (i) => PART_BYTES * 2 ** Math.floor(i / PARTS_PER_SIZE))) {
+  for await (const { bytes, isLast } of partsOf(data, partBytesOf)) {
     if (signal?.aborted === true) throw new AlthingError("ABORTED", `Cannot write ${path}: its signal was aborted`);
     result = await (result === undefined
       ? tx.query(PUT, [path, bytes, ...attributes, !isLast])

@@ -1,9 +1,9 @@
 /** `althing.start`, `althing.signal` and `althing.cancel`, and the functions that an engine calls for its steps. */
 import type { MessageRequest, SagaCall, SqlSagas, StartRequest, StepRequest } from "../contract/sql-sagas.ts";
+import type { SessionFunction } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { Interval, type SqlValue } from "../values/sql-value.ts";
 import { type Arguments, althingFunction } from "./althing-function.ts";
-import type { SessionFunction } from "../query/query-plan.ts";
 import { warn } from "./notices.ts";
 import { sagaCallOf, sagasOf, throwAsSqlError } from "./saga-writes.ts";
 import type { SessionExecution } from "./session-context.ts";
