@@ -138,6 +138,18 @@ describe("althing.start", () => {
     expect(await shop.run("e-now").result()).toBe(5);
   });
 
+  test("runs of one key execute in commit order, and their transactions do not conflict", async () => {
+    const other = await node.connectSql("boss");
+    const start = "select althing.start('keyed', to_jsonb(n), 'key-' || n, key => 'clé', namespace => 'keys')";
+    await other.query(`begin isolation level repeatable read; ${start} from generate_series(4, 5) n`);
+    await db.query(`${start} from generate_series(1, 3) n`);
+    await other.query("commit");
+    const order: number[] = [];
+    const keyed = saga("keyed", (ctx, n: number) => ctx.step("note", () => order.push(n)));
+    await (await engineWith({ namespace: "keys", sagas: [keyed] })).run("key-5").result();
+    expect(order).toEqual([1, 2, 3, 4, 5]);
+  });
+
   test("a run without a version gets the highest one of its worker", async () => {
     await db.query(
       "select althing.start('versions', id => 'f-new'), althing.start('versions', id => 'f-old', version => 3)",
@@ -229,6 +241,16 @@ describe("althing.signal and althing.cancel", () => {
     for (const data of [1, 2]) await run.signal("go", data);
     expect(await run.result()).toEqual([1, 2]);
     expect((await db.query("commit")).command).toBe("COMMIT");
+  });
+
+  test("a signal wakes a run that has left memory", async () => {
+    const evicting = await engineWith({ namespace: "evicts", sagas: [waits], evictAfterMs: 1 });
+    const run = await evicting.start(waits, undefined);
+    await expect.poll(async () => (await run.status()).owner).toBe("");
+    await db.query("select althing.signal($1, 'go', to_jsonb(n), namespace => 'evicts') from generate_series(1, 2) n", [
+      run.id,
+    ]);
+    expect(await run.result()).toEqual([1, 2]);
   });
 
   test("they warn and return false if the run has ended or does not exist", async () => {
