@@ -15,6 +15,7 @@ import { fileSessionMutants } from "./file-sessions.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
 import { fileSpaceMutants } from "./file-space.ts";
 import { filesMutants } from "./files.ts";
+import { formatMutants } from "./formats.ts";
 import { groupMutants } from "./group.ts";
 import { inodeMutants } from "./inodes.ts";
 import { keyspaceMutants } from "./keyspace.ts";
@@ -97,6 +98,7 @@ export const mutants: readonly Mutant[] = [
   ...tlsMutants,
   ...removalMutants,
   ...replicationMutants,
+  ...formatMutants,
   ...mapreduceMutants,
   ...auditMutants,
   ...availabilityMutants,

@@ -17,7 +17,7 @@
  */
 import { constantDelay } from "../../base/backoff.ts";
 import { AlthingError, type ErrorCode, hasCode, isCoreError, messageOf } from "../../base/errors.ts";
-import { type Clock, sleep } from "../../ports/clock.ts";
+import type { Clock } from "../../ports/clock.ts";
 import { retry } from "../../ports/retry.ts";
 import type { JobStorage, StorageLocation, Transact } from "../job-storage.ts";
 import type { JobEntry, JobOutcome, RunningTask } from "../master/job-events.ts";
@@ -28,6 +28,7 @@ import { type ExecutorListener, type Executors, isSkipped, type TaskCommand } fr
 import { storeRows, withdrawRows } from "../row-output.ts";
 import type { JobHeader, JobSummary } from "./job-rows.ts";
 import type { JobTimings } from "./job-timings.ts";
+import { PollPause } from "./poll-pause.ts";
 import { breaksJob } from "./row-schemas.ts";
 import {
   type ClaimedJob,
@@ -46,6 +47,8 @@ export interface MasterPorts {
   readonly timings: JobTimings;
   /** The number of concurrent tasks across all nodes. */
   readonly slots: () => number;
+  /** Called when a command has been written. */
+  readonly onAssigned: () => void;
   /** Appends a line to the job's log for users. */
   readonly log: (job: string, line: string) => void;
 }
@@ -70,6 +73,7 @@ export class JobMaster implements Executors {
   readonly #claimed: ClaimedJob;
   readonly #hold: InputHold;
   readonly #cancel = new AbortController();
+  readonly #pause = new PollPause();
   readonly #stop = new AbortController();
   readonly #known = new Map<string, KnownExecutor>();
   /** Stopped executors whose rows still exist. */
@@ -331,6 +335,7 @@ export class JobMaster implements Executors {
     const [executor, { attempt }] = one;
     try {
       await this.#retry(() => this.#ports.workStore.assign(this.#claimed.mastership, { assigned: [one], stopped: [] }));
+      this.#ports.onAssigned();
     } catch (error) {
       if (!hasCode(error, "REQUEST_TOO_LARGE") && !hasCode(error, "REQUEST_INVALID")) throw error;
       this.#listener?.onReport(executor, finalFailure(messageOf(error), attempt));
@@ -338,6 +343,11 @@ export class JobMaster implements Executors {
   }
 
   // Reports
+
+  /** Polls now, because an executor of this node has joined or reported. */
+  wake(): void {
+    this.#pause.wake();
+  }
 
   async #collectAll(): Promise<void> {
     const { clock, timings } = this.#ports;
@@ -358,7 +368,7 @@ export class JobMaster implements Executors {
         if (isReplaced(error) || this.#failure !== undefined) this.kill();
         pauseMs = timings.failureMs;
       }
-      await sleep(clock, pauseMs, signal);
+      await this.#pause.wait(clock, pauseMs, signal);
     }
   }
 
