@@ -45,7 +45,7 @@ function functionLines(): readonly string[] {
     Session: [...sessionFunctions.keys()].filter((name) => !name.startsWith("althing_")),
     "System information and administration": [...systemCatalog.functions.values()]
       .flat()
-      .filter(({ name, extension }) => extension === undefined && !sessionFunctions.has(name))
+      .filter(({ name, extension }) => extension === undefined && !sessionFunctions.has(name) && !name.includes("."))
       .map(({ name }) => name),
   };
   return [

@@ -200,7 +200,8 @@ describe("engine.start(…, { tx })", () => {
     kysely: (work) => new Kysely({ dialect: new PostgresDialect({ pool: poolOf() }) }).transaction().execute(work),
     "postgres.js": (work) => {
       const sql = postgres(url);
-      return sql.begin(work).finally(() => sql.end());
+      onTestFinished(() => sql.end());
+      return sql.begin(work);
     },
     pg: async (work) => {
       const connection = await node.connectSql("boss");

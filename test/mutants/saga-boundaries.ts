@@ -179,8 +179,8 @@ export const sagaBoundaryMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/saga/run/tx-step.ts",
-        find: "await host.once(`${path}/undo`,",
-        replace: "await host.once(`${path}/undo`.slice(0, -5),",
+        find: "await once(attempt, `${path}/undo`,",
+        replace: "await once(attempt, `${path}/undo`.slice(0, -5),",
       },
     ],
     why: "the compensation of a transaction takes the record of the work for its own, and never runs",

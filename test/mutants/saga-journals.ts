@@ -52,7 +52,7 @@ export const sagaJournalMutants: readonly Mutant[] = [
     engine: "unit",
     invariant: "saga-home/speed-only",
     test: ofHomes,
-    edits: [{ file: keyspace, find: "homes: [...run.homes, home]", replace: "homes: run.homes" }],
+    edits: [{ file: keyspace, find: ": [...run.homes, home]", replace: ": run.homes" }],
     why: "the third owner of a run does not find the steps of the second, and does them again",
   },
   {

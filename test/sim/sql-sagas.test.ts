@@ -120,9 +120,11 @@ async function work(client: Client): Promise<number> {
     const call = await client.call(client.anyNode(), ({ sql }) => insert(sql, id, commits), { timeoutMs: 400 });
     if (!commits) rolledBack.push(id);
     if (call.type === "response") acknowledged.push(id);
-    const text = id % 4 === 0 ? UNMATCHED : id % 4 === 2 ? PAY : undefined;
-    const read = text && (await client.call(client.anyNode(), ({ sql }) => sql.query(text), { timeoutMs: 400 }));
-    if (text === UNMATCHED && read && read.type === "response") expect(read.value).toEqual([]);
+    if (id % 2 === 0) {
+      const text = id % 4 === 0 ? UNMATCHED : PAY;
+      const read = await client.call(client.anyNode(), ({ sql }) => sql.query(text), { timeoutMs: 400 });
+      if (text === UNMATCHED && read.type === "response") expect(read.value).toEqual([]);
+    }
     await client.sleep(client.random.below(200));
   }
   const rows = await ask(client, async (sql) => {
@@ -159,7 +161,7 @@ it.each(Array.from({ length: count }, (_, index) => firstSeed + index))(
     let orders = 0;
     await runSimulation<Program>({
       ...{ seed, nodes: NODES, clients: 1, durationMs: 12_000, healWithinMs: 240_000, host: nodeSimHost },
-      faults: { kinds, meanGapMs: 1_500, electionMs: 1_000, folders: ["wal", "meta", "tablets", "groups.d"] },
+      faults: { kinds, meanGapMs: 1_500, electionMs: 1_000 },
       factory: { start: startProgram },
       isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
       client: async (client) => {

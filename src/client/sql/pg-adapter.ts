@@ -18,7 +18,8 @@ const scripts: Readonly<Record<string, string>> = {
   ROLLBACK: `ROLLBACK TO ${SAVEPOINT}; RELEASE ${SAVEPOINT}`,
 };
 
-let defaultTypes: Promise<NonNullable<PgQuery["types"]>> | undefined;
+type Types = NonNullable<PgQuery["types"]>;
+let defaultTypes: Promise<Types> | undefined;
 
 /** Its name must not contain "Pool": Drizzle then treats it as one connection. */
 export class TransactionAsPg implements PgAdapter {
@@ -35,7 +36,7 @@ export class TransactionAsPg implements PgAdapter {
     if (verb !== undefined) return await this.#control(verb.toUpperCase(), modes);
     const parameters = (given ?? values).map((value) => parameterText(withLocalDates(value)));
     const { columns, rows, tag } = await this.#run(text, parameters);
-    const known = types ?? (await (defaultTypes ??= import("pg").then(({ default: pg }) => pg.types)));
+    const known: Types = types ?? (await (defaultTypes ??= import("pg").then(({ default: pg }) => pg.types)));
     const parsers = columns.map(({ oid }) => known.getTypeParser(oid, "text"));
     const arrays = rows.map((row) => row.map((value, i) => (value === null ? null : parsers[i]?.(value))));
     const objectOf = (row: readonly unknown[]): object => Object.fromEntries(columns.map((it, i) => [it.name, row[i]]));

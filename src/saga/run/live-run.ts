@@ -469,8 +469,11 @@ export class LiveRun implements ProgramHost {
       const source = this.prefix === "" ? inputSource(saga, this.#beginning.entries, this.#start.isUnchecked) : "given";
       // saga-input/checked-first
       if (source === "due") input = this.#json("the input", await checkedInput(saga, decodePayload(input)));
-      if (source !== "given") input = this.#value(INPUT_PATH, input ?? "") || undefined;
-      const output = await saga.run(new BranchScope(this, this.prefix), decodePayload(input));
+      if (source !== "given") input = this.#value(INPUT_PATH, input ?? "");
+      const output = await saga.run(
+        new BranchScope(this, this.prefix),
+        decodePayload(input === "" ? undefined : input),
+      );
       const data = this.#json("the result of the saga", output);
       this.dispatch({ type: "returned", data });
     } catch (error) {

@@ -10,7 +10,7 @@ import type { AnySaga } from "../saga.ts";
 /** No name of an operation contains `#`. */
 export const INPUT_PATH = "#input";
 
-/** `recorded`: replay the value at `INPUT_PATH`. `due`: validate the input and record it. `given`: use the header's input. */
+/** `recorded`: replay the value at `INPUT_PATH`. `due`: validate and record it. `given`: use the header's input. */
 export function inputSource(
   saga: AnySaga,
   entries: readonly Entry[],

@@ -42,7 +42,7 @@ async function runPython(endpoint: string, script: string): Promise<string> {
 
 describeWithNeeds("sagas from Python", [psycopg], () => {
   test("each committed order has one run, whose SQL steps take effect once although their node is killed", async () => {
-    await using cluster = await Cluster.start(althingSpec({ preferBuilt: true }), { ports: await freePorts(6) });
+    await using cluster = await Cluster.start(althingSpec(), { ports: await freePorts(6) });
     const [first, second] = cluster.nodes;
     await runPython(first?.endpoint ?? "", START);
     let killed: Promise<void> | undefined;
