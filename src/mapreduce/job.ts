@@ -4,8 +4,8 @@ import { checkKnownOptions } from "../base/known-options.ts";
 import type { Aggregate } from "./aggregates.ts";
 import { type Codec, f64, type KeyCodec, str } from "./codecs.ts";
 import type { Values } from "./engine/groups.ts";
-import { isAsync } from "./engine/ordered-calls.ts";
 import type { Format } from "./formats/format.ts";
+import { isAsync } from "./is-async.ts";
 import { type OutputFormat, text } from "./outputs.ts";
 
 /** A set of files and their format. Without paths, the files come from the command line. */
@@ -16,11 +16,11 @@ export interface Input<R> {
 
 export interface TaskContext<S = unknown> {
   /** Increments a counter of the job. Failed and duplicate attempts are not counted. */
-  count(counter: string, by?: number): void;
+  readonly count: (counter: string, by?: number) => void;
   /** Writes a record to one of the job's `outputs`. */
-  write(output: string, key: unknown, value?: unknown): void;
+  readonly write: (output: string, key: unknown, value?: unknown) => void;
   /** Returns the local path of one of the job's `sideFiles`. */
-  sideFile(name: string): string;
+  readonly sideFile: (name: string) => string;
   /** From `--param name=value`, or `params` of `run`. */
   readonly params: Readonly<Record<string, string>>;
   /** An idempotency key for side effects: unique to the task, and the same in all its attempts. */

@@ -7,8 +7,8 @@
 import { AlthingError } from "../base/errors.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
 import { json, str, tuple, u32 } from "./codecs.ts";
-import { isAsync } from "./engine/ordered-calls.ts";
 import { rejectPromise } from "./engine/task.ts";
+import { isAsync } from "./is-async.ts";
 import { type EmitOutput, type Input, type Job, type JobOptions, job, type TaskContext } from "./job.ts";
 
 export type JoinType = "inner" | "left" | "right" | "full";

@@ -16,8 +16,6 @@ export const DEFAULT_CONCURRENCY = 16;
 /** job-async/bounded: the calls that have started and are not applied, as a multiple of the concurrency. */
 export const WINDOW_FACTOR = 8;
 
-export const isAsync = (call: unknown): boolean => Object.prototype.toString.call(call) === "[object AsyncFunction]";
-
 export class OrderedCalls {
   readonly #concurrency: number;
   readonly #heartbeat: (() => void) | undefined;

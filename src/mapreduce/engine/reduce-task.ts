@@ -2,6 +2,7 @@
 import { AlthingError, isCoreError } from "../../base/errors.ts";
 import { bytes as bytesCodec, str } from "../codecs.ts";
 import { identityReduce } from "../identity-reduce.ts";
+import { isAsync } from "../is-async.ts";
 import type { AnyJob, TaskContext } from "../job.ts";
 import type { OutputFormat } from "../outputs.ts";
 import { slice } from "../slice.ts";
@@ -11,7 +12,6 @@ import { GroupReader } from "./groups.ts";
 import { type EngineOptions, fanInFor, writeCombined } from "./map-output.ts";
 import { Merge, narrow } from "./merge.ts";
 import { NamedOutputs, type OutputOptions } from "./named-outputs.ts";
-import { isAsync } from "./ordered-calls.ts";
 import { type EngineHost, type Run, RunCursor } from "./run-file.ts";
 import { mergeAll, type ShufflePlan } from "./shuffle-plan.ts";
 import type { SortedRecords } from "./sorted-records.ts";

@@ -1,0 +1,2 @@
+/** Jobs select the asynchronous path by how a function is declared, before its first call (ADR 184). */
+export const isAsync = (call: unknown): boolean => Object.prototype.toString.call(call) === "[object AsyncFunction]";
