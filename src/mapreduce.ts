@@ -28,6 +28,13 @@ export type { S3Access } from "./client/s3-client.ts";
 export { broadcastJoin } from "./jobs/broadcast-join.ts";
 export type { JobResult, JobRunEvent, RunJobOptions } from "./jobs/job-options.ts";
 export {
+  type ParquetOptions,
+  type ParquetOutputOptions,
+  type ParquetType,
+  parquet,
+  parquetOutput,
+} from "./jobs/parquet-formats.ts";
+export {
   type Aggregate,
   collect,
   count,
@@ -47,6 +54,7 @@ export { byteLines } from "./mapreduce/formats/byte-lines.ts";
 export { type CsvOptions, csv } from "./mapreduce/formats/csv.ts";
 export { jsonl } from "./mapreduce/formats/jsonl.ts";
 export { lines, words } from "./mapreduce/formats/lines.ts";
+export type { HiveOptions, TextOptions } from "./mapreduce/formats/text-options.ts";
 export { identityReduce } from "./mapreduce/identity-reduce.ts";
 export type { BadRecord, InlineInput, InlineOptions, InlineResult } from "./mapreduce/inline.ts";
 export { type IterateOptions, iterate } from "./mapreduce/iterate.ts";

@@ -52,9 +52,9 @@ export const sagaBoundaryMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/saga/run/live-run.ts",
-        find: "Math.min(deadlineMs, createdMs + deadlineMs - this.#host.clock.wallMs())",
+        find: "Math.min(deadlineMs, startMs + deadlineMs - this.#host.clock.wallMs())",
         replace:
-          'this.#start.status === "stuck" ? deadlineMs : Math.min(deadlineMs, createdMs + deadlineMs - this.#host.clock.wallMs())',
+          'this.#start.status === "stuck" ? deadlineMs : Math.min(deadlineMs, startMs + deadlineMs - this.#host.clock.wallMs())',
       },
     ],
     why: "each takeover extends the deadline of a stuck run",
@@ -179,8 +179,8 @@ export const sagaBoundaryMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/saga/run/tx-step.ts",
-        find: "await host.once(`${path}/undo`,",
-        replace: "await host.once(`${path}/undo`.slice(0, -5),",
+        find: "await once(attempt, `${path}/undo`,",
+        replace: "await once(attempt, `${path}/undo`.slice(0, -5),",
       },
     ],
     why: "the compensation of a transaction takes the record of the work for its own, and never runs",

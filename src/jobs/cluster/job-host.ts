@@ -17,6 +17,7 @@ import { NodeClock } from "../../host/node-clock.ts";
 import { siblingModule } from "../../host/sibling-module.ts";
 import type { JobHeader } from "../../mapreduce/cluster/job-rows.ts";
 import { OpenJobs } from "../../mapreduce/cluster/open-jobs.ts";
+import { PollPause } from "../../mapreduce/cluster/poll-pause.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { denialOf, taskPermissions } from "../../protocols/api/job-permissions.ts";
@@ -84,13 +85,17 @@ export class JobHost {
   readonly #options: JobHostOptions;
   readonly #jobs: OpenJobs;
   readonly #clock = new NodeClock();
+  readonly #pause = new PollPause();
   readonly #stop = new AbortController();
   #worker: ChildProcess | undefined;
   #ended: Promise<void> = Promise.resolve();
 
   constructor(options: JobHostOptions) {
     this.#options = options;
-    this.#jobs = new OpenJobs(options.keyspace.database, this.#clock);
+    this.#jobs = new OpenJobs(options.keyspace.database, this.#clock, () => {
+      this.#pause.wake();
+      if (this.#worker?.connected === true) this.#worker.send("submitted", () => undefined);
+    });
     void this.#watch();
   }
 
@@ -108,13 +113,14 @@ export class JobHost {
     while (!signal.aborted) {
       let pauseMs = POLL_MS;
       try {
+        if (this.#worker !== undefined) await this.#jobs.listen();
         const mayBeOpen = this.#worker === undefined && keyspace.descriptors.length > 0;
         const isNeeded = mayBeOpen && ((await this.#jobs.exist()) || (await this.#hasRuns()));
         if (isNeeded && !signal.aborted) await this.#start().catch((error: unknown) => this.#startFailed(error));
       } catch {
         pauseMs = RESTART_MS; // there is no quorum, so no job can be submitted either
       }
-      await sleep(this.#clock, pauseMs, signal);
+      await this.#pause.wait(this.#clock, pauseMs, signal);
     }
   }
 

@@ -29,7 +29,8 @@ export interface JobToSubmit {
 
 type JobSource = Pick<JobClient, "view" | "lines" | "cancel">;
 
-const POLL_MS = 250;
+/** The pause between polls is a tenth of the time since the start, within these bounds. */
+const [POLL_MS_MIN, POLL_MS_MAX] = [25, 250];
 /** Workers consider an upload abandoned after an hour. */
 const RENEW_MS = 300_000;
 /** How long the cluster may be unresponsive before the submitter stops polling. The job continues. */
@@ -156,7 +157,8 @@ export async function followJob(
 ): Promise<JobResult> {
   const follower = new Follower(jobs, id, onEvent);
   let isCancelled = false;
-  for (let respondedMs = performance.now(); ; ) {
+  const startedMs = performance.now();
+  for (let respondedMs = startedMs; ; ) {
     try {
       if (signal?.aborted === true && !isCancelled) {
         await jobs.cancel(id).catch((error: unknown) => {
@@ -171,7 +173,7 @@ export async function followJob(
       const isTransient = error instanceof AlthingError && error.retry !== "never" && !hasCode(error, "ABORTED");
       if (!isTransient || performance.now() - respondedMs > UNRESPONSIVE_MS) throw error;
     }
-    await pause(POLL_MS);
+    await pause(Math.min(POLL_MS_MAX, Math.max(POLL_MS_MIN, (performance.now() - startedMs) / 10)));
   }
 }
 

@@ -24,7 +24,7 @@
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError, messageOf } from "../../base/errors.ts";
 import { ExpiryTracker, LivenessSession, newSessionId } from "../../database/liveness.ts";
-import { type Clock, sleep } from "../../ports/clock.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { StorageLocation } from "../job-storage.ts";
 import { JobMaster, type MasterPorts, removeAll } from "./job-master.ts";
@@ -33,6 +33,7 @@ import { ABANDONED_MS, ignoreInvalidRow, type JobStore } from "./job-store.ts";
 import { type JobProcesses, JobTasks } from "./job-tasks.ts";
 import type { JobTimings } from "./job-timings.ts";
 import type { NodeRuns } from "./node-runs.ts";
+import { PollPause } from "./poll-pause.ts";
 import { breaksJob } from "./row-schemas.ts";
 import { finalFailure, isReplaced, type PollResult, type WorkStore } from "./work-store.ts";
 
@@ -94,6 +95,7 @@ export class JobWorker {
   readonly #ports: WorkerPorts;
   readonly #settings: WorkerSettings;
   readonly #stop = new AbortController();
+  readonly #pause = new PollPause();
   readonly #expiry: ExpiryTracker;
   readonly #masters = new Map<string, JobMaster>();
   readonly #tasks = new Map<string, JobTasks>();
@@ -142,13 +144,18 @@ export class JobWorker {
         else if (!(error instanceof AlthingError)) throw error;
         pauseMs = timings.failureMs;
       }
-      await sleep(clock, pauseMs, signal);
+      await this.#pause.wait(clock, pauseMs, signal);
     }
     const session = this.#session;
     if (session !== undefined) await this.#print().catch(() => undefined);
     this.close();
     this.#drop();
     await session?.end();
+  }
+
+  /** Polls now, because a job was submitted, a task assigned or a line printed. */
+  wake(): void {
+    this.#pause.wake();
   }
 
   /** Ends `run`. Other workers take over immediately. */
@@ -302,7 +309,11 @@ export class JobWorker {
     if (claimed === undefined || this.#stop.signal.aborted) return;
     const slots = (): number => this.#slots;
     const { timings } = this.#settings;
-    const master = new JobMaster({ ...this.#ports, timings, slots, log: (id, line) => this.#log(id, line) }, claimed);
+    const onAssigned = (): void => this.wake();
+    const master = new JobMaster(
+      { ...this.#ports, timings, slots, onAssigned, log: (id, line) => this.#log(id, line) },
+      claimed,
+    );
     this.#masters.set(job, master);
     void this.#runMaster(claimed.header, master);
   }
@@ -370,7 +381,8 @@ export class JobWorker {
         processes.close();
         return;
       }
-      const ports = { workStore, clock, timings, storage, runs, onEnded: () => this.#ended() };
+      const onReported = (): void => this.#masters.get(job.id)?.wake();
+      const ports = { workStore, clock, timings, storage, runs, onReported, onEnded: () => this.#ended() };
       tasks = new JobTasks(ports, worker, job, processes);
       this.#tasks.set(job.id, tasks);
     }
@@ -390,7 +402,9 @@ export class JobWorker {
   #log(job: string, line: string): void {
     const lines = this.#lines.get(job) ?? { count: 0, rows: 0, waiting: [], sending: undefined };
     this.#lines.set(job, lines);
-    if (lines.count++ < LINES_MAX) lines.waiting.push([Math.floor(this.#ports.clock.wallMs()), line.slice(0, 1_000)]);
+    if (lines.count++ >= LINES_MAX) return;
+    lines.waiting.push([Math.floor(this.#ports.clock.wallMs()), line.slice(0, 1_000)]);
+    this.wake(); // a small job may end before the next poll, and its submitter would miss the line
   }
 
   /** job-worker/log-once */

@@ -19,13 +19,16 @@ export class OpenJobs {
   readonly #watch: KeyWatch;
   readonly #clock: Clock;
   #isNotified = false;
+  #isWatched = false;
   #recheckAtMs = 0;
 
-  constructor(db: Pick<Database, "withValues">, clock: Clock) {
+  constructor(db: Pick<Database, "withValues">, clock: Clock, onSubmitted: () => void = () => undefined) {
     this.#jobStore = new JobStore(db);
     this.#clock = clock;
-    this.#watch = db.withValues(textValues, "reserved").watch(() => {
+    this.#watch = db.withValues(textValues, "reserved").watch(({ type }) => {
       this.#isNotified = true;
+      this.#isWatched = false;
+      if (type === "changed") onSubmitted();
     });
   }
 
@@ -39,6 +42,14 @@ export class OpenJobs {
     if (await this.#jobStore.hasOpenJobs()) return true;
     if (isWatched) this.#recheckAtMs = this.#clock.monotonicMs() + RECHECK_MS;
     return false;
+  }
+
+  /** Instead of `exist`, while the node has a worker: keeps the notifications coming, without a read. */
+  async listen(): Promise<void> {
+    if (this.#isWatched) return;
+    this.#isWatched = true;
+    // After a failure, the worker still polls.
+    if (!(await this.#watch.add([key("channel")]).catch(() => false))) this.#isWatched = false;
   }
 
   close(): void {
