@@ -1,4 +1,4 @@
-/** The part `spark` of `npm run bench mapreduce`: one word count on Althing, on Althing with Spark, and in Spark SQL. */
+/** The part `spark` of `npm run bench mapreduce`: word count on Althing, with `--engine spark`, and in Spark SQL. */
 import { execFileSync } from "node:child_process";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

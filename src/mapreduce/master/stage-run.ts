@@ -149,7 +149,7 @@ export class StageRun implements ExecutorListener {
     this.#machine = new JobMachine(this.#tasks, settings.rules, plan.stage);
   }
 
-  /** For another scheduler: the command of each task, maps first. It completes attempt names and the runs of reduces. */
+  /** The command of each task, maps first, for another scheduler. That completes attempt names and adds the runs. */
   get commands(): readonly TaskCommand[] {
     return this.#tasks.map(({ key }) =>
       this.#commandOf({ task: key, attempt: `${key}.${this.#plan.stage}`, maps: [] }),
