@@ -31,9 +31,10 @@ import { EncryptionError } from "../encryption/encryption-error.ts";
 import type { NameTree, RetainingLocation } from "../namespace/name-tree.ts";
 import { TransactionRows } from "../namespace/transaction-rows.ts";
 import { BatchDelay } from "./batch-delay.ts";
-import { type ObjectName, ObjectStoreError } from "./object-store.ts";
+import { type ObjectName, ObjectStoreError, type Origin } from "./object-store.ts";
 import { isInBlobs, mayHaveCommitted } from "./owned-content.ts";
 import type { PendingSpace } from "./pending-space.ts";
+import type { EventCause } from "./subscribers.ts";
 
 /** A transaction's rows and its side effects. */
 export class QueuedChange {
@@ -46,6 +47,11 @@ export class QueuedChange {
   bucket: string | undefined;
   /** The transaction adds an entry for `garbage.ts`. */
   hasGarbage = false;
+  /** For the events of the running change. */
+  cause: EventCause = "put";
+  origin: string | undefined;
+  /** A path that exists only during the running change, so it has no events. */
+  unreported: string | undefined;
 
   constructor(rows: TransactionRows) {
     this.rows = rows;
@@ -56,11 +62,13 @@ export class QueuedChange {
   }
 }
 
-export interface Change<R> extends Needs {
+export interface Change<R> extends Needs, Origin {
   /** New blobs that the change references. */
   readonly contents?: readonly Content[];
   /** The bucket that it writes to. Default: the bucket of the last of `objects`. */
   readonly bucket?: string;
+  /** For events. Default `put`. */
+  readonly cause?: EventCause;
   /** fs-write/guessed-reads: it writes an object that usually does not exist yet. */
   readonly isPut?: boolean;
   /** It must not see the folders that earlier changes of its batch have emptied. */
@@ -239,6 +247,9 @@ async function attempt(
   const [mark, locations, contents] = [rows.mark, emptied.length, released.length];
   const bucket = change.bucket ?? change.objects.at(-1)?.bucket;
   work.bucket = bucket;
+  work.cause = change.cause ?? "put";
+  work.origin = change.origin;
+  work.unreported = undefined;
   try {
     const result = await change.run(work); // first, because its errors are final and a retry would not help
     if (bucket !== undefined && change.contents?.some(isInBlobs) === true)
@@ -254,7 +265,7 @@ async function attempt(
   }
 }
 
-function sessionsOf(changes: readonly Change<unknown>[]): readonly number[] {
+export function sessionsOf(changes: readonly Change<unknown>[]): readonly number[] {
   const sessions = new Set<number>();
   for (const { contents = [] } of changes) {
     for (const content of contents) {

@@ -19,6 +19,7 @@ import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { StatementParser } from "../syntax/packed-statements.ts";
 import type { AskPeers } from "./activity.ts";
 import type { QueryThreadOptions } from "./query-threads.ts";
+import type { SqlFiles } from "./sql-files.ts";
 import type { SqlSagas } from "./sql-sagas.ts";
 
 export interface SqlServerOptions {
@@ -61,6 +62,8 @@ export interface SqlServerOptions {
   readonly roles?: SqlRoleStore;
   /** Loads the sagas behind the schema `althing`. If absent, its functions and views fail with 0A000. */
   readonly sagas?: (() => Promise<SqlSagas>) | undefined;
+  /** Loads the files behind `althing.put_file`. If absent, it fails with 0A000. */
+  readonly files?: (() => Promise<SqlFiles>) | undefined;
   /** Parses large SQL strings off the main thread. If absent, all parsing happens on this thread. */
   readonly parser?: StatementParser;
   /**

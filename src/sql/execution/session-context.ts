@@ -272,6 +272,7 @@ export interface SessionExecution extends ChangeExecution {
   readonly catalog: Catalog;
   /** `block.state.sagaWrites` when the statement began. */
   readonly sagaWritesBefore: DeferredWrites | undefined;
+  readonly filesBefore: TransactionBlock["state"]["files"];
   /** Defaults to the node's sequences. */
   readonly sequences?: Sequences;
   /** It only evaluates expressions of a routine, so it has no writes and is not retried. */

@@ -293,6 +293,7 @@ export class StatementSetup {
       statement,
       checked,
       sagaWritesBefore: block.state.sagaWrites,
+      filesBefore: block.state.files,
     };
   }
 
