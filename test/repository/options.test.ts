@@ -93,7 +93,7 @@ const scan = { scan: [unknown] };
 const { coordination } = node;
 const request = [{}, unknown];
 const forward = {
-  step: ["a", nothing, unknown],
+  "step sql": ["a", nothing, unknown],
   map: [[], nothing, unknown],
   http: ["a", "https://a.example", unknown],
 };
@@ -275,6 +275,7 @@ const exempt: Readonly<Record<string, string>> = {
   "althing AlthingError": "the cause and details of an error, as in the constructor of Error",
   "althing EtcdError": "the cause of an error",
   "althing SqlError": "the fields of an error",
+  "althing/saga SagaAbort": "the code and cause of an error",
   "SqlError.with": "the fields of an error",
   "Format.open": "the engine calls it",
   "Slice.eachWord": "the parameter is a function",
