@@ -131,8 +131,8 @@ const slow: readonly string[] = [
 ];
 
 /**
- * Only with ALTHING_LONG=1: the tests of the test rig itself, an engine under 200,000 deletions, Kubernetes,
- * Spark, applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
+ * Only with ALTHING_LONG=1: the tests of the test rig itself, an engine under 200,000 deletions, Kubernetes, Spark,
+ * applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
  * layers above consensus are the same for both engines, and the simulator runs both under faults every time.
  */
 const long: readonly string[] = [
