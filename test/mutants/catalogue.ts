@@ -10,6 +10,7 @@ import { confinementMutants } from "./confinement.ts";
 import { diskMutants } from "./disks.ts";
 import { encryptionMutants } from "./encryption.ts";
 import { erasureMutants } from "./erasure.ts";
+import { eventMutants } from "./events.ts";
 import { fileApiMutants } from "./file-api.ts";
 import { fileSessionMutants } from "./file-sessions.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
@@ -49,8 +50,8 @@ import { sagaFlowMutants } from "./saga-flow.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { scaleMutants } from "./scale.ts";
 import { sqlMutants } from "./sql.ts";
-import { sqlSagaMutants } from "./sql-sagas.ts";
 import { sqlObjectMutants } from "./sql-objects.ts";
+import { sqlSagaMutants } from "./sql-sagas.ts";
 import { threadMutants } from "./threads.ts";
 import { tlsMutants } from "./tls.ts";
 import { txnMutants } from "./txn.ts";
@@ -108,6 +109,7 @@ export const mutants: readonly Mutant[] = [
   ...filesMutants,
   ...erasureMutants,
   ...fileApiMutants,
+  ...eventMutants,
   ...fileSessionMutants,
   ...mountMutants,
   ...s3Mutants,

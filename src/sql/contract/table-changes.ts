@@ -72,6 +72,8 @@ export interface ChangedTable extends TableName {
 export interface TableChanges {
   readonly table: ChangedTable;
   readonly changes: readonly RowChange[];
+  /** The run of a saga whose step has made them. */
+  readonly origin?: string | undefined;
 }
 
 export const encodeTableChanges = (entry: TableChanges): Uint8Array => utf8(JSON.stringify(entry));

@@ -37,4 +37,6 @@ export function undoNestedEffects(execution: SessionExecution): void {
     owner.advisoryLocks.unpin(state.advisoryPins ?? 0);
   }
   discardSagaWrites(execution);
+  const { filesBefore: files } = execution;
+  if (block.state.files !== files) block.state = { ...block.state, files }; // sql-files/with-commit
 }

@@ -27,6 +27,7 @@ import type { StatementChange } from "../dml/plan-change.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { ConstraintChecks } from "../execution/constraint-checks.ts";
+import { publishFiles } from "../execution/file-functions.ts";
 import { HeldNotices } from "../execution/held-notices.ts";
 import { undoNestedEffects } from "../execution/nested-effects.ts";
 import { DescribedPlan, PlanCache } from "../execution/plan-cache.ts";
@@ -473,7 +474,8 @@ export class StatementRunner implements StatementServices {
     if (block.hasDeferredWork) yield* awaited(this.constraints.beforeCommit(block));
     const actions = runCommitActions(this, block);
     if (actions !== undefined) yield* awaited(actions);
-    const { notifications, channels, sagaWrites } = block.state;
+    const { notifications, channels, sagaWrites, files } = block.state;
+    if (files !== undefined) yield* awaited(publishFiles(this.session, block));
     const notifyWorkers = sagaWrites && (yield* awaited(applySagaWrites(this.session, block)));
     if (channels !== undefined && channels.size > 0) yield* awaited(services.notifications.listen(this.session));
     if (notifications.length > 0)

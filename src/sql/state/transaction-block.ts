@@ -17,6 +17,7 @@ import type { CatalogDraft } from "../catalog/catalog-change.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
 import type { RoleDraft } from "../catalog/roles.ts";
 import type { TemporaryObjects } from "../catalog/temporary-objects.ts";
+import type { FileChange } from "../contract/sql-files.ts";
 import type { ConstraintCheck } from "../dml/constraint-check.ts";
 import type { DeferredEvents } from "../dml/trigger-events.ts";
 import { SqlError } from "../sql-error.ts";
@@ -39,6 +40,8 @@ export interface BlockState {
   readonly notifications: PendingNotifications;
   /** Starts of runs and messages to them, which are written at commit. */
   readonly sagaWrites?: DeferredWrites | undefined;
+  /** The files that are put or deleted at commit, by path. */
+  readonly files?: ReadonlyMap<string, FileChange> | undefined;
   /** LISTEN and UNLISTEN take effect at commit. undefined: the transaction ran neither. */
   readonly channels: ReadonlySet<string> | undefined;
   /** Keys and foreign keys that are checked at the commit. */
@@ -105,6 +108,8 @@ export class TransactionBlock {
   /** READ UNCOMMITTED was requested. It behaves as READ COMMITTED, and only SHOW reports the difference. */
   isUncommitted: boolean;
   isFailed = false;
+  /** The run whose `ctx.sql` step this transaction is. Its events record that, so that loops are found. */
+  origin: string | undefined;
   /** A statement has run, so the level is fixed. */
   isUsed = false;
   /** The rows that its statements have changed since it last yielded to the event loop. */
