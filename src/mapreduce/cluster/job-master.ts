@@ -359,7 +359,9 @@ export class JobMaster implements Executors {
         await this.#collect();
         // Workers allocate their slots based on these two numbers.
         const isNew = this.#known.size !== this.#last?.executors || this.#needed !== this.#last.needed;
-        if (isNew || clock.monotonicMs() - summaryMs >= timings.progressMs) {
+        // A small stage may end before the next periodic summary, and its submitter would never see it.
+        const isPlanned = (this.#stage?.inputBytes ?? 0) !== this.#last?.inputBytes;
+        if (isNew || isPlanned || clock.monotonicMs() - summaryMs >= timings.progressMs) {
           summaryMs = clock.monotonicMs();
           await this.#summarize();
         }
