@@ -39,6 +39,7 @@ import type { TaskPorts } from "../ports/background-task.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
 import { isLoopback, parseAddress } from "../protocols/address.ts";
+import { SessionBuckets } from "../protocols/api/session-buckets.ts";
 import type { DevControl } from "../protocols/console/dev-control.ts";
 import type { NodeReportOptions } from "../protocols/console/node-report.ts";
 import { RecentEvents } from "../protocols/console/recent-events.ts";
@@ -400,6 +401,7 @@ function dataServices(
         keyspace.descriptors
           .filter((tablet) => rangesOverlap(tablet.range, range))
           .map(({ tablet, range: { from }, replicas }) => ({ tablet, from, nodes: replicas })),
+      buckets: (client) => new SessionBuckets(files.objects, node.access, client),
       parser,
       ...budget,
       analyzeMs: options.node.timings.sqlAnalyzeMs,

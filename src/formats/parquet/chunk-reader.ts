@@ -26,10 +26,12 @@ export class TooLarge extends RangeError {}
 /** parquet/bounded-memory. Shared by the columns of one read. */
 export class Budget {
   readonly limit: number;
+  readonly #onCharge: ((bytes: number) => void) | undefined;
   #used = 0;
 
-  constructor(limit: number) {
+  constructor(limit: number, onCharge?: (bytes: number) => void) {
     this.limit = limit;
+    this.#onCharge = onCharge;
   }
 
   /** A negative size releases memory. */
@@ -37,6 +39,7 @@ export class Budget {
     this.#used += bytes;
     if (this.#used > this.limit)
       throw new TooLarge(`its pages need more than ${Math.ceil(this.limit / 2 ** 20)} MiB of memory`);
+    this.#onCharge?.(bytes);
   }
 }
 

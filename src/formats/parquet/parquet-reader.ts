@@ -48,7 +48,14 @@ export async function openParquet(given: FileSource, givenOptions: ParquetOption
   const { path, size } = given;
   const source: FileSource = { path, size, read: (from, to) => given.read(from, to).catch(rethrowAsCaller) };
   const { memoryBytes = MEMORY_BYTES, compression, pause } = givenOptions;
-  const options = { compression, memoryBytes, pause: async () => await pause?.().catch(rethrowAsCaller) };
+  const onMemory = (bytes: number): void => {
+    try {
+      givenOptions.onMemory?.(bytes);
+    } catch (error) {
+      rethrowAsCaller(error);
+    }
+  };
+  const options = { compression, memoryBytes, onMemory, pause: async () => await pause?.().catch(rethrowAsCaller) };
   let footerAt = Math.max(0, size - 8);
   try {
     const tail = new Cursor(size < 12 ? new Uint8Array(0) : await source.read(Math.max(0, size - TAIL_BYTES), size));
@@ -58,7 +65,7 @@ export async function openParquet(given: FileSource, givenOptions: ParquetOption
     const length = tail.view.getUint32(tail.bytes.length - 8, true);
     if (length > size - 12) throw new RangeError(`its footer declares ${length} bytes`);
     footerAt -= length;
-    const budget = new Budget(memoryBytes);
+    const budget = new Budget(memoryBytes, onMemory);
     budget.charge(4 * length);
     const isInTail = length + 8 <= tail.bytes.length;
     const footer = isInTail ? tail.bytes.subarray(-length - 8, -8) : await source.read(footerAt, size - 8);
@@ -165,7 +172,7 @@ class OpenFile implements ParquetFile {
     const group = this.rowGroups[rowGroup];
     if (group === undefined) throw new FormatError(`Cannot read ${source.path}: it has no row group ${rowGroup}`);
     const fields = names.map((name) => this.#fields.get(name) ?? this.#noColumn(name));
-    const budget = new Budget(this.#options.memoryBytes);
+    const budget = new Budget(this.#options.memoryBytes, this.#options.onMemory);
     const leafCount = fields.reduce((sum, { leaves }) => sum + leaves.length, 0);
     const readBytes = Math.ceil(Math.min(4 * MIB, budget.limit / 8 / leafCount));
     const options = { ...this.#options, source, budget, readBytes };

@@ -16,6 +16,8 @@ export interface ParquetOptions {
   readonly compression: Compression;
   /** The limit for the pages that are in memory at the same time, one or two for each column. Default: 512 MiB. */
   readonly memoryBytes?: number;
+  /** Called before memory is allocated, and with a negative size when it is released. It may throw to cancel. */
+  readonly onMemory?: (bytes: number) => void;
   /** Awaited after every few milliseconds of decoding. It may yield to the event loop, or throw to cancel. */
   readonly pause?: () => Promise<void>;
 }

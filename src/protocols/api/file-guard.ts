@@ -7,6 +7,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { fileAudience } from "../../access/authenticator.ts";
+import type { Authorizer } from "../../access/authorizer.ts";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { GUEST, type Principal } from "../../access/principal.ts";
 import { assert } from "../../base/assert.ts";
@@ -153,48 +154,24 @@ export class FileGuard {
 
   /** Whether no policy can deny the principal anything. */
   hasAllFiles(principal: Principal): boolean {
-    const { access } = this.#http;
-    // Not every guest: the token of a task that a guest has submitted is narrowed.
-    const hasAll = principal.restrictions === GUEST.restrictions || access.isAdministrator(principal);
-    return hasAll && access.isAuthenticated(principal);
+    return hasAllFiles(this.#http.access, principal);
   }
 
-  /** Returns a function that records the denial and returns its error. Undefined: all accesses are allowed. */
-  async #denialOf(
-    request: IncomingMessage,
-    principal: Principal,
-    accesses: readonly FileAccess[],
-  ): Promise<(() => AlthingError) | undefined> {
-    if (this.hasAllFiles(principal)) return undefined;
-    const { objects } = this;
-    const { proxies, access: authorizer } = this.#http;
-    const caller = s3CallerOf(authorizer, principal);
-    const { remoteAddress = "", isEncrypted } = securityOf(request.socket);
-    const { referer, "user-agent": agent } = request.headers;
-    const context: RequestContext = {
-      ...proxies.clientOf(remoteAddress, request.headers, isEncrypted),
-      caller,
-      // Other `x-amz-` headers have no effect here, so they must not satisfy a condition.
-      headers: {
-        referer,
-        "user-agent": agent,
-        "x-amz-content-sha256": request.headers["x-amz-content-sha256"]?.toString(),
-      },
-      nowMs: Date.now(),
+  #denialOf(request: IncomingMessage, principal: Principal, accesses: readonly FileAccess[]): Promise<Denial> {
+    const sender = (): Sender => {
+      const { remoteAddress = "", isEncrypted } = securityOf(request.socket);
+      const { referer, "user-agent": agent } = request.headers;
+      return {
+        ...this.#http.proxies.clientOf(remoteAddress, request.headers, isEncrypted),
+        // Other `x-amz-` headers have no effect here, so they must not satisfy a condition.
+        headers: {
+          referer,
+          "user-agent": agent,
+          "x-amz-content-sha256": request.headers["x-amz-content-sha256"]?.toString(),
+        },
+      };
     };
-    for (const [action, path, { isPrefix, versionId, ifVersioned, delimiter, maxKeys } = {}] of accesses) {
-      const { bucket, key } = bucketAndPrefix("use", path);
-      const { on, permission } = s3Actions[action];
-      const settings = on === "service" ? undefined : (await objects.bucket(bucket)).settings;
-      if (ifVersioned === true && settings?.versioning === "never") continue;
-      const listing = permission === "list" ? { prefix: key, delimiter, maxKeys } : undefined;
-      const access = { action, bucket, key: on === "object" ? key : "", versionId, isPrefix, listing };
-      if (await isAllowed(objects, context, access, settings)) continue;
-      const missing: Requirement = [permission, { type: "bucket", name: bucket, prefix: access.key }];
-      const cause = authorizer.allow(principal, ...missing) ? "the bucket's policy denies it" : missing;
-      return () => authorizer.denial(principal, `${permission} ${path} (${action})`, cause);
-    }
-    return undefined;
+    return fileDenial(this.#http.access, this.objects, principal, sender, accesses);
   }
 
   /** A token for the download of this one file. Fails as `check` does, and with ACCESS_DENIED for a guest. */
@@ -215,6 +192,43 @@ export class FileGuard {
     const caller = s3CallerOf(this.#http.access, principal);
     return buckets.filter(({ name }) => isBucketVisible(caller, name));
   }
+}
+
+function hasAllFiles(access: Authorizer, principal: Principal): boolean {
+  // Not every guest: the token of a task that a guest has submitted is narrowed.
+  const hasAll = principal.restrictions === GUEST.restrictions || access.isAdministrator(principal);
+  return hasAll && access.isAuthenticated(principal);
+}
+
+/** How a request was sent, for the conditions of policies. */
+type Sender = Omit<RequestContext, "caller" | "nowMs">;
+
+/** Records the denial and returns its error. Undefined: all accesses are allowed. */
+type Denial = (() => AlthingError) | undefined;
+
+/** Fails with NOT_FOUND if there is no such bucket. */
+export async function fileDenial(
+  authorizer: Authorizer,
+  objects: Pick<ObjectStore, "bucket" | "get">,
+  principal: Principal,
+  sender: () => Sender,
+  accesses: readonly FileAccess[],
+): Promise<Denial> {
+  if (hasAllFiles(authorizer, principal)) return undefined;
+  const context: RequestContext = { ...sender(), caller: s3CallerOf(authorizer, principal), nowMs: Date.now() };
+  for (const [action, path, { isPrefix, versionId, ifVersioned, delimiter, maxKeys } = {}] of accesses) {
+    const { bucket, key } = bucketAndPrefix("use", path);
+    const { on, permission } = s3Actions[action];
+    const settings = on === "service" ? undefined : (await objects.bucket(bucket)).settings;
+    if (ifVersioned === true && settings?.versioning === "never") continue;
+    const listing = permission === "list" ? { prefix: key, delimiter, maxKeys } : undefined;
+    const access = { action, bucket, key: on === "object" ? key : "", versionId, isPrefix, listing };
+    if (await isAllowed(objects, context, access, settings)) continue;
+    const missing: Requirement = [permission, { type: "bucket", name: bucket, prefix: access.key }];
+    const cause = authorizer.allow(principal, ...missing) ? "the bucket's policy denies it" : missing;
+    return () => authorizer.denial(principal, `${permission} ${path} (${action})`, cause);
+  }
+  return undefined;
 }
 
 /** The SHA-256 that a signature gives for the body, in hexadecimal. Undefined: none. Fails with REQUEST_INVALID. */

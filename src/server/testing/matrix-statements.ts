@@ -39,6 +39,7 @@ const others: Readonly<Record<string, readonly Sample[]>> = {
   CopyStmt: [
     ["reader", "copy t to stdout"],
     ["writer", "copy t from stdin"],
+    ["writer", "copy t to 's3://aaa/copy.csv'"],
     ["writer", "copy (delete from t where n = 9 returning n) to stdout"],
   ],
   ExplainStmt: [

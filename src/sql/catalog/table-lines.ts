@@ -8,17 +8,19 @@ import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { type KeyRange, successor } from "../../keyspace/key-range.ts";
 import type { Row } from "../../txn/transaction-service.ts";
-import { Budget } from "../budget/budget.ts";
+import { Budget, LONG_WORK } from "../budget/budget.ts";
 import { toJsonText } from "../functions/to-json.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import { RowLoader } from "../storage/large-values.ts";
 import { storageOfKey, tableRange } from "../storage/row-keys.ts";
 import type { StoredValues } from "../storage/statement-reads.ts";
+import { FORMAT_WORK } from "../values/metered-types.ts";
 import { decodeConstant, type StoredColumn } from "../values/row-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType, SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
+import { sizeOf } from "../values/value-size.ts";
 import { catalogIn } from "./catalog-store.ts";
 import { descendantsOf } from "./partitions.ts";
 import type { Table } from "./relation.ts";
@@ -38,8 +40,11 @@ export interface TablePorts extends Pick<SqlEnvironment, "timeZones" | "random" 
   readonly scan: (range: KeyRange) => AsyncIterable<readonly Row[]>;
 }
 
-/** `name`: `orders`, `shop.orders` or `database.shop.orders`, unquoted. Fails with NOT_FOUND or REQUEST_INVALID. */
-export async function tableLines({ scan, ...ports }: TablePorts, name: string): Promise<TableLines> {
+/**
+ * `name`: `orders`, `shop.orders` or `database.shop.orders`, unquoted. Undefined: it is a view, which has no stored
+ * rows. Fails with NOT_FOUND or REQUEST_INVALID.
+ */
+export async function tableLines({ scan, ...ports }: TablePorts, name: string): Promise<TableLines | undefined> {
   const [own = "", schema = "public", database = "althing", ...more] = name.split(".").reverse();
   const catalog = more.length > 0 ? undefined : await catalogIn(scan, database);
   const table = catalog?.relation(own, [schema]);
@@ -50,6 +55,7 @@ export async function tableLines({ scan, ...ports }: TablePorts, name: string): 
       `Cannot read ${name}: ${reason}; write TABLE, SCHEMA.TABLE or DATABASE.SCHEMA.TABLE`,
     );
   }
+  if (table.kind === "view") return undefined;
   if (table.kind !== "table")
     throw new AlthingError(
       "REQUEST_INVALID",
@@ -125,6 +131,29 @@ function newFormatter(
     return `{${members.join(",").replaceAll(/[\n\r]/g, " ")}}`; // a json value keeps its original line breaks
   };
   return (stored) => andThen(loader.values(stored, source), format);
+}
+
+/** Formats rows as `TableLines.lineOf` does. With `isExact` false, all numbers are JSON numbers. */
+export function jsonLineOf(
+  columns: readonly { readonly name: string; readonly type: SqlType }[],
+  environment: SqlEnvironment,
+  isExact = true,
+): (row: readonly SqlValue[]) => string {
+  const prefixes = columns.map(({ name }) => `${JSON.stringify(name)}:`);
+  return (row) => {
+    const format = (): string => {
+      const members = columns.map(({ type }, i) => {
+        const json = toJsonText(row[i] ?? null, type, environment);
+        return `${prefixes[i]}${isExact ? exact(json, type) : json}`;
+      });
+      return `{${members.join(",").replaceAll(/[\n\r]/g, " ")}}`;
+    };
+    const { budget } = environment;
+    const bytes = row.reduce<number>((sum, value) => sum + sizeOf(value), 0);
+    const line = bytes * FORMAT_WORK < LONG_WORK ? format() : budget.watched(bytes, format, bytes * FORMAT_WORK);
+    budget.created(line.length, 10 * line.length);
+    return line;
+  };
 }
 
 function exact(json: string, type: SqlType): string {

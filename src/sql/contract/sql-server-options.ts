@@ -12,6 +12,7 @@ import type { Random } from "../../ports/random.ts";
 import type { TaskRegistry } from "../../ports/task-registry.ts";
 import type { TimeZones } from "../../ports/time-zones.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
+import type { SqlBuckets } from "../buckets/sql-buckets.ts";
 import type { StepLimits } from "../budget/budget.ts";
 import type { MemoryPool } from "../budget/memory-pool.ts";
 import type { CatalogLeaseCounts, CatalogLeaseTuning } from "../catalog/catalog-leases.ts";
@@ -20,6 +21,7 @@ import type { StatementParser } from "../syntax/packed-statements.ts";
 import type { AskPeers } from "./activity.ts";
 import type { QueryThreadOptions } from "./query-threads.ts";
 import type { SqlSagas } from "./sql-sagas.ts";
+import type { SqlSessionOptions } from "./sql-session.ts";
 
 export interface SqlServerOptions {
   readonly transactions: TransactionService;
@@ -59,6 +61,8 @@ export interface SqlServerOptions {
   readonly queryThreads?: QueryThreadOptions | undefined;
   /** The users of the cluster. If absent, this server has roles of its own, in memory. */
   readonly roles?: SqlRoleStore;
+  /** The files of the cluster, with the permissions of a client. If absent, statements cannot use buckets. */
+  readonly buckets?: (client: Pick<SqlSessionOptions, "permissions" | "connection">) => SqlBuckets;
   /** Loads the sagas behind the schema `althing`. If absent, its functions and views fail with 0A000. */
   readonly sagas?: (() => Promise<SqlSagas>) | undefined;
   /** Parses large SQL strings off the main thread. If absent, all parsing happens on this thread. */

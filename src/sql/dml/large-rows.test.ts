@@ -275,9 +275,9 @@ test("table-lines/one-snapshot: jobs read the values", async () => {
   const { server, a, begin } = await open();
   await a.run(TABLE);
   const reads = begin().statement();
-  const { ranges, lineOf } = await server.until(
-    tableLines({ ...testEnvironment(), scan: (it) => reads.scan(it) }, "t"),
-  );
+  const { ranges, lineOf } =
+    (await server.until(tableLines({ ...testEnvironment(), scan: (it) => reads.scan(it) }, "t"))) ??
+    expect.unreachable();
   await a.run("delete from t");
   const [row] = (await server.until(reads.scan(ranges[0] ?? { from: new Uint8Array(), to: undefined }).next())) ?? [];
   const [key = new Uint8Array(), stored = key] = row ?? [];

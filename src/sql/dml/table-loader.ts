@@ -3,7 +3,7 @@
 import type { Node } from "@pgsql/types";
 import type { Column, Table } from "../catalog/relation.ts";
 import { andThen } from "../maybe-promise.ts";
-import type { PlanContext, TableExpression } from "../query/query-plan.ts";
+import { DEFAULT_VALUE, type PlanContext, type TableExpression } from "../query/query-plan.ts";
 import { mapInOrder } from "../query/run/operator.ts";
 import { planInputCheck, planTableExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
@@ -43,7 +43,9 @@ function withInputChecks(context: PlanContext, types: readonly SqlType[], comple
   if (checks.length === 0) return complete;
   return (input, execution) =>
     andThen(
-      mapInOrder(checks, ({ at, evaluate }) => evaluate([input[at] ?? null], execution)),
+      mapInOrder(checks, ({ at, evaluate }) =>
+        input[at] === DEFAULT_VALUE ? null : evaluate([input[at] ?? null], execution),
+      ),
       () => complete(input, execution),
     );
 }

@@ -5,6 +5,7 @@ import type { SqlRoleStore } from "../../access/sql-roles.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import type { ChangeLogs } from "../../database/changes/change-logs.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
+import type { SqlBuckets } from "../buckets/sql-buckets.ts";
 import type { Budget } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogLeases } from "../catalog/catalog-leases.ts";
@@ -128,6 +129,8 @@ export interface SessionContext {
   /** Reports changed settings to the client. */
   report(): void;
 
+  /** The files that the client may use. Fails with 42501 if the current user is not the one who logged in. */
+  buckets(): SqlBuckets;
   preparedStatement(name: string): Prepared;
   /** 25P02 if the transaction has failed and the statement does not end it. */
   checkNotFailed(statement: ParsedStatement | undefined): void;

@@ -9,6 +9,7 @@ import type { Timestamp } from "../../base/timestamp.ts";
 import { newSessionId } from "../../database/liveness.ts";
 import { transactionsAt } from "../../database/past-reads.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
+import type { SqlBuckets } from "../buckets/sql-buckets.ts";
 import { statementTimeout } from "../budget/budget.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogVersion } from "../catalog/catalog-version.ts";
@@ -73,6 +74,7 @@ export class StatementSetup {
   readonly #setting = (name: string, isOptional: boolean): string | undefined =>
     isOptional ? knownSetting(this.#session, name) : formatSetting(this.#session, name);
   readonly #pause = (): Promise<void> | undefined => this.#session.budget.pause();
+  readonly #buckets = (): SqlBuckets => this.#session.buckets();
   readonly #currentKey = (name: string, table: Table): SqlValue => {
     const { cursors, portals } = this.#session;
     const cursor = portals.has(name) ? cursors.get(name) : undefined;
@@ -279,6 +281,7 @@ export class StatementSetup {
       writes: checked,
       routines: this.#inner.routines,
       currentKey: this.#currentKey,
+      buckets: this.#buckets,
       memoryBytesMax: settings.number("work_mem") * PLANNED_ROWS_BYTES,
       batchSizes: services.batchSizes,
       loops: loopOptionsOf(settings.get("althing.generated_loops")),

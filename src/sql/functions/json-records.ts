@@ -63,7 +63,12 @@ export function* recordsOfJson(
   }
 }
 
-function valueOfJson(text: string, field: CompositeField, environment: SqlEnvironment, base: SqlValue): SqlValue {
+export function valueOfJson(
+  text: string,
+  field: CompositeField,
+  environment: SqlEnvironment,
+  base: SqlValue,
+): SqlValue {
   const { type, typmod } = field;
   if (type.base !== undefined)
     return valueOfJson(text, { ...field, type: type.base, typmod: type.baseTypmod ?? -1 }, environment, base);

@@ -5,6 +5,8 @@
  */
 
 import type { SelectStmt } from "@pgsql/types";
+import type { KeyRange } from "../../keyspace/key-range.ts";
+import type { Table } from "../catalog/relation.ts";
 import { SqlError } from "../sql-error.ts";
 import type { ResultColumn } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -20,6 +22,7 @@ import { inlineCtes } from "./plan/inline-ctes.ts";
 import { orderJoins } from "./plan/join-order.ts";
 import { Planner } from "./plan/planner.ts";
 import { pushDown } from "./plan/push-down.ts";
+import { drivingScan, withRange } from "./plan/split-query.ts";
 import type { PlanContext, QueryPlan } from "./query-plan.ts";
 import { type Operator, start } from "./run/operator.ts";
 import type { RowLayout } from "./run/row-layout.ts";
@@ -33,12 +36,41 @@ export function planQuery(statement: SelectStmt, text: string, context: PlanCont
   return withinSteps(() => planBound(binding, bindQuery(binding, undefined, statement, { consumer: "client" })));
 }
 
+/** A query that several tasks of a job compute, each for a range of keys. */
+export interface QueryParts {
+  readonly names: readonly string[];
+  readonly catalog: PlanContext["catalog"];
+  /** The table whose keys split the query. Undefined: it cannot be split. */
+  readonly table: Table | undefined;
+  /** Call at most once. Fails with 22023 if there is no `table`. */
+  plan(range: KeyRange): QueryPlan;
+}
+
+export function planParts(statement: SelectStmt, text: string, context: PlanContext): QueryParts {
+  const binding = new Binding(context, text, binders);
+  const { node, columns } = withinSteps(() => {
+    const bound = bindQuery(binding, undefined, statement, { consumer: "client" });
+    return { ...bound, node: inlineCtes(bound.node) };
+  });
+  // What a session provides is not part of the snapshot.
+  const scan = binding.usesSession || binding.isWriting ? undefined : drivingScan(node);
+  return {
+    names: columns.map(({ name }) => name),
+    catalog: context.catalog,
+    table: scan?.table,
+    plan: (range) => {
+      if (scan === undefined) throw new SqlError("22023", "the query cannot be split by a range of keys");
+      return withinSteps(() => planBound(binding, { node: withRange(node, scan, range), columns }));
+    },
+  };
+}
+
 /** A plan that exposes its operators, for EXPLAIN. */
 export interface OperatorPlan extends QueryPlan {
   readonly operator: Operator;
 }
 
-function planBound(binding: Binding, { node, columns }: BoundQuery): OperatorPlan {
+function planBound(binding: Binding, { node, columns }: Pick<BoundQuery, "node" | "columns">): OperatorPlan {
   if (columns.length > columnsMax) throw new SqlError("54011", `target lists can have at most ${columnsMax} entries`);
   const operator = planNode(binding, node, columns);
   const usesCatalog = binding.reads.size > 0 || binding.resolvesNames || binding.usesCatalogType;

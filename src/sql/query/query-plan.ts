@@ -7,6 +7,7 @@
 
 import type { LockStrength, RowLockStrength } from "../../txn/tablet-protocol.ts";
 import type { RowLockState } from "../../txn/transaction-service.ts";
+import type { SqlBuckets } from "../buckets/sql-buckets.ts";
 import type { Authority } from "../catalog/authority.ts";
 import type { Catalog } from "../catalog/catalog.ts";
 import type { DatabaseStatistics, Oid, Table } from "../catalog/relation.ts";
@@ -149,6 +150,8 @@ export interface Execution {
   readonly statement?: { readonly hasNestedStatements: boolean };
   /** Calls user-defined routines. Absent outside a session. */
   readonly routines?: RoutineCalls<Execution>;
+  /** As `SessionContext.buckets`. Absent outside a session. */
+  readonly buckets?: () => SqlBuckets;
   /** For WHERE CURRENT OF: the `ctid` of the row of this table on which a cursor stands. */
   readonly currentKey?: (cursor: string, table: Table) => SqlValue;
   /** The combined limit for sorts, hash tables and materialized results. */

@@ -230,6 +230,8 @@ export class StatementSite {
         isDdl(node) ? nameOfDdl(node) : (utilityNames[tagOf(node)] ?? tagOf(node).slice(0, -4).toUpperCase()),
       );
     if ("TransactionStmt" in node) throw new SqlError("0A000", "unsupported transaction command in PL/pgSQL");
+    if ("CopyStmt" in node && node.CopyStmt.filename !== undefined)
+      throw new SqlError("0A000", "COPY with a file is not supported in PL/pgSQL");
     if ("CopyStmt" in node) throw new SqlError("0A000", "cannot COPY to/from client in PL/pgSQL");
     if (frame.block !== session.block)
       throw new SqlError("0A000", "utility statements are not supported during an online schema change");

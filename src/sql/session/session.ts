@@ -10,6 +10,7 @@
 import { isCoreError } from "../../base/errors.ts";
 import type { Timer } from "../../ports/clock.ts";
 import type { IsolationLevel } from "../../txn/transaction-service.ts";
+import type { SqlBuckets } from "../buckets/sql-buckets.ts";
 import { Budget, limitErrorOf, statementTimeout } from "../budget/budget.ts";
 import { SessionMemory } from "../budget/session-memory.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
@@ -32,7 +33,7 @@ import { dropTemporarySlots } from "../feed/session-slots.ts";
 import { andThen, awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { STEPS_MAX, stepsSpent } from "../query/bound/planning-steps.ts";
 import { AdvisoryLocks } from "../services/advisory-locks.ts";
-import { SqlError, transactionFailed } from "../sql-error.ts";
+import { notSupported, SqlError, transactionFailed } from "../sql-error.ts";
 import type { Cursor } from "../state/cursor.ts";
 import type { Portal, Prepared, RowGuard, StatementRun } from "../state/portal.ts";
 import { reportedSettings, SessionSettings } from "../state/settings.ts";
@@ -179,6 +180,17 @@ export class Session implements SqlSession, SessionContext {
 
   get isInBlock(): boolean {
     return this.#queries.isInScript || this.#block?.isExplicit === true || this.runner.routines.isRunning;
+  }
+
+  /** SET ROLE and SECURITY DEFINER lower or change privileges, so they must not retain the client's buckets. */
+  buckets(): SqlBuckets {
+    const { user, roles, services, permissions, activity } = this;
+    if (services.buckets === undefined) throw notSupported("a bucket on this server");
+    if (user === roles.login) return services.buckets({ permissions, connection: activity.client });
+    throw new SqlError("42501", `permission denied to use buckets as role "${user}"`, {
+      detail: `Bucket permissions belong to the user who logged in, "${roles.login}".`,
+      hint: "Use RESET ROLE, or move the statement out of the SECURITY DEFINER function.",
+    });
   }
 
   report(): void {

@@ -15,6 +15,7 @@ import { cleanDroppedStorages } from "../catalog/dropped-storages.ts";
 import { MemoryRoles } from "../catalog/memory-roles.ts";
 import { RoleCatalog } from "../catalog/roles.ts";
 import type { ActivityRequest, SessionCounts } from "../contract/activity.ts";
+import type { JobSession } from "../contract/job-session.ts";
 import { outlineOf, type RelationOutline } from "../contract/outline.ts";
 import type { SqlRestorer } from "../contract/sql-restore.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
@@ -40,6 +41,7 @@ import { loadParser } from "../syntax/parse-statement.ts";
 import { systemCatalog } from "../system/system-catalog.ts";
 import { QueryThreads } from "../threads/query-threads.ts";
 import { checkAdmission } from "./admission.ts";
+import { LocalJobSession } from "./job-session.ts";
 import { Session } from "./session.ts";
 import { COUNTER_MAX, isSessionOf, sessionId } from "./session-id.ts";
 
@@ -120,7 +122,15 @@ export class LocalSqlServer implements SqlServer {
     return new SqlRestore(this.#services);
   }
 
-  async open(options: SqlSessionOptions): Promise<SqlSession> {
+  open(options: SqlSessionOptions): Promise<SqlSession> {
+    return this.#open(options);
+  }
+
+  async openForJob(options: SqlSessionOptions): Promise<JobSession> {
+    return new LocalJobSession(await this.#open(options));
+  }
+
+  async #open(options: SqlSessionOptions): Promise<Session> {
     await this.#whenReady();
     const database = await this.#database(options.database);
     await this.#services.analyzer.open(database.oid);

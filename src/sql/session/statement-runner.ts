@@ -27,6 +27,7 @@ import type { StatementChange } from "../dml/plan-change.ts";
 import type { PlannedChange } from "../dml/planned-change.ts";
 import { CatalogOutdated } from "../execution/checked-statement.ts";
 import { ConstraintChecks } from "../execution/constraint-checks.ts";
+import { mayReadFiles, withFileColumns } from "../execution/file-columns.ts";
 import { HeldNotices } from "../execution/held-notices.ts";
 import { undoNestedEffects } from "../execution/nested-effects.ts";
 import { DescribedPlan, PlanCache } from "../execution/plan-cache.ts";
@@ -111,6 +112,8 @@ export class StatementRunner implements StatementServices {
   ): Promise<StatementDescription> {
     if (!isPlannable(statement.node)) return { parameterTypes: [], columns: undefined };
     this.session.roles.requireClass("read", this.session.database.name);
+    const defined = mayReadFiles(statement) ? withFileColumns(this.session, statement) : undefined;
+    if (defined !== undefined) return await this.describe(await defined, given, usesCachedCatalog);
     const block = this.session.begin();
     const { plans, pause } = this.session.services;
     // Yield to the event loop between decoding a large parse tree, planning it and running it.
@@ -140,6 +143,14 @@ export class StatementRunner implements StatementServices {
     const { node } = statement;
     checkStatement(session, node);
     checkAloneInPast(session);
+    if (mayReadFiles(statement)) {
+      const { match } = options;
+      const defined = withFileColumns(
+        session,
+        match === undefined ? statement : session.services.statements.parse(match),
+      );
+      if (defined !== undefined) return defined.then((whole) => this.run(whole, { ...options, match: undefined }));
+    }
     if (isPlannable(node)) {
       const isSingle = options.mayCommit && session.begin().isUntouched;
       const run = runCoroutine(this.#runWithRetry(statement, options, isSingle));

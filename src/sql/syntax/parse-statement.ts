@@ -9,6 +9,7 @@ import type { Node } from "@pgsql/types";
 import { loadModule, SqlError as ParserError, parseSync } from "libpg-query";
 import { SqlError } from "../sql-error.ts";
 import { parseWithAsOf, type RawStatement } from "./as-of-clause.ts";
+import { parseWithJsonCopy } from "./copy-json.ts";
 import { startOfNode, tagOf } from "./node-tag.ts";
 
 /** Longer SQL text is rejected before the parser copies it. PostgreSQL's own limit is 1 GB. */
@@ -48,7 +49,8 @@ export function parseStatements(text: string): readonly ParsedStatement[] {
   if (!/[^ \t-\r]/.test(text)) return [];
   checkStatementLength(text);
   if (text.includes("\0")) throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
-  return parseWithAsOf(text, parseRaw).flatMap(({ stmt }) => (stmt === undefined ? [] : [{ node: stmt, text }]));
+  const parse = (part: string): readonly RawStatement[] => parseWithJsonCopy(part, parseRaw);
+  return parseWithAsOf(text, parse).flatMap(({ stmt }) => (stmt === undefined ? [] : [{ node: stmt, text }]));
 }
 
 function parseRaw(text: string): readonly RawStatement[] {

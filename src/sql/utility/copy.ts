@@ -1,36 +1,35 @@
 /**
- * COPY … FROM STDIN and COPY … TO STDOUT.
- * Source  ProcessCopyOptions() in src/backend/commands/copy.c of PostgreSQL 15, for options and messages.
+ * COPY … FROM and COPY … TO, with the client or with files in buckets.
  */
 
-import type { CopyStmt, Node, RangeVar } from "@pgsql/types";
-import { LONG_WORK } from "../budget/budget.ts";
-import { checkRowLength } from "../budget/size-limits.ts";
+import type { CopyStmt, RangeVar } from "@pgsql/types";
+import { fileRows } from "../buckets/file-rows.ts";
+import { JsonLines } from "../buckets/json-lines.ts";
+import { type FileField, located, slicesOf } from "../buckets/record-pump.ts";
+import { fileContext, fileError, filesAt, SCHEME, urlOf } from "../buckets/sql-buckets.ts";
 import { PIECE_LENGTH, runSteps } from "../budget/steps.ts";
 import { isTemporary } from "../catalog/relation.ts";
-import type { CopyInResult, CopyOutResult, LongLine } from "../contract/sql-session.ts";
+import type { CopyInResult } from "../contract/sql-session.ts";
 import { copiedColumns, TableLoader, type TableLoaderOptions } from "../dml/table-loader.ts";
 import type { SessionContext } from "../execution/session-context.ts";
 import { checkWritable } from "../execution/statement-permissions.ts";
 import { missingRelation } from "../execution/statement-setup.ts";
-import { quotedName } from "../functions/quote.ts";
 import { requireOnColumns } from "../query/bind/privileges.ts";
 import { isRestricted } from "../query/bind/row-security.ts";
+import { DEFAULT_VALUE } from "../query/query-plan.ts";
 import { hasInsteadTrigger, viewAsTable } from "../query/view-targets.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import type { StatementRun } from "../state/portal.ts";
-import { as, namesOf } from "../syntax/node-tag.ts";
-import { booleanOption } from "../syntax/option-value.ts";
-import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
+import { namesOf } from "../syntax/node-tag.ts";
+import { type ParsedStatement } from "../syntax/parse-statement.ts";
 import { LongInput } from "../values/long-input.ts";
-import { isLongRow, textPieces } from "../values/long-output.ts";
-import { FORMAT_WORK } from "../values/metered-types.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
-import { binaryCopyIn, binaryCopyOut } from "./copy-binary.ts";
-import type { CopyFormat } from "./copy-fields.ts";
-import { CopyParser, formatLine, linePieces } from "./copy-format.ts";
+import { binaryCopyIn } from "./copy-binary.ts";
+import { CopyParser } from "./copy-format.ts";
 import { CopyLines } from "./copy-lines.ts";
+import { type CopyOptions, checkForced, checkFormat, formatOf } from "./copy-options.ts";
+import { copyTo, type Files } from "./copy-to.ts";
 import { PendingInput } from "./pending-input.ts";
 import { Utf8Decoder } from "./utf8-decoder.ts";
 
@@ -41,34 +40,131 @@ const LINES_BYTES = 64 * 1024;
 
 export async function copy(session: SessionContext, node: CopyStmt, statement: ParsedStatement): Promise<StatementRun> {
   if (node.is_program === true) throw notSupported("COPY with PROGRAM");
-  if (node.filename !== undefined)
-    throw notSupported("COPY with a file of the server; use STDIN and STDOUT, or \\copy in psql");
-  const format = formatOf(node.options ?? []);
+  const { filename: url } = node;
+  if (url !== undefined && !url.startsWith(SCHEME))
+    throw notSupported("COPY with a file of the server", { hint: "Use s3://BUCKET/KEY, or \\copy in psql." });
+  const format = formatOf(node);
   checkFormat(format, node);
   const seen = new Set<string>();
   for (const name of namesOf(node.attlist)) {
     if (seen.has(name)) throw new SqlError("42701", `column "${name}" specified more than once`);
     seen.add(name);
   }
-  return node.is_from === true
-    ? await copyIn(session, node, format, statement.text)
-    : await copyOut(session, node, format, statement);
+  const files =
+    url === undefined
+      ? undefined
+      : { url, ...fileContext(session.buckets(), session.environment, () => session.check()) };
+  if (node.is_from !== true) return await copyTo(session, node, statement, { format, files });
+  const where = node.whereClause && { node: node.whereClause, text: statement.text };
+  const loader = await openLoader(session, node.relation, [...seen], where);
+  // With a column list, the other members of a record are ignored.
+  const load = { session, loader, format, isStrict: seen.size === 0 };
+  if (files === undefined) return format.isBinary === true ? binaryCopyIn(session, loader) : copyIn(load);
+  await loadFiles(load, { ...files, environment: session.environment });
+  return { type: "done", tag: await finishLoad(load) };
 }
 
-async function copyIn(session: SessionContext, node: CopyStmt, format: CopyFormat, sql: string): Promise<CopyInResult> {
-  const loader = await openLoader(
-    session,
-    node.relation,
-    namesOf(node.attlist),
-    node.whereClause && { node: node.whereClause, text: sql },
-  );
-  if (format.isBinary === true) return binaryCopyIn(session, loader);
+interface Load {
+  readonly session: SessionContext;
+  readonly loader: TableLoader;
+  readonly format: CopyOptions;
+  /** Whether a member of a record that has no column is an error. */
+  readonly isStrict: boolean;
+}
+
+/** The bytes of one file, or of the client. */
+interface CopyInput {
+  write(bytes: Uint8Array): Promise<void>;
+  end(): Promise<void>;
+  close(): void;
+}
+
+function copyIn(load: Load): CopyInResult {
+  const { session, loader, format } = load;
+  const label = `COPY ${loader.table.name}`;
+  const input = format.records === "json" ? jsonInput(load, label) : textInput(load, label);
+  return {
+    type: "copy-in",
+    isBinary: false,
+    columnCount: loader.columns.length,
+    write: async (bytes) => session.guarded(() => input.write(bytes)),
+    finish: async () =>
+      session.guarded(async () => {
+        await input.end();
+        return await finishLoad(load);
+      }),
+    fail: async (message) => {
+      input.close();
+      return await session.guarded(() => Promise.reject(new SqlError("57014", `COPY from stdin failed: ${message}`)));
+    },
+  };
+}
+
+async function finishLoad({ session, loader }: Load): Promise<string> {
+  const count = await loader.finish();
+  session.block?.countChanges(loader.table.rows.storage, count, count);
+  return `COPY ${count}`;
+}
+
+const fieldsOf = ({ columns, types }: TableLoader): readonly FileField[] =>
+  types.map((type, i) => ({ name: columns[i]?.name ?? "", type, typmod: columns[i]?.typmod ?? -1 }));
+
+async function loadFiles(load: Load, files: Files): Promise<void> {
+  const { loader, format, isStrict } = load;
+  const label = `COPY ${loader.table.name}`;
+  if (format.records !== undefined) {
+    const fields = fieldsOf(loader);
+    const options = { format: format.records, load: { missing: DEFAULT_VALUE, isStrict } };
+    for await (const { rows, whereOf } of fileRows(
+      files,
+      files.url,
+      options,
+      fields,
+      fields.map(() => true),
+    ))
+      await loader.add(rows, (index) => `${label}, ${whereOf(index)}`);
+    return;
+  }
+  try {
+    for (const file of await filesAt(files, files.url)) {
+      const input = textInput(load, `${label}, ${urlOf(file)}`);
+      for await (const chunk of files.buckets.contents(file)) {
+        for (let at = 0; at < chunk.length; at += LINES_BYTES) {
+          await input.write(new Uint8Array(chunk.subarray(at, at + LINES_BYTES))); // the chunk is reused
+          await files.pause();
+        }
+      }
+      await input.end();
+    }
+  } catch (error) {
+    throw fileError(error);
+  }
+}
+
+function jsonInput({ session, loader, isStrict }: Load, label: string): CopyInput {
+  const { environment } = session;
+  const lines = new JsonLines({ label, fields: fieldsOf(loader), missing: DEFAULT_VALUE, isStrict, environment });
+  const add = async (bytes: Uint8Array | undefined): Promise<void> => {
+    const { rows, whereOf } = lines.push(bytes);
+    await loader.add(rows, whereOf);
+    if (environment.budget.isDue) await environment.budget.pause();
+  };
+  return {
+    write: async (bytes) => {
+      for (const slice of slicesOf(bytes)) await add(slice);
+    },
+    end: () => add(undefined),
+    close: () => lines.close(),
+  };
+}
+
+function textInput({ session, loader, format }: Load, label: string): CopyInput {
   const { columns, types } = loader;
   const names = columns.map(({ name }) => name);
   checkForced(format, names);
   const parser = new CopyParser(format, names, types);
   const decoder = new Utf8Decoder();
-  const whereOf = (line: number): string => `COPY ${loader.table.name}, line ${line + 1}`;
+  const whereOf = (line: number): string => `${label}, line ${line + 1}`;
   const pending = new PendingInput(session.budget);
   /** `bytes` is undefined at the end of the input. */
   const add = async (bytes: Uint8Array | undefined): Promise<void> => {
@@ -89,9 +185,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
     }
     const first = parser.line - lines.length;
     const whereIn = (error: unknown, r: number, i: number, shown: string): unknown =>
-      error instanceof SqlError
-        ? error.with({ where: `${whereOf(first + r)}, column ${columns[i]?.name ?? ""}${shown}` })
-        : error;
+      located(error, `${whereOf(first + r)}, column ${columns[i]?.name ?? ""}${shown}`);
     // Only the first line can have begun in an earlier call.
     const long: SqlValue[] = [];
     for (const [i, field] of lines[0]?.length === columns.length ? lines[0].entries() : []) {
@@ -138,23 +232,7 @@ async function copyIn(session: SessionContext, node: CopyStmt, format: CopyForma
       await add(bytes.subarray(from, at));
     }
   };
-  return {
-    type: "copy-in",
-    isBinary: false,
-    columnCount: columns.length,
-    write: async (bytes) => session.guarded(() => write(bytes)),
-    finish: async () =>
-      session.guarded(async () => {
-        await add(undefined);
-        const count = await loader.finish();
-        session.block?.countChanges(loader.table.rows.storage, count, count);
-        return `COPY ${count}`;
-      }),
-    fail: async (message) => {
-      pending.charge(0);
-      return await session.guarded(() => Promise.reject(new SqlError("57014", `COPY from stdin failed: ${message}`)));
-    },
-  };
+  return { write, end: () => add(undefined), close: () => pending.charge(0) };
 }
 
 /** The offset after a line break near the middle, or 0 if there is only one line. */
@@ -162,195 +240,6 @@ function middleLineEnd(bytes: Uint8Array): number {
   const inner = bytes.subarray(0, -1);
   const later = inner.indexOf(0x0a, inner.length >> 1);
   return (later < 0 ? inner.lastIndexOf(0x0a) : later) + 1;
-}
-
-async function copyOut(
-  session: SessionContext,
-  node: CopyStmt,
-  format: CopyFormat,
-  enclosing: ParsedStatement,
-): Promise<CopyOutResult & { close(): Promise<void> }> {
-  const { relation, query, attlist } = node;
-  const text = relation === undefined ? "" : await selectText(session, relation, namesOf(attlist));
-  const parsed = query === undefined ? parseStatements(text)[0] : innerStatement(query, enclosing);
-  if (parsed === undefined) throw notSupported("an empty COPY");
-  const change = as(query, "InsertStmt") ?? as(query, "UpdateStmt") ?? as(query, "DeleteStmt");
-  const withoutRows = (): SqlError => new SqlError("0A000", "COPY query must have a RETURNING clause");
-  if (change !== undefined && change.returningClause === undefined) throw withoutRows(); // before any side effect
-  const run = await session.runner.run(parsed, { index: 0, parameters: [], parameterTypes: [], mayCommit: false });
-  if (run.type !== "rows") throw withoutRows();
-  if (format.isBinary === true) return binaryCopyOut(session, run);
-  const { columns, rows } = run;
-  const names = columns.map(({ name }) => name);
-  checkForced(format, names);
-  let count = 0;
-  /** Rows of a batch that did not fit into one step. */
-  let rest: readonly SqlRow[] | undefined;
-  let header = format.hasHeader ? formatLine(names, names, { ...format, forceQuote: new Set() }) : "";
-  const longLine =
-    (row: SqlRow): LongLine =>
-    (environment) => {
-      const values = columns.map(({ type }, i) => {
-        const value = row[i] ?? null;
-        return value === null ? null : () => textPieces(value, type, environment, PIECE_LENGTH);
-      });
-      return linePieces(values, names, format);
-    };
-  return {
-    type: "copy-out",
-    isBinary: false,
-    columnCount: columns.length,
-    next: async () =>
-      session.guarded(async () => {
-        const next = rest ?? rows.next();
-        const batch = next instanceof Promise ? await next : next;
-        if (batch === undefined && header === "") return undefined;
-        const { environment } = session;
-        const lines: (string | LongLine)[] = header === "" ? [] : [header];
-        header = "";
-        const { budget } = environment;
-        let used = 0;
-        for (const row of batch ?? []) {
-          if (isLongRow(row)) {
-            lines.push(longLine(row));
-            used++;
-            break;
-          }
-          const values = row.map((value, i) =>
-            value === null ? null : (columns[i]?.type.textOf(value, environment) ?? null),
-          );
-          const bytes = values.reduce((sum, value) => sum + (value?.length ?? 0), 0);
-          checkRowLength(bytes);
-          const line = (): string => formatLine(values, names, format);
-          lines.push(bytes * FORMAT_WORK < LONG_WORK ? line() : budget.watched(bytes, line, bytes * FORMAT_WORK));
-          budget.created(bytes);
-          used++;
-          if (budget.isDue) break;
-        }
-        count += used;
-        rest = batch !== undefined && used < batch.length ? batch.slice(used) : undefined;
-        return lines;
-      }),
-    close: async () => {
-      await rows.close();
-    },
-    get tag() {
-      return `COPY ${count}`;
-    },
-  };
-}
-
-/** The query of `COPY table TO`. */
-async function selectText(session: SessionContext, range: RangeVar, names: readonly string[]): Promise<string> {
-  const { catalog } = await session.runner.binding("");
-  const table = session.runner.setup.relation(catalog, range);
-  if (table === undefined) throw missingRelation(range);
-  if (table.kind !== "table") throw new SqlError("42809", `cannot copy from ${table.kind} "${table.name}"`);
-  if ((table.materialized ?? table.partitioning) !== undefined) {
-    const noun = table.materialized === undefined ? "partitioned table" : "materialized view";
-    throw new SqlError("42809", `cannot copy from ${noun} "${table.name}"`, {
-      hint: "Try the COPY (SELECT ...) TO variant.",
-    });
-  }
-  const columns = copiedColumns(table, names).map(({ name }) => quotedName(name));
-  const from = [range.schemaname, range.relname].filter((part) => part !== undefined).map(quotedName);
-  return `SELECT ${columns.join(", ")} FROM ${from.join(".")}`;
-}
-
-/** Rejects incompatible options. */
-function checkFormat(format: CopyFormat, { options = [], is_from: isFrom = false }: CopyStmt): void {
-  const { isCsv, delimiter, quote } = format;
-  for (const node of options) {
-    const { defname = "" } = as(node, "DefElem") ?? {};
-    const what = `COPY ${defname.replaceAll("_", " ")}`;
-    if (!isCsv && /^(quote|escape|force_)/.test(defname))
-      throw new SqlError("0A000", `${what} available only in CSV mode`);
-    if (defname.startsWith("force_") && isFrom === (defname === "force_quote"))
-      throw new SqlError("0A000", `${what} only available using COPY ${isFrom ? "TO" : "FROM"}`);
-  }
-  if (format.isBinary === true && format.hasHeader) throw new SqlError("0A000", "cannot specify HEADER in BINARY mode");
-  if (format.isHeaderMatched === true && !isFrom)
-    throw new SqlError("0A000", 'cannot use "match" with HEADER in COPY TO');
-  if (/[\r\n]/.test(delimiter)) throw new SqlError("22023", "COPY delimiter cannot be newline or carriage return");
-  if (/[\r\n]/.test(format.null))
-    throw new SqlError("22023", "COPY null representation cannot use newline or carriage return");
-  if (!isCsv && /[\\.a-z0-9]/.test(delimiter)) throw new SqlError("22023", `COPY delimiter cannot be "${delimiter}"`);
-  if (isCsv && delimiter === quote) throw new SqlError("22023", "COPY delimiter and quote must be different");
-  if (format.null.includes(delimiter))
-    throw new SqlError("0A000", "COPY delimiter must not appear in the NULL specification");
-  if (isCsv && format.null.includes(quote))
-    throw new SqlError("0A000", "CSV quote character must not appear in the NULL specification");
-}
-
-function checkForced({ forceQuote, forceNotNull, forceNull }: CopyFormat, names: readonly string[]): void {
-  const lists = {
-    FORCE_QUOTE: forceQuote === "all" ? [] : forceQuote,
-    FORCE_NOT_NULL: forceNotNull,
-    FORCE_NULL: forceNull,
-  };
-  for (const [option, list] of Object.entries(lists)) {
-    const missing = [...list].find((name) => !names.includes(name));
-    if (missing !== undefined) throw new SqlError("42P10", `${option} column "${missing}" not referenced by COPY`);
-  }
-}
-
-function formatOf(options: readonly Node[]): CopyFormat {
-  const given = new Map<string, Node | undefined>();
-  for (const node of options) {
-    const { defname = "", arg } = as(node, "DefElem") ?? {};
-    if (given.has(defname)) throw new SqlError("42601", "conflicting or redundant options");
-    given.set(defname, arg);
-  }
-  const text = (name: string): string | undefined =>
-    as(given.get(name), "String")?.sval ?? (given.has(name) ? "" : undefined);
-  const isMatched = text("header")?.toLowerCase() === "match";
-  const kind = text("format") ?? "text";
-  const isBinary = kind === "binary";
-  const textual = isBinary ? ["delimiter", "null"].find((name) => given.has(name)) : undefined;
-  if (textual !== undefined) throw new SqlError("42601", `cannot specify ${textual.toUpperCase()} in BINARY mode`);
-  if (kind !== "text" && kind !== "csv" && !isBinary)
-    throw new SqlError("22023", `COPY format "${kind}" not recognized`);
-  const isCsv = kind === "csv";
-  const known = [
-    "format",
-    "freeze",
-    "delimiter",
-    "null",
-    "header",
-    "quote",
-    "escape",
-    "force_quote",
-    "force_not_null",
-    "force_null",
-    "encoding",
-  ];
-  for (const name of given.keys())
-    if (!known.includes(name)) throw new SqlError("42601", `option "${name}" not recognized`);
-  if (given.has("freeze")) booleanOption("freeze", given.get("freeze")); // only a hint, but it has to be valid
-  const encoding = text("encoding");
-  if (encoding !== undefined && !/^(utf-?8|sql_ascii)$/i.test(encoding))
-    throw notSupported(`COPY with the encoding ${encoding}`);
-  const single = (name: string, fallback: string): string => {
-    const value = text(name) ?? fallback;
-    if (value.length !== 1 || value > "\x7f")
-      throw new SqlError("0A000", `COPY ${name} must be a single one-byte character`);
-    return value;
-  };
-  const quote = single("quote", '"');
-  const list = (name: string): ReadonlySet<string> => new Set(namesOf(as(given.get(name), "List")?.items));
-  return {
-    isCsv,
-    delimiter: single("delimiter", isCsv ? "," : "\t"),
-    null: text("null") ?? (isCsv ? "" : "\\N"),
-    quote,
-    escape: single("escape", quote),
-    hasHeader: given.has("header") && (isMatched || booleanOption("header", given.get("header"))),
-    isHeaderMatched: isMatched,
-    isBinary,
-    forceQuote: as(given.get("force_quote"), "A_Star") === undefined ? list("force_quote") : "all",
-    forceNotNull: list("force_not_null"),
-    forceNull: list("force_null"),
-  };
 }
 
 /** The loader accepts rows as they arrive. Its `finish` ends the statement. */

@@ -37,6 +37,7 @@ export const sublayers: Readonly<Record<string, readonly (readonly string[])[]>>
     ["values"],
     ["functions"],
     ["extensions"],
+    ["buckets"],
     ["storage"],
     ["catalog"],
     ["query"],

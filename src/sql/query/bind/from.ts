@@ -18,6 +18,7 @@ import type { Binding } from "./binding.ts";
 import { setFunction, userRoutineOf } from "./calls.ts";
 import { resolveUnknown, toBoolean, unify } from "./coercion.ts";
 import { columnName } from "./column-names.ts";
+import { fileCallOf, fileScan } from "./file-scans.ts";
 import { operation } from "./operations.ts";
 import { guardReads, isOn, requireOnColumns, type TargetUse, withViewOwner } from "./privileges.ts";
 import { definedSet, routineInFrom, scalarSet, transitionRows, withFields } from "./record-functions.ts";
@@ -336,6 +337,11 @@ function bindFunctions(
 ): FromItem {
   const { functions = [], ordinality, alias, coldeflist } = range;
   const innerScope = itemScope(scope, left, true);
+  const fileCall = fileCallOf(range, binding.catalog);
+  if (fileCall !== undefined) {
+    const rows = fileScan(binding, innerScope, range, fileCall);
+    return withPresence(binding, rows, [tableOf(binding, alias, fileCall.name, variablesOf(rows))]);
+  }
   if (coldeflist !== undefined) {
     if (ordinality === true)
       throw binding.error("42601", "WITH ORDINALITY cannot be used with a column definition list");

@@ -68,7 +68,7 @@ export function scalarSet(binding: Binding, name: string, value: Expression): Se
   return { call, args: [value], variables, columns: call.columns };
 }
 
-const setCall = (
+export const setCall = (
   name: string,
   args: readonly Expression[],
   resultType: SqlType,
@@ -108,7 +108,7 @@ function checkDefinable(binding: Binding, result: SqlType, hasOutputs: boolean, 
   throw binding.error("42601", `a column definition list is ${problem}`, as(definitions[0], "ColumnDef")?.location);
 }
 
-const definedFields = (binding: Binding, definitions: readonly Node[]): readonly CompositeField[] =>
+export const definedFields = (binding: Binding, definitions: readonly Node[]): readonly CompositeField[] =>
   definitions.map((node) => {
     const definition = as(node, "ColumnDef");
     return { name: definition?.colname ?? "", ...typeOf(binding, definition?.typeName) };

@@ -11,6 +11,7 @@
  * Both are in one file because each contains the other.
  */
 
+import type { KeyRange } from "../../../keyspace/key-range.ts";
 import type { RowLockStrength } from "../../../txn/tablet-protocol.ts";
 import type { Table } from "../../catalog/relation.ts";
 import type { ResolvedFunction } from "../../functions/function-resolution.ts";
@@ -191,6 +192,12 @@ export interface SetFunction {
   readonly call: ResolvedSetCall;
   /** Replaces `call.rows` for a user-defined function. */
   readonly sessionRows?: (execution: Execution, args: readonly SqlValue[]) => MaybePromise<readonly SqlValue[]>;
+  /** Replaces `call.rows` for a function that reads files. `isNeeded` has an entry for each of `variables`. */
+  readonly batches?: (
+    execution: Execution,
+    args: readonly SqlValue[],
+    isNeeded: readonly boolean[],
+  ) => AsyncIterable<readonly (readonly SqlValue[])[]>;
   readonly args: readonly Expression[];
   readonly variables: readonly Variable[];
   readonly columns: readonly OutputColumn[];
@@ -223,6 +230,8 @@ export type QueryNode =
       readonly identity: { readonly key: Variable; readonly stored: Variable };
       /** The numbers of the columns that UPDATE or DELETE only passes on. Complete once the statement is planned. */
       readonly unread?: ReadonlySet<number>;
+      /** Only the rows with these keys are read (`plan/split-query.ts`). */
+      readonly range?: KeyRange | undefined;
     }
   | {
       readonly type: "virtual-scan";

@@ -90,7 +90,7 @@ function planPartitions(
 /** The scan of a partition outputs the variables of the parent's scan. */
 function planLeaf(
   planner: Planning,
-  { columns: outer, alias, identity }: Scan,
+  { columns: outer, alias, identity, range }: Scan,
   table: Table,
   conditions: readonly Expression[],
   required: RequiredProperties,
@@ -102,7 +102,7 @@ function planLeaf(
   });
   const own = new Map(columns.map((variable) => [variable.id, variableOf(variable)]));
   const mapped = conditions.map((e) => (isAsync(e) ? e : substitute(e, own)));
-  return planFilteredScan(planner, { type: "scan", table, alias, columns, identity }, mapped, required);
+  return planFilteredScan(planner, { type: "scan", table, alias, columns, identity, range }, mapped, required);
 }
 
 function select(

@@ -29,7 +29,7 @@ import { batchRows, type Operator, type OperatorInfo, positionsOf } from "../run
 import { type Frame, RowLayout, Slots } from "../run/row-layout.ts";
 import { filter, gathered, oneRow, project, projectAsync, syncValues, values } from "../run/row-operators.ts";
 import { distinct, setOperation } from "../run/row-sets.ts";
-import { type CompiledSet, functionScan, projectSet } from "../run/set-functions.ts";
+import { batchScan, type CompiledSet, functionScan, projectSet } from "../run/set-functions.ts";
 import { recursiveUnion, sharedScan, withShared, workScan } from "../run/shared-rows.ts";
 import { sort } from "../run/sort.ts";
 import { shownStatistics } from "./barriers.ts";
@@ -229,7 +229,7 @@ export class Planner implements Planning {
     return plain(values(variables, computes, info, hasEffects));
   }
 
-  #functionScan(node: QueryNode & { readonly type: "functions" }, { frame }: RequiredProperties): Planned {
+  #functionScan(node: QueryNode & { readonly type: "functions" }, { needed, frame }: RequiredProperties): Planned {
     const layout = this.layoutOf({ variables: [] }, frame);
     // As in PostgreSQL, a lateral reference in ROWS FROM repeats only the call that has it.
     const isConstant = node.functions.map(({ args }) =>
@@ -245,14 +245,9 @@ export class Planner implements Planning {
     );
     const name = node.functions.map(({ call }) => call.name).join(", ");
     const title = `Function Scan on ${name}${node.alias === "" || node.alias === name ? "" : ` ${node.alias}`}`;
-    return plain(
-      functionScan(
-        sets,
-        variablesOf(node),
-        node.ordinality !== undefined,
-        this.describe(title, [], this.cardinality.rowsOf(node), 1),
-      ),
-    );
+    const info = this.describe(title, [], this.cardinality.rowsOf(node), 1);
+    if (sets[0]?.set.batches !== undefined) return plain(batchScan(sets[0], needed, info));
+    return plain(functionScan(sets, variablesOf(node), node.ordinality !== undefined, info));
   }
 
   #projectSet(node: QueryNode & { readonly type: "project-set" }, { needed, frame }: RequiredProperties): Planned {

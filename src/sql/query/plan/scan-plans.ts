@@ -3,8 +3,9 @@
  * cheapest path wins. One that provides the required order avoids the sort and, with LIMIT, most of the reads.
  */
 
+import { intersectRanges } from "../../../keyspace/key-range.ts";
 import { type Index, isOrderedIndex, type StoredIndex, type Table } from "../../catalog/relation.ts";
-import type { MaybePromise } from "../../maybe-promise.ts";
+import { andThen, type MaybePromise } from "../../maybe-promise.ts";
 import { storagePrefix } from "../../storage/row-keys.ts";
 import { hasIcuOrder } from "../../values/collation.ts";
 import { decodeConstant, type StoredColumn } from "../../values/row-codec.ts";
@@ -79,8 +80,10 @@ export function planScan(
   const { table } = node;
   const tableIds = rowIdsOf(node);
   // a predicate with a subquery can still provide the values of a span
+  const primary = pathOf(planner, node, table.rows, undefined, conditions, tableIds, required);
+  if (node.range !== undefined) return planPath(planner, node, primary, conditions, required);
   const paths = [
-    pathOf(planner, node, table.rows, undefined, conditions, tableIds, required),
+    primary,
     ...table.indexes
       .filter(
         (index) =>
@@ -135,6 +138,7 @@ function planPath(
   const isLookup =
     best.isByTid === true ||
     (best.secondary === undefined &&
+      node.range === undefined &&
       best.index.key.length > 0 &&
       best.span.equal.length === best.index.key.length &&
       best.span.equal.every(({ operator: op }) => op !== "null"));
@@ -201,7 +205,7 @@ function planPath(
   } else {
     const all = entriesOf(storagePrefix(best.index.storage));
     const ranges = isConstrained(best.span) ? rangesOf(best.index, best.span, outerLayout, planner.types) : () => [all];
-    const guardedRanges = guarded(ranges, guards, outerLayout);
+    const guardedRanges = guarded(within(ranges, node), guards, outerLayout);
     const typedScan =
       program?.isPacked === true
         ? new TypedScan({ variables, columns: read.map(({ stored }) => stored), condition, program, layout })
@@ -247,6 +251,13 @@ function planPath(
   }
   return { operator, isOrdered };
 }
+
+type Ranges = ReturnType<typeof rangesOf>;
+
+const within = (ranges: Ranges, { range }: Scan): Ranges =>
+  range === undefined
+    ? ranges
+    : (runtime) => andThen(ranges(runtime), (all) => all.flatMap((one) => intersectRanges(one, range) ?? []));
 
 const keysOf = (
   { index, span, isByTid }: Path,

@@ -94,6 +94,21 @@ export function functionScan(
   return { variables, info, open: (runtime) => fromGenerator(run(runtime)) };
 }
 
+/** Scans the only function of a FROM item, if it has `batches`. */
+export function batchScan({ set, args }: CompiledSet, needed: ReadonlySet<number>, info: OperatorInfo): Operator {
+  const { variables } = set;
+  const isNeeded = variables.map(({ id }) => needed.has(id));
+  async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
+    const values: SqlValue[] = [];
+    for (const arg of args) values.push(await arg([], runtime));
+    for await (const batch of set.batches?.(runtime.execution, values, isNeeded) ?? []) {
+      await runtime.spend(batch.length);
+      yield batch;
+    }
+  }
+  return { variables, info, open: (runtime) => fromGenerator(run(runtime)) };
+}
+
 /** SELECT unnest(a): each input row as often as the longest set has rows. */
 export function projectSet(
   input: Operator,

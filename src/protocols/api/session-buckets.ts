@@ -1,0 +1,113 @@
+/**
+ * The files of the cluster for one SQL client.
+ *
+ * bucket-sql/as-caller. Each listing, read and write is checked like an S3 request of the client: its permissions, the
+ *     restrictions of its token, and the bucket's policy with the client's address.
+ */
+import type { Authorizer } from "../../access/authorizer.ts";
+import { concatBytes } from "../../base/bytes.ts";
+import { AlthingError } from "../../base/errors.ts";
+import type { Compression } from "../../formats/compression.ts";
+import { StoredFiles } from "../../fs/files/stored-files.ts";
+import type { ObjectStore } from "../../fs/objects/object-store.ts";
+import { nodeCompression } from "../../host/node-compression.ts";
+import { nodeKernels } from "../../host/node-kernels.ts";
+import { unpacked } from "../../host/unpacked.ts";
+import { fixedPart, isHidden, patternOf } from "../../mapreduce/job-storage.ts";
+import type { BucketFile, SqlBuckets } from "../../sql/buckets/sql-buckets.ts";
+import type { SqlSessionOptions } from "../../sql/contract/sql-session.ts";
+import { type FileAccess, fileDenial } from "./file-guard.ts";
+
+/** Matching a name costs its length times this. */
+const STARS_MAX = 16;
+/** The names that are matched in one step. */
+const BATCH_FILES = 100;
+const RECHECK_BYTES = 8 * 1024 * 1024;
+
+export class SessionBuckets implements SqlBuckets {
+  readonly compression: Compression = nodeCompression;
+  readonly #files: StoredFiles;
+  readonly #objects: ObjectStore;
+  readonly #access: Authorizer;
+  readonly #client: Pick<SqlSessionOptions, "permissions" | "connection">;
+
+  constructor(objects: ObjectStore, access: Authorizer, client: Pick<SqlSessionOptions, "permissions" | "connection">) {
+    this.#files = new StoredFiles(objects, nodeKernels);
+    this.#objects = objects;
+    this.#access = access;
+    this.#client = client;
+  }
+
+  /** bucket-sql/as-caller. Fails with ACCESS_DENIED, and with NOT_FOUND if there is no such bucket. */
+  async #check(needed: FileAccess): Promise<void> {
+    const { permissions, connection } = this.#client;
+    if (permissions === undefined) return; // an application in the node's own process
+    const { principal } = permissions;
+    const sender = () => ({ address: principal.address, isSecure: connection?.tls !== undefined, headers: {} });
+    const deny = await fileDenial(this.#access, this.#objects, principal, sender, [needed]);
+    if (deny !== undefined) throw deny();
+  }
+
+  async *find(pattern: string): AsyncGenerator<readonly BucketFile[], void, undefined> {
+    const stars = pattern.split("*").length - 1;
+    if (stars === 0 && !pattern.endsWith("/")) {
+      await this.#check(["s3:GetObject", pattern]);
+      const { path, size, etag } = await this.#files.call("stat", { path: pattern });
+      return yield [{ path, size, etag }];
+    }
+    if (stars > STARS_MAX)
+      throw new AlthingError("REQUEST_INVALID", `Cannot list ${pattern}: a pattern has at most ${STARS_MAX} stars`);
+    const folder = stars === 0 ? pattern : fixedPart(pattern);
+    await this.#check(["s3:ListBucket", folder]);
+    // As in DuckDB and in shells, `**/` also matches no directory.
+    const patterns = [...new Set([pattern, pattern.replaceAll("/**/", "/")])].map(patternOf);
+    const matches = ({ path }: BucketFile): boolean =>
+      !path.endsWith("/") &&
+      !isHidden(path.slice(folder.length)) &&
+      (stars === 0 || patterns.some((one) => one.test(path)));
+    const prefix = stars === 0 ? folder : pattern.slice(0, pattern.indexOf("*"));
+    let next: string | undefined;
+    do {
+      const page = await this.#files.call("list", { path: prefix, ...(next === undefined ? {} : { next }) });
+      for (let at = 0; at < page.files.length; at += BATCH_FILES)
+        yield page.files
+          .slice(at, at + BATCH_FILES)
+          .filter(matches)
+          .map(({ path, size, etag }) => ({ path, size, etag }));
+      next = page.next;
+    } while (next !== undefined);
+  }
+
+  async read(file: BucketFile, from: number, to: number): Promise<Uint8Array> {
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of this.#bytes(file, from, to)) chunks.push(new Uint8Array(chunk));
+    return concatBytes(chunks);
+  }
+
+  contents(file: BucketFile): AsyncIterable<Uint8Array> {
+    return unpacked(file.path, this.#bytes(file, 0, file.size));
+  }
+
+  async *#bytes({ path, etag }: BucketFile, from: number, to: number): AsyncGenerator<Uint8Array, void, undefined> {
+    await this.#check(["s3:GetObject", path]);
+    let unchecked = 0;
+    for await (const chunk of (await this.#files.open({ path, from, to, ifMatch: etag })).bytes) {
+      // A revocation ends a long read.
+      if ((unchecked += chunk.length) > RECHECK_BYTES) {
+        await this.#check(["s3:GetObject", path]);
+        unchecked = 0;
+      }
+      yield new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length); // `slice` of a Buffer would not copy
+    }
+  }
+
+  async write(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    const check = (): Promise<void> => this.#check(["s3:PutObject", path]);
+    async function* checked(): AsyncGenerator<Uint8Array, void, undefined> {
+      yield* chunks;
+      await check(); // the query may have run for hours
+    }
+    await check();
+    await this.#files.receive({ type: "file", path }, checked());
+  }
+}

@@ -1,0 +1,269 @@
+/** COPY with buckets, and `read_csv`, `read_json` and `read_parquet`, on a real node. DuckDB is the peer. */
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+import { type DuckDBConnection, DuckDBInstance } from "@duckdb/node-api";
+import type pg from "pg";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { defaultLimits } from "../config/limits.ts";
+import { SecuredNode } from "./testing/secured-node.ts";
+
+const SLOW = 180_000;
+vi.setConfig({ testTimeout: SLOW, hookTimeout: SLOW });
+
+let node: SecuredNode;
+let sql: pg.Client;
+let duck: DuckDBConnection;
+let directory: string;
+
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), "althing-sql-buckets-"));
+  node = await SecuredNode.open({}, { ...defaultLimits, sqlStatementBytesMax: 24 * 1024 * 1024 });
+  await node.administer("files/create-bucket", { bucket: "lake" });
+  sql = await node.connectSql(await node.addUser("anna", "admin"));
+  duck = await (await DuckDBInstance.create(":memory:", { threads: "1" })).connect();
+});
+afterAll(async () => {
+  duck.closeSync();
+  await node.close();
+  await rm(directory, { recursive: true });
+});
+
+async function put(key: string, body: string | Uint8Array): Promise<void> {
+  const sent = typeof body === "string" ? body : Buffer.from(body);
+  expect((await node.fetch(node.root, `files/lake/${key}`, { method: "PUT", body: sent })).status).toBe(200);
+}
+
+async function get(key: string): Promise<Buffer | undefined> {
+  const response = await node.fetch(node.root, `files/lake/${key}`);
+  const bytes = Buffer.from(await response.arrayBuffer());
+  return response.ok ? bytes : undefined;
+}
+
+const rowsOf = async (query: string, client = sql): Promise<readonly string[]> =>
+  (await client.query<{ q: string }>(`select q::text from (${query}) q`)).rows.map(({ q }) => q);
+
+async function columnsOf(from: string): Promise<string> {
+  await sql.query(`create temp table inferred as select * from ${from}`);
+  const { rows } = await sql.query<{
+    column: string;
+  }>(`select attname || ' ' || format_type(atttypid, atttypmod) as column
+    from pg_attribute where attrelid = 'inferred'::regclass and attnum > 0 order by attnum`);
+  await sql.query("drop table inferred");
+  return rows.map(({ column }) => column).join(", ");
+}
+
+const failure = (text: string, client = sql): Promise<pg.DatabaseError> =>
+  client.query(text).then(
+    () => expect.unreachable(text),
+    (error: unknown) => error as pg.DatabaseError,
+  );
+
+test("COPY writes and reads each format without loss, and DuckDB reads the same rows", async () => {
+  await sql.query(`create table kinds (id int, s text, n numeric(10,2), u numeric, at timestamptz, day date, j jsonb,
+      b bytea, a int[], f float8, r float4, g uuid, i interval, big bigint, ok bool);
+    insert into kinds select i, e'größe "' || i || e'",\\n😀', i / 3.0, i / 3.0, '2026-01-02 03:04:05.123456+01',
+      '0044-03-15 BC', '{"a": [1.50, null]}', '\\x00ff', '{1,null}', 'NaN', 0.1, md5(i::text)::uuid, '1 day', 9007199254740993,
+      true from generate_series(1, 999) i;
+    insert into kinds (id, s) values (0, '');
+    create table copied (like kinds);
+    set timezone = 'Asia/Tokyo'`);
+  for (const name of ["k.parquet", "k.csv.gz", "k.jsonl.zst", "k.txt"]) {
+    expect((await sql.query(`copy kinds to 's3://lake/${name}'`)).rowCount).toBe(1_000);
+    await sql.query(`truncate copied; copy copied from 's3://lake/${name}'`);
+    expect(await rowsOf("table kinds except table copied"), name).toEqual([]);
+    if (name === "k.txt") continue;
+    const file = join(directory, name);
+    await writeFile(file, (await get(name)) ?? "");
+    const read = await duck.runAndReadAll(`select count(*)::int, sum(id)::int, max(s), max(big)::text from '${file}'`);
+    expect(read.getRows(), name).toEqual([[1_000, 499_500, 'größe "999",\n😀', "9007199254740993"]]);
+  }
+  await sql.query("reset timezone");
+  await sql.query(
+    "copy (select 1 as id) to 's3://lake/😀.out' (format json); copy copied from 's3://lake/😀.out' (FORMAT  JSON)",
+  );
+  expect(String(await get("😀.out"))).toBe('{"id":1}\n');
+});
+
+test("read_parquet() reads the partitioned files of DuckDB, and only the needed columns", async () => {
+  const file = join(directory, "duck.parquet");
+  await duck.run(`copy (select i::int as id, 1.5::decimal(20,3) as d, timestamp '2026-01-02 03:04:05' as t, ['é', null] as l,
+    {x: i, y: [1.5]} as s, i::text as "Text" from range(5000) r(i)) to '${file}' (row_group_size 2048)`);
+  for (const key of ["year=2025/a", "year=2026/city=K%25C3%25B6ln/b", "_tmp/c"])
+    await put(`hive/${key}.parquet`, await readFile(file));
+  const all = "read_parquet('s3://lake/hive/**/*.parquet')";
+  expect(await columnsOf(all)).toBe(
+    "id integer, d numeric(20,3), t timestamp without time zone, l text[], s jsonb, Text text, year bigint",
+  );
+  expect(await rowsOf(`select year, count(*), sum(id) from ${all} group by 1 order by 1`)).toEqual([
+    "(2025,5000,12497500)",
+    "(2026,5000,12497500)",
+  ]);
+  expect(await rowsOf(`select d, t, l, s->'y' from ${all} limit 1`)).toEqual([
+    '(1.500,"2026-01-02 03:04:05","{é,NULL}",[1.5])',
+  ]);
+  const typed = "read_parquet('s3://lake/hive/year=2026/') as t(city text, text int, id bool)";
+  expect(await rowsOf(`select city, max(text) from ${typed} group by 1`), "id is not converted").toEqual([
+    "(Köln,4999)",
+  ]);
+  expect(await failure(`select id from ${typed}`)).toMatchObject({
+    code: "22P02",
+    where: expect.stringMatching(/b\.parquet, row 3, column id$/) as unknown,
+  });
+
+  await sql.query("copy (select 'x' as id) to 's3://lake/hive/year=2027/other.parquet'");
+  expect((await failure(`select id from ${all}`)).message).toMatch(
+    /other\.parquet: its column "\w+" is .* in s3:.*a\.parquet/,
+  );
+  await put("cut.parquet", (await readFile(file)).subarray(0, -9));
+  expect(await failure("copy copied from 's3://lake/cut.parquet'")).toMatchObject({
+    code: "22P04",
+    message: expect.stringMatching(/cut\.parquet at byte \d+.*write it again/) as unknown,
+  });
+});
+
+test("read_csv() and read_json() infer columns, or take them from a list", async () => {
+  await put(
+    "in/a.csv",
+    '\ufeffid;Größe;zip;at;ok;note\r\n1;1.5;01234;2026-01-02;true;"a;\nb"\r\n2;2;99999;2026-01-03 10:00;false;3" wide\r\n',
+  );
+  await put("in/b.csv", "note;id;Größe;zip;at;ok\n;3;;;;\n");
+  await put("plain.csv", "1,a\n2,b");
+  await put(
+    "a.jsonl",
+    '{"a":1,"b":{"x":[1]},"t":"2026-01-02T03:04:05Z","n":9007199254740993,"m":1}\n\n{"a":2.5,"m":"x"}',
+  );
+  const csv = "read_csv('s3://lake/in/*.csv')";
+  expect(await columnsOf(csv)).toBe(
+    "id bigint, Größe double precision, zip text, at timestamp without time zone, ok boolean, note text",
+  );
+  expect(await rowsOf(`select id, note from ${csv}`)).toEqual(['(1,"a;\nb")', '(2,"3"" wide")', "(3,)"]);
+  expect(await columnsOf("read_csv('s3://lake/plain.csv')")).toBe("column0 bigint, column1 text");
+  expect(await columnsOf("read_csv('s3://lake/plain.csv', header = true, all_varchar => true, filename => true)")).toBe(
+    "1 text, a text, filename text",
+  );
+  expect(await columnsOf("read_json('s3://lake/a.jsonl')")).toBe(
+    "a double precision, b jsonb, t timestamp with time zone, n bigint, m jsonb",
+  );
+  const { rows } = await sql.query(
+    "select * from read_csv($1, delim => ';') as t(größe numeric, id int) where id = $2",
+    ["s3://lake/in/", 1],
+  );
+  expect(rows).toEqual([{ größe: "1.5", id: 1 }]);
+  expect((await sql.query("select n from read_json('s3://lake/a.jsonl') where a = $1", [1])).rows).toEqual([
+    { n: "9007199254740993" },
+  ]);
+
+  await sql.query(`create view files as select * from ${csv}`);
+  const [definition] = (await sql.query<{ d: string }>("select pg_get_viewdef('files') d")).rows;
+  await sql.query(`create view dumped as ${definition?.d}`);
+  expect(await rowsOf("table dumped")).toEqual(await rowsOf(`select * from ${csv}`));
+  for (const text of ["x\n1\n", "y,z\na,2\n", "w\n3\n"]) {
+    await put("changing.csv", text);
+    const { fields } = await sql.query("select * from read_csv('s3://lake/changing.csv') limit 1");
+    expect(fields.map(({ name }) => name).join(), "no plan is cached").toBe(text.split("\n")[0]);
+  }
+  await sql.query("create domain small as int check (value < 2)");
+  expect(await failure("select * from read_csv('s3://lake/plain.csv') t(n small, s text)")).toMatchObject({
+    code: "23514",
+  });
+});
+
+test.each([
+  ["1,c\nx,d\n", "read_csv(FILE) t(a int, b text)", "22P02", "row 2, column a"],
+  ["a,b\n1,2\n3\n4,5\n", "read_csv(FILE)", "22P04", "row 3"],
+  ['a,b\n1,"2\n', "read_csv(FILE)", "22P04", "row 2"],
+  ["a\nx\0\n", "read_csv(FILE)", "22021", "row 2, column a"],
+  [`a\n"${"x".repeat(3e6)}`, "read_csv(FILE) t(a text)", "54000", "row 2"],
+  ['{"a":1}\n{"a":\n', "read_json(FILE)", "22P02", "line 2"],
+  ['[{"a":1}]', "read_json(FILE)", "22P04", "line 1"],
+  ['{"a":"\\u0000"}', "read_json(FILE) t(a text)", "22P05", "line 1"],
+  ["a,b\n", "read_csv(FILE) t(a int, c int)", "42703", undefined],
+  ["", "read_csv(FILE)", "22023", undefined],
+  ["", "read_csv(FILE, skip => 1)", "22023", undefined],
+  ["", "read_csv('s3://lake/none*')", "58P01", undefined],
+  ["", "read_csv('/etc/passwd')", "22023", undefined],
+])("bad input %# is rejected with its position", async (text, from, code, where) => {
+  await put("bad", text);
+  const error = await failure(`select * from ${from.replace("FILE", "'s3://lake/bad'")}`);
+  expect(error.code, error.message).toBe(code);
+  if (where !== undefined) expect(error.where).toContain(`s3://lake/bad, ${where}`);
+});
+
+test("COPY FROM loads all files or none, and names the one that fails", async () => {
+  await sql.query("create table loaded (id int check (id > 0), note text default 'none')");
+  await put("load/1.jsonl", '{"id":1}\n');
+  await put("load/2.jsonl", '{"id":2,"note":null}\n{"id":0,"more":1}\n');
+  await put("load/1.csv", "1,a\n");
+  expect(await failure("copy loaded from 's3://lake/load/*.jsonl'")).toMatchObject({ code: "22P04" });
+  expect(await failure("copy loaded (id) from 's3://lake/load/*.jsonl'")).toMatchObject({
+    code: "23514",
+    where: "COPY loaded, s3://lake/load/2.jsonl, line 2",
+  });
+  expect((await failure("copy loaded from 's3://lake/load/*.csv'")).message).toContain("mismatch in header line");
+  expect(await failure("copy loaded from 's3://lake/load/*.jsonl' (header)")).toMatchObject({ code: "42601" });
+  await sql.query(
+    "copy loaded (id, note) from 's3://lake/load/*.jsonl' where id > 0; copy loaded from 's3://lake/load/*.csv' (format csv)",
+  );
+  expect(await rowsOf("table loaded order by 1, 2")).toEqual(["(1,a)", "(1,none)", "(2,)"]);
+});
+
+test("bucket-sql/whole-file a COPY TO that fails, times out or is cancelled leaves the file as it was", async () => {
+  await put("old.csv", "old");
+  const failing = "select repeat('x', 100), 1 / (i - 3000) from generate_series(1, 4000) i";
+  for (const name of ["old.csv", "new.parquet"])
+    expect(await failure(`copy (${failing}) to 's3://lake/${name}'`)).toMatchObject({ code: "22012" });
+  const endless = "copy (select generate_series(1, 2000000000)) to 's3://lake/old.csv'";
+  expect(await failure(`set local statement_timeout = 100; ${endless}`)).toMatchObject({ code: "57014" });
+  const cancelled = failure(endless, await node.connectSql("anna"));
+  const cancel =
+    "select pg_cancel_backend(pid) from pg_stat_activity where query like 'copy (select gen%' and state = 'active'";
+  await vi.waitFor(async () => expect(await rowsOf(cancel)).toEqual(["(t)"]), { timeout: SLOW });
+  expect(await cancelled).toMatchObject({ code: "57014" });
+  expect([String(await get("old.csv")), await get("new.parquet")]).toEqual(["old", undefined]);
+});
+
+test("bucket-sql/bounded-steps a read is charged to the statement's memory, and ends at its timeout", async () => {
+  const file = join(directory, "bomb.parquet");
+  await duck.run(`copy (select repeat('x', 30_000_000) as x, 1 as y) to '${file}' (compression zstd)`);
+  await put("bomb.parquet", await readFile(file));
+  expect(await failure("select x from read_parquet('s3://lake/bomb.parquet')")).toMatchObject({ code: "53200" });
+  expect(await rowsOf("select y from read_parquet('s3://lake/bomb.parquet')")).toEqual(["(1)"]);
+  // 10 GB of blank lines, which yield no row.
+  await put(
+    "blank.csv.gz",
+    Buffer.concat(new Array<Buffer>(1_000).fill(gzipSync(`${"\n".repeat(9_999)}1\n`.repeat(1_000)))),
+  );
+  const endless = "select count(*) from read_csv('s3://lake/blank.csv.gz') t(a int)";
+  expect(await failure(`set local statement_timeout = 200; ${endless}`)).toMatchObject({ code: "57014" });
+});
+
+test("bucket-sql/as-caller statements have the bucket permissions of their client", async () => {
+  for (const key of ["ben/a.csv", "ben/secret.csv", "other/a.csv"]) await put(key, "a\n1\n");
+  const ben = await node.connectSql(
+    await node.addUser("ben", "all database:althing", "read,list bucket:lake/ben/", "write bucket:lake/ben/out/"),
+  );
+  const deny = { Effect: "Deny", Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::lake/ben/secret.csv" };
+  const policy = JSON.stringify({ Version: "2012-10-17", Statement: [deny] });
+  await node.server.node.files?.objects.changeBucket("lake", (old) => ({ ...old, documents: { policy } }));
+  expect(await rowsOf("select * from read_csv('s3://lake/ben/a*')", ben)).toEqual(["(1)"]);
+  await ben.query("copy (select 1) to 's3://lake/ben/out/a.csv'; create table own (a int)");
+  await sql.query(`create view theirs as select * from read_csv('s3://lake/other/a.csv');
+    create function definer() returns int security definer language sql as $$select a from read_csv('s3://lake/ben/a.csv') t(a int)$$`);
+  for (const text of [
+    "select * from read_csv('s3://lake/other/a.csv')",
+    "select * from read_parquet('s3://lake/k.parquet') t(id int)",
+    "select * from read_csv('s3://lake/*/a.csv') t(a int)",
+    "select * from read_csv('s3://lake/ben/*.csv')",
+    "copy own from 's3://lake/ben/secret.csv'",
+    "copy (select 1) to 's3://lake/ben/a.csv'",
+    "table theirs",
+    "select definer()",
+  ])
+    expect(await failure(text, ben), text).toMatchObject({ code: "42501" });
+  expect(await failure("set local role ben; table theirs"), "a role does not get the client's buckets").toMatchObject({
+    code: "42501",
+  });
+  expect(String(await get("ben/a.csv"))).toBe("a\n1\n");
+});

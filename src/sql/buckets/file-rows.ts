@@ -1,0 +1,103 @@
+/**
+ * The rows of the files that a path matches, for `read_csv`, `read_json`, `read_parquet` and COPY.
+ *
+ * bucket-sql/bounded-steps. Files are decoded in slices, between which the statement yields to the event loop and
+ *     checks for cancellation. What the decoder retains is charged to the statement's memory budget.
+ */
+import { partitionValues } from "../../formats/hive.ts";
+import { SqlError } from "../sql-error.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import { CsvFiles, type CsvOptions } from "./csv-files.ts";
+import { JsonLines } from "./json-lines.ts";
+import { ParquetFiles } from "./parquet-files.ts";
+import {
+  type FileBatch,
+  type FileField,
+  type FileRead,
+  indexOfName,
+  located,
+  slicesOf,
+  withoutNul,
+} from "./record-pump.ts";
+import { type BucketFile, type FileContext, type FileFormat, fileError, filesAt, urlOf } from "./sql-buckets.ts";
+
+export interface ReadOptions extends CsvOptions {
+  readonly format: FileFormat;
+  /** The column `filename` has the path of each row's file. */
+  readonly hasFilename?: boolean | undefined;
+  /** Set for COPY. A field that the file lacks gets `missing`. With `isStrict`, each of its columns needs a field. */
+  readonly load?: FileRead["load"];
+}
+
+export const FILENAME = "filename";
+
+/** The columns that a file gets from its path. */
+export function pathValues(file: BucketFile, { hasFilename }: ReadOptions): ReadonlyMap<string, string | null> {
+  const values = new Map(partitionValues(file.path.slice(file.path.indexOf("/") + 1)));
+  return hasFilename === true ? values.set(FILENAME, urlOf(file)) : values;
+}
+
+/** Rows have a value for each field, which may be NULL if the field is not needed. */
+export async function* fileRows(
+  context: FileContext,
+  url: string,
+  options: ReadOptions,
+  fields: readonly FileField[],
+  isNeeded: readonly boolean[],
+): AsyncGenerator<FileBatch, void, undefined> {
+  const reader =
+    options.format === "parquet"
+      ? new ParquetFiles(context)
+      : options.format === "csv"
+        ? new CsvFiles(context, options)
+        : { read: (read: FileRead) => jsonBatches(context, read) };
+  try {
+    for (const file of await filesAt(context, url)) {
+      const fixed = fixedValues(context, file, options, fields);
+      const read = { file, fields, isNeeded, load: options.load, isFixed: fixed.map((value) => value !== undefined) };
+      const hasFixed = read.isFixed.includes(true);
+      const complete = (row: SqlRow): SqlRow => row.map((value, i) => (fixed[i] === undefined ? value : fixed[i]));
+      for await (const batch of reader.read(read)) {
+        if (batch.rows.length > 0) yield hasFixed ? { ...batch, rows: batch.rows.map(complete) } : batch;
+        await context.pause(); // bucket-sql/bounded-steps
+      }
+    }
+  } catch (error) {
+    throw fileError(error);
+  }
+}
+
+function fixedValues(
+  { environment }: FileContext,
+  file: BucketFile,
+  options: ReadOptions,
+  fields: readonly FileField[],
+): readonly (SqlValue | undefined)[] {
+  const values = pathValues(file, options);
+  const [names, texts] = [[...values.keys()], [...values.values()]];
+  if (options.hasFilename === true && !fields.some(({ name }) => name === FILENAME))
+    throw new SqlError("42703", `the column definition list has no column "${FILENAME}"`);
+  return fields.map(({ name, type, typmod }) => {
+    const text = texts[indexOfName(names, name)];
+    try {
+      return typeof text === "string" ? type.parse(withoutNul(text), typmod, environment) : text;
+    } catch (error) {
+      throw located(error, `${urlOf(file)}, column ${name} in its path`);
+    }
+  });
+}
+
+async function* jsonBatches(
+  { buckets, environment }: FileContext,
+  { file, fields, load }: FileRead,
+): AsyncGenerator<FileBatch, void, undefined> {
+  const { missing = null, isStrict = false } = load ?? {};
+  const lines = new JsonLines({ label: urlOf(file), fields, missing, isStrict, environment });
+  try {
+    for await (const chunk of buckets.contents(file)) for (const slice of slicesOf(chunk)) yield lines.push(slice);
+    yield lines.push(undefined);
+  } finally {
+    lines.close();
+  }
+}

@@ -1,0 +1,199 @@
+/**
+ * Infers the columns of files: from the schema of the first Parquet file, or from a sample of the first text file that
+ * has rows. A later value that does not fit its column is an error.
+ * Source  DuckDB's documentation, "CSV Auto Detection".
+ */
+import { kindOfJson, unquoteJson } from "../functions/json-slices.ts";
+import { hasState, SqlError } from "../sql-error.ts";
+import { nameOfText } from "../values/text-types.ts";
+import { COLUMNS_MAX, type CsvOptions, type CsvRow, csvPump, headerNames } from "./csv-files.ts";
+import { FILENAME, pathValues, type ReadOptions } from "./file-rows.ts";
+import { linePump, withMembers } from "./json-lines.ts";
+import { ParquetMemory } from "./parquet-files.ts";
+import { sqlTypeText } from "./parquet-values.ts";
+import { located, type RecordPump, slicesOf } from "./record-pump.ts";
+import { type BucketFile, type FileContext, fileError, filesAt, urlOf } from "./sql-buckets.ts";
+
+export interface InferredColumns extends CsvOptions {
+  /** The type of each column, as in a column definition. */
+  readonly columns: ReadonlyMap<string, string>;
+}
+
+/** The sample ends after this many bytes, if it has two records by then. */
+const SAMPLE_BYTES = 1024 * 1024;
+const DELIMITERS = [",", "\t", ";", "|"];
+/** The rows that decide the delimiter. */
+const DIALECT_BYTES = 32 * 1024;
+
+export async function inferColumns(
+  context: FileContext,
+  url: string,
+  options: ReadOptions & { readonly isAllText?: boolean | undefined },
+): Promise<InferredColumns> {
+  try {
+    const files = await filesAt(context, url);
+    for (const file of files) {
+      const infer = { csv: csvColumns, json: jsonColumns, parquet: parquetColumns }[options.format];
+      const found = await infer(context, file, options);
+      if (found.columns.size === 0) continue;
+      const own = [...found.columns].map(([name, type]) => [name, options.isAllText === true ? "text" : type] as const);
+      const columns = new Map([...own, ...(await pathColumns(context, files, options))]);
+      const long = [...columns.keys()].find((name) => name === "" || name.includes("\0") || nameOfText(name) !== name);
+      if (long === undefined) return { ...found, columns };
+      throw new SqlError("42622", `"${long.slice(0, 100)}" in ${urlOf(file)} is not a valid column name`, {
+        hint: LIST_HINT,
+      });
+    }
+    throw new SqlError("22023", `cannot infer the columns of "${url}", because it has no rows`, { hint: LIST_HINT });
+  } catch (error) {
+    throw fileError(error);
+  }
+}
+
+export const LIST_HINT = "Give the columns after the call, as in AS t(id bigint, name text).";
+
+async function pathColumns(
+  { pause }: FileContext,
+  files: readonly BucketFile[],
+  options: ReadOptions,
+): Promise<ReadonlyMap<string, string>> {
+  const types = new Map<string, string | undefined>();
+  for (const [i, file] of files.entries()) {
+    const values = pathValues(file, options);
+    if (i === 0) for (const name of values.keys()) types.set(name, undefined);
+    for (const [name, type] of types) {
+      const text = values.get(name);
+      if (text === undefined) types.delete(name);
+      else if (text !== null) types.set(name, name === FILENAME ? "text" : common(type, typeOfText(text), "text"));
+    }
+    if (i % 500 === 499) await pause();
+  }
+  return new Map([...types].map(([name, type = "text"]) => [name, type]));
+}
+
+async function parquetColumns(context: FileContext, file: BucketFile): Promise<InferredColumns> {
+  const memory = new ParquetMemory(context);
+  try {
+    const { columns } = await memory.open(file);
+    if (columns.length > COLUMNS_MAX) throw tooMany(file);
+    return { columns: new Map(columns.map(({ name, type }) => [name, sqlTypeText(type)])) };
+  } finally {
+    memory.releaseTo(0);
+  }
+}
+
+const tooMany = (file: BucketFile): SqlError =>
+  new SqlError("54011", `${urlOf(file)} has more than ${COLUMNS_MAX} columns`, { hint: LIST_HINT });
+
+async function sample<R>(
+  { buckets, pause }: FileContext,
+  file: BucketFile,
+  { pump, bytesMax = SAMPLE_BYTES }: { readonly pump: RecordPump<R>; readonly bytesMax?: number },
+  visit: (record: R, number: number) => void,
+): Promise<void> {
+  let [bytes, number] = [0, 0];
+  try {
+    for await (const chunk of buckets.contents(file)) {
+      for (const slice of slicesOf(chunk)) {
+        for (const record of pump.push(slice)) visit(record, ++number);
+        if ((bytes += slice.length) >= bytesMax && number >= 2) return;
+        await pause();
+      }
+    }
+    for (const record of pump.push(undefined)) visit(record, ++number);
+  } finally {
+    pump.close();
+  }
+}
+
+async function jsonColumns(context: FileContext, file: BucketFile): Promise<InferredColumns> {
+  const types = new Map<string, string | undefined>();
+  await sample(context, file, { pump: linePump(urlOf(file), context.environment) }, (line, number) => {
+    if (line.trim() === "") return;
+    try {
+      withMembers(line, context.environment, (members) => {
+        for (const { key = "", text } of members) {
+          if (types.set(key, withJson(types.get(key), text)).size > COLUMNS_MAX) throw tooMany(file);
+        }
+      });
+    } catch (error) {
+      throw located(error, `${urlOf(file)}, line ${number}`);
+    }
+  });
+  return { columns: new Map([...types].map(([name, type = "text"]) => [name, type])) };
+}
+
+const isNumber = (type: string): boolean => /^(int8|numeric|float8)$/.test(type);
+const isTime = (type: string): boolean => /^(date|timestamp)/.test(type);
+
+function withJson(known: string | undefined, json: string): string | undefined {
+  const kind = kindOfJson(json);
+  if (kind === "null") return known;
+  if (kind === "object" || kind === "array") return "jsonb";
+  if (kind !== "string") return common(known, typeOfText(json), "jsonb");
+  const type = json.length < 50 ? typeOfText(unquoteJson(json) ?? "") : "text";
+  const isString = known === undefined || known === "text" || isTime(known);
+  return isString ? common(known, isTime(type) ? type : "text", "text") : "jsonb";
+}
+
+async function csvColumns(context: FileContext, file: BucketFile, options: CsvOptions): Promise<InferredColumns> {
+  const { delimiter = await delimiterOf(context, file) } = options;
+  let first: CsvRow = [];
+  let types: readonly (string | undefined)[] = [];
+  const withRow = (row: CsvRow): typeof types =>
+    first.map((_, i) => (typeof row[i] === "string" ? common(types[i], typeOfText(row[i]), "text") : types[i]));
+  await sample(context, file, { pump: csvPump(context, file, delimiter) }, (row, number) => {
+    if (number > 1) types = withRow(row);
+    else if ((first = row).length > COLUMNS_MAX) throw tooMany(file);
+  });
+  // The first row is data if it fits the other rows, and these have more than text.
+  const all = withRow(first);
+  const isData =
+    all.some((type = "text") => type !== "text") &&
+    all.every((type, i) => type !== "text" || (types[i] ?? "text") === "text");
+  const { header = !isData } = options;
+  const names = headerNames(header ? first : first.map(() => null), file);
+  return { header, delimiter, columns: new Map(names.map((name, i) => [name, (header ? types : all)[i] ?? "text"])) };
+}
+
+/** The one that gives the most columns, and the same number in each row. */
+async function delimiterOf(context: FileContext, file: BucketFile): Promise<string> {
+  let best = { delimiter: ",", score: 0 };
+  for (const delimiter of DELIMITERS) {
+    let [width, rows, regular] = [0, 0, 0];
+    const pump = csvPump(context, file, delimiter);
+    await sample(context, file, { pump, bytesMax: DIALECT_BYTES }, (row) => {
+      if (rows++ === 0) width = row.length;
+      if (row.length === width) regular++;
+    }).catch((error: unknown) => {
+      if (!hasState(error, "22P04")) throw error;
+      regular = 0; // the quotes do not fit this delimiter
+    });
+    // A few malformed rows must be reported, and not turn the file into one column.
+    const score = width < 2 || 2 * regular <= rows ? 0 : width + (regular === rows ? COLUMNS_MAX : 0);
+    if (score > best.score) best = { delimiter, score };
+  }
+  return best.delimiter;
+}
+
+/** A number with a leading zero, such as a postal code, is text. */
+function typeOfText(text: string): string {
+  if (text.length > 400) return "text";
+  if (/^-?(0|[1-9]\d*)$/.test(text)) return BigInt.asIntN(64, BigInt(text)) === BigInt(text) ? "int8" : "numeric";
+  if (/^-?((0|[1-9]\d*)(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?$/i.test(text)) return "float8";
+  if (/^(true|false|t|f)$/i.test(text)) return "bool";
+  const [date, time, zone] =
+    /^[1-9]\d{3}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])([T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(Z|[+-]\d\d(?::?\d\d)?)?)?$/.exec(
+      text,
+    ) ?? [];
+  return date === undefined ? "text" : time === undefined ? "date" : zone === undefined ? "timestamp" : "timestamptz";
+}
+
+/** Each of these has the values of those before it. */
+const widening = ["int8", "float8", "numeric", "date", "timestamp", "timestamptz"];
+
+function common(known: string | undefined, type: string, fallback: string): string {
+  if (known === undefined || known === type) return type;
+  if (![isNumber, isTime].some((is) => is(known) && is(type))) return fallback;
+  return widening.indexOf(known) > widening.indexOf(type) ? known : type;
+}

@@ -1,0 +1,113 @@
+/** JSON lines as rows: each line is an object, whose members are converted as by `json_populate_record`. */
+import { LineReader } from "../../formats/text/line-reader.ts";
+import { LONG_WORK } from "../budget/budget.ts";
+import { valueOfJson } from "../functions/json-records.ts";
+import { type JsonSlice, jsonSlices, kindOfJson } from "../functions/json-slices.ts";
+import { SqlError } from "../sql-error.ts";
+import { jsonType } from "../values/json-types.ts";
+import { FORMAT_WORK } from "../values/metered-types.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import { type FileBatch, type FileField, located, RecordPump } from "./record-pump.ts";
+
+/** The default of DuckDB's `maximum_object_size`. */
+const LINE_BYTES_MAX = 16 * 1024 * 1024;
+
+export interface JsonLinesOptions {
+  /** Begins the context of errors. */
+  readonly label: string;
+  readonly fields: readonly FileField[];
+  /** The value of a field that has no member. */
+  readonly missing: SqlValue;
+  /** Whether a member without a field is an error. */
+  readonly isStrict: boolean;
+  readonly environment: SqlEnvironment;
+}
+
+export const linePump = (label: string, { budget }: SqlEnvironment): RecordPump<string> =>
+  new RecordPump({
+    open: (range, sink) => new LineReader(range, LINE_BYTES_MAX, sink),
+    recordBytesMax: LINE_BYTES_MAX,
+    budget,
+    whereOf: (line) => `${label}, line ${line}`,
+  });
+
+/** Calls `read` with the members of a line, within the statement's CPU budget. Fails with 22P02 or 22P04. */
+export function withMembers<T>(
+  line: string,
+  environment: SqlEnvironment,
+  read: (members: Iterable<JsonSlice>) => T,
+): T {
+  if (kindOfJson(line) !== "object")
+    throw new SqlError("22P04", "a line is not a JSON object", { hint: "Write one object on each line." });
+  jsonType.parse(line, -1, environment);
+  const work = line.length * FORMAT_WORK;
+  if (work >= LONG_WORK) return environment.budget.watched(line.length, () => read(jsonSlices(line)), work);
+  return read(jsonSlices(line));
+}
+
+export class JsonLines {
+  readonly #options: JsonLinesOptions;
+  readonly #pump: RecordPump<string>;
+  readonly #positions: ReadonlyMap<string, number>;
+
+  constructor(options: JsonLinesOptions) {
+    this.#options = options;
+    this.#pump = linePump(options.label, options.environment);
+    const { fields } = options;
+    // An exact name takes precedence over one that differs in case.
+    this.#positions = new Map([
+      ...fields.map(({ name }, i) => [name.toLowerCase(), i] as const),
+      ...fields.map(({ name }, i) => [name, i] as const),
+    ]);
+  }
+
+  /** Returns the rows that these bytes complete. Undefined: the input has ended. Blank lines are skipped. */
+  push(bytes: Uint8Array | undefined): FileBatch {
+    const { label, environment } = this.#options;
+    const first = this.#pump.count + 1;
+    const rows: SqlRow[] = [];
+    const numbers: number[] = [];
+    for (const [i, line] of this.#pump.push(bytes).entries()) {
+      if (line.trim() === "") continue;
+      const where = `${label}, line ${first + i}`;
+      try {
+        rows.push(withMembers(line, environment, (members) => this.#rowOf(members, where)));
+      } catch (error) {
+        throw located(error, where);
+      }
+      numbers.push(first + i);
+    }
+    return { rows, whereOf: (index) => `${label}, line ${numbers[index]}` };
+  }
+
+  close(): void {
+    this.#pump.close();
+  }
+
+  #rowOf(members: Iterable<JsonSlice>, where: string): SqlRow {
+    const { fields, missing, isStrict, environment } = this.#options;
+    const row = new Array<SqlValue>(fields.length).fill(missing);
+    for (const { key = "", text } of members) {
+      const at = this.#positions.get(key) ?? this.#positions.get(key.toLowerCase()) ?? -1;
+      const field = fields[at];
+      if (field === undefined) {
+        if (isStrict) throw extraColumn(key);
+        continue;
+      }
+      try {
+        row[at] = valueOfJson(text, field, environment, null);
+      } catch (error) {
+        throw located(error, `${where}, column ${field.name}`);
+      }
+    }
+    return row;
+  }
+}
+
+export const extraColumn = (name: string, where?: string): SqlError =>
+  new SqlError("22P04", `the table has no column for "${name.slice(0, 100)}"`, {
+    hint: "Add the column, or list the columns to load, as in COPY t (a, b) FROM.",
+    where,
+  });

@@ -1,0 +1,127 @@
+/** Parquet files as rows. Only the needed columns are read. */
+import { checkSameColumns } from "../../formats/columns.ts";
+import type { ParquetFile } from "../../formats/parquet/parquet.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import { extraColumn } from "./json-lines.ts";
+import { sqlConverter } from "./parquet-values.ts";
+import { type FileBatch, type FileRead, indexOfName, located, missingColumn } from "./record-pump.ts";
+import { type BucketFile, type FileContext, urlOf } from "./sql-buckets.ts";
+
+const BATCH_ROWS = 512;
+
+/** The memory of one open file (bucket-sql/bounded-steps). */
+export class ParquetMemory {
+  readonly #context: FileContext;
+  heldBytes = 0;
+
+  constructor(context: FileContext) {
+    this.#context = context;
+  }
+
+  async open(file: BucketFile): Promise<ParquetFile> {
+    const { buckets, environment, pause } = this.#context;
+    const { openParquet } = await import("../../formats/parquet/parquet-reader.ts");
+    const source = {
+      path: urlOf(file),
+      size: file.size,
+      read: (from: number, to: number) => buckets.read(file, from, to),
+    };
+    const onMemory = (bytes: number): void => {
+      if (bytes < 0) environment.budget.release(-bytes);
+      else environment.budget.hold(bytes);
+      this.heldBytes += bytes;
+    };
+    return await openParquet(source, { compression: buckets.compression, pause, onMemory });
+  }
+
+  releaseTo(bytes: number): void {
+    this.#context.environment.budget.release(this.heldBytes - bytes);
+    this.heldBytes = bytes;
+  }
+}
+
+export class ParquetFiles {
+  readonly #context: FileContext;
+  #first: Parameters<typeof checkSameColumns>[0] | undefined;
+
+  constructor(context: FileContext) {
+    this.#context = context;
+  }
+
+  async *read(read: FileRead): AsyncGenerator<FileBatch, void, undefined> {
+    const memory = new ParquetMemory(this.#context);
+    try {
+      const parquet = await memory.open(read.file);
+      const footerBytes = memory.heldBytes;
+      const sources = this.#sourcesOf(read, parquet);
+      const names = [...new Set(sources.map(({ name }) => name))];
+      for (const [group, { firstRow }] of parquet.rowGroups.entries()) {
+        let first = firstRow;
+        for await (const { rowCount, columns } of parquet.read(group, names)) {
+          const filled = sources.map((source) => ({ ...source, values: columns[names.indexOf(source.name)] ?? [] }));
+          for (let at = 0; at < rowCount; ) {
+            const batch = this.#batchOf(read, filled, { first, from: at, to: Math.min(rowCount, at + BATCH_ROWS) });
+            at += batch.rows.length;
+            yield batch;
+          }
+          first += rowCount;
+        }
+        memory.releaseTo(footerBytes);
+      }
+    } finally {
+      memory.releaseTo(0);
+    }
+  }
+
+  #sourcesOf({ file, fields, isNeeded, isFixed, load }: FileRead, { columns }: ParquetFile): readonly Source[] {
+    const path = urlOf(file);
+    const names = columns.map(({ name }) => name);
+    const found = fields.map(({ name }) => columns[indexOfName(names, name)]);
+    const used = { path, columns: columns.filter((column) => found.includes(column)) };
+    checkSameColumns((this.#first ??= used), used);
+    const extra = load?.isStrict === true ? columns.find((column) => !found.includes(column)) : undefined;
+    if (extra !== undefined) throw extraColumn(extra.name, path);
+    return fields.flatMap((field, position) => {
+      const column = found[position];
+      if (isFixed[position] === true || (column === undefined && load?.isStrict === true)) return [];
+      if (column === undefined) throw missingColumn(path, field.name, names);
+      if (isNeeded[position] !== true) return [];
+      return { name: column.name, position, convert: sqlConverter(column.type, field, this.#context.environment) };
+    });
+  }
+
+  /** Ends early when the statement is due to yield. `first`: the number of rows before the values. */
+  #batchOf(
+    { file, fields, load }: FileRead,
+    sources: readonly (Source & { readonly values: ArrayLike<unknown> })[],
+    { first, from, to }: { readonly first: number; readonly from: number; readonly to: number },
+  ): FileBatch {
+    const { budget } = this.#context.environment;
+    const whereOf = (index: number): string => `${urlOf(file)}, row ${first + from + index + 1}`;
+    const rows: SqlValue[][] = [];
+    for (let at = from; at < to && (at === from || !budget.isDue); at++) {
+      const row = new Array<SqlValue>(fields.length).fill(load?.missing ?? null);
+      for (const { name, position, convert, values } of sources) {
+        const value = values[at] ?? null;
+        try {
+          row[position] = value === null ? null : convert(value);
+        } catch (error) {
+          throw located(error, `${whereOf(at - from)}, column ${name}`, "Use a type that fits the values of the file.");
+        }
+      }
+      budget.spend(VALUE_WORK * sources.length);
+      rows.push(row);
+    }
+    return { rows, whereOf };
+  }
+}
+
+/** About 200 nanoseconds. */
+const VALUE_WORK = 200;
+
+/** A column of the file, and the position of its field. */
+interface Source {
+  readonly name: string;
+  readonly position: number;
+  readonly convert: (value: unknown) => SqlValue;
+}

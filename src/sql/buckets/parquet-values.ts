@@ -1,0 +1,136 @@
+/** Converts between the types and values of SQL and those of `formats/columns.ts`. */
+import { hexOf } from "../../base/bytes.ts";
+import type { ColumnType } from "../../formats/columns.ts";
+import { LONG_WORK } from "../budget/budget.ts";
+import { valueOfJson } from "../functions/json-records.ts";
+import { SqlError } from "../sql-error.ts";
+import { jsonType } from "../values/json-types.ts";
+import { FORMAT_WORK } from "../values/metered-types.ts";
+import { precisionAndScale } from "../values/numeric-text.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import type { SqlArray, SqlValue } from "../values/sql-value.ts";
+import { type FileField, withoutNul } from "./record-pump.ts";
+
+const sqlNames = {
+  ...{ boolean: "bool", int32: "int4", int64: "int8", float: "float4", double: "float8", string: "text" },
+  ...{ json: "jsonb", bytes: "bytea", uuid: "uuid", date: "date", time: "time" },
+} as const;
+
+/** The largest precision that Spark and DuckDB read as a decimal. */
+const PRECISION_MAX = 38;
+
+const isNested = ({ type }: ColumnType): boolean => type === "list" || type === "map" || type === "struct";
+
+/** The SQL type of a column, as in a column definition. */
+export function sqlTypeText(type: ColumnType): string {
+  if (type.type === "decimal") return `numeric(${type.precision},${type.scale})`;
+  if (type.type === "timestamp") return type.isUtc ? "timestamptz" : "timestamp";
+  if (type.type === "list") return isNested(type.element) ? "jsonb" : `${sqlTypeText(type.element)}[]`;
+  return type.type === "map" || type.type === "struct" ? "jsonb" : sqlNames[type.type];
+}
+
+/** For values other than null. Where the types differ, the value is converted through its text. */
+export function sqlConverter(
+  from: ColumnType,
+  field: FileField,
+  environment: SqlEnvironment,
+): (value: unknown) => SqlValue {
+  const { type, typmod } = field;
+  const { budget } = environment;
+  const isJson = /^jsonb?$/.test((type.base ?? type).name);
+  if (isNested(from) || (isJson && from.type !== "json" && from.type !== "string")) {
+    return (value) => {
+      const text = jsonOf(value, from, environment);
+      const convert = (): SqlValue => valueOfJson(text, field, environment, null);
+      const work = text.length * FORMAT_WORK;
+      return work < LONG_WORK ? convert() : budget.watched(text.length, convert, work);
+    };
+  }
+  // The casts follow from the table in `formats/columns.ts`.
+  const isSame = type.schema === "pg_catalog" && type.name === sqlTypeText(from);
+  if (isSame && from.type === "int64") return (value) => BigInt(value as number);
+  if (isSame && ["boolean", "int32", "float", "double"].includes(from.type)) return (value) => value as SqlValue;
+  if (from.type !== "bytes") return (value) => type.parse(withoutNul(String(value)), typmod, environment);
+  return (value) => {
+    const bytes = value as Uint8Array;
+    budget.created(bytes.length);
+    if (isSame) return new Uint8Array(bytes); // a view would retain its page
+    return type.parse(hexText(bytes, environment), typmod, environment);
+  };
+}
+
+function hexText(bytes: Uint8Array, { budget }: SqlEnvironment): string {
+  const work = bytes.length * FORMAT_WORK;
+  return `\\x${work < LONG_WORK ? hexOf(bytes) : budget.watched(bytes.length, () => hexOf(bytes), work)}`;
+}
+
+function jsonOf(value: unknown, type: ColumnType, environment: SqlEnvironment): string {
+  if (value === null || value === undefined) return "null";
+  environment.budget.created(typeof value === "string" ? value.length + 16 : 16);
+  environment.budget.spend(FORMAT_WORK);
+  if (type.type === "list")
+    return `[${Array.from(value as ArrayLike<unknown>, (item) => jsonOf(item, type.element, environment)).join(",")}]`;
+  if (type.type === "map" || type.type === "struct") {
+    const members = value as Readonly<Record<string, unknown>>;
+    const fields = type.type === "map" ? Object.keys(members).map((name) => ({ name, type: type.value })) : type.fields;
+    const texts = fields.map(
+      (field) => `${JSON.stringify(field.name)}:${jsonOf(members[field.name], field.type, environment)}`,
+    );
+    return `{${texts.join(",")}}`;
+  }
+  if (value instanceof Uint8Array) return JSON.stringify(hexText(value, environment));
+  const text = String(value as string); // any primitive
+  if (type.type === "json") return jsonType.parse(text, -1, environment) as string; // validates it
+  const isLiteral =
+    typeof value === "string" ? type.type === "decimal" : typeof value !== "number" || Number.isFinite(value);
+  return isLiteral ? text : JSON.stringify(text);
+}
+
+export interface ParquetColumn {
+  readonly type: ColumnType;
+  /** For values other than null. */
+  readonly convert: (value: SqlValue) => unknown;
+}
+
+/** A type that Parquet lacks becomes a string, also a `numeric` without a precision: no decimal has all its values. */
+export function parquetColumn(given: SqlType, givenTypmod: number, outer: SqlEnvironment): ParquetColumn {
+  const [type, typmod] = given.base === undefined ? [given, givenTypmod] : [given.base, given.baseTypmod ?? -1];
+  if (type.representation === "array" && type.element !== undefined) {
+    const element = parquetColumn(type.element, typmod, outer);
+    const convert = (value: SqlValue): unknown => {
+      const { items, lengths } = value as SqlArray; // the type's representation
+      if (lengths.length <= 1) return items.map((item) => (item === null ? null : element.convert(item)));
+      const hint = "Convert it with to_jsonb().";
+      throw new SqlError("0A000", "an array with several dimensions cannot be written to Parquet", { hint });
+    };
+    return { type: { type: "list", element: element.type }, convert };
+  }
+  const name = type.schema === "pg_catalog" ? type.name : "";
+  const same = sameTypes.get(name);
+  if (same !== undefined) return { type: { type: same }, convert: (value) => value };
+  const environment = { ...outer, settings: { ...outer.settings, dateStyle: "ISO", timeZone: "UTC" } } as const;
+  return { type: textTypeOf(name, typmod), convert: (value) => type.textOf(value, environment) };
+}
+
+/** The types whose values need no conversion. */
+const sameTypes: ReadonlyMap<string, "boolean" | "int32" | "int64" | "float" | "double" | "bytes"> = new Map([
+  ["bool", "boolean"],
+  ["int2", "int32"],
+  ["int4", "int32"],
+  ["int8", "int64"],
+  ["float4", "float"],
+  ["float8", "double"],
+  ["bytea", "bytes"],
+]);
+
+function textTypeOf(name: string, typmod: number): ColumnType {
+  if (name === "timestamp" || name === "timestamptz") return { type: "timestamp", isUtc: name === "timestamptz" };
+  if (name === "json" || name === "jsonb") return { type: "json" };
+  if (name === "uuid" || name === "date" || name === "time") return { type: name };
+  if (name !== "numeric" || typmod < 0) return { type: "string" };
+  const { precision, scale } = precisionAndScale(typmod);
+  return precision <= PRECISION_MAX && scale >= 0 && scale <= precision
+    ? { type: "decimal", precision, scale }
+    : { type: "string" };
+}

@@ -1,0 +1,122 @@
+/** Feeds the bytes of a text file to one of the readers of `formats/`, and charges the incomplete record. */
+import type { Range, RecordReader, RecordSink } from "../../formats/text/record-reader.ts";
+import type { Budget } from "../budget/budget.ts";
+import { SqlError } from "../sql-error.ts";
+import type { SqlRow } from "../values/sql-row.ts";
+import type { SqlType } from "../values/sql-type.ts";
+import type { SqlValue } from "../values/sql-value.ts";
+import type { BucketFile } from "./sql-buckets.ts";
+
+/** A column that is read from a file. */
+export interface FileField {
+  readonly name: string;
+  readonly type: SqlType;
+  readonly typmod: number;
+}
+
+/** How one file is read. The lists have an entry for each field. */
+export interface FileRead {
+  readonly file: BucketFile;
+  readonly fields: readonly FileField[];
+  readonly isNeeded: readonly boolean[];
+  /** The field's value comes from the path of the file. */
+  readonly isFixed: readonly boolean[];
+  readonly load?: { readonly missing: SqlValue; readonly isStrict: boolean } | undefined;
+}
+
+export interface FileBatch {
+  readonly rows: readonly SqlRow[];
+  /** The position of a row, for the context of an error: `s3://logs/a.jsonl, line 7`. */
+  readonly whereOf: (index: number) => string;
+}
+
+/** A few hundred records. The node runs other work between two slices. */
+const SLICE_BYTES = 16 * 1024;
+
+export function* slicesOf(bytes: Uint8Array): Generator<Uint8Array, void, undefined> {
+  for (let at = 0; at < bytes.length; at += SLICE_BYTES) yield bytes.subarray(at, at + SLICE_BYTES);
+}
+
+export interface PumpOptions<R> {
+  readonly open: (range: Range, sink: RecordSink<R>) => RecordReader;
+  readonly recordBytesMax: number;
+  readonly budget: Budget;
+  /** The position of the record with this number, from 1. */
+  readonly whereOf: (number: number) => string;
+}
+
+export class RecordPump<R> {
+  readonly #reader: RecordReader;
+  readonly #options: PumpOptions<R>;
+  #records: R[] = [];
+  #heldBytes = 0;
+  /** The number of records so far. */
+  count = 0;
+
+  constructor(options: PumpOptions<R>) {
+    this.#options = options;
+    this.#reader = options.open(
+      { start: 0, end: Number.POSITIVE_INFINITY },
+      {
+        record: (record) => {
+          this.#records.push(record);
+          this.count++;
+        },
+        bad: (reason) => {
+          throw malformed(reason, options.whereOf(this.count + 1));
+        },
+      },
+    );
+  }
+
+  /** Returns the records that these bytes complete. Undefined: the file has ended. */
+  push(bytes: Uint8Array | undefined): readonly R[] {
+    const { budget, recordBytesMax, whereOf } = this.#options;
+    if (bytes === undefined) this.#reader.end();
+    else this.#reader.push(bytes);
+    const records = this.#records;
+    this.#records = [];
+    if (bytes === undefined || records.length > 0) this.close();
+    else if (this.#heldBytes > recordBytesMax) {
+      const hint = "Check that the file has this format, and that each quote is closed.";
+      const where = whereOf(this.count + 1);
+      throw new SqlError("54000", `a record is longer than ${recordBytesMax} bytes`, { where, hint });
+    } else {
+      budget.hold(bytes.length);
+      this.#heldBytes += bytes.length;
+    }
+    return records;
+  }
+
+  close(): void {
+    this.#options.budget.release(this.#heldBytes);
+    this.#heldBytes = 0;
+  }
+}
+
+export const malformed = (reason: string, where: string, hint = "Correct the file, and retry."): SqlError =>
+  new SqlError("22P04", `malformed record: ${reason}`, { where, hint });
+
+export const missingColumn = (url: string, name: string, names: readonly string[]): SqlError =>
+  new SqlError("42703", `${url} has no column "${name}"`, {
+    hint: `Its columns are ${names.slice(0, 50).join(", ")}.`,
+  });
+
+/** Adds the position to an error that a value has caused. */
+export function located(error: unknown, where: string, hint?: string): unknown {
+  if (!(error instanceof SqlError) || error.fields.where?.includes(where) === true) return error;
+  const lines = [error.fields.where ?? [], where].flat();
+  return new SqlError(error.sqlState, error.message, { hint, ...error.fields, where: lines.join("\n") });
+}
+
+/** Text from a file is not checked by the protocol. */
+export function withoutNul(text: string): string {
+  if (!text.includes("\0")) return text;
+  throw new SqlError("22021", 'invalid byte sequence for encoding "UTF8": 0x00');
+}
+
+/** Finds a column of a file by its exact name, or else regardless of case. −1: there is none. */
+export function indexOfName(names: readonly string[], name: string): number {
+  const exact = names.indexOf(name);
+  return exact >= 0 ? exact : names.findIndex((other) => other.toLowerCase() === name.toLowerCase());
+}

@@ -1,0 +1,126 @@
+/**
+ * The options of COPY.
+ * Source  ProcessCopyOptions() in src/backend/commands/copy.c of PostgreSQL 15, for options and messages.
+ */
+import type { CopyStmt, Node } from "@pgsql/types";
+import type { ParquetWriterOptions } from "../../formats/parquet/parquet.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
+import { as, namesOf } from "../syntax/node-tag.ts";
+import { booleanOption } from "../syntax/option-value.ts";
+import type { CopyFormat } from "./copy-fields.ts";
+import { formatOfName, parquetCodecOf } from "./copy-files.ts";
+
+export interface CopyOptions extends CopyFormat {
+  /** A format whose values have names. The options of the text formats then have no meaning. */
+  readonly records: "json" | "parquet" | undefined;
+  readonly codec: ParquetWriterOptions["codec"];
+}
+
+/** Rejects incompatible options. */
+export function checkFormat(format: CopyFormat, { options = [], is_from: isFrom = false }: CopyStmt): void {
+  const { isCsv, delimiter, quote } = format;
+  for (const node of options) {
+    const { defname = "" } = as(node, "DefElem") ?? {};
+    const what = `COPY ${defname.replaceAll("_", " ")}`;
+    if (!isCsv && /^(quote|escape|force_)/.test(defname))
+      throw new SqlError("0A000", `${what} available only in CSV mode`);
+    if (defname.startsWith("force_") && isFrom === (defname === "force_quote"))
+      throw new SqlError("0A000", `${what} only available using COPY ${isFrom ? "TO" : "FROM"}`);
+  }
+  if (format.isBinary === true && format.hasHeader) throw new SqlError("0A000", "cannot specify HEADER in BINARY mode");
+  if (format.isHeaderMatched === true && !isFrom)
+    throw new SqlError("0A000", 'cannot use "match" with HEADER in COPY TO');
+  if (/[\r\n]/.test(delimiter)) throw new SqlError("22023", "COPY delimiter cannot be newline or carriage return");
+  if (/[\r\n]/.test(format.null))
+    throw new SqlError("22023", "COPY null representation cannot use newline or carriage return");
+  if (!isCsv && /[\\.a-z0-9]/.test(delimiter)) throw new SqlError("22023", `COPY delimiter cannot be "${delimiter}"`);
+  if (isCsv && delimiter === quote) throw new SqlError("22023", "COPY delimiter and quote must be different");
+  if (format.null.includes(delimiter))
+    throw new SqlError("0A000", "COPY delimiter must not appear in the NULL specification");
+  if (isCsv && format.null.includes(quote))
+    throw new SqlError("0A000", "CSV quote character must not appear in the NULL specification");
+}
+
+export function checkForced({ forceQuote, forceNotNull, forceNull }: CopyFormat, names: readonly string[]): void {
+  const lists = {
+    FORCE_QUOTE: forceQuote === "all" ? [] : forceQuote,
+    FORCE_NOT_NULL: forceNotNull,
+    FORCE_NULL: forceNull,
+  };
+  for (const [option, list] of Object.entries(lists)) {
+    const missing = [...list].find((name) => !names.includes(name));
+    if (missing !== undefined) throw new SqlError("42P10", `${option} column "${missing}" not referenced by COPY`);
+  }
+}
+
+export function formatOf({ options = [], filename, is_from: isFrom = false }: CopyStmt): CopyOptions {
+  const given = new Map<string, Node | undefined>();
+  for (const node of options) {
+    const { defname = "", arg } = as(node, "DefElem") ?? {};
+    if (given.has(defname)) throw new SqlError("42601", "conflicting or redundant options");
+    given.set(defname, arg);
+  }
+  const text = (name: string): string | undefined =>
+    as(given.get(name), "String")?.sval ?? (given.has(name) ? "" : undefined);
+  const kind = text("format") ?? formatOfName(filename ?? "") ?? "text";
+  // A file that is CSV only by its name has a header. It must match, so that a first row is never skipped by mistake.
+  if (kind === "csv" && !given.has("format") && !given.has("header"))
+    given.set("header", { String: { sval: isFrom ? "match" : "true" } });
+  const isMatched = text("header")?.toLowerCase() === "match";
+  const records = kind === "json" || kind === "parquet" ? kind : undefined;
+  if (filename === undefined ? kind === "parquet" : kind === "binary")
+    throw notSupported(`COPY in the format ${kind} with ${filename === undefined ? "STDIN and STDOUT" : "a bucket"}`);
+  const isBinary = kind === "binary";
+  const textual = isBinary ? ["delimiter", "null"].find((name) => given.has(name)) : undefined;
+  if (textual !== undefined) throw new SqlError("42601", `cannot specify ${textual.toUpperCase()} in BINARY mode`);
+  if (kind !== "text" && kind !== "csv" && !isBinary && records === undefined)
+    throw new SqlError("22023", `COPY format "${kind}" not recognized`);
+  const isCsv = kind === "csv";
+  const known = [
+    "format",
+    "freeze",
+    "delimiter",
+    "null",
+    "header",
+    "quote",
+    "escape",
+    "force_quote",
+    "force_not_null",
+    "force_null",
+    "encoding",
+  ];
+  const hasCodec = records === "parquet" && !isFrom;
+  for (const name of given.keys()) {
+    if (hasCodec && name === "compression") continue;
+    if (!known.includes(name)) throw new SqlError("42601", `option "${name}" not recognized`);
+    if (records !== undefined && name !== "format")
+      throw new SqlError("42601", `cannot specify ${name.toUpperCase()} in ${records.toUpperCase()} mode`);
+  }
+  if (given.has("freeze")) booleanOption("freeze", given.get("freeze")); // only a hint, but it has to be valid
+  const encoding = text("encoding");
+  if (encoding !== undefined && !/^(utf-?8|sql_ascii)$/i.test(encoding))
+    throw notSupported(`COPY with the encoding ${encoding}`);
+  const single = (name: string, fallback: string): string => {
+    const value = text(name) ?? fallback;
+    if (value.length !== 1 || value > "\x7f")
+      throw new SqlError("0A000", `COPY ${name} must be a single one-byte character`);
+    return value;
+  };
+  const quote = single("quote", '"');
+  const list = (name: string): ReadonlySet<string> => new Set(namesOf(as(given.get(name), "List")?.items));
+  return {
+    records,
+    codec: parquetCodecOf(text("compression")),
+    isCsv,
+    delimiter: single("delimiter", isCsv ? "," : "\t"),
+    null: text("null") ?? (isCsv ? "" : "\\N"),
+    quote,
+    escape: single("escape", quote),
+    hasHeader: given.has("header") && (isMatched || booleanOption("header", given.get("header"))),
+    isHeaderMatched: isMatched,
+    isBinary,
+    forceQuote: as(given.get("force_quote"), "A_Star") === undefined ? list("force_quote") : "all",
+    forceNotNull: list("force_not_null"),
+    forceNull: list("force_null"),
+  };
+}
