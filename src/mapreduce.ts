@@ -84,6 +84,7 @@ export { type Slice, slice } from "./mapreduce/slice.ts";
 const runOptions: readonly (keyof RunJobOptions)[] = [
   "input",
   "output",
+  "mode",
   "pointer",
   "endpoints",
   "profile",

@@ -163,6 +163,7 @@ class JobExhibit implements Exhibit, WordWorld {
         clock: ports.clock,
         random: ports.random,
         storages: { at: () => Promise.resolve(this.files) },
+        sinkOf: () => Promise.reject(new RangeError("the jobs of the laboratory write only files")),
         runs: {
           jobs: () => Promise.resolve([]),
           remove: () => Promise.resolve(),

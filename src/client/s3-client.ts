@@ -1,5 +1,5 @@
 /**
- * Requests to any S3 server, for the input of jobs and for backups.
+ * Requests to any S3 server, for jobs and for backups.
  * Source  Amazon S3 API Reference: ListObjectsV2; "Best practices design patterns" (timeouts and retries).
  */
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
@@ -127,7 +127,7 @@ export class S3Client {
   }
 }
 
-async function textIn(response: HttpResponse): Promise<string> {
+export async function textIn(response: HttpResponse): Promise<string> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   for await (const chunk of response.chunks()) {

@@ -113,7 +113,7 @@ test("a job reads SQL tables, all in one snapshot, whatever happens to them mean
     expect(await rowsOf(await storage.list("table:visits", orders[0]))).toHaveLength(2_001);
     expect(await rowsOf(await storage.list("table:visits"))).toEqual([]);
     await expect(storage.list("table:shop.orders")).rejects.toMatchObject({ code: "NOT_FOUND" });
-    await expect(storage.list("table:seen")).rejects.toThrow("it is a view");
+    expect(await rowsOf(await storage.list("table:seen", orders[0]))).toHaveLength(2_001);
 
     await node.sql.exec(`create table parts (a int, b text) partition by list (a);
       create table one partition of parts for values in (1);

@@ -1,5 +1,6 @@
 /** The executors of a job: starts as many as there is work for, and replaces those that exit. */
 import { join } from "node:path";
+import type { S3Access } from "../client/s3-client.ts";
 import type { ExecutorListener, Executors, StageDescription, TaskCommand } from "../mapreduce/master/task-messages.ts";
 import type { ExecutorReport, LoadCommand, ReadyReport } from "./executor-messages.ts";
 import { type ExecutorOptions, ExecutorProcess } from "./executor-process.ts";
@@ -24,7 +25,7 @@ const WATCH_MS = 1_000;
 const HERE = "here";
 
 export class ExecutorPool implements Executors {
-  readonly #options: PoolOptions;
+  #options: PoolOptions;
   readonly #executors = new Map<string, ExecutorProcess>();
   readonly #ready = new Set<string>();
   /** One for each process that has not exited, including those that were stopped. */
@@ -76,6 +77,12 @@ export class ExecutorPool implements Executors {
     this.#ready.delete(name);
     executor?.kill("it is not needed any more");
     this.resize(this.#size);
+  }
+
+  /** Replaces the executors by ones with this access to `s3://`. */
+  useS3(s3: S3Access): void {
+    this.#options = { ...this.#options, access: { ...this.#options.access, s3 } };
+    for (const name of [...this.#executors.keys()]) this.stop(name);
   }
 
   close(): void {

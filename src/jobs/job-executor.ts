@@ -43,6 +43,7 @@ import {
   type TaskCommand,
 } from "../mapreduce/master/task-messages.ts";
 import { jsonl } from "../mapreduce/outputs.ts";
+import { tableRows } from "../mapreduce/table-rows.ts";
 import { CHANNEL_FD, CONFINED_FLAG, onCommands, sendReport } from "./confined-channel.ts";
 import { DiskRunStore, OutputFile } from "./disk-run-store.ts";
 import {
@@ -319,6 +320,7 @@ class Executor {
     const job = this.#stages[stage];
     if (job === undefined)
       throw new AlthingError("REQUEST_INVALID", `Cannot run stage ${stage}: the job has ${this.#stages.length}`);
+    if (typeof asRows === "object") return { ...job, output: tableRows(asRows) };
     return asRows === true ? { ...job, output: jsonl() } : job;
   }
 

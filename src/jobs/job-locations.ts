@@ -2,9 +2,11 @@
 
 import { AlthingError } from "../base/errors.ts";
 import type { JobHeader } from "../mapreduce/cluster/job-rows.ts";
-import { type StorageLocation, TABLE } from "../mapreduce/job-storage.ts";
+import type { StorageLocation } from "../mapreduce/job-storage.ts";
 import type { StageDescription } from "../mapreduce/master/task-messages.ts";
+import { type SinkLocation, type TableMode, tableModes } from "../mapreduce/output-sink.ts";
 import { checkPointer } from "../mapreduce/row-output.ts";
+import { isSqlPath, tableNameOf } from "../mapreduce/sql-locations.ts";
 import type { Storages } from "./storages.ts";
 
 async function locationsOf(
@@ -36,8 +38,25 @@ export async function inputsOf(
 }
 
 /** If the output is rows, the last stage writes them as JSON lines. */
-export const lastAsRows = (stages: readonly StageDescription[], isRows: boolean): readonly StageDescription[] =>
-  stages.map((stage, i) => (isRows && i === stages.length - 1 ? { ...stage, asRows: true } : stage));
+export const lastAsRows = (
+  stages: readonly StageDescription[],
+  asRows: NonNullable<StageDescription["asRows"]>,
+): readonly StageDescription[] =>
+  stages.map((stage, i) => (asRows !== false && i === stages.length - 1 ? { ...stage, asRows } : stage));
+
+/** Whether the last stage writes to a staging folder, from which the output is then written. */
+export const isStaged = ({ type }: StorageLocation): boolean => type === "keyspace" || type === "s3";
+
+/** Undefined: the output is a directory or rows. Fails with REQUEST_INVALID. */
+export function sinkLocation({ type, path }: StorageLocation, mode: TableMode | undefined): SinkLocation | undefined {
+  if (type !== "keyspace" || !isSqlPath(path)) {
+    if (mode !== undefined) throw invalid(`Cannot use the mode ${mode}: ${path} is not a table, and must be new`);
+    return type === "s3" ? { type, path } : undefined;
+  }
+  tableNameOf(path);
+  if (mode !== undefined && tableModes.includes(mode)) return { type, path, mode };
+  throw invalid(`Cannot write ${path}: choose --mode append or --mode replace, or \`mode\` in run()`);
+}
 
 /** The folder for the result. Fails with REQUEST_INVALID. */
 export async function outputLocation(
@@ -51,14 +70,14 @@ export async function outputLocation(
       "Cannot run the job: it has no output directory; set one with --output DIR, or `output` in the job or in run()",
     );
   const output = await storages.locationOf(path.replace(/(?<=.)\/+$/, ""));
-  if (output.path.startsWith(TABLE))
-    throw invalid(`Cannot write ${path}: tables are inputs only; write CSV, and COPY it`);
   if (output.type === "keyspace" && stages.some(({ outputs }) => Object.keys(outputs).length > 0))
     throw invalid("Cannot write rows: the job has named outputs, which need a directory");
   if (output.type === "cluster" && !output.path.includes("/")) {
     throw invalid(`Cannot write ${path}: name a folder in the bucket, such as ${path}/result`);
   }
   if (pointer !== undefined) {
+    if (isSqlPath(output.path) || output.type === "s3")
+      throw invalid(`Cannot use a pointer: ${path} is not a key prefix`);
     if (output.type !== "keyspace")
       throw invalid(`Cannot use a pointer: ${path} is a directory, which already appears atomically`);
     checkPointer(pointer, output.path);

@@ -3,12 +3,15 @@ import type { AccessKey } from "../client/request-signer.ts";
 import type { S3Access } from "../client/s3-client.ts";
 import type { Counters } from "../mapreduce/engine/task.ts";
 import type { StageProgress } from "../mapreduce/master/stage-run.ts";
+import type { TableMode } from "../mapreduce/output-sink.ts";
 
 export interface RunJobOptions {
   /** Files, directories or glob patterns such as `logs/*.gz`, for a job that does not name its input. */
   readonly input?: string | readonly string[];
-  /** The output directory, for a job that does not name one. It must not exist. */
+  /** For a job that does not name its output: a new directory, `s3://BUCKET/FOLDER`, or `table:NAME`. */
   readonly output?: string;
+  /** Required for table output: whether the job's rows are added to those of the table, or replace them. */
+  readonly mode?: TableMode;
   /** For row output of any size: a key such as `["current"]` that is set to the prefix when all rows are written. */
   readonly pointer?: string;
   /** The nodes of a cluster. Paths that start with one of its buckets refer to the cluster. */
@@ -20,7 +23,10 @@ export interface RunJobOptions {
   readonly key?: string;
   readonly token?: string;
   readonly accessKey?: AccessKey;
-  /** The endpoint and credentials for `s3://` input. With credentials, the job runs locally unless `sendKey` is set. */
+  /**
+   * The endpoint and credentials for `s3://`. Default: they are found as by the AWS SDK. With credentials, the job runs
+   * locally unless `sendKey` is set.
+   */
   readonly s3?: S3Access;
   /** Stores the credentials of `s3` in the cluster until the job ends, so that the nodes can run it. */
   readonly sendKey?: boolean;
@@ -54,7 +60,7 @@ export interface RunJobOptions {
   readonly sparkConf?: Readonly<Record<string, string>>;
   /** The queue on which the user needs the permission `submit`, for tasks on the nodes. Default `default`. */
   readonly queue?: string;
-  /** Lets tasks on the nodes use the network, which needs that permission on the queue. Implied by `s3://` input. */
+  /** Lets tasks on the nodes use the network, which needs that permission on the queue. Implied by `s3://` paths. */
   readonly network?: boolean;
   /** The weight of the job when the nodes share their slots among jobs, from 1 to 100. Default 1. */
   readonly priority?: number;

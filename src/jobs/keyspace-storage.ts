@@ -1,11 +1,11 @@
 /**
  * Rows of the transactional keyspace. As input, each is a JSON line: `{"key":…,"value":…}`, or the columns of an SQL
- * table. All come from one snapshot (`database/held-snapshot.ts`), which tasks read in one range per tablet.
+ * table or query. All come from one snapshot (`database/held-snapshot.ts`), which tasks read in one range per tablet.
  */
 import * as v from "valibot";
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { utf8 } from "../base/bytes.ts";
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
 import { timestamp } from "../base/timestamp.ts";
 import type { Credentials } from "../client/credentials.ts";
 import type { ApiClient } from "../client/http/api-client.ts";
@@ -24,13 +24,17 @@ import { nodeTimeZones } from "../host/node-time-zones.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
 import { type JobStorage, type StoredFile, TABLE, type Transact } from "../mapreduce/job-storage.ts";
 import { keyPrefix } from "../mapreduce/row-output.ts";
+import { QUERY } from "../mapreduce/sql-locations.ts";
 import type { Row, TransactionService } from "../txn/transaction-service.ts";
 import { apiOf } from "./cluster/job-client.ts";
+import { QueryInput } from "./query-input.ts";
 
 const PAGE_CHARACTERS = 256 * 1024;
 /** `renewHold` repeats a call that fails, and a hold that is not released expires. So a job ends without waiting. */
 const RENEWAL_TIMEOUT_MS = 5_000;
 const IDEMPOTENT = { idempotent: true };
+/** The range of a query that is not split. */
+const WHOLE: KeyRange = { from: new Uint8Array(0), to: undefined };
 const nothing = v.object({});
 const holdResponse = v.object({ at: v.number() });
 const partsResponse = v.object({ parts: v.array(v.object({ from: v.string(), to: v.string(), bytes: v.number() })) });
@@ -40,6 +44,7 @@ export class KeyspaceStorage implements JobStorage {
   readonly #credentials: Credentials | undefined;
   readonly #api: ApiClient;
   readonly #renewals: ApiClient;
+  readonly #queries: QueryInput;
   readonly #random = new NodeRandom();
   readonly #clock = new NodeClock({ keepsAlive: true });
   #opened: Promise<Opened> | undefined;
@@ -50,15 +55,25 @@ export class KeyspaceStorage implements JobStorage {
     this.#credentials = credentials;
     this.#api = apiOf({ urls, credentials });
     this.#renewals = apiOf({ urls, credentials }, RENEWAL_TIMEOUT_MS);
+    this.#queries = new QueryInput({ urls, credentials });
     this.#urls = urls;
   }
 
   /** `path`: a key prefix as JSON, such as `["user"]`, or `table:orders`. Each tablet is one file; one snapshot. */
   async list(path: string, like?: StoredFile): Promise<readonly StoredFile[]> {
     const snapshot = like === undefined ? await this.#newHold(path) : partIn(like.version).snapshot;
+    const source = await this.#sourceOf(path, snapshot);
+    const ranges = source?.ranges ?? (await this.#queries.ranges(path, snapshot.at));
+    const whole = [{ path, size: 0, version: versionOf(snapshot, WHOLE) }];
+    if (ranges === undefined) return whole;
     const files: StoredFile[] = [];
-    for (const range of (await this.#sourceOf(path, snapshot)).ranges)
-      files.push(...(await this.#filesIn(path, snapshot, range)));
+    try {
+      for (const range of ranges) files.push(...(await this.#filesIn(path, snapshot, range)));
+    } catch (error) {
+      // A view may show rows of a table whose policies hide its keys from this user.
+      if (source === undefined && hasCode(error, "ACCESS_DENIED")) return whole;
+      throw error;
+    }
     return files;
   }
 
@@ -115,7 +130,10 @@ export class KeyspaceStorage implements JobStorage {
     if (from > 0) throw new AlthingError("REQUEST_INVALID", "Cannot read rows from the middle of a range");
     const { service } = await this.#database();
     const { range, snapshot } = partIn(version);
-    const { lineOf } = await this.#sourceOf(path, snapshot);
+    const source = await this.#sourceOf(path, snapshot);
+    if (source === undefined)
+      return yield* this.#queries.lines(path, snapshot.at, range.to === undefined ? undefined : range);
+    const { lineOf } = source;
     let text = "";
     for await (const rows of pagesIn(service, path, range, snapshot)) {
       for (const [key, value] of rows) {
@@ -154,11 +172,14 @@ export class KeyspaceStorage implements JobStorage {
   readonly removeFolder: JobStorage["removeFolder"] = rejectFiles;
 
   close(): void {
+    this.#queries.close();
     // Readers have already seen any failure
     void this.#opened?.then(({ service }) => service.close()).catch(() => undefined);
   }
 
-  async #sourceOf(path: string, { at }: HeldSnapshot): Promise<RowSource> {
+  /** Undefined: it is a view or a query, which a node computes. */
+  async #sourceOf(path: string, { at }: HeldSnapshot): Promise<RowSource | undefined> {
+    if (path.startsWith(QUERY)) return undefined;
     const { service, random } = await this.#database();
     if (path.startsWith(TABLE)) {
       const { tableLines } = await import("../sql/catalog/table-lines.ts"); // it loads all SQL types

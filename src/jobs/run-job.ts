@@ -13,6 +13,7 @@ import { join, resolve } from "node:path";
 import { assert } from "../base/assert.ts";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import type { Credentials } from "../client/credentials.ts";
+import type { S3Access } from "../client/s3-client.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { settingRanges } from "../mapreduce/cluster/row-schemas.ts";
 import type { Counters } from "../mapreduce/engine/task.ts";
@@ -28,6 +29,7 @@ import {
 } from "../mapreduce/master/stage-planner.ts";
 import { namedLocationOf, type StagePlan, StageRun } from "../mapreduce/master/stage-run.ts";
 import { isSkipped, type StageDescription } from "../mapreduce/master/task-messages.ts";
+import type { SinkLocation } from "../mapreduce/output-sink.ts";
 import { receiptOf, storeRows, withdrawRows } from "../mapreduce/row-output.ts";
 import { Deadline } from "../ports/deadline.ts";
 import { claimDirectory, isResumable } from "./abandoned-directories.ts";
@@ -36,8 +38,17 @@ import { RunsDirectory } from "./cluster/runs-directory.ts";
 import { WORK } from "./executor-messages.ts";
 import { ExecutorPool } from "./executor-pool.ts";
 import { JobJournal } from "./job-journal.ts";
-import { checkFree, inputsOf, type JobInputs, lastAsRows, outputLocation } from "./job-locations.ts";
+import {
+  checkFree,
+  inputsOf,
+  isStaged,
+  type JobInputs,
+  lastAsRows,
+  outputLocation,
+  sinkLocation,
+} from "./job-locations.ts";
 import type { JobResult, RunJobOptions, SubmitOptions } from "./job-options.ts";
+import { deliverHere } from "./local-delivery.ts";
 import { type PackedProgram, packCommands, type StreamingCommands } from "./shipped-commands.ts";
 import { hashOf } from "./shipped-program.ts";
 import { withSideFiles } from "./side-files.ts";
@@ -49,7 +60,16 @@ interface LoadedJob {
   readonly stages: readonly StageDescription[];
   readonly inputs: JobInputs;
   readonly output: StorageLocation;
+  readonly sink: SinkLocation | undefined;
+  /** Undefined: it has no `s3://` path. */
+  readonly s3: S3Access | undefined;
   readonly packed: PackedProgram;
+}
+
+/** What the command line has resolved. `env` is for the AWS credentials. */
+interface CallerOptions {
+  readonly credentials?: Credentials;
+  readonly env?: Readonly<Record<string, string | undefined>>;
 }
 
 const PROGRESS_MS = 200;
@@ -62,11 +82,11 @@ const DISK_FACTOR = 2.1;
 
 /**
  * Fails with JOB_FAILED, REQUEST_INVALID, NOT_FOUND for the input, ALREADY_EXISTS for the output, ABORTED or TIMEOUT.
- * There is then no output, except for rows that the message names. `credentials`: the caller has resolved them.
+ * There is then no output, except for rows that the message names.
  */
 export async function runJobFile(
   program: string | StreamingCommands,
-  options: SubmitOptions & { readonly credentials?: Credentials } = {},
+  options: SubmitOptions & CallerOptions = {},
 ): Promise<JobResult> {
   checkSettings(options);
   checkEngine(options);
@@ -84,7 +104,7 @@ export async function runJobFile(
 
 async function runWithPool(
   program: string | StreamingCommands,
-  options: RunJobOptions & { readonly signal: AbortSignal; readonly credentials?: Credentials },
+  options: RunJobOptions & CallerOptions & { readonly signal: AbortSignal },
 ): Promise<JobResult> {
   const { memoryMb = HEAP_MB, onEvent = () => undefined } = options;
   const hasCluster = (options.endpoints ?? []).length > 0 || options.profile !== undefined;
@@ -93,7 +113,9 @@ async function runWithPool(
   const directory = await mkdtemp(join(tmpdir(), TEMPORARY));
   await claimDirectory(directory, TEMPORARY);
   const access = { ...cluster, s3: options.s3 };
-  const storages = new Storages(access, options.clusterOptional);
+  const findS3 = async () =>
+    await (await import("../client/aws-credentials.ts")).findS3Access(options.env ?? process.env);
+  const storages = new Storages(access, options.clusterOptional, findS3);
   const stuck = new AbortController();
   const signal = AbortSignal.any([stuck.signal, options.signal]);
   const pool = new ExecutorPool({
@@ -160,7 +182,8 @@ class JobRun {
     const fingerprint = this.#fingerprintOf(job);
     const earlier = await this.#takeOver(job, journal, fingerprint);
     if (earlier === undefined) {
-      await checkFree(this.#storages, job.output);
+      if (job.sink === undefined) await checkFree(this.#storages, job.output);
+      else if (job.sink.type === "s3") await (await this.#storages.sink(job.sink)).check();
       const submitted = this.#options.engine === "spark" ? undefined : await this.#submit(job);
       if (submitted !== undefined) return submitted;
     }
@@ -172,7 +195,9 @@ class JobRun {
       if (fingerprint !== undefined) journal.begin({ id, fingerprint }, staging.type === "local" ? [staging.path] : []);
       this.#spark = await this.#sparkFor(job, staging);
       const counters = await this.#runStages(job, { target, staging: staging.path }, journal, hold);
-      if (job.output.type !== "keyspace") return { output: job.output.path, counters };
+      if (job.sink !== undefined)
+        await deliverHere(this.#storages, job.sink, { job: id, staged: target, signal: this.#options.signal });
+      if (job.sink !== undefined || job.output.type !== "keyspace") return { output: job.output.path, counters };
       await this.#storeRows(target, job.output, id, journal);
       return { output: `${KEYSPACE}${job.output.path}`, counters };
     } finally {
@@ -192,7 +217,15 @@ class JobRun {
     assert(packed !== undefined, "the first executor packs the modules of a job");
     const stages = await withSideFiles(this.#storages, this.#pool.stages);
     const output = await outputLocation(this.#storages, stages, this.#options);
-    return { stages, output, packed, inputs: await inputsOf(this.#storages, stages, this.#options.input) };
+    const sink = sinkLocation(output, this.#options.mode);
+    const inputs = await inputsOf(this.#storages, stages, this.#options.input);
+    const asRows =
+      sink?.type === "keyspace" ? await (await this.#storages.sink(sink)).check() : output.type === "keyspace";
+    const sides = stages.flatMap(({ sideFiles }) => Object.values(sideFiles));
+    const readsS3 = [...inputs.flat(2), ...sides].some((location) => location?.type === "s3");
+    const s3 = readsS3 || output.type === "s3" ? await this.#storages.s3Access() : undefined;
+    if (readsS3 && s3 !== undefined && s3 !== this.#options.s3) this.#pool.useS3(s3);
+    return { stages: lastAsRows(stages, asRows ?? false), output, sink, s3, packed, inputs };
   }
 
   /** `target`: where the last stage writes. */
@@ -200,8 +233,9 @@ class JobRun {
     output: StorageLocation,
     id: string,
   ): { readonly target: StorageLocation; readonly staging: StorageLocation } {
-    const target: StorageLocation =
-      output.type === "keyspace" ? { type: "local", path: join(this.#directory, WORK, "rows") } : output;
+    const target: StorageLocation = isStaged(output)
+      ? { type: "local", path: join(this.#directory, WORK, "rows") }
+      : output;
     // Next to the output, so that it can be renamed. The leading dot hides it from jobs that list the parent.
     return { target, staging: { ...target, path: target.path.replace(/[^/]*$/, `${STAGING}${id}`) } };
   }
@@ -210,8 +244,8 @@ class JobRun {
   #fingerprintOf({ stages, inputs, packed }: LoadedJob): string | undefined {
     if (this.#options.engine === "spark") return undefined; // its map output ends with the application
     if ("unshippable" in packed || inputs.flat(2).some((location) => location?.type === "keyspace")) return undefined;
-    const { params, partitions, splitMb, pointer } = this.#options;
-    return hashOf(JSON.stringify([packed.text, stages, inputs, params ?? {}, partitions, splitMb, pointer]));
+    const { params, partitions, splitMb, pointer, mode } = this.#options;
+    return hashOf(JSON.stringify([packed.text, stages, inputs, params ?? {}, partitions, splitMb, pointer, mode]));
   }
 
   /** Resolves with the id of the run that this one resumes. Removes the data of a killed run that cannot be resumed. */
@@ -233,12 +267,13 @@ class JobRun {
   }
 
   /** job-resume/same-job. Whether input and output are as the earlier run left them, and it did not fail or end. */
-  async #isUnchanged({ stages, inputs, output }: LoadedJob, journal: JobJournal): Promise<boolean> {
+  async #isUnchanged({ stages, inputs, output, sink }: LoadedJob, journal: JobJournal): Promise<boolean> {
     const outcomes = stages.map((_, stage) => outcomeOf(journal, stage));
     if (outcomes.some((outcome) => outcome !== undefined && outcome.type !== "done")) return false;
     const hasRun = outcomes.at(-1) !== undefined;
-    if (hasRun ? output.type !== "keyspace" : await (await this.#storages.at(output.type)).exists(output.path))
-      return false;
+    // A sink knows whether the earlier run has written it.
+    const exists = async () => sink === undefined && (await (await this.#storages.at(output.type)).exists(output.path));
+    if (hasRun ? !isStaged(output) : await exists()) return false;
     for (const [stage, ofStage] of inputs.entries()) {
       const splits = journal.planOf(stage)?.splits.flat();
       for (const [input, locations] of ofStage.entries()) {
@@ -297,17 +332,27 @@ class JobRun {
   }
 
   /** Undefined: the job does not run on Spark. */
-  async #sparkFor({ stages, inputs, packed }: LoadedJob, staging: StorageLocation): Promise<SparkEngine | undefined> {
+  async #sparkFor(
+    { stages, inputs, s3, packed }: LoadedJob,
+    staging: StorageLocation,
+  ): Promise<SparkEngine | undefined> {
     if (this.#options.engine !== "spark") return undefined;
     const { SparkEngine } = await import("./spark/spark-engine.ts");
     const locations = [staging, ...inputs.flat(2).filter((location) => location !== null)];
     const heapMb = this.#options.memoryMb ?? HEAP_MB;
-    const job = { stages, packed, locations, heapMb, access: this.#storages.access, directory: this.#directory };
+    const job = {
+      stages,
+      packed,
+      locations,
+      heapMb,
+      access: { ...this.#storages.access, s3 },
+      directory: this.#directory,
+    };
     return new SparkEngine({ ...this.#options, ...this.#planning, ...job });
   }
 
   /** Undefined: the tasks run here. */
-  async #submit({ stages, inputs, output, packed }: LoadedJob): Promise<JobResult | undefined> {
+  async #submit({ stages, inputs, output, sink, s3, packed }: LoadedJob): Promise<JobResult | undefined> {
     const { where = "auto", detach = false, endpoints = [], signal, onEvent = () => undefined } = this.#options;
     const local = [output, ...inputs.flat(2)].find((location) => location?.type === "local");
     const runLocally = (detail: string): undefined => {
@@ -320,19 +365,21 @@ class JobRun {
     if (local !== undefined && local !== null)
       return runLocally(`${local.path} is on this machine, and not in the cluster`);
     if ("unshippable" in packed) return runLocally(packed.unshippable);
-    const sides = stages.flatMap(({ sideFiles }) => Object.values(sideFiles));
-    const readsS3 = [...inputs.flat(2), ...sides].some((location) => location?.type === "s3");
-    const s3 = readsS3 ? (this.#options.s3 ?? {}) : undefined;
     if ((s3?.accessKey ?? s3?.sessionToken) !== undefined && this.#options.sendKey !== true)
-      return runLocally("it reads from s3://, and the nodes get the key for that only with --send-key");
-    if (output.type === "keyspace" && !inputs.flat(2).some((location) => location?.type === "cluster"))
+      return runLocally("it uses s3://, and the nodes get the key for that only with --send-key");
+    if (isStaged(output) && !inputs.flat(2).some((location) => location?.type === "cluster"))
       return runLocally("neither input nor output is in a bucket, where the nodes could store intermediate files");
     const { followJob, submitJob } = await import("./cluster/submitted-job.ts");
     const jobs = await this.#jobs();
     if (!(await jobs.areJobsRun()))
       return runLocally("no node runs jobs; start them with --job-slots, or an embedded node with jobSlots");
     const storage = await this.#storages.at("cluster");
-    const job = await submitJob(jobs, storage, { stages, inputs, output, program: packed.text, s3 }, this.#options);
+    const job = await submitJob(
+      jobs,
+      storage,
+      { stages, inputs, output, sink, program: packed.text, s3 },
+      this.#options,
+    );
     this.#pool.close();
     onEvent({ type: "submitted", job });
     if (detach) return { output: output.path, counters: {}, job };
@@ -340,7 +387,7 @@ class JobRun {
   }
 
   async #runStages(
-    { stages, inputs, output }: LoadedJob,
+    { stages, inputs }: LoadedJob,
     { target, staging }: { readonly target: StorageLocation; readonly staging: string },
     journal: JobJournal,
     hold: InputHold,
@@ -348,7 +395,7 @@ class JobRun {
     const ports = { executors: this.#pool, storages: this.#storages, clock: this.#clock, hold };
     let before: readonly StorageLocation[] = [];
     let counters: Counters = {};
-    for (const [stage, description] of lastAsRows(stages, output.type === "keyspace").entries()) {
+    for (const [stage, description] of stages.entries()) {
       if (isSkipped(stages, stage, counters)) continue;
       const location: StorageLocation =
         stage === stages.length - 1 ? target : { ...target, path: `${staging}/stage-${stage}` };

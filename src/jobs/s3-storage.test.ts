@@ -1,18 +1,20 @@
 /** Objects of an S3 as the input of jobs: from the S3 of a node, and from a server that fails. */
 import { once } from "node:events";
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { openHttpFiles } from "../client/http-files.ts";
-import { addressOf, type S3Access } from "../client/s3-client.ts";
+import { addressOf, type S3Access, S3Client, textIn } from "../client/s3-client.ts";
 import type { Files } from "../fs/files/files.ts";
 import { type MemoryKeyspace, memoryKeyspace } from "../protocols/testing/memory-keyspace.ts";
 import { S3Rig } from "../protocols/testing/s3-rig.ts";
+import { LocalStorage } from "./local-storage.ts";
 import { runJobFile } from "./run-job.ts";
+import { S3Sink } from "./s3-sink.ts";
 import { S3Storage } from "./s3-storage.ts";
 
 const ODD = "in/a b+ü&(1)?.txt";
@@ -43,7 +45,58 @@ async function textOf(chunks: AsyncIterable<Uint8Array>): Promise<string> {
   return text;
 }
 
-test("a job reads a folder of an S3 in several splits, and writes nothing there", async () => {
+async function namesBelow(folder: string): Promise<readonly string[]> {
+  const names: string[] = [];
+  for await (const { path } of files.list(folder)) names.push(path.slice(folder.length));
+  return names;
+}
+
+test("s3-output/claimed s3-output/success-last a delivery that stops at any request is resumed or withdrawn", async () => {
+  const folder = await mkdtemp(join(tmpdir(), "althing-s3-sink-"));
+  await mkdir(join(folder, "_bad"));
+  const contents = { "_bad/map.jsonl": "{}\n", "part-00000": "größe\n", "part-00001": "" };
+  for (const [name, text] of Object.entries(contents)) await writeFile(join(folder, name), text);
+  const output = { storage: new LocalStorage(), folder };
+  const complete = ["_SUCCESS", ...Object.keys(contents)];
+  await files.createBucket("sink");
+  const real = Reflect.get(S3Client.prototype, "send");
+  const send = vi.spyOn(S3Client.prototype, "send");
+  const outcomes = new Set<string>();
+  for (let point = 0, isReached = true; isReached; point++) {
+    const path = `sink/${point}`;
+    const sink = new S3Sink(s3, `s3://${path}`);
+    let count = 0;
+    send.mockImplementation(function (this: S3Client, request) {
+      return count++ < point ? real.call(this, request) : Promise.reject(new Error("crashed"));
+    });
+    isReached = await sink.deliver("job", output, undefined).then(
+      () => false,
+      () => true,
+    );
+    send.mockImplementation(real);
+    const before = await namesBelow(`${path}/`);
+    if (before.includes("_SUCCESS")) expect(before).toEqual(expect.arrayContaining(complete));
+    else if (before.length > 0) await expect(new S3Storage(s3).list(`s3://${path}`)).rejects.toThrow("not finished");
+    if (before.length > 0) {
+      await expect(sink.deliver("other", output, undefined)).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
+      expect(await sink.withdraw("other")).toBe("withdrawn");
+      expect(await namesBelow(`${path}/`), "another job changes nothing").toEqual(before);
+    }
+    if (point % 2 === 0) await sink.deliver("job", output, undefined);
+    const outcome = await sink.withdraw("job");
+    outcomes.add(outcome);
+    const after = (await namesBelow(`${path}/`)).filter((name) => outcome === "withdrawn" || name !== "_STARTED");
+    expect(after, `point ${point}`).toEqual(outcome === "delivered" ? complete : []);
+    if (outcome === "delivered") expect(await files.text(`${path}/part-00000`)).toBe(contents["part-00000"]);
+  }
+  send.mockRestore();
+  expect(outcomes.size).toBe(2);
+  const call = { action: "list", bucket: "sink", target: "/?uploads=", rejected: () => expect.unreachable() };
+  expect(await textIn(await new S3Client(s3).send(call)), "no upload is left").not.toContain("<Upload>");
+  await rm(folder, { recursive: true });
+}, 180_000);
+
+test("a job reads a folder of an S3 in several splits, and writes another", async () => {
   const directory = await mkdtemp(join(tmpdir(), "althing-s3-job-"));
   const file = join(directory, "job.ts");
   const code = `import { job, lines, sum, words } from "althing/mapreduce";
@@ -52,7 +105,17 @@ test("a job reads a folder of an S3 in several splits, and writes nothing there"
   const options = { s3, input: "s3://logs/in", executors: 1, splitMb: 1e-4 };
   await runJobFile(file, { ...options, output: join(directory, "out") });
   expect(await readFile(join(directory, "out/part-00000"), "utf8")).toBe("one\t40\nthree\t1\ntwo\t41\n");
-  await expect(runJobFile(file, { ...options, output: "s3://logs/out" })).rejects.toThrow(/^Cannot write to s3/);
+  await files.createBucket("results");
+  const env = {
+    AWS_ENDPOINT_URL: rig.endpoint,
+    AWS_ACCESS_KEY_ID: rig.admin.id,
+    AWS_SECRET_ACCESS_KEY: rig.admin.secret,
+  };
+  const toS3 = { env, input: "s3://logs/in", output: "s3://results/größe", executors: 1 };
+  expect(await runJobFile(file, toS3)).toMatchObject({ output: toS3.output });
+  expect(await namesBelow("results/größe/")).toEqual(["_SUCCESS", "part-00000"]);
+  expect(await files.text("results/größe/part-00000")).toBe("one\t40\nthree\t1\ntwo\t41\n");
+  await expect(runJobFile(file, toS3)).rejects.toMatchObject({ code: "ALREADY_EXISTS" });
   await rm(directory, { recursive: true });
 }, 180_000);
 

@@ -1,5 +1,5 @@
 /**
- * Objects in any S3 as job input: `s3://bucket/folder`. Not for output: S3 cannot publish a folder atomically.
+ * Objects in any S3 as job input: `s3://bucket/folder`. `s3-sink.ts` writes output.
  * Source  Amazon S3 API Reference: GetObject.
  *
  * job-s3/one-version. All bytes of an object come from the version that was listed. An interrupted download resumes at
@@ -15,6 +15,7 @@ import {
   patternOf,
   type StoredFile,
 } from "../mapreduce/job-storage.ts";
+import { STARTED, SUCCESS } from "./s3-sink.ts";
 
 const SCHEME = "s3://";
 
@@ -88,8 +89,17 @@ export class S3Storage implements JobStorage {
 
   async #below(folder: string): Promise<readonly StoredFile[]> {
     const found: StoredFile[] = [];
+    const markers = new Set<string>();
     for await (const file of this.#objects(folder, 1_000)) {
+      if (file.path.endsWith(`/${STARTED}`) || file.path.endsWith(`/${SUCCESS}`)) markers.add(file.path);
       if (!file.path.endsWith("/") && !isHidden(file.path.slice(folder.length))) found.push(file);
+    }
+    // s3-output/success-last
+    for (const marker of markers) {
+      const parent = marker.slice(0, marker.lastIndexOf("/"));
+      if (markers.has(`${parent}/${SUCCESS}`)) continue;
+      const next = `wait for that job, or remove the folder if it was killed`;
+      throw new AlthingError("JOB_FAILED", `Cannot read ${parent}: a job has not finished writing it; ${next}`);
     }
     return found;
   }
@@ -117,7 +127,5 @@ function partsOf(path: string): { readonly bucket: string; readonly key: string 
 }
 
 function rejectOutput(): Promise<never> {
-  const reason =
-    "output must appear atomically, which S3 does not support; use a local directory or a folder of the cluster";
-  return Promise.reject(new AlthingError("REQUEST_INVALID", `Cannot write to s3://: ${reason}`));
+  return Promise.reject(new AlthingError("REQUEST_INVALID", "Cannot stage files in s3://: it cannot rename them"));
 }

@@ -1,7 +1,7 @@
 /**
  * The storages of a job. A path whose first part is a bucket of the cluster refers to the cluster; every other path is
  * local. A leading `./`, `../` or `/` always means local, `keyspace:["user"]` means the rows with that key prefix,
- * `table:orders` those of an SQL table, and `s3://` any S3.
+ * `table:orders` and `query:SELECT …` those of SQL, and `s3://` any S3.
  *
  * The cluster client is loaded lazily: most tasks read local files, and their processes start twice as fast without it.
  */
@@ -10,7 +10,9 @@ import { AlthingError } from "../base/errors.ts";
 import type { Credentials } from "../client/credentials.ts";
 import type { S3Access } from "../client/s3-client.ts";
 import type { Files } from "../fs/files/files.ts";
-import { type JobStorage, type StorageLocation, TABLE } from "../mapreduce/job-storage.ts";
+import type { JobStorage, StorageLocation } from "../mapreduce/job-storage.ts";
+import type { OutputSink, SinkLocation } from "../mapreduce/output-sink.ts";
+import { isSqlPath } from "../mapreduce/sql-locations.ts";
 import { LocalStorage } from "./local-storage.ts";
 
 /** How to reach the cluster. Without URLs there is only this machine. */
@@ -28,12 +30,14 @@ export class Storages {
   readonly #access: ClusterAccess;
   readonly #local = new LocalStorage();
   readonly #mayBeDown: boolean;
+  readonly #findS3: (() => Promise<S3Access>) | undefined;
   readonly #remote = new Map<StorageLocation["type"], Promise<JobStorage>>();
   #buckets: Promise<ReadonlySet<string>> | undefined;
 
   /** `mayBeDown`: the user did not name the cluster, so it is not an error if it is down. */
-  constructor(access: ClusterAccess, mayBeDown = false) {
+  constructor(access: ClusterAccess, mayBeDown = false, findS3?: () => Promise<S3Access>) {
     this.#access = access;
+    this.#findS3 = findS3;
     this.#mayBeDown = mayBeDown;
   }
 
@@ -48,7 +52,7 @@ export class Storages {
   /** Local paths become absolute, because executors have their own working directories. */
   async locationOf(path: string): Promise<StorageLocation> {
     if (path.startsWith(KEYSPACE)) return { type: "keyspace", path: path.slice(KEYSPACE.length) };
-    if (path.startsWith(TABLE)) return { type: "keyspace", path };
+    if (isSqlPath(path)) return { type: "keyspace", path };
     if (path.startsWith("s3://")) return { type: "s3", path };
     const local: StorageLocation = { type: "local", path: resolve(path) };
     if (this.#access.urls.length === 0 || /^(\.{0,2}\/|\.{1,2}$)/.test(path)) return local;
@@ -63,6 +67,24 @@ export class Storages {
     return await opened;
   }
 
+  /** Unless it was given, it is found again for each call, because temporary credentials expire. */
+  async s3Access(): Promise<S3Access> {
+    return this.#access.s3 ?? (await this.#findS3?.()) ?? {};
+  }
+
+  async sink(location: SinkLocation): Promise<OutputSink> {
+    if (location.type === "keyspace") {
+      this.#requireCluster();
+      return new (await import("./table-sink.ts")).TableSink(this.#access, location.path, location.mode);
+    }
+    return new (await import("./s3-sink.ts")).S3Sink(await this.s3Access(), location.path);
+  }
+
+  #requireCluster(): void {
+    if (this.#access.urls.length === 0)
+      throw new AlthingError("REQUEST_INVALID", "Cannot use rows or tables: no cluster is named; use --endpoints");
+  }
+
   close(): void {
     // A failure to open has already been reported to its caller.
     for (const opened of this.#remote.values()) void opened.then((storage) => storage.close()).catch(() => undefined);
@@ -71,11 +93,10 @@ export class Storages {
   async #open(type: Exclude<StorageLocation["type"], "local">): Promise<JobStorage> {
     if (type === "s3") {
       const { S3Storage } = await import("./s3-storage.ts");
-      return new S3Storage(this.#access.s3 ?? {});
+      return new S3Storage(await this.s3Access());
     }
     if (type === "keyspace") {
-      if (this.#access.urls.length === 0)
-        throw new AlthingError("REQUEST_INVALID", "Cannot use rows or tables: no cluster is named; use --endpoints");
+      this.#requireCluster();
       const { KeyspaceStorage } = await import("./keyspace-storage.ts");
       return new KeyspaceStorage(this.#access.urls, this.#access.credentials);
     }

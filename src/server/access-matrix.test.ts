@@ -136,6 +136,8 @@ const rows: Readonly<Record<string, Row>> = {
     "files/": ["reader", undefined, "files/aaa/file"],
     "inodes/read": ["reader", { ...inode, from: 0, to: 6 }],
     "inodes/write": ["reader", frameWrite({ ...change, ...inode, ranges: [] }, new Uint8Array(0))],
+    "job-sql/load": ["writer", new Uint8Array(0), "job-sql/load?table=table:spare&mode=append&job=load"],
+    "job-sql/rows": ["reader", { input: "table:t", at: 1 }],
     "runs/": ["writer", undefined, "runs/1/job?ranges=a/b/0/1"],
   }),
   ...under(`GET ${API_PREFIX}`, {
@@ -190,6 +192,11 @@ const rows: Readonly<Record<string, Row>> = {
     "settings/{}/reset": ["administrator", {}, "settings/replication.factor/reset"],
     "console/sql": ["reader", { text: "select 1" }],
     "console/versions": ["reader", file],
+    ...under("job-sql/", {
+      check: ["writer", { table: "table:spare", mode: "append" }],
+      withdraw: ["writer", { table: "table:spare", job: "job" }],
+      ranges: ["reader", { input: "table:t", at: 1 }],
+    }),
     "job-uploads": ["writer", staging],
     ...under("job-uploads/{}/", {
       renew: ["writer", {}, "job-uploads/staged/renew"],
@@ -372,7 +379,8 @@ async function callRoute(who: Name, route: string, row: Row): Promise<Outcome> {
     body instanceof Uint8Array
       ? Buffer.from(body)
       : JSON.stringify(body ?? {}).replace("OWN", who.replaceAll(" ", "-"));
-  const init = kind === "POST" || body !== undefined ? { method: "POST", body: sent } : {};
+  const init =
+    kind === "POST" || body !== undefined ? { method: route.endsWith("/load") ? "PUT" : "POST", body: sent } : {};
   const response = await node.fetch(accountOf(who), path, {
     ...init,
     headers: { accept: "text/html", ...headersOf(who) },

@@ -1,5 +1,6 @@
 /** Loads SQL for the first client. Otherwise most of a node's startup time would go to modules it may never use. */
 import type { ActivityRequest, SessionCounts } from "../sql/contract/activity.ts";
+import type { JobSession } from "../sql/contract/job-session.ts";
 import type { RelationOutline } from "../sql/contract/outline.ts";
 import type { SqlRestorer } from "../sql/contract/sql-restore.ts";
 import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
@@ -40,6 +41,10 @@ export class LazySqlServer implements SqlServer {
 
   async open(options: SqlSessionOptions): Promise<SqlSession> {
     return await (await this.#load()).open(options);
+  }
+
+  async openForJob(options: SqlSessionOptions): Promise<JobSession> {
+    return await (await this.#load()).openForJob(options);
   }
 
   async close(): Promise<void> {

@@ -30,7 +30,7 @@ interface SocketHandler {
 }
 
 /** The fields of `Protocol` that only one protocol may set. */
-const exclusiveFields = ["uploads", "mayRead", "files", "beforeHttp", "postgresql"] as const;
+const exclusiveFields = ["mayRead", "files", "beforeHttp", "postgresql"] as const;
 
 /** The handlers that one protocol registers. */
 export interface Protocol extends Pick<HttpServerOptions, "nonBrowserPaths" | "uploads" | "mayRead" | "files"> {
@@ -75,12 +75,13 @@ export function routeProtocols(port: Port, protocols: readonly Protocol[]): Prot
   assert(new Set(claims).size === claims.length, "only one protocol sets a handler or mounts a prefix", { claims });
 
   const merged = protocols.reduce((all, protocol) => ({ ...all, ...protocol }), {});
-  const { uploads, mayRead, files, beforeHttp, postgresql } = merged;
+  const { mayRead, files, beforeHttp, postgresql } = merged;
   const http = new HttpServer({
-    ...{ health, version, metrics, observer, traffic, uploads, mayRead, files },
+    ...{ health, version, metrics, observer, traffic, mayRead, files },
     access: httpAccessOf(port),
     trustHosts: trustsHosts(port),
     mounts: Object.fromEntries(mounts.sort(([a], [b]) => b.length - a.length)), // the longest prefix is tried first
+    uploads: protocols.flatMap((protocol) => protocol.uploads ?? []),
     nonBrowserPaths: protocols.flatMap((protocol) => protocol.nonBrowserPaths ?? []),
     headersMs: timings.headersMs,
   });

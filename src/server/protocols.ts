@@ -34,6 +34,7 @@ import { inodeRoutes } from "../protocols/api/inode-routes.ts";
 import { READ_PATH, WRITE_PATH } from "../protocols/api/inode-wire.ts";
 import { JobAccess } from "../protocols/api/job-access.ts";
 import { jobRoutes } from "../protocols/api/job-routes.ts";
+import { JobSql, LOAD_PATH, ROWS_PATH } from "../protocols/api/job-sql.ts";
 import { replicationRoutes, STOP_PROBE_PATH, serveStopProbe } from "../protocols/api/replication-routes.ts";
 import { serveRunCopy } from "../protocols/api/run-copy.ts";
 import { RunRoutes } from "../protocols/api/run-routes.ts";
@@ -57,6 +58,7 @@ import { S3Http } from "../protocols/s3/s3-http.ts";
 import { ShortRequests } from "../protocols/s3/short-requests.ts";
 import { TrustedProxies } from "../protocols/trusted-proxies.ts";
 import type { AskPeers } from "../sql/contract/activity.ts";
+import type { JobSessions } from "../sql/contract/job-session.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import { debugRoute } from "./monitoring/debug-route.ts";
 import { httpAccessOf, type Port, type Protocol, trustsHosts } from "./protocol-router.ts";
@@ -83,7 +85,7 @@ export interface DataServices {
   readonly runs: Pick<JobRuns, "read">;
   /** etcd's keys, for the console. */
   readonly store: Store;
-  readonly sql: SqlServer;
+  readonly sql: SqlServer & JobSessions;
   /** Sends a request about SQL's sessions to all nodes, including this one. */
   readonly askSqlNodes: AskPeers;
 }
@@ -175,12 +177,14 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
   const jobs = jobAccess(port, db);
   const sagas = new SagaAccess(db, access);
   const ageMsMax = port.timings?.snapshotHoldMs ?? defaultTimings.snapshotHoldMs;
+  const jobSql = sql && new JobSql({ sql, service, ...shared });
   const api = new JsonApi({
     ...{ keyspace, files, jobSlots, tasks, ...shared },
     join: port.join,
     sessions: askSqlNodes && new ClusterSessions(askSqlNodes),
     extraRoutes: [
       ...[...jobRoutes(jobs, files?.guard), ...jobPageRoutes(jobs)],
+      ...(jobSql?.routes() ?? []),
       ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),
       ...[
         ...sagaRoutes(sagas),
@@ -203,7 +207,10 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
   });
   return {
     routes: api.routes,
+    uploads: [LOAD_PATH],
     mounts: {
+      [LOAD_PATH]: (path, request, response) => path === LOAD_PATH && jobSql?.serveLoad(request, response) === true,
+      [ROWS_PATH]: (path, request, response) => path === ROWS_PATH && jobSql?.serveRows(request, response) === true,
       [CALLS_PATH]: (_, request, response) => calls.serve(request, response),
       [API_PREFIX]: (path, request, response) => api.serve(path, request, response),
     },
@@ -225,7 +232,10 @@ function jobAccess({ authenticator, jobConfinement }: Port, db: Database): JobAc
 export function fileContents(port: Port, { objects }: Pick<DataServices, "objects">): Protocol {
   const guard = new FileGuard(httpAccessOf(port), objects);
   const contents = new FileContents(new StoredFiles(objects, nodeKernels), guard, port.observer);
-  return { uploads: FILES_PATH, mounts: { [FILES_PATH]: (_, request, response) => contents.serve(request, response) } };
+  return {
+    uploads: [FILES_PATH],
+    mounts: { [FILES_PATH]: (_, request, response) => contents.serve(request, response) },
+  };
 }
 
 function inodeContents(port: Port, { objects, inodes }: DataServices): Protocol {

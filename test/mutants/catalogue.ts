@@ -18,6 +18,7 @@ import { filesMutants } from "./files.ts";
 import { formatMutants } from "./formats.ts";
 import { groupMutants } from "./group.ts";
 import { inodeMutants } from "./inodes.ts";
+import { jobSqlMutants } from "./jobs-and-sql.ts";
 import { keyspaceMutants } from "./keyspace.ts";
 import { largeStatementMutants } from "./large-statements.ts";
 import { largeTransactionMutants } from "./large-transactions.ts";
@@ -49,8 +50,8 @@ import { sagaFlowMutants } from "./saga-flow.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { scaleMutants } from "./scale.ts";
 import { sqlMutants } from "./sql.ts";
-import { sqlSagaMutants } from "./sql-sagas.ts";
 import { sqlObjectMutants } from "./sql-objects.ts";
+import { sqlSagaMutants } from "./sql-sagas.ts";
 import { threadMutants } from "./threads.ts";
 import { tlsMutants } from "./tls.ts";
 import { txnMutants } from "./txn.ts";
@@ -100,6 +101,7 @@ export const mutants: readonly Mutant[] = [
   ...replicationMutants,
   ...formatMutants,
   ...mapreduceMutants,
+  ...jobSqlMutants,
   ...auditMutants,
   ...availabilityMutants,
   ...upgradeMutants,

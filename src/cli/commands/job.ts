@@ -6,7 +6,6 @@ import type { StreamingCommands } from "../../jobs/shipped-commands.ts";
 import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
-import { s3AccessOf } from "../s3-access.ts";
 
 interface JobRunOptions extends Omit<ClientOptions, "timeout"> {
   readonly input?: readonly string[];
@@ -16,6 +15,7 @@ interface JobRunOptions extends Omit<ClientOptions, "timeout"> {
   readonly reducer?: string;
   readonly combiner?: string;
   readonly file?: readonly string[];
+  readonly mode?: "append" | "replace";
   readonly pointer?: string;
   readonly sendKey?: boolean;
   readonly fresh?: boolean;
@@ -51,7 +51,7 @@ export async function run(
     params: Object.fromEntries(param.map(paramOf)),
     endpoints: source === "the default" ? [] : urls,
     clusterOptional: options.endpoints === undefined,
-    s3: s3AccessOf(env),
+    env,
     credentials,
     network: options.network === true,
     memoryMb: memory,
@@ -61,6 +61,7 @@ export async function run(
     compress: options.compress === true,
     sendKey: options.sendKey === true,
     fresh: options.fresh === true,
+    ...(options.mode === undefined ? {} : { mode: options.mode }),
     engine: options.engine ?? "althing",
     sparkConf: Object.fromEntries((options.sparkConf ?? []).map(paramOf)),
     ...(options.master === undefined ? {} : { master: options.master }),

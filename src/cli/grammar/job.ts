@@ -13,7 +13,10 @@ export function defineJob(program: Command): void {
       "a file, a directory, a pattern like logs/*.gz, s3://… or table:NAME; repeatable",
       collect,
     )
-    .option("--output <path>", "the output directory; it must not exist")
+    .option("--output <path>", "a new directory, s3://BUCKET/FOLDER, or table:NAME")
+    .addOption(
+      new Option("--mode <mode>", "for table output: add to its rows, or replace them").choices(["append", "replace"]),
+    )
     .option("--pointer <key>", "for large keyspace output: the key that points to the rows once all are written")
     .option("--mapper <command>", "instead of a job file: a program that reads lines and prints key, TAB, value")
     .option("--reducer <command>", "with --mapper: a program that reads the sorted map output")

@@ -35,7 +35,8 @@ export interface HttpRequest {
   readonly path: string;
   /** Header names must be in lower case. */
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: Uint8Array | undefined;
+  /** Chunks are sent with backpressure. If their source fails, the request is aborted. */
+  readonly body?: Uint8Array | AsyncIterable<Uint8Array> | undefined;
   /** True if the request changes nothing. Affects only error messages. Default: true for GET. */
   readonly readOnly?: boolean | undefined;
   /** The time limit for establishing a new connection. Default: no limit of its own. */
@@ -107,7 +108,9 @@ export class HttpTransport {
         signal,
       });
       new Exchange(endpoint, request, outgoing, this.#options).start(resolve, reject);
-      outgoing.end(body); // sets content-length
+      if (body === undefined || body instanceof Uint8Array)
+        outgoing.end(body); // sets content-length
+      else process.getBuiltinModule("node:stream").pipeline(body, outgoing, () => undefined); // `outgoing` fails too
     });
   }
 

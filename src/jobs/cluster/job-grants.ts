@@ -10,8 +10,8 @@ import { AlthingError } from "../../base/errors.ts";
 import type { JobHeader } from "../../mapreduce/cluster/job-rows.ts";
 import { Storages } from "../storages.ts";
 
-/** The node's response. */
-export type Grant = { readonly token: string } | { readonly denial: string };
+/** The node's response. Only `masterToken` can write the output table, and tasks do not get it. */
+export type Grant = { readonly token: string; readonly masterToken: string } | { readonly denial: string };
 
 interface Entry {
   readonly header: JobHeader;
@@ -19,6 +19,7 @@ interface Entry {
   /** The files from which executors read the token. */
   readonly files: Set<string>;
   token: string;
+  masterToken: string;
   issuedMs: number;
   denial: string | undefined;
   checking: Promise<void> | undefined;
@@ -80,8 +81,8 @@ export class JobGrants {
   }
 
   #add(header: JobHeader): Entry {
-    const storages = new Storages({ urls: [this.#url], credentials: { token: () => entry.token } });
-    const unchecked = { token: "", issuedMs: 0, denial: undefined, checking: undefined };
+    const storages = new Storages({ urls: [this.#url], credentials: { token: () => entry.masterToken } });
+    const unchecked = { token: "", masterToken: "", issuedMs: 0, denial: undefined, checking: undefined };
     const entry: Entry = { header, storages, files: new Set(), ...unchecked };
     this.#entries.set(header.id, entry);
     return entry;
@@ -95,6 +96,7 @@ export class JobGrants {
       if ("denial" in grant) entry.denial = grant.denial;
       else if (Math.abs(Date.now() - entry.issuedMs) >= REPLACE_MS) {
         entry.token = grant.token;
+        entry.masterToken = grant.masterToken;
         try {
           for (const file of entry.files) writeToken(file, grant.token);
           entry.issuedMs = Date.now();

@@ -8,7 +8,7 @@ import type { Socket } from "node:net";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { Authorizer } from "../../access/authorizer.ts";
-import { NODE } from "../../access/principal.ts";
+import { NODE, type Permission } from "../../access/principal.ts";
 import { fromBase64 } from "../../base/base64.ts";
 import { AlthingError, messageOf } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
@@ -20,7 +20,7 @@ import { OpenJobs } from "../../mapreduce/cluster/open-jobs.ts";
 import { PollPause } from "../../mapreduce/cluster/poll-pause.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
-import { denialOf, taskPermissions } from "../../protocols/api/job-permissions.ts";
+import { denialOf, masterPermissions, taskPermissions } from "../../protocols/api/job-permissions.ts";
 import { childEnvironment } from "../child-environment.ts";
 import { removeTree } from "../remove-tree.ts";
 import type { Grant } from "./job-grants.ts";
@@ -205,8 +205,9 @@ export class JobHost {
       const submitter = access.resume(fromBase64(header.delegation ?? ""));
       const denial = await denialOf(access, submitter, header, { confinement, operation: "continue the job" });
       if (denial !== undefined) return { denial: denial.message };
-      const permissions = taskPermissions(header);
-      return { token: access.issueToken(submitter, { ttlMs: TASK_TOKEN_MS, permissions, isLocal: true }) };
+      const issue = (permissions: readonly Permission[]): string =>
+        access.issueToken(submitter, { ttlMs: TASK_TOKEN_MS, permissions, isLocal: true });
+      return { token: issue(taskPermissions(header)), masterToken: issue(masterPermissions(header)) };
     } catch (error) {
       // job-rows/invalid-row: the header must not end the node.
       return error instanceof AlthingError && error.retry !== "never" ? undefined : { denial: messageOf(error) };

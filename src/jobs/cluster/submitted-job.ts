@@ -12,7 +12,8 @@ import { problemIn } from "../../mapreduce/cluster/row-schemas.ts";
 import type { JobStorage, StorageLocation } from "../../mapreduce/job-storage.ts";
 import { defaultJobRules } from "../../mapreduce/master/job-machine.ts";
 import type { SideFile, StageDescription } from "../../mapreduce/master/task-messages.ts";
-import { type JobInputs, lastAsRows } from "../job-locations.ts";
+import type { SinkLocation } from "../../mapreduce/output-sink.ts";
+import { isStaged, type JobInputs } from "../job-locations.ts";
 import type { JobResult, JobRunEvent, SubmitOptions } from "../job-options.ts";
 import { hashOf } from "../shipped-program.ts";
 import type { JobClient } from "./job-client.ts";
@@ -21,9 +22,10 @@ export interface JobToSubmit {
   readonly stages: readonly StageDescription[];
   readonly inputs: JobInputs;
   readonly output: StorageLocation;
+  readonly sink?: SinkLocation | undefined;
   /** Its modules or commands, as a string. */
   readonly program: string;
-  /** Undefined: it reads no `s3://`. */
+  /** Undefined: it has no `s3://` path. */
   readonly s3: S3Access | undefined;
 }
 
@@ -56,27 +58,29 @@ export async function holdStaging(
 export async function submitJob(
   jobs: JobClient,
   storage: JobStorage,
-  { stages, inputs, output, program, s3 }: JobToSubmit,
+  { stages, inputs, output, sink, program, s3 }: JobToSubmit,
   options: SubmitOptions,
 ): Promise<string> {
   const { params = {}, partitions, splitMb, memoryMb = 512, maxAttempts, taskTimeoutMs } = options;
   const { priority = 1, compress = false, pointer, queue, network = false } = options;
   const { id = randomBytes(6).toString("hex") } = options;
-  const isRows = output.type === "keyspace";
   const bucket =
     inputs
       .flat(2)
       .find((location) => location?.type === "cluster")
       ?.path.split("/")[0] ?? "";
-  const staging = isRows ? `${bucket}/.althing-job-${id}` : output.path.replace(/[^/]*$/, `.althing-job-${id}`);
+  const staging = isStaged(output)
+    ? `${bucket}/.althing-job-${id}`
+    : output.path.replace(/[^/]*$/, `.althing-job-${id}`);
   const header: JobHeader = {
     id,
     name: stages.map(({ name }) => name).join(", "),
     createdMs: Date.now(),
-    stages: lastAsRows(stages, isRows),
+    stages,
     inputs: await resolved(storage, inputs),
-    output: isRows ? { type: "cluster", path: `${staging}/rows` } : output,
-    rows: isRows ? output.path : null,
+    output: isStaged(output) ? { type: "cluster", path: `${staging}/rows` } : output,
+    rows: output.type === "keyspace" && sink === undefined ? output.path : null,
+    ...(sink === undefined ? {} : { sink }),
     ...(pointer === undefined ? {} : { pointer }),
     staging,
     programHash: hashOf(program),

@@ -60,6 +60,10 @@ async function work(start: WorkerStart): Promise<void> {
     {
       ...{ workStore: new WorkStore(db), jobStore, clock, random, warn },
       storages: { at },
+      sinkOf: async (location, job) => {
+        const from = location.type === "s3" ? new Storages({ urls: [], s3: await s3Of(job) }) : grants.storagesOf(job);
+        return await from.sink(location);
+      },
       runs: new RunsDirectory(runsDirectory),
       authorize: (jobs) => grants.authorize(jobs),
       openProcesses: async (job, onLine) =>

@@ -25,6 +25,7 @@ import { defaultJobRules } from "../master/job-machine.ts";
 import { InputHold, type PlannedStage, type PlannerOptions, planStage } from "../master/stage-planner.ts";
 import { namedLocationOf, type StageLog, type StagePlan, StageRun } from "../master/stage-run.ts";
 import { type ExecutorListener, type Executors, isSkipped, type TaskCommand } from "../master/task-messages.ts";
+import { deliverOutput, type OutputSink, type SinkLocation, unknownOutcome } from "../output-sink.ts";
 import { storeRows, withdrawRows } from "../row-output.ts";
 import type { JobHeader, JobSummary } from "./job-rows.ts";
 import type { JobTimings } from "./job-timings.ts";
@@ -44,6 +45,8 @@ export interface MasterPorts {
   readonly clock: Clock;
   /** `job`: each job has its own permissions, and its own access to `s3://`. */
   readonly storages: { at(type: StorageLocation["type"], job?: string): Promise<JobStorage> };
+  /** Opens a sink with the permissions of a job. */
+  readonly sinkOf: (location: SinkLocation, job: string) => Promise<OutputSink>;
   readonly timings: JobTimings;
   /** The number of concurrent tasks across all nodes. */
   readonly slots: () => number;
@@ -110,7 +113,7 @@ export class JobMaster implements Executors {
       await this.#hold.adopt(plans.flatMap(({ splits }) => splits.flat())); // job-master/one-snapshot
       const ofStages = await this.#runStages();
       await this.#hold.end();
-      const outcome = await this.#storeRows(storage, ofStages);
+      const outcome = await this.#publish(storage, ofStages);
       await this.#removeAll(storage);
       const end = {
         status: outcome.type,
@@ -147,31 +150,66 @@ export class JobMaster implements Executors {
     }
   }
 
-  /**
-   * Writes the output rows (row-output/receipt). It cannot be cancelled: a previous master may have written the last
-   * row. It is logged as an extra stage after the last one (job-master/log-before-cleanup).
-   */
-  async #storeRows(storage: JobStorage, ofStages: JobOutcome): Promise<JobOutcome> {
+  /** Writing rows or a sink is logged as an extra stage after the last one (job-master/log-before-cleanup). */
+  async #publish(storage: JobStorage, ofStages: JobOutcome): Promise<JobOutcome> {
     const { header, mastership, logs } = this.#claimed;
-    const { rows: prefix, output, stages } = header;
-    if (ofStages.type !== "done" || prefix === null) return ofStages;
+    const { rows, sink, stages } = header;
+    const target = rows ?? sink;
+    if (ofStages.type !== "done" || target === undefined) return ofStages;
     const ended = logs[stages.length]?.find((entry) => entry.type === "ended");
     if (ended !== undefined) return ended.outcome;
+    const other = typeof target === "string" ? this.#storeRows(storage, target) : this.#deliver(storage, target);
+    const outcome = (await other) ?? ofStages;
+    await this.#retry(() => this.#ports.workStore.append(mastership, stages.length, 0, [{ type: "ended", outcome }]));
+    return outcome;
+  }
+
+  /** output-sink/known-outcome. Undefined: the output is complete. */
+  async #deliver(storage: JobStorage, location: SinkLocation): Promise<JobOutcome | undefined> {
+    const { header, mastership } = this.#claimed;
+    const { workStore, clock, sinkOf } = this.#ports;
+    const sink = await this.#retry(() => sinkOf(location, header.id));
+    // A replaced master must not withdraw what its successor is delivering.
+    const asMaster = async <T>(withdraw: () => Promise<T>): Promise<T> => {
+      await this.#retry(() => workStore.asMaster(mastership, () => undefined));
+      return await (location.type === "s3" ? withdraw() : this.#retry(withdraw)); // another S3 may never return
+    };
+    const output = { storage, folder: header.output.path };
+    try {
+      const outcome = await deliverOutput(sink, {
+        job: header.id,
+        output,
+        clock,
+        signal: this.#cancel.signal,
+        asMaster,
+      });
+      return outcome.type === "done" ? undefined : outcome;
+    } catch (error) {
+      if (isReplaced(error) || this.#stop.signal.aborted) throw error;
+      return { type: "failed", reason: unknownOutcome(location.path, error) };
+    }
+  }
+
+  /**
+   * Writes the output rows (row-output/receipt). It cannot be cancelled: a previous master may have written the last
+   * row. Undefined: all rows exist.
+   */
+  async #storeRows(storage: JobStorage, prefix: string): Promise<JobOutcome | undefined> {
+    const { header, mastership } = this.#claimed;
+    const { output } = header;
     const { workStore } = this.#ports;
     const target = { job: header.id, prefix, pointer: header.pointer };
     // A replaced master writes no rows: users may have modified them since.
     const transact: Transact = (work) => this.#retry(() => workStore.asMaster(mastership, work));
-    let outcome: JobOutcome = ofStages;
     try {
       await this.#retry(() => storeRows(storage, output.path, target, transact));
+      return undefined;
     } catch (error) {
       if (isReplaced(error) || this.#stop.signal.aborted) throw error;
       // If this is not the master any more, the next write fails too
       const reason = await withdrawRows(error, target, transact);
-      if (reason !== undefined) outcome = { type: "failed", reason };
+      return reason === undefined ? undefined : { type: "failed", reason };
     }
-    await this.#retry(() => workStore.append(mastership, stages.length, 0, [{ type: "ended", outcome }]));
-    return outcome;
   }
 
   // Stages

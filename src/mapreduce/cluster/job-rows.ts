@@ -30,6 +30,7 @@ import type { Counters } from "../engine/task.ts";
 import type { StorageLocation } from "../job-storage.ts";
 import type { StageProgress } from "../master/stage-run.ts";
 import type { StageDescription } from "../master/task-messages.ts";
+import type { SinkLocation } from "../output-sink.ts";
 import { invalidRow, isInvalidRow, isValidKey, type KeyKind, problemIn, type ValueKind } from "./row-schemas.ts";
 
 export interface JobHeader {
@@ -44,6 +45,8 @@ export interface JobHeader {
   readonly rows: string | null;
   /** The key of the row that points to them once all are written. Absent: they are written atomically. */
   readonly pointer?: string;
+  /** The table or the S3 folder that the files of `output` are delivered to. */
+  readonly sink?: SinkLocation;
   /** A folder next to the output that holds the program and all intermediate data. */
   readonly staging: string;
   /** The SHA-256 of the program. Write access to the bucket must not allow changing what nodes run. */
@@ -104,8 +107,9 @@ export interface JobView {
   readonly summary: JobSummary | undefined;
 }
 
-/** For display: the output folder, or the key prefix of the rows. */
-export const outputOf = ({ output, rows }: JobHeader): string => (rows === null ? output.path : `keyspace:${rows}`);
+/** For display: the output folder, the table, or the key prefix of the rows. */
+export const outputOf = ({ output, rows, sink }: JobHeader): string =>
+  rows === null ? (sink ?? output).path : `keyspace:${rows}`;
 
 const SPACE = "althing job";
 

@@ -43,6 +43,7 @@ export interface WorkerPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly storages: MasterPorts["storages"];
+  readonly sinkOf: MasterPorts["sinkOf"];
   readonly runs: NodeRuns;
   /** Writes a line to the node's log. */
   readonly warn: (text: string) => void;

@@ -8,6 +8,7 @@
 import * as v from "valibot";
 import { AlthingError } from "../../base/errors.ts";
 import { PARTITIONS_MAX } from "../job.ts";
+import { tableModes } from "../output-sink.ts";
 
 /** Far above what is submitted or configured. These numbers decide the sizes of arrays. */
 const STAGES_MAX = 10_000;
@@ -110,6 +111,12 @@ const values: Readonly<Record<ValueKind, v.GenericSchema>> = {
     output: location,
     rows: v.nullable(text),
     pointer: v.optional(text),
+    sink: v.optional(
+      v.variant("type", [
+        v.object({ type: v.literal("keyspace"), path: text, mode: v.picklist(tableModes) }),
+        v.object({ type: v.literal("s3"), path: text }),
+      ]),
+    ),
     staging: text,
     programHash: text,
     params: v.record(text, text),

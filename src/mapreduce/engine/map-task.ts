@@ -117,7 +117,7 @@ export class MapTask {
     const format = this.#job.input[input]?.format;
     if (format === undefined)
       throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: the job has no input ${input}`);
-    const { recordBytesMax = path.startsWith("table:") ? TABLE_RECORD_BYTES_MAX : RECORD_BYTES_MAX } = this.#options;
+    const { recordBytesMax = /^(table|query):/.test(path) ? TABLE_RECORD_BYTES_MAX : RECORD_BYTES_MAX } = this.#options;
     const sink = this.#sink(input, path, () => reader.offset);
     const reader: RecordReader = format.open(split, sink, { path, head, recordBytesMax });
     return reader;

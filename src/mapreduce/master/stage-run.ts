@@ -348,7 +348,7 @@ export class StageRun implements ExecutorListener {
       params,
       output: { ...output, path: staging },
       runsAt,
-      asRows: description.asRows === true,
+      asRows: description.asRows ?? false,
       sideFiles: description.sideFiles,
     };
     const index = indexOf(task);

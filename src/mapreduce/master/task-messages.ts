@@ -29,8 +29,11 @@ export interface StageDescription {
   /** See `isSkipped`. */
   readonly ifCounted?: string | undefined;
   readonly sideFiles: Readonly<Record<string, SideFile>>;
-  /** Its records become keyspace rows, so they are written as JSON lines regardless of the job's output format. */
-  readonly asRows?: boolean;
+  /**
+   * Its records become keyspace rows, or rows of a table with these columns. So they are written as JSON lines,
+   * regardless of the job's output format.
+   */
+  readonly asRows?: boolean | readonly string[];
 }
 
 /**
@@ -96,7 +99,7 @@ interface Common {
   /** Overrides the size of the map output buffer, for tests. */
   readonly memoryBytes?: number;
   /** As in the description of the stage. */
-  readonly asRows?: boolean;
+  readonly asRows?: boolean | readonly string[];
   readonly sideFiles: Readonly<Record<string, SideFile>>;
 }
 

@@ -13,8 +13,9 @@ import { defaultLimits } from "../../config/limits.ts";
 import { encodeKey, encodeSpan } from "../../database/database-key.ts";
 import type { Confinement } from "../../host/job-sandbox.ts";
 import { type JobHeader, queueOf } from "../../mapreduce/cluster/job-rows.ts";
-import { fixedPart, type StorageLocation, TABLE } from "../../mapreduce/job-storage.ts";
+import { fixedPart, type StorageLocation } from "../../mapreduce/job-storage.ts";
 import { keyPrefix } from "../../mapreduce/row-output.ts";
+import { isSqlPath, queryOf, tableNameOf } from "../../mapreduce/sql-locations.ts";
 
 /** The permissions of a token are in an HTTP header. Longer lists of prefixes are replaced by their common part. */
 const PREFIX_CHARS_MAX = 2_000;
@@ -26,7 +27,12 @@ export async function denialOf(
   header: JobHeader,
   { confinement, operation }: { readonly confinement: Confinement | undefined; readonly operation: string },
 ): Promise<AlthingError | undefined> {
-  const required = [queuePermission(header), ...dataPermissions(header), ...rowPermissions(header)];
+  const required = [
+    queuePermission(header),
+    ...dataPermissions(header),
+    ...rowPermissions(header),
+    ...tablePermissions(header, ["connect"]),
+  ];
   const isUnconfined = (): boolean => confinement?.type === "none" && !access.isAdministrator(principal);
   await access.whenCurrent(principal, missingOf(access, principal, required) === undefined && !isUnconfined());
   const missing = missingOf(access, principal, required);
@@ -51,7 +57,11 @@ export function missingOf(
 
 /** job-access/within-submitter: the restriction of the job's tokens. */
 export function taskPermissions(header: JobHeader): readonly Permission[] {
-  const all = [...new Map(dataPermissions(header).map((one) => [JSON.stringify(one), one])).values()];
+  // A view or a query is read in an SQL session.
+  const needed = dataPermissions(header).map(
+    (one): Permission => (one.resource.type === "database" ? { ...one, actions: ["connect", "read"] } : one),
+  );
+  const all = [...new Map(needed.map((one) => [JSON.stringify(one), one])).values()];
   const prefixOf = ({ resource }: Permission): string => ("prefix" in resource ? resource.prefix : "");
   if (all.reduce((sum, one) => sum + prefixOf(one).length + 32, 0) <= PREFIX_CHARS_MAX) return all;
   const groups = Map.groupBy(all, ({ actions, resource }) =>
@@ -64,14 +74,22 @@ export function taskPermissions(header: JobHeader): readonly Permission[] {
   });
 }
 
+/** The restriction of the master's token. SQL checks the submitter's privileges on the output table. */
+export const masterPermissions = (header: JobHeader): readonly Permission[] => [
+  ...taskPermissions(header),
+  ...tablePermissions(header, ["connect", "read", "write", "ddl"]),
+];
+
+const tablePermissions = ({ sink }: JobHeader, actions: readonly Action[]): readonly Permission[] =>
+  sink?.type === "keyspace" ? [{ actions, resource: { type: "database", name: tableNameOf(sink.path).database } }] : [];
+
 /** The submitter creates the directory, and the nodes remove it. */
 export const stagingPermission = (staging: string): Permission =>
   onFiles(["read", "write", "delete", "list"], `${staging}/`);
 
-/** `path`: a key prefix as JSON, or `table:NAME`. */
+/** `path`: a key prefix as JSON, `table:NAME`, or `query:SELECT …`. */
 export function rowInput(path: string): Resource {
-  if (path.startsWith(TABLE))
-    return { type: "database", name: path.slice(TABLE.length).split(".").at(-3) ?? "althing" };
+  if (isSqlPath(path)) return { type: "database", name: queryOf(path).database };
   const prefix = keyPrefix(path);
   return { type: "keyspace", ...encodeSpan("scan", prefix.length === 0 ? {} : { prefix }, defaultLimits.keyBytesMax) };
 }
@@ -81,9 +99,9 @@ const locationsOf = ({ inputs, stages }: JobHeader): readonly StorageLocation[] 
   ...stages.flatMap(({ sideFiles }) => Object.values(sideFiles).map(({ type, file }) => ({ type, path: file.path }))),
 ];
 
-/** The master lists `s3://` input, so that needs the permission even if the header denies it. */
+/** The master lists `s3://` input and writes such output, so these need the permission even if the header denies it. */
 export const needsNetwork = (header: JobHeader): boolean =>
-  header.network === true || locationsOf(header).some(({ type }) => type === "s3");
+  header.network === true || header.sink?.type === "s3" || locationsOf(header).some(({ type }) => type === "s3");
 
 const queuePermission = (header: JobHeader): Permission => ({
   actions: needsNetwork(header) ? ["submit", "network"] : ["submit"],

@@ -45,8 +45,8 @@ export interface HttpServerOptions {
   >;
   /** Serves all paths that are not this port's own. False: it declines the request. Absent: they are not served. */
   readonly files?: ((request: IncomingMessage, response: ServerResponse) => boolean) | undefined;
-  /** The handler of this prefix reads `PUT` bodies itself, and times out idle clients. Default: none. */
-  readonly uploads?: string | undefined;
+  /** The handlers of these prefixes read `PUT` bodies themselves, and time out idle clients. Default: none. */
+  readonly uploads?: readonly string[];
   /** Path prefixes whose GET starts work. They reject all browsers, which may send no `Sec-Fetch-Site`. */
   readonly nonBrowserPaths?: readonly string[];
   /** Whether a page of this other origin may read the response to a GET of this path. Default: never. */
@@ -229,8 +229,7 @@ export class HttpServer {
   }
 
   #isUpload(path: string): boolean {
-    const { uploads } = this.#options;
-    return uploads !== undefined && path.startsWith(uploads);
+    return this.#options.uploads?.some((prefix) => path.startsWith(prefix)) === true;
   }
 
   #fixed(path: string): ((response: ServerResponse) => void) | undefined {

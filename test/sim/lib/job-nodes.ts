@@ -21,6 +21,7 @@ import type {
   TaskCommand,
   TaskReport,
 } from "../../../src/mapreduce/master/task-messages.ts";
+import type { OutputSink } from "../../../src/mapreduce/output-sink.ts";
 import { keyPrefix } from "../../../src/mapreduce/row-output.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Random } from "../../../src/ports/random.ts";
@@ -98,6 +99,13 @@ export class JobNodes implements ProcessWorld {
   openMax: number | undefined;
   /** Of the keyspace: how many were taken, and what was done with them. */
   readonly snapshots = { taken: 0, held: [] as string[], ended: [] as string[] };
+  /** The table that jobs load: one entry for each load that has committed. */
+  readonly table = {
+    loads: [] as string[],
+    receipt: undefined as "delivered" | "withdrawn" | undefined,
+    /** Loads fail before their commit, or their responses are lost. */
+    fault: undefined as "rejected" | "unanswered" | undefined,
+  };
   #started = 0;
 
   constructor(seed: number, faults: readonly Fault[] = []) {
@@ -134,6 +142,7 @@ export class JobNodes implements ProcessWorld {
         clock,
         random: this.random,
         storages: { at: (type) => Promise.resolve(type === "keyspace" ? this.#keyspace(process) : storage) },
+        sinkOf: () => Promise.resolve(this.#sink(process)),
         runs: faulty<NodeRuns>(this.#runsOf(node), process, new Set()),
         openProcesses: async ({ id }, print) => {
           await process.awake();
@@ -146,6 +155,30 @@ export class JobNodes implements ProcessWorld {
     this.#nodes.set(process, node);
     void worker.run();
     return worker;
+  }
+
+  /** As table-load/first-receipt-wins. A process may die or pause before and after each commit. */
+  #sink(process: SagaProcess): OutputSink {
+    const { table, files } = this;
+    return {
+      check: () => Promise.resolve(undefined),
+      deliver: async (_, { folder }) => {
+        const rows = files.below(folder).filter((path) => path.startsWith(`${folder}/part-`));
+        await process.pass();
+        if (table.fault === "rejected" || rows.length === 0) throw new AlthingError("JOB_FAILED", "Cannot load it");
+        if (table.receipt === undefined) table.loads.push(`${rows.length} files`);
+        table.receipt ??= "delivered";
+        await process.pass();
+        if (table.receipt === "withdrawn") throw new AlthingError("JOB_FAILED", "Cannot load it: it was withdrawn");
+        if (table.fault === "unanswered") throw new AlthingError("OUTCOME_UNKNOWN", "Cannot reach the node");
+      },
+      withdraw: async () => {
+        await process.pass();
+        const outcome = (table.receipt ??= "withdrawn");
+        await process.pass();
+        return outcome;
+      },
+    };
   }
 
   /** Its rows are the files of the input, and their version names the snapshot. */
@@ -240,6 +273,7 @@ export class JobNodes implements ProcessWorld {
       dies = false,
       readsRows = false,
       pointer,
+      loadsTable = false,
     }: {
       readonly maxAttempts?: number;
       readonly sorted?: number;
@@ -249,6 +283,7 @@ export class JobNodes implements ProcessWorld {
       /** Each stage, instead of files. */
       readonly readsRows?: boolean;
       readonly pointer?: string;
+      readonly loadsTable?: boolean;
     } = {},
   ): Promise<JobHeader> {
     const staging = `out/.althing-job-${id}`;
@@ -258,14 +293,15 @@ export class JobNodes implements ProcessWorld {
       createdMs: Math.floor(this.rig.clock.wallMs()),
       stages: Array.from({ length: stages }, (_, i) => ({
         ...stage(`stage ${i}`, i === sorted),
-        outputs: i === 0 && rows === null ? { seen: "" } : {}, // it must be there also if it is not the last stage
+        outputs: i === 0 && rows === null && !loadsTable ? { seen: "" } : {}, // it must be there also if it is not the last stage
         asRows: rows !== null && i === stages - 1,
       })),
       inputs: Array.from({ length: stages }, (_, i) => [
         readsRows || i === 0 ? [{ type: readsRows ? "keyspace" : "cluster", path: "in" }] : null,
       ]),
-      output: { type: "cluster", path: rows === null ? `out/${id}` : `${staging}/rows` },
+      output: { type: "cluster", path: rows === null && !loadsTable ? `out/${id}` : `${staging}/rows` },
       rows,
+      ...(loadsTable ? { sink: { type: "keyspace", path: "table:t", mode: "append" } as const } : {}),
       ...(pointer === undefined ? {} : { pointer }),
       staging,
       programHash: "",

@@ -1,0 +1,207 @@
+/**
+ * A folder in any S3 as the output of a job. S3 cannot publish several objects atomically, so this follows Hadoop's S3A
+ * committers: all files are uploaded as incomplete multipart uploads, which are then completed, and `_SUCCESS` is last.
+ * Source  Amazon S3 API Reference: multipart uploads, conditional writes.
+ *
+ * s3-output/claimed. A job writes and deletes only in a folder whose object `_STARTED` has its id. It creates that
+ *     object conditionally, and only in an empty folder.
+ * s3-output/success-last. `_SUCCESS` exists only if all files do. Jobs reject a folder with `_STARTED` but without it.
+ */
+import { createHash } from "node:crypto";
+import { AlthingError, hasCode } from "../base/errors.ts";
+import { objectTarget, type S3Access, type S3Call, S3Client, type S3Request, textIn } from "../client/s3-client.ts";
+import type { JobStorage, StoredFile } from "../mapreduce/job-storage.ts";
+import type { OutputSink, StagedOutput } from "../mapreduce/output-sink.ts";
+import { encode } from "../protocols/aws/signature.ts";
+import { childOf, childrenOf, readXml, textOf } from "../protocols/aws/xml-reader.ts";
+
+export const STARTED = "_STARTED";
+export const SUCCESS = "_SUCCESS";
+
+/** S3 allows 10,000 parts of at least 5 MiB. */
+const PART_BYTES = 8 * 1024 * 1024;
+const PARTS_MAX = 10_000;
+const CONCURRENT_FILES = 4;
+
+interface Upload {
+  readonly target: string;
+  readonly etags: readonly string[];
+}
+
+export class S3Sink implements OutputSink {
+  readonly #client: S3Client;
+  readonly #path: string;
+  readonly #prefix: string;
+  readonly #call: S3Call;
+
+  constructor(access: S3Access, path: string) {
+    const [, bucket, key] = /^s3:\/\/([\w.-]+)\/(.+)$/s.exec(path) ?? [];
+    if (bucket === undefined || key === undefined || key.includes("*"))
+      throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: name a folder, as in s3://BUCKET/result`);
+    this.#client = new S3Client(access);
+    this.#path = path;
+    this.#prefix = `${key}/`;
+    const next = "Check the path, the endpoint and the permissions of your AWS credentials";
+    const rejected: S3Call["rejected"] = (status, reason) => {
+      // Another master of this job has aborted the upload, or is writing the same object.
+      const isRace = reason.includes("NoSuchUpload") || status === 409;
+      const code = isRace ? "TXN_RETRY" : status === 412 ? "ALREADY_EXISTS" : "JOB_FAILED";
+      return new AlthingError(code, `Cannot write ${path}: ${reason}. ${next}`, { details: { status } });
+    };
+    this.#call = { action: `write ${path}`, bucket, rejected };
+  }
+
+  async check(): Promise<undefined> {
+    for await (const { key } of this.#client.list(this.#call, this.#prefix, 2)) {
+      if (key !== this.#prefix) throw this.#exists(); // consoles create an object for an empty folder
+    }
+  }
+
+  async deliver(job: string, { storage, folder }: StagedOutput, signal: AbortSignal | undefined): Promise<void> {
+    if ((await this.#read(SUCCESS)) === job) return await this.#delete(STARTED);
+    await this.#claim(job);
+    await this.#abortUploads(); // those of earlier attempts
+    const files = [...(await storage.list(folder)), ...(await storage.list(`${folder}/_bad`))];
+    if (files.length === 0) throw new AlthingError("JOB_FAILED", `Cannot write ${this.#path}: ${folder} was removed`);
+    const uploads: Upload[] = [];
+    await inGroups(files, async (file) => {
+      uploads.push(await this.#upload(file.path.slice(folder.length + 1), storage, file, signal));
+    });
+    signal?.throwIfAborted();
+    await inGroups(uploads, (upload) => this.#complete(upload));
+    // s3-output/success-last
+    await this.#send({ method: "PUT", target: this.#targetOf(SUCCESS), body: Buffer.from(job) });
+    await this.#delete(STARTED);
+  }
+
+  async withdraw(job: string): Promise<"delivered" | "withdrawn"> {
+    const isClaimed = (await this.#read(STARTED)) === job; // first, because it is deleted after `_SUCCESS` is written
+    if ((await this.#read(SUCCESS)) === job) return "delivered";
+    if (!isClaimed) return "withdrawn"; // s3-output/claimed
+    await this.#abortUploads();
+    for await (const { key } of this.#client.list(this.#call, this.#prefix)) {
+      const name = key.slice(this.#prefix.length);
+      if (name !== STARTED) await this.#delete(name);
+    }
+    await this.#delete(STARTED);
+    return "withdrawn";
+  }
+
+  /** s3-output/claimed */
+  async #claim(job: string): Promise<void> {
+    if ((await this.#read(STARTED)) === job) return;
+    await this.check();
+    const request = { method: "PUT", target: this.#targetOf(STARTED), body: Buffer.from(job) };
+    await this.#send({ ...request, headers: { "if-none-match": "*" } }).catch((error: unknown) => {
+      if (!hasCode(error, "ALREADY_EXISTS")) throw error; // it may be ours, after a lost response
+    });
+    if ((await this.#read(STARTED)) !== job) throw this.#exists();
+    // Another job may have begun and finished since the check.
+    if ((await this.#read(SUCCESS)) === undefined) return;
+    await this.#delete(STARTED);
+    throw this.#exists();
+  }
+
+  async #upload(name: string, storage: JobStorage, file: StoredFile, signal: AbortSignal | undefined): Promise<Upload> {
+    const object = this.#targetOf(name);
+    const started = await this.#send({ method: "POST", target: `${object}?uploads=`, signal });
+    const id = textOf(await readXml(started.text, "InitiateMultipartUploadResult"), "UploadId") ?? "";
+    const target = `${object}?uploadId=${encode(id)}`;
+    const etags: string[] = [];
+    const part = Buffer.allocUnsafe(Math.min(file.size, Math.max(PART_BYTES, Math.ceil(file.size / PARTS_MAX))));
+    let length = 0;
+    const flush = async (): Promise<void> => {
+      const body = part.subarray(0, length);
+      const headers = { "content-md5": createHash("md5").update(body).digest("base64") };
+      const request = { method: "PUT", target: `${target}&partNumber=${etags.length + 1}`, headers, body, signal };
+      etags.push((await this.#send(request)).etag);
+      length = 0;
+    };
+    for await (const chunk of storage.read(file, 0)) {
+      for (let at = 0; at < chunk.length; ) {
+        if (length === part.length) await flush();
+        const piece = chunk.subarray(at, at + part.length - length);
+        part.set(piece, length);
+        length += piece.length;
+        at += piece.length;
+      }
+    }
+    await flush();
+    return { target, etags };
+  }
+
+  async #complete({ target, etags }: Upload): Promise<void> {
+    const parts = etags.map((etag, i) => `<Part><PartNumber>${i + 1}</PartNumber><ETag>${etag}</ETag></Part>`);
+    const body = Buffer.from(`<CompleteMultipartUpload>${parts.join("")}</CompleteMultipartUpload>`);
+    const { text } = await this.#send({ method: "POST", target, body });
+    // S3 sends the status 200 before it knows the outcome.
+    if (!text.includes("<CompleteMultipartUploadResult"))
+      throw new AlthingError(
+        "TIMEOUT",
+        `Cannot write ${this.#path}: an upload was not completed: ${text.slice(0, 300)}`,
+      );
+  }
+
+  async #abortUploads(): Promise<void> {
+    for (let isTruncated = true; isTruncated; ) {
+      const { text } = await this.#send({ target: `/?uploads=&prefix=${encode(this.#prefix)}` });
+      const page = await readXml(text, "ListMultipartUploadsResult");
+      const uploads = childrenOf(page, "Upload");
+      for (const upload of uploads) {
+        const id = encode(textOf(upload, "UploadId") ?? "");
+        await this.#sendIfExists({
+          method: "DELETE",
+          target: `${objectTarget(childOf(upload, "Key")?.text ?? "")}?uploadId=${id}`,
+        });
+      }
+      isTruncated = uploads.length > 0 && textOf(page, "IsTruncated") === "true";
+    }
+  }
+
+  async #read(name: string): Promise<string | undefined> {
+    return (await this.#sendIfExists({ target: this.#targetOf(name) }))?.text;
+  }
+
+  async #delete(name: string): Promise<void> {
+    await this.#sendIfExists({ method: "DELETE", target: this.#targetOf(name) });
+  }
+
+  #sendIfExists(request: Request): Promise<Reply | undefined> {
+    return this.#send(request).catch((error: unknown) => {
+      if (error instanceof AlthingError && error.details["status"] === 404) return undefined;
+      throw error;
+    });
+  }
+
+  async #send(request: Request): Promise<Reply> {
+    const response = await this.#client.send({ ...this.#call, ...request });
+    return { etag: response.headers.etag ?? "", text: await textIn(response) };
+  }
+
+  #targetOf(name: string): string {
+    return objectTarget(this.#prefix + name);
+  }
+
+  #exists(): AlthingError {
+    const next = "remove it, or name another output";
+    return new AlthingError(
+      "ALREADY_EXISTS",
+      `Cannot write ${this.#path}: it exists, and a job replaces nothing; ${next}`,
+    );
+  }
+}
+
+type Request = Omit<S3Request, "action" | "bucket" | "rejected">;
+
+interface Reply {
+  readonly etag: string;
+  readonly text: string;
+}
+
+/** Fails only when no call is running, so that a withdrawal finds all that they have written. */
+async function inGroups<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
+  for (let at = 0; at < items.length; at += CONCURRENT_FILES) {
+    const results = await Promise.allSettled(items.slice(at, at + CONCURRENT_FILES).map(work));
+    for (const result of results) if (result.status === "rejected") throw result.reason;
+  }
+}

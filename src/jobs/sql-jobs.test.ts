@@ -1,0 +1,235 @@
+/** Jobs that read queries and write tables, on a real node. Their masters' crashes: `test/sim/job-sinks.test.ts`. */
+import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type pg from "pg";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { fromUtf8 } from "../base/bytes.ts";
+import { newSnapshot, rowsAt } from "../database/held-snapshot.ts";
+import { containsKey } from "../keyspace/key-range.ts";
+import type { StoredFile } from "../mapreduce/job-storage.ts";
+import type { StagedOutput, TableMode } from "../mapreduce/output-sink.ts";
+import { type Account, SecuredNode } from "../server/testing/secured-node.ts";
+import { KeyspaceStorage } from "./keyspace-storage.ts";
+import { LocalStorage } from "./local-storage.ts";
+import { QueryInput } from "./query-input.ts";
+import { runJobFile } from "./run-job.ts";
+import { TableSink } from "./table-sink.ts";
+
+const SLOW = 180_000;
+
+let node: SecuredNode;
+let directory: string;
+let anna: Account;
+let sql: pg.Client;
+let count = 0;
+
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), "althing-sql-jobs-"));
+  node = await SecuredNode.open();
+  anna = await node.addUser("anna", "all database:althing");
+  sql = await node.connectSql(anna);
+}, SLOW);
+afterAll(async () => {
+  await node.close();
+  await rm(directory, { recursive: true, force: true });
+});
+
+const endpointsOf = ({ token }: Account, url = node.endpoint) => ({ urls: [url], credentials: { token } });
+const sinkOf = (table: string, mode: TableMode, who = anna, url?: string): TableSink =>
+  new TableSink(endpointsOf(who, url), `table:${table}`, mode);
+const select = async (text: string): Promise<readonly unknown[]> =>
+  (await sql.query<unknown[]>({ text, rowMode: "array" })).rows.flat();
+
+async function staged(...parts: readonly (readonly object[])[]): Promise<StagedOutput> {
+  const folder = join(directory, `staged-${count++}`);
+  await mkdir(folder);
+  for (const [i, rows] of parts.entries())
+    await writeFile(join(folder, `part-${i}`), rows.map((row) => JSON.stringify(row)).join("\n"));
+  return { storage: new LocalStorage(), folder };
+}
+
+test("a job reads a query, and appends to a table or replaces its rows", { timeout: SLOW }, async () => {
+  await sql.query(`create table sales (city text, cents bigint);
+    insert into sales values ('Köln', 1), ('Köln', 2), ('東京', 9), ('Ulm', -1);
+    create table totals (city text, "Cents" bigint, tags text[], note text default 'none', id serial)`);
+  const file = join(directory, "totals.ts");
+  const code = `import { job, jsonl, sum } from "althing/mapreduce";
+    export default job({ input: jsonl(), map: (row, emit) => emit(row.city, row.cents),
+      reduce(city, values, emit) { const cents = sum()(values); emit(city, cents > 5 ? { cents: 2n ** 60n, tags: ["a"] } : cents); } });`;
+  await writeFile(file, code);
+  const input = "query:select * from sales where cents > 0";
+  const options = { input, output: "table:totals", endpoints: [node.endpoint], token: anna.token, executors: 1 };
+  await expect(runJobFile(file, options)).rejects.toThrow("choose --mode");
+  await sql.query("insert into totals (city) values ('old')");
+  expect(await runJobFile(file, { ...options, mode: "replace" })).toMatchObject({ output: "table:totals" });
+  expect(await select(`select (city, "Cents", tags, note)::text from totals order by id`)).toEqual([
+    "(Köln,3,,none)",
+    "(東京,1152921504606846976,{a},none)",
+  ]);
+  await expect(sinkOf("missing", "append").check()).rejects.toMatchObject({ code: "NOT_FOUND" });
+});
+
+test("table-load/one-transaction a load whose connection breaks at any point has all rows once, or none", {
+  timeout: SLOW,
+}, async () => {
+  await sql.query("create table broken (n int); insert into broken values (0)");
+  const output = await staged([{ n: 1 }, { n: 2 }], [], [{ n: 3 }]);
+  let limit = 0;
+  let isWhole = false;
+  // Forwards `limit` bytes of the request, and never the response.
+  const proxy = createServer((client) => {
+    const server = connect(Number(new URL(node.endpoint).port), "127.0.0.1");
+    let left = limit;
+    client.on("data", (bytes: Buffer) => {
+      if (bytes.length <= left) server.write(bytes);
+      else server.end(bytes.subarray(0, left));
+      left = Math.max(0, left - bytes.length);
+    });
+    server.on("data", (bytes: Buffer) => {
+      isWhole ||= bytes.includes("delivered");
+      server.destroy();
+    });
+    for (const socket of [client, server]) socket.on("error", () => undefined);
+    server.on("close", () => client.destroy());
+  });
+  await new Promise<void>((resolve) => proxy.listen(0, "127.0.0.1", resolve));
+  const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  let points = 0;
+  for (limit = 190; !isWhole; limit += 9, points++) {
+    const job = `broken-${limit}`;
+    await expect(sinkOf("broken", "replace", anna, url).deliver(job, output, undefined)).rejects.toMatchObject({
+      retry: "unsafe",
+    });
+    const outcome = await sinkOf("broken", "replace").withdraw(job);
+    expect([outcome, await select("select n from broken order by n")]).toEqual(
+      isWhole ? ["delivered", [1, 2, 3]] : ["withdrawn", [0]],
+    );
+  }
+  proxy.close();
+  expect(points).toBeGreaterThan(4);
+});
+
+test("table-load/first-receipt-wins of concurrent loads and withdrawals, one takes effect", {
+  timeout: SLOW,
+}, async () => {
+  await sql.query(`create table raced (n int);
+    create function wait() returns trigger language plpgsql as 'begin perform pg_advisory_xact_lock_shared(1); return null; end';
+    create trigger wait after insert on raced execute function wait()`);
+  const output = await staged([{ n: 1 }]);
+  const sink = sinkOf("raced", "append");
+  await sql.query("select pg_advisory_lock(1)");
+  const loads = Promise.allSettled(["twice", "twice", "late"].map((job) => sink.deliver(job, output, undefined)));
+  const copying = "select count(*)::int from pg_stat_activity where query like 'COPY%raced%'";
+  await vi.waitFor(async () => expect(await select(copying)).toEqual([3]), { timeout: SLOW });
+  expect(await sink.withdraw("late")).toBe("withdrawn");
+  await sql.query("select pg_advisory_unlock(1)");
+  expect((await loads).map(({ status }) => status)).toEqual(["fulfilled", "fulfilled", "rejected"]);
+  await sink.deliver("twice", output, undefined);
+  expect([await sink.withdraw("twice"), await select("select n from raced")]).toEqual(["delivered", [1]]);
+
+  const ben = await node.addUser("ben", "connect,read,write database:althing");
+  expect(await sinkOf("raced", "append", ben).withdraw("annas"), "job-sql/own-receipt").toBe("withdrawn");
+  await sink.deliver("annas", output, undefined);
+  expect(await select("select n from raced")).toEqual([1, 1]);
+  // job-sql/as-caller
+  await expect(sinkOf("raced", "replace", ben).check()).rejects.toMatchObject({ code: "ACCESS_DENIED" });
+  await expect(sinkOf("raced", "replace", ben).deliver("b", output, undefined)).rejects.toMatchObject({
+    code: "ACCESS_DENIED",
+  });
+});
+
+test("a rejected row is named with its file and line, and no row is written", { timeout: SLOW }, async () => {
+  await sql.query(`create table strict (id int primary key, größe int check (größe > 0));
+    insert into strict values (0, 1)`);
+  // More than a transaction buffers, so that they take the bulk path.
+  const many = Array.from({ length: 12_000 }, (_, i) => ({ id: i + 1, größe: 1 }));
+  const load = async (...parts: readonly (readonly object[])[]): Promise<void> =>
+    await sinkOf("strict", "replace").deliver(`strict-${count}`, await staged(...parts), undefined);
+  await expect(load([{ id: 1 }], [{ id: 2 }, { id: 3, größe: 0 }], many)).rejects.toThrow(
+    /violates check constraint.*line 2 of part-1: \{"id":3,"größe":0\}\. The table is unchanged; correct/,
+  );
+  await expect(load([{ id: "x" }])).rejects.toThrow(/invalid input syntax.*line 1 of part-0, column id/);
+  await expect(load(many, [{ id: 7 }])).rejects.toThrow(/duplicate key.*line 7 of part-0: .* and line 1 of part-1/);
+  expect(await select("select id from strict")).toEqual([0]);
+  await load(many);
+  expect(await select("select count(*)::int, min(id) from strict")).toEqual([12_000, 1]);
+});
+
+test("split-query/union-of-parts query-input/one-snapshot the parts of a query are its result", {
+  timeout: SLOW,
+}, async () => {
+  await sql.query(`create table orders (id int primary key, who int, city text);
+    create index on orders (who);
+    insert into orders select i, i % 7, 'größe ' || i % 3 from generate_series(1, 40) i;
+    create table people (who int primary key, name text);
+    insert into people select i, 'p' || i from generate_series(3, 9) i;
+    create view named as select id, name from orders left join people using (who);
+    create sequence numbers;
+    create table parts (a int) partition by range (a);
+    create table low partition of parts for values from (0) to (5);
+    create table high partition of parts default;
+    insert into parts select generate_series(1, 9)`);
+  const { service, admin } = node.server.node.keyspace ?? expect.unreachable();
+  const queries = new QueryInput(endpointsOf(anna));
+  for (const table of ["orders", "people", "low"]) {
+    const at = await newSnapshot(service);
+    const [range = expect.unreachable()] = (await queries.ranges(`table:${table}`, at)) ?? [];
+    const keys: Uint8Array[] = [];
+    for await (const page of rowsAt(service, range, at)) keys.push(...page.map(([key]) => key));
+    const middle = keys[keys.length >> 1] ?? expect.unreachable();
+    const tablet = (await admin.tablets()).find((one) => containsKey(one.range, middle)) ?? expect.unreachable();
+    await admin.split(tablet.tablet, middle);
+  }
+  const cases: readonly (readonly [parts: number, query: string])[] = [
+    [2, "table named"],
+    [2, "select id from orders where who = 3 or id = 40"],
+    [2, "select id from orders where id in (1, 39)"],
+    [2, "select a.id, b.id as other from orders a join orders b on b.id = 41 - a.id"],
+    [2, "select id, name from orders right join people using (who)"],
+    [2, "select name from people where not exists (select from orders where orders.who = people.who)"],
+    [2, "with o as (select * from orders) select id, generate_series(1, 2) n, (select max(id) from orders) from o"],
+    [2, "select id, total from (select who, count(*) total from orders group by 1) t join orders using (who)"],
+    [4, "select a from parts"],
+    [1, "select id, name from orders full join people using (who)"],
+    [1, "select t.who, id from (values (1), (99)) t (who) left join orders using (who)"],
+    [1, "select city, count(*) from orders group by 1"],
+    [1, "select distinct city from orders"],
+    [1, "select id from orders order by id limit 25"],
+    [1, "select id, rank() over (order by id) from orders"],
+    [1, "select id from orders where random() < 2"],
+  ];
+  const storage = new KeyspaceStorage([node.endpoint], { token: anna.token });
+  const linesOf = async (files: readonly StoredFile[]): Promise<readonly string[]> => {
+    let text = "";
+    for (const file of files) for await (const page of storage.read(file, 0)) text += fromUtf8(page);
+    return text.split("\n").slice(0, -1).sort();
+  };
+  const expected: (readonly unknown[])[] = [];
+  for (const [, query] of cases) expected.push(await select(`select row_to_json(q)::text from (${query}) q`));
+  const view = await storage.list("table:named");
+  await sql.query("delete from orders where id % 2 = 0; drop view named; truncate people, parts");
+  expect([view.length, await linesOf(view)]).toEqual([2, expected[0]?.toSorted()]);
+  for (const [i, [parts, query]] of cases.entries()) {
+    const files = await storage.list(`query:althing:${query}`, view[0]);
+    expect([files.length, await linesOf(files)], query).toEqual([parts, expected[i]?.toSorted()]);
+  }
+
+  const read = async (query: string): Promise<unknown> => await linesOf(await storage.list(`query:${query}`, view[0]));
+  await expect(read("select i, 1 / (i - 9000) from generate_series(1, 9999) i")).rejects.toThrow("division by zero");
+  await expect(read("delete from orders returning id")).rejects.toThrow("must be one query");
+  await expect(read("select 1; select 2")).rejects.toThrow("must be one query");
+  await expect(read("select nextval('numbers')")).rejects.toThrow("read-only");
+  await expect(read("select id, id from orders")).rejects.toThrow('two columns named "id"');
+  await expect(queries.ranges("query:select 1", 2 ** 53 - 1)).rejects.toThrow("in the future");
+
+  await sql.query("alter table orders enable row level security; create policy few on orders using (id < 4)");
+  const carl = await node.addUser("carl", "connect,read database:althing");
+  const restricted = new KeyspaceStorage([node.endpoint], { token: carl.token });
+  let text = "";
+  for (const file of await restricted.list("query:select id from orders"))
+    for await (const page of restricted.read(file, 0)) text += fromUtf8(page);
+  expect(text, "job-sql/as-caller: policies apply").toBe('{"id":1}\n{"id":3}\n');
+  for (const one of [storage, restricted, queries]) one.close();
+});

@@ -1,0 +1,25 @@
+import { expect, test } from "vitest";
+import { fromUtf8 } from "../base/bytes.ts";
+import { Arena } from "./engine/arena.ts";
+import { tableRows } from "./table-rows.ts";
+
+function lineOf(key: unknown, value?: unknown): string {
+  const out = new Arena();
+  tableRows(["a", "Größe", "c"]).write(out, key, value);
+  return fromUtf8(out.bytes.subarray(0, out.length)).trimEnd();
+}
+
+test("tableRows() assigns fields by position, and the members of objects by name", () => {
+  expect(lineOf("x", 1)).toBe('{"a":"x","Größe":1}');
+  expect(lineOf(["x", null], [[1n, Number.NaN]])).toBe('{"a":"x","Größe":null,"c":["1","NaN"]}');
+  expect(lineOf(null, { größe: Uint8Array.of(255), c: undefined })).toBe('{"Größe":"\\\\xff"}');
+  expect(lineOf({ c: { k: 1 } }, null)).toBe('{"c":{"k":1}}');
+  expect(lineOf("x", null)).toBe('{"a":"x","Größe":null}');
+  expect(lineOf([1, 2, 3], null)).toBe('{"a":1,"Größe":2,"c":3}');
+});
+
+test("tableRows() rejects a record of which a part would be lost", () => {
+  expect(() => lineOf([1, 2], [3, 4])).toThrow("more than 3 fields. The columns of the table are a, Größe, c");
+  expect(() => lineOf("x", { d: 1 })).toThrow("there is no column d");
+  expect(() => lineOf("x", { a: 1 })).toThrow("two values for the column a");
+});

@@ -1,0 +1,269 @@
+/**
+ * The calls with which jobs read queries and load tables (ADR 182), for `jobs/table-sink.ts` and `query-input.ts`.
+ * Leaves  the statements to `sql/session/job-session.ts`.
+ *
+ * job-sql/as-caller. Each call runs in its own SQL session with the caller's permissions, and ends with its connection.
+ * job-sql/own-receipt. The key of a receipt includes its user, so a user cannot withdraw another user's load.
+ */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import * as v from "valibot";
+import { isUser, type Principal } from "../../access/principal.ts";
+import { toBase64 } from "../../base/base64.ts";
+import type { ByteBudget } from "../../base/byte-budget.ts";
+import { utf8 } from "../../base/bytes.ts";
+import { AlthingError, type ErrorCode } from "../../base/errors.ts";
+import { type Timestamp, timestamp } from "../../base/timestamp.ts";
+import { newSnapshot } from "../../database/held-snapshot.ts";
+import { API_PREFIX } from "../../database/remote/api-path.ts";
+import { tableModes } from "../../mapreduce/output-sink.ts";
+import { QUERY_FAILED, queryOf, tableNameOf } from "../../mapreduce/sql-locations.ts";
+import type { Observer } from "../../ports/observer.ts";
+import type { JobSession, JobSessions } from "../../sql/contract/job-session.ts";
+import { SqlError } from "../../sql/sql-error.ts";
+import type { TransactionService } from "../../txn/transaction-service.ts";
+import { S3Error } from "../aws/s3-error.ts";
+import { apiFailure } from "../http/api-error.ts";
+import type { HttpAccess } from "../http/http-access.ts";
+import { respondJson } from "../http/respond.ts";
+import { SessionPermissions } from "../pg/sql-permissions.ts";
+import { discardBody, HttpBody } from "../s3/http-body.ts";
+import { jsonOf, verified } from "./api.ts";
+import { BINARY_HEADERS, failDownload, receiveApiBody, sendDownload } from "./api-body.ts";
+import { boundary, fields, integer, parseRequest, text } from "./fields.ts";
+import { signedDigest } from "./file-guard.ts";
+import { LoadReceipts } from "./load-receipts.ts";
+import type { ApiRoute } from "./route.ts";
+
+export const LOAD_PATH: string = `${API_PREFIX}job-sql/load`;
+export const ROWS_PATH: string = `${API_PREFIX}job-sql/rows`;
+
+export interface JobSqlOptions {
+  readonly sql: JobSessions;
+  readonly service: TransactionService;
+  readonly http: HttpAccess;
+  readonly budget: ByteBudget;
+  readonly observer: Observer;
+}
+
+/** A load is rolled back if its client sends nothing for this long. */
+const IDLE_MS = 60_000;
+/** As for the header of a job, which contains the query. */
+const QUERY_BYTES_MAX = 256 * 1024;
+
+const job = v.pipe(text, v.regex(/^[\w-]{1,64}$/, "is not a valid id"));
+const target = { table: text, mode: v.picklist(tableModes, "must be append or replace") };
+const query = { input: text, at: integer(1) };
+const checkFields = fields(target);
+const loadFields = fields({ ...target, job });
+const withdrawFields = fields({ table: text, job });
+const rangesFields = fields(query);
+const rowsFields = fields({ ...query, range: v.exactOptional(fields({ from: boundary, to: boundary })) });
+
+/** What a session is opened for. `action` completes "Cannot …". */
+interface Call {
+  readonly principal: Principal;
+  readonly database: string;
+  readonly action: string;
+  readonly signal: AbortSignal;
+}
+
+export class JobSql {
+  readonly #options: JobSqlOptions;
+  readonly #receipts: LoadReceipts;
+
+  constructor(options: JobSqlOptions) {
+    this.#options = options;
+    this.#receipts = new LoadReceipts(options.service, options.http.access);
+  }
+
+  routes(): readonly ApiRoute[] {
+    const route = (name: string, handle: ApiRoute["handle"]): ApiRoute => ({
+      ...{ method: "POST", path: `job-sql/${name}`, rule: "handler", carriesData: true, handle },
+    });
+    return [
+      route("check", async ({ input, ...call }) => {
+        const { table, mode } = parseRequest(checkFields, input, "check the table");
+        const name = tableNameOf(table);
+        const check = (session: JobSession) => session.check({ ...name, mode });
+        return { columns: await this.#inSession({ ...call, ...name, action: `write ${table}` }, check) };
+      }),
+      route("withdraw", async ({ input, ...call }) => {
+        const { table, job: id } = parseRequest(withdrawFields, input, "withdraw the load");
+        const receipt = this.#receipts.of(call.principal, id, "withdrawn");
+        const put = (session: JobSession) => session.putReceipt(receipt);
+        const found = await this.#inSession({ ...call, ...tableNameOf(table), action: `write ${table}` }, put);
+        await this.#receipts.removeExpired(id);
+        return { outcome: this.#receipts.outcomeIn(found ?? receipt.value) };
+      }),
+      route("ranges", async ({ input: request, ...call }) => {
+        const { input, at } = parseRequest(rangesFields, request, "split the query");
+        const { database, sql, action } = queryOf(input);
+        const snapshot = await this.#snapshot(call.principal, database, at);
+        const ranges = await this.#inSession({ ...call, database, action }, (session) => session.ranges(sql, snapshot));
+        return { ranges: ranges?.map(({ from, to = from }) => ({ from: toBase64(from), to: toBase64(to) })) ?? null };
+      }),
+    ];
+  }
+
+  /** `PUT job-sql/load?table=…&mode=…&job=…`, with JSON lines as its body. */
+  serveLoad(request: IncomingMessage, response: ServerResponse): boolean {
+    if (request.method !== "PUT") return false;
+    const body = new HttpBody(request, response, IDLE_MS);
+    const discard = (): void => {
+      if (!request.complete && !response.destroyed) discardBody(request, response, body.expectsContinue);
+    };
+    this.#load(response, body).then(
+      (result) => {
+        discard();
+        respondJson(response, 200, `${JSON.stringify(result)}\n`);
+      },
+      (error: unknown) => {
+        discard();
+        failDownload(response, error, LOAD_PATH, this.#options.observer);
+      },
+    );
+    return true;
+  }
+
+  async #load(response: ServerResponse, body: HttpBody): Promise<object> {
+    const { url = "", headers } = response.req;
+    const signal = closeOf(response);
+    const principal = await this.#options.http.authorize(response.req, "handler", "load a table");
+    const given = Object.fromEntries(new URLSearchParams(url.slice(LOAD_PATH.length)));
+    const { table, mode, job: id } = parseRequest(loadFields, given, "load the table");
+    if ((signedDigest(headers) ?? headers["content-md5"]) !== undefined)
+      throw new AlthingError("REQUEST_INVALID", `Cannot write ${table}: a digest of the body is not supported here`);
+    const name = tableNameOf(table);
+    const receipt = this.#receipts.of(principal, id, "delivered");
+    return await this.#inSession({ principal, signal, ...name, action: `write ${table}` }, async (session) => {
+      try {
+        const known = await this.#receipts.get(principal, id); // saves the work; the load checks it again
+        const found = known ?? (await session.load({ ...name, mode }, chunksOf(body, table), receipt));
+        await this.#receipts.removeExpired(id);
+        return { outcome: this.#receipts.outcomeIn(found ?? receipt.value) };
+      } catch (error) {
+        if (!(error instanceof SqlError && /^(22|23|P0)/.test(error.sqlState))) throw error;
+        const {
+          message,
+          detail,
+          fields: { where },
+        } = error;
+        return { outcome: "rejected", message, detail: detail?.slice(0, 1_000), where };
+      }
+    });
+  }
+
+  /** `POST job-sql/rows` responds with JSON lines. An error after the first one follows the byte `QUERY_FAILED`. */
+  serveRows(request: IncomingMessage, response: ServerResponse): boolean {
+    if (request.method !== "POST") return false;
+    const { http, budget, observer } = this.#options;
+    const signal = closeOf(response);
+    const fail = (error: unknown): void => {
+      request.resume();
+      failDownload(response, error, ROWS_PATH, observer);
+    };
+    http.authorize(request, "handler", "read a query").then((principal) => {
+      receiveApiBody(response, { bytesMax: QUERY_BYTES_MAX, budget, what: "query" }, (bytes) => {
+        this.#rows({ principal, signal }, () => jsonOf(verified(bytes(), request.headers)), response).catch(fail);
+      });
+    }, fail);
+    return true;
+  }
+
+  async #rows(call: Pick<Call, "principal" | "signal">, read: () => unknown, response: ServerResponse): Promise<void> {
+    const { input, at, range } = parseRequest(rowsFields, read(), "read the query");
+    const { database, sql, action } = queryOf(input);
+    const snapshot = await this.#snapshot(call.principal, database, at);
+    const { observer } = this.#options;
+    async function* pages(session: JobSession): AsyncGenerator<Uint8Array, void, undefined> {
+      try {
+        for await (const page of session.lines(sql, snapshot, range)) yield utf8(page);
+      } catch (error) {
+        if (!response.headersSent) throw error;
+        const { body } = apiFailure(translated(error, action), ROWS_PATH, observer);
+        yield utf8(`${String.fromCharCode(QUERY_FAILED)}${JSON.stringify(body)}`);
+      }
+    }
+    await this.#inSession({ ...call, database, action }, (session) =>
+      sendDownload(response, pages(session), 200, BINARY_HEADERS),
+    );
+  }
+
+  /** A read at a future timestamp would block all writes before it. */
+  async #snapshot(principal: Principal, name: string, at: number): Promise<Timestamp> {
+    const { http, service } = this.#options;
+    const resource = { type: "database", name } as const;
+    await http.access.whenCurrent(principal, http.access.allow(principal, "read", resource));
+    http.access.require(principal, "read", resource, "read the query");
+    if (at <= (await newSnapshot(service))) return timestamp(at);
+    throw new AlthingError("REQUEST_INVALID", "Cannot read the query: its snapshot is in the future");
+  }
+
+  /** job-sql/as-caller */
+  async #inSession<T>(call: Call, work: (session: JobSession) => Promise<T>): Promise<T> {
+    const { principal, database, action, signal } = call;
+    const { sql, http } = this.#options;
+    const resource = { type: "database", name: database } as const;
+    await http.access.whenCurrent(principal, http.access.allow(principal, "connect", resource));
+    http.access.require(principal, "connect", resource, action);
+    let session: JobSession | undefined;
+    const close = (): void => void session?.close();
+    const permissions = new SessionPermissions(http.access, principal, database);
+    const stopWatching = permissions.watch(close);
+    signal.addEventListener("abort", close);
+    try {
+      session = await sql.openForJob({
+        user: isUser(principal) ? principal.user : "althing",
+        permissions,
+        database,
+        settings: new Map([
+          ["application_name", "althing job"],
+          ["TimeZone", "UTC"],
+        ]),
+        listener: { notice: () => undefined, notification: () => undefined, setting: () => undefined },
+      });
+      if (signal.aborted) throw new AlthingError("ABORTED", `Cannot ${action}: the client has disconnected`);
+      return await work(session);
+    } catch (error) {
+      throw translated(error, action);
+    } finally {
+      stopWatching();
+      signal.removeEventListener("abort", close);
+      await session?.close();
+    }
+  }
+}
+
+function closeOf(response: ServerResponse): AbortSignal {
+  const closed = new AbortController();
+  response.once("close", () => closed.abort());
+  return closed.signal;
+}
+
+async function* chunksOf(body: HttpBody, table: string): AsyncGenerator<Uint8Array, void, undefined> {
+  try {
+    // COPY retains what it is given, and the body frees it.
+    for (let chunk = await body.next(); chunk !== undefined; chunk = await body.next()) yield new Uint8Array(chunk);
+  } catch (cause) {
+    if (!(cause instanceof S3Error)) throw cause;
+    throw new AlthingError("TIMEOUT", `Cannot write ${table}: its rows did not arrive`, { cause });
+  }
+}
+
+/** By the beginning of an SQLSTATE. The job fails after any other error. */
+const codes: readonly (readonly [RegExp, ErrorCode])[] = [
+  [/^(42501|28)/, "ACCESS_DENIED"],
+  [/^(42P01|3D000|3F000)/, "NOT_FOUND"],
+  [/^(40001|40P01|55P03)/, "TXN_RETRY"],
+  [/^(57P03|53300|53400)/, "GROUP_OVERLOADED"],
+  [/^(40003|57P01|58)/, "OUTCOME_UNKNOWN"],
+  [/^42/, "REQUEST_INVALID"],
+];
+
+function translated(error: unknown, action: string): unknown {
+  if (!(error instanceof SqlError)) return error;
+  const { sqlState, message, detail, hint } = error;
+  const code = codes.find(([pattern]) => pattern.test(sqlState))?.[1] ?? "JOB_FAILED";
+  const notes = [detail, hint].flatMap((note) => note?.slice(0, 1_000).replace(/\.$/, "") ?? []);
+  return new AlthingError(code, [`Cannot ${action}: ${message}`, ...notes].join(". "), { cause: error });
+}
