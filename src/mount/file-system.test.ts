@@ -29,6 +29,7 @@ class Rig {
   readonly completed: string[] = [];
   readonly stored = { size: 10, version: 0 };
   invalidations = 0;
+  isWatched = false;
   readonly #held = new Map<string, Deferred<void>>();
   readonly #fileSystem: FileSystem;
 
@@ -98,11 +99,37 @@ class Rig {
     const { size, version } = this.stored;
     const times = { accessed: [0, 0], modified: [0, 0], changed: [0, 0] } as const;
     const identity = { inode: String(path.codePointAt(0) ?? 1), type: path === "" ? "directory" : "file" } as const;
-    return { path, attributes: { ...identity, ...times, size, storedBytes: size, links: 1, etag: String(version) } };
+    return {
+      path,
+      attributes: {
+        ...identity,
+        ...times,
+        size,
+        storedBytes: size,
+        links: 1,
+        etag: String(version),
+        isWatched: this.isWatched,
+      },
+    };
   }
 }
 
 describe("the mount's file system", () => {
+  it.each([
+    [true, true, 1],
+    [true, false, 0],
+    [false, true, 0],
+  ])("reports the last close of a file: with subscribers %s, changed %s", async (isWatched, isChanged, reports) => {
+    const rig = Object.assign(new Rig(), { isWatched });
+    await rig.send("lookup", Buffer.from("a\0"), ROOT_ID);
+    for (const _ of "12") await rig.send("open", message(8, { 0: constants.O_RDWR }));
+    if (isChanged) await rig.write(0, 5);
+    await rig.send("release", message(24, { 0: HANDLE }));
+    expect(rig.completed).not.toContain("setattr");
+    await rig.send("release", message(24, { 0: HANDLE + 1 }));
+    expect(rig.completed.filter((call) => call === "setattr")).toHaveLength(reports);
+  });
+
   it("mount/lock-coherence: shows the last holder's writes while another process's write is in flight", async () => {
     const rig = await Rig.withOpenFile();
     const [validation, write] = [rig.hold("getattr"), rig.hold("write")];

@@ -6,6 +6,7 @@
 import { checkKnownOptions } from "../base/known-options.ts";
 import type { Saga, SagaFunction, StandardSchema } from "./context.ts";
 import type { ErrorClass } from "./error-record.ts";
+import { type CommittedEvent, DEPTH_MAX, type EventLimits, type EventSource, resolvedSource } from "./event-source.ts";
 import { invalid } from "./failure.ts";
 import { retryOf } from "./run/retry-rule.ts";
 import { functionOf, type ListedStep, type StepResults } from "./step-list.ts";
@@ -21,6 +22,11 @@ export interface SagaOptions<I> {
   /** The time in milliseconds after which a run is cancelled, unless it has passed its pivot. Default: none. */
   readonly deadlineMs?: number;
   /**
+   * Starts a run for each change of a table's rows or a bucket's files, with a `TableEvent` or a `FileEvent` as its
+   * input. The subscription begins when an engine with this saga first opens, and lasts until it is removed.
+   */
+  readonly on?: EventSource;
+  /**
    * Error classes that `instanceof` must recognize in errors that come from the journal. They are matched by their
    * names, and restored without calling their constructors.
    */
@@ -34,7 +40,13 @@ export type AnySaga = Saga<any, unknown>;
 export const NAME_MAX = 128;
 /** PostgreSQL's `integer`. */
 const VERSION_MAX = 2 ** 31 - 1;
-const options = ["version", "input", "deadlineMs", "errors"] as const satisfies readonly (keyof SagaOptions<unknown>)[];
+const options = [
+  "version",
+  "input",
+  "deadlineMs",
+  "errors",
+  "on",
+] as const satisfies readonly (keyof SagaOptions<unknown>)[];
 
 /**
  * Defines a durable workflow. After a crash the function is replayed from the beginning, and completed steps return
@@ -67,7 +79,7 @@ export function saga<I>(
   const program = isList(process) ? listed(doing, process) : process;
   if (typeof program !== "function") throw invalid(doing, "its last argument must be the function, or a list of steps");
   checkKnownOptions(doing, chosen, options);
-  const { version = 1, input, deadlineMs, errors = [] } = chosen;
+  const { version = 1, input, deadlineMs, errors = [], on } = chosen;
   if (!Number.isInteger(version) || version < 1 || version > VERSION_MAX) {
     throw invalid(doing, `version must be an integer from 1 to ${VERSION_MAX}`);
   }
@@ -75,7 +87,9 @@ export function saga<I>(
   if (!Array.isArray(errors) || !errors.every(isErrorClass)) throw invalid(doing, "errors must list classes of Error");
   if (new Set(errors.map((one: ErrorClass) => one.name)).size < new Set(errors).size)
     throw invalid(doing, "two classes in errors have the same name");
-  return { name, version, errors, deadlineMs, schema: input, run: program };
+  const defined = { name, version, errors, deadlineMs, schema: input, run: program };
+  if (on === undefined) return defined;
+  return { ...defined, on: resolvedSource(doing, on), schema: withDepthLimit(input, on) };
 }
 
 const isErrorClass = (given: unknown): boolean => typeof given === "function" && given.prototype instanceof Error;
@@ -108,4 +122,24 @@ export async function checkedInput<I>(saga: Saga<I, unknown>, input: I): Promise
   if (result.issues === undefined) return result.value;
   const reason = result.issues.map((issue) => issue.message).join("; ");
   throw invalid(`start the saga ${saga.name}`, `its input is wrong: ${reason}`);
+}
+
+/** saga-event/bounded-depth. A worker parks a run whose input this schema rejects. */
+function withDepthLimit<I>(
+  schema: StandardSchema<I> | undefined,
+  { maxDepth = DEPTH_MAX }: EventLimits,
+): StandardSchema<I> {
+  return {
+    "~standard": {
+      version: 1,
+      vendor: "althing",
+      validate: (input: unknown) => {
+        const { depth = 1 }: Partial<CommittedEvent> = input ?? {};
+        // Without a schema, the input is what the saga's author declares.
+        if (!(depth > maxDepth)) return schema?.["~standard"].validate(input) ?? { value: input as I };
+        const cause = `a chain of ${depth - 1} runs has caused its event, so a saga probably triggers itself in a loop`;
+        return { issues: [{ message: `${cause}; cancel the run, or raise on.maxDepth and resume it` }] };
+      },
+    },
+  };
 }

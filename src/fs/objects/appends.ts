@@ -72,6 +72,8 @@ export async function append(
       const attempt: Attempt = await parts.changes.submit({
         objects: [name],
         contents: unreferenced(),
+        cause: "append",
+        origin: options.origin,
         run: (work) => attemptIn(parts, work, name, tried),
       });
       if (attempt.type === "done") {

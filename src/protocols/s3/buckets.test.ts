@@ -129,11 +129,21 @@ describe("buckets", () => {
     );
   });
 
+  test("have no notifications at first, and accept none for an unknown webhook", async () => {
+    const Bucket = await newBucket();
+    const queue: s3.QueueConfiguration = { QueueArn: "arn:minio:sqs::none:webhook", Events: ["s3:ObjectCreated:*"] };
+    const NotificationConfiguration = { QueueConfigurations: [queue] };
+    await expect(
+      client.send(new s3.PutBucketNotificationConfigurationCommand({ Bucket, NotificationConfiguration })),
+    ).rejects.toThrow("there is no webhook none");
+    const { QueueConfigurations } = await client.send(new s3.GetBucketNotificationConfigurationCommand({ Bucket }));
+    expect(QueueConfigurations).toBeUndefined();
+  });
+
   test("reject unsupported features with NotImplemented", async () => {
     const Bucket = await newBucket();
     for (const command of [
       new s3.GetBucketWebsiteCommand({ Bucket }),
-      new s3.GetBucketNotificationConfigurationCommand({ Bucket }),
       new s3.GetBucketReplicationCommand({ Bucket }),
     ]) {
       await expect(client.send(command as s3.GetBucketWebsiteCommand)).rejects.toEqual(refused(501, "NotImplemented"));

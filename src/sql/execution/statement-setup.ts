@@ -296,6 +296,7 @@ export class StatementSetup {
       statement,
       checked,
       sagaWritesBefore: block.state.sagaWrites,
+      filesBefore: block.state.files,
     };
   }
 
