@@ -72,6 +72,8 @@ const slow: readonly string[] = [
   "src/server/encryption-at-rest.test.ts",
   "src/host/lmdb/{lmdb-conformance,lmdb-damage,lmdb-engine,lmdb-exit,lmdb-full,lmdb-reader}.test.ts",
   "src/host/network/slow-link.test.ts",
+  "src/server/sql-buckets.test.ts",
+  "src/jobs/sql-jobs.test.ts",
   "src/jobs/{cluster-jobs,job-executor,job-journal,keyspace-storage,record-starts,run-job,s3-storage}.test.ts",
   "src/jobs/spark/spark-task.test.ts",
   "src/jobs/cluster/saga-jobs.test.ts",
@@ -131,8 +133,8 @@ const slow: readonly string[] = [
 ];
 
 /**
- * Only with ALTHING_LONG=1: the tests of the test rig itself, an engine under 200,000 deletions, Kubernetes,
- * Spark, applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
+ * Only with ALTHING_LONG=1: the tests of the test rig itself, an engine under 200,000 deletions, Kubernetes, Spark,
+ * applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
  * layers above consensus are the same for both engines, and the simulator runs both under faults every time.
  */
 const long: readonly string[] = [
