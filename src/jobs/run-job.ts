@@ -53,7 +53,7 @@ import { type PackedProgram, packCommands, type StreamingCommands } from "./ship
 import { hashOf } from "./shipped-program.ts";
 import { withSideFiles } from "./side-files.ts";
 import type { SparkEngine } from "./spark/spark-engine.ts";
-import { checkEngine } from "./spark/spark-settings.ts";
+import { bucketStaging, checkEngine } from "./spark/spark-settings.ts";
 import { KEYSPACE, Storages } from "./storages.ts";
 
 interface LoadedJob {
@@ -188,7 +188,8 @@ class JobRun {
       if (submitted !== undefined) return submitted;
     }
     const id = earlier ?? randomBytes(6).toString("hex");
-    const { target, staging } = this.#locationsOf(job.output, id);
+    const { target, staging } =
+      bucketStaging(job, this.#options, `${STAGING}${id}`) ?? this.#locationsOf(job.output, id);
     const release = await this.#claim(staging, id);
     const hold = new InputHold(this.#storages);
     try {

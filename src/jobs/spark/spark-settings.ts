@@ -1,5 +1,7 @@
-/** Validates the options that select the engine, before anything is started. */
+/** What a job on Spark decides before anything is started: whether its options are valid, and where it stages. */
 import { AlthingError } from "../../base/errors.ts";
+import type { StorageLocation } from "../../mapreduce/job-storage.ts";
+import { isStaged, type JobInputs } from "../job-locations.ts";
 import type { RunJobOptions } from "../job-options.ts";
 
 /** The options of Althing's own scheduler, and what replaces them on Spark. */
@@ -36,6 +38,22 @@ export function checkEngine(options: RunJobOptions): void {
     if (key === "spark.submit.deployMode" && value !== "client")
       throw invalid("Spark's cluster deploy mode is not supported, because the driver talks to this command");
   }
+}
+
+/**
+ * Remote executors cannot write to the command's temporary directory. So output for a table, rows or another S3 is
+ * staged in the bucket of an input, in the folder `name`. Undefined: the job stages as a local one does.
+ */
+export function bucketStaging(
+  { inputs, output }: { readonly inputs: JobInputs; readonly output: StorageLocation },
+  { master }: RunJobOptions,
+  name: string,
+): { readonly target: StorageLocation; readonly staging: StorageLocation } | undefined {
+  if (master === undefined || master.startsWith("local") || !isStaged(output)) return undefined;
+  const input = inputs.flat(2).find((location) => location?.type === "cluster");
+  if (input === undefined || input === null) return undefined;
+  const path = `${input.path.split("/")[0]}/${name}`;
+  return { staging: { type: "cluster", path }, target: { type: "cluster", path: `${path}/rows` } };
 }
 
 const invalid = (reason: string): AlthingError =>

@@ -187,6 +187,22 @@ print(sorted(lines.pipe(job + "reduce", checkCode=True).collect()))`,
       expect(Object.keys(filesIn("stages-spark"))).toContain("/unknown/part-00001.csv");
     });
 
+    test("Parquet in a bucket goes through a job into a table", async () => {
+      await project.write({
+        "store.js": `${imports}export default m.job({ input: m.lines(), map: (line, emit) => emit("Köln " + line % 2, +line),
+          output: m.parquetOutput(undefined, { columns: { city: "string", cents: "int32" } }) });`,
+        "total.js": `${imports}export default m.job({ input: m.parquet(), reduce: m.sum(), partitions: 2,
+          map: (sale, emit) => emit(sale.city, sale.cents) });`,
+        cents: "1\n2\n3\n4\n",
+      });
+      await althing("job", "run", "store.js", "--input", "cents", "--output", "daten/sales");
+      await althing("sql", "-c", "create table totals (city text primary key, cents int)");
+      const args = ["total.js", "--input", "daten/sales", "--output", "table:totals", "--mode", "replace"];
+      await althing("job", "run", ...args, ...standalone);
+      expect(await althing("sql", "--csv", "-c", "select * from totals order by 1")).toContain("Köln 0,6\nKöln 1,4\n");
+      expect(await althing("fs", "ls", "daten")).not.toContain(".althing-job");
+    });
+
     test("spark/same-map-attempt after an executor is lost; spark/no-credentials-in-conf", async () => {
       await project.write({
         "random.js": `${imports}
@@ -210,14 +226,16 @@ print(sorted(lines.pipe(job + "reduce", checkCode=True).collect()))`,
           });`,
       });
       await althing("fs", "put", "one", "daten/one");
-      const log = ["enabled=true", "compress=false", `dir=${path("logs")}`].map((one) => `spark.eventLog.${one}`);
+      const conf = ["enabled=true", "compress=false", `dir=${path("logs")}`].map((one) => `spark.eventLog.${one}`);
       const args = ["job", "run", "random.js", "--input", "s3://daten/one", "--output", "daten/random", ...standalone];
       const env = {
         AWS_ENDPOINT_URL: `http://${endpoint}`,
         AWS_ACCESS_KEY_ID: "geheim",
         AWS_SECRET_ACCESS_KEY: "geheim",
       };
-      const all = [...args, "--endpoints", endpoint, ...log.flatMap((one) => ["--spark-conf", one])];
+      // Otherwise an executor on the same host reads the lost one's files.
+      conf.push("spark.shuffle.readHostLocalDisk=false");
+      const all = [...args, "--endpoints", endpoint, ...conf.flatMap((one) => ["--spark-conf", one])];
       const script = path("node_modules/althing/bin/althing.js");
       await succeeding(startCli(all, { script, cwd: project.directory, env }).done);
       const parts = await Promise.all([0, 1, 2, 3].map((i) => althing("fs", "cat", `daten/random/part-0000${i}`)));
