@@ -30,6 +30,7 @@ import { checkKnownOptions } from "./base/known-options.ts";
 import { credentialsByEndpoints } from "./client/credentials.ts";
 import { loadTracing } from "./client/sagas/open-telemetry.ts";
 import { type JournalAddress, standbyHeartbeat } from "./client/sagas/standby-heartbeat.ts";
+import { subscribeSagas } from "./client/sagas/subscribe-sagas.ts";
 import { internalDatabase } from "./database/database.ts";
 import type { Database } from "./database/database-api.ts";
 import type { Sql } from "./database/sql-api.ts";
@@ -90,6 +91,7 @@ export type { RunFilter } from "./saga/engine/run-filter.ts";
 export type { ApprovalDecision, Run } from "./saga/engine/run-handle.ts";
 export type { RunUpdate, StreamOptions } from "./saga/engine/run-stream.ts";
 export type { Entry } from "./saga/entry.ts";
+export type { BucketSource, FileEvent, TableEvent, TableSource } from "./saga/event-source.ts";
 export { Cancelled, RetryLater, SagaAbort, StepFailed } from "./saga/failure.ts";
 export type { JobStepResult } from "./saga/job-settings.ts";
 export type { RunView } from "./saga/journal.ts";
@@ -194,6 +196,9 @@ async function open(
     throw new AlthingError("REQUEST_INVALID", "Cannot open the engine: evictAfterMs must be a number of at least 0");
   const { namespace = DEFAULT_NAMESPACE } = settings;
   checkNamespace(namespace, typeof source === "string");
+  const onOverflowed = (saga: string, reason: string): void =>
+    onEvent({ type: "subscription-overflowed", saga, reason });
+  await subscribeSagas(sagas, { source, address: addressOf(source, namespace), namespace, signal, onOverflowed });
   const isWorker = sagas.length > 0;
   const home = isWorker && namespace === DEFAULT_NAMESPACE ? await homeOf(source, clock, onEvent) : undefined;
   const journal = await journalOf(source, { home, namespace, isWorker });
@@ -317,6 +322,8 @@ function warn(event: SagaEvent): void {
       "AlthingSaga",
     );
   }
+  if (event.type === "subscription-overflowed")
+    process.emitWarning(`No event starts the saga ${event.saga}: ${event.reason}`, "AlthingSaga");
   if (event.type === "journal-corrupt")
     process.emitWarning(`The journal has a corrupt row: ${event.message}`, "AlthingSaga");
   const state = needsOperator[event.type];

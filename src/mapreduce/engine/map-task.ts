@@ -8,12 +8,12 @@ import { AlthingError, isCoreError } from "../../base/errors.ts";
 import type { FileSource } from "../../formats/parquet/parquet.ts";
 import { type Range, RECORD_BYTES_MAX, type RecordReader, type RecordSink } from "../../formats/text/record-reader.ts";
 import { type Columnar, TABLE_RECORD_BYTES_MAX } from "../formats/format.ts";
+import { isAsync } from "../is-async.ts";
 import type { AnyJob, MapContext, TaskContext } from "../job.ts";
 import { copyOf, Slice } from "../slice.ts";
 import { AsyncMap } from "./async-map.ts";
 import { type EngineOptions, MapOutput } from "./map-output.ts";
 import { NamedOutputs, type OutputOptions } from "./named-outputs.ts";
-import { isAsync } from "./ordered-calls.ts";
 import type { Partitioner } from "./partitioner.ts";
 import type { EngineHost, Run } from "./run-file.ts";
 import type { ShufflePlan } from "./shuffle-plan.ts";
@@ -117,7 +117,7 @@ export class MapTask {
     const format = this.#job.input[input]?.format;
     if (format === undefined)
       throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: the job has no input ${input}`);
-    const { recordBytesMax = path.startsWith("table:") ? TABLE_RECORD_BYTES_MAX : RECORD_BYTES_MAX } = this.#options;
+    const { recordBytesMax = /^(table|query):/.test(path) ? TABLE_RECORD_BYTES_MAX : RECORD_BYTES_MAX } = this.#options;
     const sink = this.#sink(input, path, () => reader.offset);
     const reader: RecordReader = format.open(split, sink, { path, head, recordBytesMax });
     return reader;

@@ -1,6 +1,6 @@
 /**
- * The entries that SQL appends to change logs (`database/changes/`), and subscriptions to tables. Reading an entry needs
- * no catalog: it describes its table as it was when the rows changed.
+ * The entries that SQL appends to change logs (`database/changes/`), and subscriptions to tables. Reading an entry
+ * needs no catalog: it describes its table as it was when the rows changed.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 
@@ -72,6 +72,8 @@ export interface ChangedTable extends TableName {
 export interface TableChanges {
   readonly table: ChangedTable;
   readonly changes: readonly RowChange[];
+  /** The run of a saga whose step has made them. */
+  readonly origin?: string | undefined;
 }
 
 export const encodeTableChanges = (entry: TableChanges): Uint8Array => utf8(JSON.stringify(entry));

@@ -1,4 +1,4 @@
-/** A subscriber for tests. It applies a feed as strictly as PostgreSQL: one change at a time, by the replica identity. */
+/** A subscriber for tests. As PostgreSQL does, it applies one change at a time, by the replica identity. */
 import { assert } from "../../../base/assert.ts";
 import type { FeedChanges, FeedPage } from "../../contract/feed-pages.ts";
 import type { TextRow } from "../../contract/table-changes.ts";
@@ -9,7 +9,7 @@ export class FeedReplica {
   /** The argument for the next page. */
   after = "0/0";
   /** The position of the last transaction that was applied. */
-  position = "";
+  position = "00000000/00000000";
   transactions = 0;
   readonly #tables = new Map<string, Map<string, ReplicaRow>>();
   #pending: FeedChanges[] = [];
