@@ -100,18 +100,23 @@ describe("StagedFiles", () => {
     "joined-write/no-phantoms: the first puts of two nodes share the quota of a %s",
     (of) =>
       inWorld(async (world) => {
-        await world.put("a/", "");
+        // In an empty bucket the writers have no counter and no folder in common.
+        const folder = of === "bucket" ? "" : "a/";
+        if (of === "folder") await world.put(folder, "");
         if (of === "bucket") await configure(world, { quota: { bytes: 10 } });
         else await world.store.changeFolderQuota("photos", "a/", () => ({ bytes: 10 }));
         const host = begin(world);
-        await host.put("a/1", "123456");
+        await host.put(`${folder}1`, "123456");
         await host.prepare();
         const other = outcomeOf(
-          world.open({ tuning: TUNING, contents: world.contents }).put(world.objectOf("a/2", "123456")),
+          world.open({ tuning: TUNING, contents: world.contents }).put(world.objectOf(`${folder}2`, "123456")),
         );
         await sleep(world.store.parts.clock, 100);
         await host.finish();
-        expect([await other, await namesIn(world)]).toEqual(["QUOTA_EXCEEDED", ["a/", "a/1"]]);
+        expect([await other, await namesIn(world)]).toEqual([
+          "QUOTA_EXCEEDED",
+          of === "bucket" ? ["1"] : ["a/", "a/1"],
+        ]);
       }, TUNING),
   );
 
