@@ -19,6 +19,7 @@ import { filesMutants } from "./files.ts";
 import { formatMutants } from "./formats.ts";
 import { groupMutants } from "./group.ts";
 import { inodeMutants } from "./inodes.ts";
+import { jobSqlMutants } from "./jobs-and-sql.ts";
 import { keyspaceMutants } from "./keyspace.ts";
 import { largeStatementMutants } from "./large-statements.ts";
 import { largeTransactionMutants } from "./large-transactions.ts";
@@ -101,6 +102,7 @@ export const mutants: readonly Mutant[] = [
   ...replicationMutants,
   ...formatMutants,
   ...mapreduceMutants,
+  ...jobSqlMutants,
   ...auditMutants,
   ...availabilityMutants,
   ...upgradeMutants,
