@@ -55,8 +55,12 @@ const slow: readonly string[] = [
   "src/coordination/watch/{large-revision,watch-progress}.test.ts",
   "src/database/{held-snapshot,large-transactions}.test.ts",
   "src/database/remote/response-limits.test.ts",
+  "src/formats/bzip2.test.ts",
+  "src/formats/parquet/{parquet,parquet-peers}.test.ts",
+  "src/jobs/parquet-formats.test.ts",
   "src/embedded/{changes,node-thread}.test.ts",
   "src/fs/contents/contents.test.ts",
+  "src/fs/objects/object-events.test.ts",
   "src/fs/erasure/shard-reader.test.ts",
   "src/fs/encryption/encryption.test.ts",
   "src/fs/inodes/{file-contents,inode-model,inode-restore,inodes-as-objects}.test.ts",
@@ -68,6 +72,8 @@ const slow: readonly string[] = [
   "src/server/encryption-at-rest.test.ts",
   "src/host/lmdb/{lmdb-conformance,lmdb-damage,lmdb-engine,lmdb-exit,lmdb-full,lmdb-reader}.test.ts",
   "src/host/network/slow-link.test.ts",
+  "src/server/sql-buckets.test.ts",
+  "src/jobs/sql-jobs.test.ts",
   "src/jobs/{cluster-jobs,job-executor,job-journal,keyspace-storage,record-starts,run-job,s3-storage}.test.ts",
   "src/jobs/spark/spark-task.test.ts",
   "src/jobs/cluster/saga-jobs.test.ts",
@@ -94,6 +100,7 @@ const slow: readonly string[] = [
   "src/server/{access-limits,access-matrix,access-records,inode-access,job-saga-access,protocol-server,query-thread,sql-roles}.test.ts",
   "src/server/{sql-sagas,sql-steps}.test.ts",
   "src/server/tablet-reader-thread.test.ts",
+  "src/server/{events,file-transactions}.test.ts",
   "src/cli/commands/session.test.ts",
   "src/sql/execution/slow-statements.test.ts",
   "src/sim/replicated-group.test.ts",
@@ -126,8 +133,8 @@ const slow: readonly string[] = [
 ];
 
 /**
- * Only with ALTHING_LONG=1: the tests of the test rig itself, an engine under 200,000 deletions, Kubernetes,
- * Spark, applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
+ * Only with ALTHING_LONG=1: the tests of the test rig itself, an engine under 200,000 deletions, Kubernetes, Spark,
+ * applications that are downloaded from npm, and real processes on Paxos under the tests that run on Raft anyway. The
  * layers above consensus are the same for both engines, and the simulator runs both under faults every time.
  */
 const long: readonly string[] = [

@@ -9,6 +9,7 @@ import type { Sql } from "../database/sql-api.ts";
 import type { JsonCompatible } from "../database/value-codec.ts";
 import type { AttributeChanges } from "./attributes.ts";
 import type { ErrorClass } from "./error-record.ts";
+import type { ResolvedSource } from "./event-source.ts";
 import type { JobSettings, JobStepResult } from "./job-settings.ts";
 
 /** One attempt of an action or compensation. */
@@ -348,6 +349,8 @@ export interface Saga<I, O> {
   readonly version: number;
   readonly deadlineMs: number | undefined;
   readonly schema: StandardSchema<I> | undefined;
+  /** The table or bucket whose changes start runs. */
+  readonly on?: ResolvedSource;
   readonly errors?: readonly ErrorClass[];
   readonly run: SagaFunction<I, O>;
 }

@@ -136,6 +136,8 @@ const rows: Readonly<Record<string, Row>> = {
     "files/": ["reader", undefined, "files/aaa/file"],
     "inodes/read": ["reader", { ...inode, from: 0, to: 6 }],
     "inodes/write": ["reader", frameWrite({ ...change, ...inode, ranges: [] }, new Uint8Array(0))],
+    "job-sql/load": ["writer", new Uint8Array(0), "job-sql/load?table=table:spare&mode=append&job=load"],
+    "job-sql/rows": ["reader", { input: "table:t", at: 1 }],
     "runs/": ["writer", undefined, "runs/1/job?ranges=a/b/0/1"],
   }),
   ...under(`GET ${API_PREFIX}`, {
@@ -157,6 +159,8 @@ const rows: Readonly<Record<string, Row>> = {
     "jobs/{}/log": ["reader", undefined, "jobs/job/log"],
     "console/jobs/{}": ["reader", undefined, "console/jobs/job"],
     scrub: "reader",
+    "events/subscriptions": "tenant", // it omits what the principal may not read
+    "events/webhooks": "administrator",
     encryption: "reader",
     settings: "reader",
     replication: "reader",
@@ -184,12 +188,23 @@ const rows: Readonly<Record<string, Row>> = {
     "users/{}/password": ["administrator", { password: "new" }],
     ...each(["administrator", { permissions: permissionsOf(["users cluster"]) }], "users/{}/grant roles/{}/grant"),
     ...each(["administrator", grant], "users/{}/revoke roles/{}/revoke"),
+    ...under("events/", {
+      subscribe: ["writer", { namespace: "default", saga: "aaa", version: 1, source: { ...bucket, prefix: "none/" } }],
+      unsubscribe: ["writer", { name: "default/none" }],
+      "set-webhook": ["administrator", { name: "hook", url: "http://127.0.0.1:1" }],
+      "remove-webhook": ["administrator", { name: "hook" }],
+    }),
     "scrub/run": ["administrator", {}],
     "encryption/rotate": ["administrator", {}],
     "settings/{}/set": ["administrator", { value: "3" }, "settings/replication.factor/set"],
     "settings/{}/reset": ["administrator", {}, "settings/replication.factor/reset"],
     "console/sql": ["reader", { text: "select 1" }],
     "console/versions": ["reader", file],
+    ...under("job-sql/", {
+      check: ["writer", { table: "table:spare", mode: "append" }],
+      withdraw: ["writer", { table: "table:spare", job: "job" }],
+      ranges: ["reader", { input: "table:t", at: 1 }],
+    }),
     "job-uploads": ["writer", staging],
     ...under("job-uploads/{}/", {
       renew: ["writer", {}, "job-uploads/staged/renew"],
@@ -372,7 +387,8 @@ async function callRoute(who: Name, route: string, row: Row): Promise<Outcome> {
     body instanceof Uint8Array
       ? Buffer.from(body)
       : JSON.stringify(body ?? {}).replace("OWN", who.replaceAll(" ", "-"));
-  const init = kind === "POST" || body !== undefined ? { method: "POST", body: sent } : {};
+  const init =
+    kind === "POST" || body !== undefined ? { method: route.endsWith("/load") ? "PUT" : "POST", body: sent } : {};
   const response = await node.fetch(accountOf(who), path, {
     ...init,
     headers: { accept: "text/html", ...headersOf(who) },

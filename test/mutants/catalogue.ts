@@ -10,13 +10,16 @@ import { confinementMutants } from "./confinement.ts";
 import { diskMutants } from "./disks.ts";
 import { encryptionMutants } from "./encryption.ts";
 import { erasureMutants } from "./erasure.ts";
+import { eventMutants } from "./events.ts";
 import { fileApiMutants } from "./file-api.ts";
 import { fileSessionMutants } from "./file-sessions.ts";
 import { fileSnapshotMutants } from "./file-snapshots.ts";
 import { fileSpaceMutants } from "./file-space.ts";
 import { filesMutants } from "./files.ts";
+import { formatMutants } from "./formats.ts";
 import { groupMutants } from "./group.ts";
 import { inodeMutants } from "./inodes.ts";
+import { jobSqlMutants } from "./jobs-and-sql.ts";
 import { keyspaceMutants } from "./keyspace.ts";
 import { largeStatementMutants } from "./large-statements.ts";
 import { largeTransactionMutants } from "./large-transactions.ts";
@@ -48,8 +51,8 @@ import { sagaFlowMutants } from "./saga-flow.ts";
 import { sagaJournalMutants } from "./saga-journals.ts";
 import { scaleMutants } from "./scale.ts";
 import { sqlMutants } from "./sql.ts";
-import { sqlSagaMutants } from "./sql-sagas.ts";
 import { sqlObjectMutants } from "./sql-objects.ts";
+import { sqlSagaMutants } from "./sql-sagas.ts";
 import { threadMutants } from "./threads.ts";
 import { tlsMutants } from "./tls.ts";
 import { txnMutants } from "./txn.ts";
@@ -97,7 +100,9 @@ export const mutants: readonly Mutant[] = [
   ...tlsMutants,
   ...removalMutants,
   ...replicationMutants,
+  ...formatMutants,
   ...mapreduceMutants,
+  ...jobSqlMutants,
   ...auditMutants,
   ...availabilityMutants,
   ...upgradeMutants,
@@ -106,6 +111,7 @@ export const mutants: readonly Mutant[] = [
   ...filesMutants,
   ...erasureMutants,
   ...fileApiMutants,
+  ...eventMutants,
   ...fileSessionMutants,
   ...mountMutants,
   ...s3Mutants,

@@ -26,10 +26,12 @@ export class TooLarge extends RangeError {}
 /** parquet/bounded-memory. Shared by the columns of one read. */
 export class Budget {
   readonly limit: number;
+  readonly #onCharge: ((bytes: number) => void) | undefined;
   #used = 0;
 
-  constructor(limit: number) {
+  constructor(limit: number, onCharge?: (bytes: number) => void) {
     this.limit = limit;
+    this.#onCharge = onCharge;
   }
 
   /** A negative size releases memory. */
@@ -37,6 +39,7 @@ export class Budget {
     this.#used += bytes;
     if (this.#used > this.limit)
       throw new TooLarge(`its pages need more than ${Math.ceil(this.limit / 2 ** 20)} MiB of memory`);
+    this.#onCharge?.(bytes);
   }
 }
 
@@ -147,7 +150,7 @@ export class ChunkReader {
         definitions.push(definition);
         repetitions.push(repetition);
       }
-      this.#chargeBatch((levels.at - from) * VALUE_BYTES);
+      this.#chargeBatch((levels.at - from) * valueBytesOf(this.leaf));
       if (present > 0) values.push(...Array.from(this.#values(present)));
       if (levels.at < levels.definitions.length) break;
     }
@@ -169,7 +172,7 @@ export class ChunkReader {
   async #dictionaryPage(header: Struct, packed: Uint8Array, size: number): Promise<void> {
     if (this.#dictionary !== undefined) throw new RangeError("the column has a second dictionary");
     const count = countOf(header[1], "the size of the dictionary");
-    this.#options.budget.charge(size + count * VALUE_BYTES);
+    this.#options.budget.charge(size + count * valueBytesOf(this.leaf));
     const decode = this.#decoder(PLAIN, new Cursor(await this.#unpack(packed, size)));
     const { type } = this.leaf.type;
     const entries: unknown[] = [];
@@ -268,6 +271,9 @@ export class ChunkReader {
     this.#options.budget.charge(bytes);
   }
 }
+
+const valueBytesOf = ({ type }: Leaf): number =>
+  VALUE_BYTES + (type.type === "decimal" ? type.precision + type.scale : 0);
 
 const isNumber = (value: unknown): boolean => typeof value === "number";
 

@@ -7,8 +7,10 @@
  * malformed header fails the job.
  */
 import { FormatError } from "../format-error.ts";
+import { type RecordMaker, recordOfFields } from "../record-maker.ts";
 import { LineReader } from "./line-reader.ts";
 import type { Range, RecordReader, RecordSink } from "./record-reader.ts";
+import type { Encoding } from "./transcode.ts";
 
 /** The header row must end within this many bytes. */
 export const CSV_HEAD_BYTES: number = 64 * 1024;
@@ -24,6 +26,7 @@ export interface CsvReaderOptions {
   readonly isEmptyNull?: boolean;
   readonly separator: string;
   readonly quotedNewlines: boolean;
+  readonly encoding?: Encoding;
 }
 
 export class CsvReader implements RecordReader {
@@ -31,6 +34,7 @@ export class CsvReader implements RecordReader {
   readonly #sink: RecordSink<unknown>;
   readonly #options: CsvReaderOptions;
   #columns: readonly string[] | undefined;
+  #make: RecordMaker<readonly unknown[]> | undefined;
 
   constructor(range: Range, sink: RecordSink<unknown>, options: CsvReaderOptions) {
     this.#sink = sink;
@@ -40,7 +44,11 @@ export class CsvReader implements RecordReader {
       record: (row: string) => this.#line(row),
       bad: (reason: string, raw: string) => this.#reject(reason, raw),
     };
-    this.#lines = new LineReader(range, recordBytesMax, target, quotedNewlines ? { path, separator } : undefined);
+    this.#lines = new LineReader(range, recordBytesMax, target, {
+      rows: quotedNewlines ? { path, separator } : undefined,
+      encoding: options.encoding,
+      onBlock: (text, from) => this.#block(text, from),
+    });
     if (header && range.start > 0) this.#readNames(head, path);
   }
 
@@ -77,21 +85,42 @@ export class CsvReader implements RecordReader {
     this.#columns = first.#columns;
   }
 
-  #line(line: string): void {
-    const text = line.endsWith("\r") ? line.slice(0, -1) : line;
-    if (text.includes('"') || text.includes("\r"))
-      for (let at = 0; at < text.length; ) at = this.#parseRow(text, at) + 1;
-    else if (text !== "") {
-      const fields = text.split(this.#options.separator);
-      this.#row(
-        this.#options.isEmptyNull === true ? fields.map((field) => (field === "" ? null : field)) : fields,
-        text,
-      );
+  /** Lines with quotes or an inner CR are left to `#line`. No search is repeated, so the time is linear. */
+  #block(text: string, from: number): void {
+    const { separator } = this.#options;
+    const empty = this.#options.isEmptyNull === true ? null : "";
+    const { length } = text;
+    let [nextQuote, nextReturn, nextSeparator] = [-1, -1, -1];
+    for (let start = from; start < length; this.#lines.lineAt = start) {
+      const newline = text.indexOf("\n", start);
+      if (nextQuote < start) nextQuote = indexOrEnd(text, '"', start);
+      if (nextReturn < start) nextReturn = indexOrEnd(text, "\r", start);
+      const end = nextReturn === newline - 1 ? nextReturn : newline;
+      if (nextQuote < end || nextReturn < end) this.#line(text.slice(start, newline));
+      else if (end > start) {
+        const fields = new Array<string | null>(this.#columns?.length ?? 0);
+        let count = 0;
+        for (let at = start; at <= end; ) {
+          if (nextSeparator < at) nextSeparator = indexOrEnd(text, separator, at);
+          const to = Math.min(nextSeparator, end);
+          fields[count++] = to === at ? empty : text.slice(at, to);
+          at = to + 1;
+        }
+        if (count < fields.length) fields.length = count;
+        this.#row(fields, text, start, end);
+      }
+      start = newline + 1;
     }
   }
 
+  #line(line: string): void {
+    const text = line.endsWith("\r") ? line.slice(0, -1) : line;
+    const hasReturn = text.includes("\r");
+    for (let at = 0; at < text.length; ) at = this.#parseRow(text, at, hasReturn) + 1;
+  }
+
   /** Delivers the row that starts at `text[start]`, and returns its end: an unquoted CR, or the end of `text`. */
-  #parseRow(text: string, start: number): number {
+  #parseRow(text: string, start: number, hasReturn: boolean): number {
     const { separator, quotedNewlines } = this.#options;
     const fields: (string | null)[] = [];
     let problem: string | undefined;
@@ -100,38 +129,39 @@ export class CsvReader implements RecordReader {
       const isQuoted = text[at] === '"';
       if (isQuoted) {
         let quote = text.indexOf('"', at + 1);
+        const first = quote;
         while (quote !== -1 && text[quote + 1] === '"') quote = text.indexOf('"', quote + 2);
         if (quote === -1) {
           const where = quotedNewlines ? "file" : "line";
           this.#reject(`a quoted field is not closed at the end of the ${where}`, text.slice(start));
           return text.length;
         }
-        fields.push(text.slice(at + 1, quote).replaceAll('""', '"'));
+        const field = text.slice(at + 1, quote);
+        fields.push(quote === first ? field : field.replaceAll('""', '"'));
         at = quote + 1;
       }
       const from = at;
-      while (at < text.length && text[at] !== separator && text[at] !== "\r") at++;
+      if (hasReturn) while (at < text.length && text[at] !== separator && text[at] !== "\r") at++;
+      else if (text[at] !== separator) at = indexOrEnd(text, separator, at);
       if (!isQuoted) fields.push(at === from && this.#options.isEmptyNull === true ? null : text.slice(from, at));
       else if (at > from) problem = "text follows a quoted field";
       if (text[at] !== separator) break;
     }
     if (problem !== undefined) this.#reject(problem, text.slice(start, at));
-    else if (at > start) this.#row(fields, text.slice(start, at));
+    else if (at > start) this.#row(fields, text, start, at);
     return at;
   }
 
-  #row(fields: readonly (string | null)[], row: string): void {
+  #row(fields: readonly (string | null)[], text: string, from: number, to: number): void {
     if (!this.#options.header) {
       this.#sink.record(fields);
     } else if (this.#columns === undefined) {
       this.#columns = distinctNames(fields.map((name) => name ?? ""));
     } else if (fields.length !== this.#columns.length) {
-      this.#reject(`it has ${fields.length} fields, and the header has ${this.#columns.length}`, row);
+      this.#reject(`it has ${fields.length} fields, and the header has ${this.#columns.length}`, text.slice(from, to));
     } else {
-      // A column may be called __proto__
-      const record: Record<string, string | null> = Object.create(null) as Record<string, string | null>;
-      for (let i = 0; i < fields.length; i++) record[this.#columns[i] ?? ""] = fields[i] ?? null;
-      this.#sink.record(record);
+      this.#make ??= recordOfFields(this.#columns);
+      this.#sink.record(this.#make(fields, 0));
     }
   }
 
@@ -140,6 +170,11 @@ export class CsvReader implements RecordReader {
     if (header && this.#columns === undefined) throw new FormatError(`Cannot read the header of ${path}: ${reason}`);
     for (const [line] of row.matchAll(/[^\r\n]+/g)) this.#sink.bad(reason, line);
   }
+}
+
+function indexOrEnd(text: string, character: string, from: number): number {
+  const at = text.indexOf(character, from);
+  return at === -1 ? text.length : at;
 }
 
 /** Column names in which a repeated name gets a suffix (`a`, `a_1`, `a_2`), so that no column hides another. */

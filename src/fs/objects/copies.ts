@@ -14,6 +14,7 @@ import {
   type CopySource,
   type ObjectName,
   ObjectStoreError,
+  type Origin,
   type WriteResult,
 } from "./object-store.ts";
 import { type FoundObject, type NewVersion, resultOf, type Target, targetIn } from "./object-versions.ts";
@@ -26,11 +27,13 @@ export async function copy(
   { changes, versions, clock }: StoreParts,
   source: CopySource,
   target: ObjectName,
-  { replace, conditions, checksum, lock }: CopyOptions,
+  { replace, conditions, checksum, lock, origin }: CopyOptions,
 ): Promise<WriteResult> {
   checkObjectKey(target.key);
   return await changes.submit({
     objects: [source, target],
+    cause: "copy",
+    origin,
     run: async (work) => {
       const from = await sourceIn(work.rows, source);
       const to = await targetIn(work.rows, target);
@@ -97,7 +100,12 @@ export function newVersionOf(row: ObjectRow): NewVersion {
 export async function rename(
   parts: StoreParts,
   bucket: string,
-  { from, to, replace = false }: { readonly from: string; readonly to: string; readonly replace?: boolean },
+  {
+    from,
+    to,
+    replace = false,
+    origin,
+  }: Origin & { readonly from: string; readonly to: string; readonly replace?: boolean },
 ): Promise<void> {
   const { changes, versions } = parts;
   checkObjectKey(from);
@@ -105,11 +113,12 @@ export async function rename(
   const source = { bucket, key: from };
   const target = { bucket, key: to };
   if (from.endsWith("/") || to.endsWith("/")) {
-    await changes.alone({ objects: [], run: (work) => moveFolder(parts, work, bucket, { from, to }) });
+    await changes.alone({ objects: [], origin, run: (work) => moveFolder(parts, work, bucket, { from, to }) });
     return;
   }
   await changes.submit({
     objects: [source, target],
+    origin,
     run: async (work) => {
       const [old, location] = [await targetIn(work.rows, source), await targetIn(work.rows, target)];
       await versions.get(work.rows, old);
@@ -127,11 +136,12 @@ export async function rename(
 }
 
 export async function moveFolder(
-  { names, quotas }: StoreParts,
-  { rows, emptied }: QueuedChange,
+  { names, quotas, versions }: StoreParts,
+  work: QueuedChange,
   bucket: string,
   { from, to }: { readonly from: string; readonly to: string },
 ): Promise<void> {
+  const { rows, emptied } = work;
   const row = (await targetIn(rows, { bucket, key: from })).bucket;
   await targetIn(rows, { bucket, key: to });
   if (row.settings.objectLock !== undefined) {
@@ -148,6 +158,7 @@ export async function moveFolder(
   followFolder(rows, bucket, row, id, left);
   await quotas.move(rows, row, from, to);
   if (from !== to) await new InodeIndex(rows, row.id).moveFolder(id, old, location);
+  await versions.events.reportFolder(work, names, row, { from, to });
 }
 
 /** inode/stable-number. Moves an existing object, and replaces the target. */
@@ -159,6 +170,7 @@ export async function moveObject(
 ): Promise<void> {
   const found = (await versions.find(work.rows, old)) as FoundObject; // the caller has found it
   const { newest: row } = found;
+  work.cause = "rename";
   const own = { isIndexed: true as const, draftMs: undefined, changed: timeOf(clock.wallMs()) };
   const moved = { ...newVersionOf(row), posix: { ...numbered(found.location, row), ...own } };
   if (old.bucket.settings.versioning === "never") {

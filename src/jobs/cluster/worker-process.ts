@@ -60,6 +60,10 @@ async function work(start: WorkerStart): Promise<void> {
     {
       ...{ workStore: new WorkStore(db), jobStore, clock, random, warn },
       storages: { at },
+      sinkOf: async (location, job) => {
+        const from = location.type === "s3" ? new Storages({ urls: [], s3: await s3Of(job) }) : grants.storagesOf(job);
+        return await from.sink(location);
+      },
       runs: new RunsDirectory(runsDirectory),
       authorize: (jobs) => grants.authorize(jobs),
       openProcesses: async (job, onLine) =>
@@ -70,6 +74,9 @@ async function work(start: WorkerStart): Promise<void> {
   process.on("disconnect", () => {
     worker.close();
     setTimeout(() => process.exit(), 3_000).unref(); // job-process/exits-with-node: the node may no longer respond
+  });
+  process.on("message", (message) => {
+    if (message === "submitted") worker.wake();
   });
   await worker.run();
   await Promise.all(removals);
@@ -152,7 +159,8 @@ type AskHost = (request: WorkerRequest) => Promise<HostResponse>;
 function hostRequests(): AskHost {
   const pending = new Map<number, (response: HostResponse) => void>();
   let count = 0;
-  process.on("message", (response: Numbered<HostResponse>) => {
+  process.on("message", (response: Numbered<HostResponse> | "submitted") => {
+    if (response === "submitted") return;
     pending.get(response.id)?.(response);
     pending.delete(response.id);
   });

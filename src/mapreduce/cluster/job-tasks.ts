@@ -29,6 +29,8 @@ export interface TasksPorts {
   readonly timings: JobTimings;
   readonly storage: JobStorage;
   readonly runs: NodeRuns;
+  /** Called when an offer or a report has been written. */
+  readonly onReported: () => void;
   /** Called when other workers have taken over this worker's work. */
   readonly onEnded: () => void;
 }
@@ -128,6 +130,7 @@ export class JobTasks implements ExecutorListener {
       await this.#retry(() => this.#ports.workStore.offer(this.#worker, this.header.id, name));
       this.#earlyExits = 0;
       this.#offered.set(name, { since: this.#polls, attempt: undefined, folder: undefined, progressMs: 0 });
+      this.#ports.onReported();
     });
   }
 
@@ -182,6 +185,7 @@ export class JobTasks implements ExecutorListener {
         mayBeDelivered ||= !(error instanceof AlthingError && error.retry === "safe");
       },
     );
+    this.#ports.onReported();
     // job-tasks/rejected-output. After a call with an unknown outcome, the master may have received the report and then
     //     stopped the executor. This would then be a winner's output.
     if (sent.type !== "done" || (!isAccepted && !mayBeDelivered)) this.#remove({ folder });

@@ -10,6 +10,8 @@ export interface JobInput {
   readonly canSplit: boolean;
   /** Whether splits must be aligned to records in advance. Absent: their readers find the first record. */
   readonly needsStarts?: boolean;
+  /** Whether its files declare their columns, which must be the same in all of them. */
+  readonly hasSchema?: boolean;
 }
 
 /** The master's description of a job. The functions stay in the executors. */
@@ -27,8 +29,11 @@ export interface StageDescription {
   /** See `isSkipped`. */
   readonly ifCounted?: string | undefined;
   readonly sideFiles: Readonly<Record<string, SideFile>>;
-  /** Its records become keyspace rows, so they are written as JSON lines regardless of the job's output format. */
-  readonly asRows?: boolean;
+  /**
+   * Its records become keyspace rows, or rows of a table with these columns. So they are written as JSON lines,
+   * regardless of the job's output format.
+   */
+  readonly asRows?: boolean | readonly string[];
 }
 
 /**
@@ -94,7 +99,7 @@ interface Common {
   /** Overrides the size of the map output buffer, for tests. */
   readonly memoryBytes?: number;
   /** As in the description of the stage. */
-  readonly asRows?: boolean;
+  readonly asRows?: boolean | readonly string[];
   readonly sideFiles: Readonly<Record<string, SideFile>>;
 }
 
@@ -102,7 +107,7 @@ interface Common {
 export type RunLocation = "here" | "node";
 
 export type TaskCommand =
-  /** Finds the first record of each split, and responds with its offset. */
+  /** Finds the first record of each split, and responds with its offset. Of files with a schema, it compares those. */
   | ({ readonly type: "align"; readonly splits: readonly Split[] } & Common)
   /** Maps a sample of the input, and responds with the partition boundaries. */
   | ({ readonly type: "sample"; readonly splits: readonly Split[]; readonly count: number } & Common)

@@ -27,8 +27,8 @@ export type SagaEvent =
   /** A schedule could not start this run, and continues with its next occurrence. */
   | { readonly type: "schedule-failed"; readonly run: string; readonly saga: string; readonly reason: string }
   /**
-   * An occurrence of a schedule started no run. `late`: it was older than `catchupWindowMs`. `overlap`: the previous run
-   * had not ended. `run` is the id that its run would have had.
+   * An occurrence of a schedule started no run. `late`: it was older than `catchupWindowMs`. `overlap`: the previous
+   * run had not ended. `run` is the id that its run would have had.
    */
   | {
       readonly type: "schedule-missed";
@@ -48,6 +48,7 @@ export type SagaEvent =
   /** The heartbeat thread has failed. A step that blocks the event loop now loses its run after three seconds. */
   | { readonly type: "heartbeat-thread-failed"; readonly error: unknown }
   /** A row of the journal cannot be read, and was skipped. Corrupt entries and signals park their run instead. */
+  | { readonly type: "subscription-overflowed"; readonly saga: string; readonly reason: string }
   | { readonly type: "journal-corrupt"; readonly message: string }
   | { readonly type: "journal-failed"; readonly operation: string; readonly error: unknown };
 

@@ -9,8 +9,8 @@
  *     statement checks its keys only at its end. Deletions come first, then updates of keys, then all other changes.
  *     Updates of keys that might depend on each other become a deletion and an insertion.
  *
- * Without feed/applicable-order: `UPDATE t SET id = 3 - id` swaps the keys 1 and 2. A subscriber that applies "1 becomes
- * 2" fails, or overwrites the other row.
+ * Without feed/applicable-order: `UPDATE t SET id = 3 - id` swaps the keys 1 and 2. A subscriber that applies
+ * "1 becomes 2" fails, or overwrites the other row.
  */
 
 import { entryRows } from "../../database/changes/log-rows.ts";
@@ -70,6 +70,7 @@ export class CapturedChanges implements PendingWrites, RowRecorder {
   readonly #environment: ValueEnvironment;
   /** feed/statement-order */
   readonly #id: string;
+  readonly #origin: string | undefined;
   readonly #buffers = new Map<Described, TableBuffer>();
   #entries = 0;
   #changes = 0;
@@ -77,11 +78,17 @@ export class CapturedChanges implements PendingWrites, RowRecorder {
   /** Updates of keys depend on each other, or are too many to find out. */
   #splitsMoves = false;
 
-  constructor(writes: WriteSet, catalog: Catalog, environment: SqlEnvironment, id: string) {
+  constructor(
+    writes: WriteSet,
+    catalog: Catalog,
+    environment: SqlEnvironment,
+    { id, origin }: { readonly id: string; readonly origin: string | undefined },
+  ) {
     this.#writes = writes;
     this.#catalog = catalog;
     this.#environment = { ...environment, settings: defaultValueSettings };
     this.#id = id;
+    this.#origin = origin;
   }
 
   /** Fails with 54000. */
@@ -162,7 +169,7 @@ export class CapturedChanges implements PendingWrites, RowRecorder {
   #append({ table, logs }: Described, phase: number, changes: readonly RowChange[]): void {
     if (changes.length === 0) return;
     const id = `${this.#id}${phase}${(this.#entries++).toString(36).padStart(7, "0")}`;
-    const entry = encodeTableChanges({ table, changes });
+    const entry = encodeTableChanges({ table, changes, origin: this.#origin });
     for (const log of logs)
       for (const [key, part] of entryRows(log, id, entry)) this.#writes.add(encodeTuple(key), part);
   }

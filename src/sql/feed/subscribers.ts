@@ -2,7 +2,8 @@
  * Adds subscribers to the catalog and removes them. Each change is a transaction of its own, which a rollback of the
  * session's transaction does not undo.
  *
- * feed/row-security. A feed applies no policies, so a role that is subject to those of a table gets none of its changes.
+ * feed/row-security. A feed applies no policies, so a role that is subject to those of a table gets none of its
+ *     changes.
  */
 import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
 import { cursorKey, stateKey } from "../../database/changes/log-rows.ts";
@@ -12,7 +13,8 @@ import type { Catalog } from "../catalog/catalog.ts";
 import { CatalogChange } from "../catalog/catalog-change.ts";
 import { withDdlLocks } from "../catalog/ddl-locks.ts";
 import { ancestorsOf, descendantsOf } from "../catalog/partitions.ts";
-import { type Subscriber, subscribersOf } from "../catalog/publications.ts";
+import type { Subscriber } from "../catalog/publication.ts";
+import { subscribersOf } from "../catalog/publications.ts";
 import { isTemporary, type Oid, type Table } from "../catalog/relation.ts";
 import type { TableName } from "../contract/table-changes.ts";
 import { lockNewlyCaptured } from "../ddl/publications.ts";
