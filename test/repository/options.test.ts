@@ -102,13 +102,14 @@ const probes: Probes = {
   ...probesOf("althing ", { start: [{ memory: true, ...unknown }] }, althing),
   ...probesOf("althing/client ", { connect: [node.address, unknown] }, client),
   ...probesOf("althing/mapreduce ", { "join broadcastJoin": [unknown], iterate: [nothing, unknown] }, mapreduce),
+  ...probesOf("althing/mapreduce ", { "jsonl lines parquet parquetOutput": ["file", unknown] }, mapreduce),
   ...probesOf("althing/raft ", { replicate: [{ ...member, ...unknown }] }, raft),
   ...probesOf("althing/paxos ", { replicate: [{ ...member, ...unknown }] }, paxos),
   ...probesOf("althing/mapreduce ", { "csv byteCsv run": ["file", unknown], job: [unknown] }, mapreduce),
 
   ...probesOf(
     "Sql.",
-    { transaction: [nothing, unknown], query: ["", [], unknown], exec: ["", unknown], with: [unknown] },
+    { transaction: [nothing, unknown], query: ["", [], unknown], exec: ["", unknown], "changes with": [unknown] },
     { ...node.sql },
   ),
   ...probesOf("KeyValue.", { "get delete list watch": ["a", unknown], put: ["a", "b", unknown] }, node.kv),

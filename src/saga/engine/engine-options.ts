@@ -57,7 +57,8 @@ export interface StartRunOptions extends WaitOptions, AdmissionOptions {
   readonly id?: string;
   /**
    * An open transaction in the journal's cluster: the run starts if and only if it commits. It is the argument of
-   * `db.transaction` or `sql.transaction`, a `pg` client after BEGIN, or a transaction of postgres.js, Drizzle or Kysely.
+   * `db.transaction` or `sql.transaction`, a `pg` client after BEGIN, or a transaction of postgres.js, Drizzle or
+   * Kysely.
    */
   readonly tx?: object;
 }

@@ -28,7 +28,7 @@ export interface BudgetServerOptions {
 
 /**
  * Measures up to three times while the result is slow. Test files share a process, so one measurement can include the
- * collection of more than a gigabyte of garbage from earlier files. Work that is slow by itself is slow every time.
+ * collection of more than a gigabyte of garbage from earlier files. Work that is really slow is slow every time.
  */
 export async function measuredAgainIf<T>(isSlow: (outcome: T) => boolean, measure: () => Promise<T>): Promise<T> {
   let outcome = await measure();
