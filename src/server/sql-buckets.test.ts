@@ -267,3 +267,18 @@ test("bucket-sql/as-caller statements have the bucket permissions of their clien
   });
   expect(String(await get("ben/a.csv"))).toBe("a\n1\n");
 });
+
+test("a directory needs a trailing slash, and COPY does not read its CSV files as text by default", async () => {
+  await sql.query("create table names (name text)");
+  await put("names/é.csv", "name\nZoë\n");
+  expect(await failure("select * from read_csv('s3://lake/names')")).toMatchObject({
+    code: "58P01",
+    hint: "To read a directory, end its path with a slash.",
+  });
+  expect(await failure("copy names from 's3://lake/names/'")).toMatchObject({
+    code: "22023",
+    message: 'COPY needs a format to read "s3://lake/names/é.csv"',
+  });
+  expect((await sql.query("copy names from 's3://lake/names/' (format csv, header)")).rowCount).toBe(1);
+  expect((await sql.query("copy names from 's3://lake/names/' (format text)")).rowCount).toBe(2);
+});

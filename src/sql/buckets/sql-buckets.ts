@@ -63,14 +63,24 @@ export function pathOf(url: string): string {
 /** At least one. Fails with 58P01, 42501 or 54000. */
 export async function filesAt({ buckets, pause }: FileContext, url: string): Promise<readonly BucketFile[]> {
   const files: BucketFile[] = [];
-  for await (const batch of buckets.find(pathOf(url))) {
-    if (files.push(...batch) > FILES_MAX)
-      throw new SqlError("54000", `"${url}" matches more than ${FILES_MAX} files`, { hint: "Use a narrower pattern." });
-    await pause();
+  try {
+    for await (const batch of buckets.find(pathOf(url))) {
+      if (files.push(...batch) > FILES_MAX)
+        throw new SqlError("54000", `"${url}" matches more than ${FILES_MAX} files`, {
+          hint: "Use a narrower pattern.",
+        });
+      await pause();
+    }
+  } catch (error) {
+    if (!isCoreError(error) || error.code !== "NOT_FOUND" || /\*|\/$/.test(url)) throw error;
+    throw new SqlError("58P01", `no file matches "${url}"`, {
+      detail: `${error.message}.`,
+      hint: "To read a directory, end its path with a slash.",
+    });
   }
   if (files.length > 0) return files;
   throw new SqlError("58P01", `no file matches "${url}"`, {
-    hint: "A pattern or a directory omits the names that begin with _ or a period.",
+    hint: "* matches within one name, and ** across directories. Names that begin with _ or a period are omitted.",
   });
 }
 

@@ -8,7 +8,14 @@ import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { type ParquetWriterOptions, parquetCodecs } from "../../formats/parquet/parquet.ts";
 import { parquetColumn } from "../buckets/parquet-values.ts";
 import { located } from "../buckets/record-pump.ts";
-import { type FileContext, type FileFormat, fileError, pathOf } from "../buckets/sql-buckets.ts";
+import {
+  type BucketFile,
+  type FileContext,
+  type FileFormat,
+  fileError,
+  pathOf,
+  urlOf,
+} from "../buckets/sql-buckets.ts";
 import type { LongLine } from "../contract/sql-session.ts";
 import type { QueryRows } from "../query/query-plan.ts";
 import { bytesOf } from "../query/run/runtime.ts";
@@ -29,6 +36,17 @@ export function formatOfName(url: string): FileFormat | undefined {
   const [, suffix] = /\.(csv|json|jsonl|ndjson|parquet)(?:\.(?:gz|zst|bz2))?$/i.exec(url) ?? [];
   const name = suffix?.toLowerCase();
   return name === undefined || name === "csv" || name === "parquet" ? name : "json";
+}
+
+/** For a directory or a pattern that implies no format. As text, each line of a CSV file would become one value. */
+export function checkText(files: readonly BucketFile[]): void {
+  for (const file of files) {
+    const format = formatOfName(file.path);
+    if (format !== undefined)
+      throw new SqlError("22023", `COPY needs a format to read "${urlOf(file)}"`, {
+        hint: `Add (FORMAT ${format === "csv" ? "csv, HEADER" : format}), or use a pattern with the files' suffix.`,
+      });
+  }
 }
 
 /** Before the query runs. */

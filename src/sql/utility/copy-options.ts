@@ -13,6 +13,8 @@ import { formatOfName, parquetCodecOf } from "./copy-files.ts";
 export interface CopyOptions extends CopyFormat {
   /** A format whose values have names. The options of the text formats then have no meaning. */
   readonly records: "json" | "parquet" | undefined;
+  /** Neither an option nor the suffix of the path has chosen the format. */
+  readonly isDefault: boolean;
   readonly codec: ParquetWriterOptions["codec"];
 }
 
@@ -110,6 +112,7 @@ export function formatOf({ options = [], filename, is_from: isFrom = false }: Co
   const list = (name: string): ReadonlySet<string> => new Set(namesOf(as(given.get(name), "List")?.items));
   return {
     records,
+    isDefault: kind === "text" && !given.has("format"),
     codec: parquetCodecOf(text("compression")),
     isCsv,
     delimiter: single("delimiter", isCsv ? "," : "\t"),

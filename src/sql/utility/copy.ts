@@ -28,6 +28,7 @@ import type { SqlValue } from "../values/sql-value.ts";
 import { binaryCopyIn } from "./copy-binary.ts";
 import { CopyParser } from "./copy-format.ts";
 import { CopyLines } from "./copy-lines.ts";
+import { checkText } from "./copy-files.ts";
 import { type CopyOptions, checkForced, checkFormat, formatOf } from "./copy-options.ts";
 import { copyTo, type Files } from "./copy-to.ts";
 import { PendingInput } from "./pending-input.ts";
@@ -126,7 +127,9 @@ async function loadFiles(load: Load, files: Files): Promise<void> {
     return;
   }
   try {
-    for (const file of await filesAt(files, files.url)) {
+    const found = await filesAt(files, files.url);
+    if (format.isDefault) checkText(found);
+    for (const file of found) {
       const input = textInput(load, `${label}, ${urlOf(file)}`);
       for await (const chunk of files.buckets.contents(file)) {
         for (let at = 0; at < chunk.length; at += LINES_BYTES) {

@@ -42,7 +42,7 @@ export function fileOptionsOf({
   const known = format === "csv" ? ["filename", "header", "delim", "all_varchar"] : ["filename"];
   const invalid = (problem: string): SqlError =>
     new SqlError("22023", `${name}: ${problem}`, {
-      hint: `Its arguments are a path, and the options ${known.join(", ")}.`,
+      hint: `Its arguments are a path, and optionally ${known.join(", ")}.`,
     });
   const given = new Map<string, string>();
   for (const arg of node.args?.slice(1) ?? []) {
