@@ -437,7 +437,7 @@ function descriptionOf(job: AnyJob): StageDescription {
       paths,
       canSplit: format.canSplit,
       needsStarts: format.startsOf !== undefined,
-      ...(format.columnar === undefined ? {} : { hasSchema: true }),
+      ...(format.columnar !== undefined || format.hasHeader === true ? { hasSchema: true } : {}),
     })),
     hasReduce: reduce !== undefined,
     isSorted: partition === "sorted",

@@ -91,6 +91,8 @@ test("wrong options are rejected when the job is defined", () => {
     { where: { a: {} } },
   ])
     expect(() => parquet([], options as never)).toThrow(invalid);
+  expect(() => parquet({ columns: ["a"] } as never)).toThrow("the options come second, as in parquet(undefined, {");
+  expect(() => parquet([], { where: { a: ["x"] } } as never)).toThrow("no test for null or a list; filter in `map`");
   for (const options of [
     undefined,
     { columns: {} },

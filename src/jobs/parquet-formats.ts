@@ -80,7 +80,11 @@ function conditionsOf(where: unknown): readonly Condition[] {
   );
   if (typeof where !== "object" || where === null || Array.isArray(where)) throw wrong();
   return Object.entries(where).flatMap(([column, test]: [string, unknown]) => {
-    const tests = typeof test === "object" && test !== null ? Object.entries(test) : [[undefined, test] as const];
+    if (test === null || Array.isArray(test))
+      throw invalid(
+        `Cannot compare the column "${column}": \`where\` has no test for null or a list; filter in \`map\``,
+      );
+    const tests = typeof test === "object" ? Object.entries(test) : [[undefined, test] as const];
     if (tests.length === 0) throw wrong();
     if (typeof test === "object") checkKnownOptions(`compare the column "${column}"`, test, Object.keys(operators));
     return tests.map(([name, value]: readonly [string | undefined, unknown]) => {
@@ -92,7 +96,7 @@ function conditionsOf(where: unknown): readonly Condition[] {
 
 /** One row for each record. Fails with REQUEST_INVALID. */
 export function parquetOutput(path: string | undefined, options: ParquetOutputOptions): OutputFormat {
-  const checkedPath = outputPath("parquetOutput", path, []);
+  const checkedPath = outputPath("parquetOutput", path);
   checkKnownOptions("write Parquet", options, ["columns", "compression"]);
   const { columns: given, compression: codec = "snappy" } = { ...options };
   if (!parquetCodecs.includes(codec))

@@ -1,10 +1,11 @@
 /** Aligns splits to zstd frames or CSV rows, which readers cannot find mid-file. It reads everything before them. */
 import { checkSameColumns, type FileColumns } from "../formats/columns.ts";
 import { RECORD_BYTES_MAX } from "../formats/text/record-reader.ts";
-import type { Columnar } from "../mapreduce/formats/format.ts";
+import type { Format } from "../mapreduce/formats/format.ts";
 import type { AnyJob } from "../mapreduce/job.ts";
 import { hasFrames, type JobStorage, type StoredFile } from "../mapreduce/job-storage.ts";
 import type { Split, SplitStart } from "../mapreduce/master/task-messages.ts";
+import { checkSameHeader, headerOf } from "./csv-headers.ts";
 import { framesAt, pagesOf, sourceOf } from "./input-pages.ts";
 import type { Storages } from "./storages.ts";
 
@@ -15,8 +16,9 @@ export async function recordStarts(
   storages: Pick<Storages, "at">,
   onPage: () => void,
 ): Promise<readonly SplitStart[]> {
-  const columnar = splits[0]?.start === 0 ? inputs[splits[0].input]?.format.columnar : undefined;
-  if (columnar !== undefined) return await compareSchemas(columnar, splits, storages, onPage);
+  const format = splits[0]?.start === 0 ? inputs[splits[0].input]?.format : undefined;
+  if (format?.columnar !== undefined || format?.hasHeader === true)
+    return await compareSchemas(format, splits, storages, onPage);
   const starts = new Map<Split, SplitStart>();
   const files = Map.groupBy(splits, ({ input, type, file }) => `${input} ${type} ${file.path}`);
   for (const ofFile of files.values()) {
@@ -47,28 +49,32 @@ export async function recordStarts(
   return splits.map((split) => starts.get(split) ?? null);
 }
 
-/** The number of footers that are read at the same time. */
-const FOOTERS_AT_ONCE = 8;
+/** The number of footers or headers that are read at the same time. */
+const FILES_AT_ONCE = 8;
 
-/** For whole files of one input. The result is null for a file that the format skips. */
+/** For whole files of one input. The result is null for a file that the format skips, or that has no rows. */
 async function compareSchemas(
-  format: Columnar<unknown>,
+  format: Format<unknown>,
   splits: readonly Split[],
   storages: Pick<Storages, "at">,
   onPage: () => void,
 ): Promise<readonly SplitStart[]> {
   const starts: SplitStart[] = [];
+  const { columnar } = format;
   let first: FileColumns | undefined;
-  for (let at = 0; at < splits.length; at += FOOTERS_AT_ONCE) {
-    const reads = splits.slice(at, at + FOOTERS_AT_ONCE).map(async ({ type, file }) => ({
+  for (let at = 0; at < splits.length; at += FILES_AT_ONCE) {
+    const reads = splits.slice(at, at + FILES_AT_ONCE).map(async ({ type, file }) => ({
       path: file.path,
-      columns: await format.columnsOf(sourceOf(await storages.at(type), file)),
+      columns:
+        columnar === undefined
+          ? await headerOf(format, await storages.at(type), file)
+          : await columnar.columnsOf(sourceOf(await storages.at(type), file)),
     }));
     for (const { path, columns } of await Promise.all(reads)) {
       starts.push(columns === undefined ? null : { start: 0 });
       if (columns === undefined) continue;
       first ??= { path, columns };
-      checkSameColumns(first, { path, columns });
+      (columnar === undefined ? checkSameHeader : checkSameColumns)(first, { path, columns });
     }
     onPage();
   }

@@ -44,5 +44,5 @@ export function csv(paths: string | readonly string[] = [], options: CsvOptions 
         encoding,
       }),
   }));
-  return { format, paths: inputPaths("csv", paths) };
+  return { format: { ...format, hasHeader: header }, paths: inputPaths("csv", paths) };
 }

@@ -13,6 +13,8 @@ export interface Format<R> {
   readonly canSplit: boolean;
   /** The number of bytes from the start of the file that every split needs, as `head`. */
   readonly headBytes: number;
+  /** True if a record is an object whose keys come from a header row. The files of one input must agree on them. */
+  readonly hasHeader?: boolean;
   /** True if a record is bytes, which cannot be joined. */
   readonly hasByteRecords?: boolean;
   /** True if one object, other than a `Slice`, stands for all records. An async map cannot read such a format. */

@@ -65,3 +65,10 @@ test.each([true, false])("with hive: %s, directories add the columns that a reco
   csv([], { hive }).format.open({ start: 0, end: 99 }, sink, options).push(Buffer.from('b,__proto__,"""}"\nx,y,z\n'));
   expect(JSON.stringify(records)).toBe(`[{"b":"x","__proto__":"y","\\"}":"z"${hive ? ',"a":"1"' : ""}}]`);
 });
+
+test("a text format rejects a Parquet file, and names the format to use", () => {
+  const sink = { record: () => undefined, bad: () => undefined };
+  const options = { path: "lake/é.parquet", recordBytesMax: 99, head: new Uint8Array(0) };
+  for (const { format } of [lines(), jsonl(), csv([], { encoding: "utf-16" })])
+    expect(() => format.open({ start: 0, end: 99 }, sink, options)).toThrow("é.parquet as text: use `parquet()`");
+});

@@ -1,5 +1,6 @@
 /** What the text formats have in common: encodings, and columns from Hive-style directories. */
 import { AlthingError } from "../../base/errors.ts";
+import { FormatError } from "../../formats/format-error.ts";
 import { partitionValues } from "../../formats/hive.ts";
 import type { RecordSink } from "../../formats/text/record-reader.ts";
 import { type Encoding, encodings, Transcoder } from "../../formats/text/transcode.ts";
@@ -19,8 +20,18 @@ export interface HiveOptions {
 export function encoded<R>({ encoding = "utf-8" }: TextOptions, create: (encoding: Encoding) => Format<R>): Format<R> {
   if (!encodings.includes(encoding))
     throw new AlthingError("REQUEST_INVALID", `Cannot read text: \`encoding\` must be one of ${encodings.join(", ")}`);
-  if (!encoding.startsWith("utf-16")) return create(encoding);
-  const format = create("utf-8");
+  const format = encoding.startsWith("utf-16") ? transcoded(encoding, create("utf-8")) : create(encoding);
+  return {
+    ...format,
+    open(range, sink, options) {
+      if (options.path.endsWith(".parquet"))
+        throw new FormatError(`Cannot read ${options.path} as text: use \`parquet()\`, or remove it from the input`);
+      return format.open(range, sink, options);
+    },
+  };
+}
+
+function transcoded<R>(encoding: Encoding, format: Format<R>): Format<R> {
   return {
     canSplit: false,
     headBytes: 0,
