@@ -351,6 +351,7 @@ export interface Saga<I, O> {
   readonly schema: StandardSchema<I> | undefined;
   /** The table or bucket whose changes start runs. */
   readonly on?: ResolvedSource;
+  readonly maxDepth?: number;
   readonly errors?: readonly ErrorClass[];
   readonly run: SagaFunction<I, O>;
 }

@@ -5,6 +5,7 @@
  *     step. So a saga that triggers itself through `ctx.sql` or the file API stops, and no event is dropped.
  */
 import { checkKnownOptions } from "../base/known-options.ts";
+import { DEPTH_MAX } from "./chain-depth.ts";
 import { invalid } from "./failure.ts";
 
 export type TableEventType = "insert" | "update" | "delete" | "truncate";
@@ -97,7 +98,6 @@ export interface Subscribed {
   readonly hasOverflowed: boolean;
 }
 
-export const DEPTH_MAX = 16;
 const RUNS_PER_SECOND = 1_000;
 const TEXT_MAX = 1_024;
 

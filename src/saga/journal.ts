@@ -40,6 +40,8 @@ export interface RunHeader {
   readonly startMs?: number | undefined;
   /** The run that waits for this one as its child. */
   readonly parent?: string | undefined;
+  /** Its place in a chain of runs, if a SQL step has started it or its parent (`chain-depth.ts`). */
+  readonly depth?: number | undefined;
   /** The user who started the run through a node. Absent: a worker or an embedded node started it. */
   readonly startedBy?: string | undefined;
   /** The trace context of its start (`tracing.ts`). */

@@ -4,9 +4,10 @@
  */
 
 import { checkKnownOptions } from "../base/known-options.ts";
+import { DEPTH_MAX } from "./chain-depth.ts";
 import type { Saga, SagaFunction, StandardSchema } from "./context.ts";
 import type { ErrorClass } from "./error-record.ts";
-import { type CommittedEvent, DEPTH_MAX, type EventLimits, type EventSource, resolvedSource } from "./event-source.ts";
+import { type CommittedEvent, type EventLimits, type EventSource, resolvedSource } from "./event-source.ts";
 import { invalid } from "./failure.ts";
 import { retryOf } from "./run/retry-rule.ts";
 import { functionOf, type ListedStep, type StepResults } from "./step-list.ts";
@@ -27,6 +28,11 @@ export interface SagaOptions<I> {
    */
   readonly on?: EventSource;
   /**
+   * The longest chain of runs in which a SQL step of each has started the next, for example through a trigger. A run
+   * beyond it is parked. Default 16; it may be `Infinity`.
+   */
+  readonly maxDepth?: number;
+  /**
    * Error classes that `instanceof` must recognize in errors that come from the journal. They are matched by their
    * names, and restored without calling their constructors.
    */
@@ -46,6 +52,7 @@ const options = [
   "deadlineMs",
   "errors",
   "on",
+  "maxDepth",
 ] as const satisfies readonly (keyof SagaOptions<unknown>)[];
 
 /**
@@ -79,15 +86,16 @@ export function saga<I>(
   const program = isList(process) ? listed(doing, process) : process;
   if (typeof program !== "function") throw invalid(doing, "its last argument must be the function, or a list of steps");
   checkKnownOptions(doing, chosen, options);
-  const { version = 1, input, deadlineMs, errors = [], on } = chosen;
+  const { version = 1, input, deadlineMs, errors = [], on, maxDepth = DEPTH_MAX } = chosen;
   if (!Number.isInteger(version) || version < 1 || version > VERSION_MAX) {
     throw invalid(doing, `version must be an integer from 1 to ${VERSION_MAX}`);
   }
   if (deadlineMs !== undefined && !(deadlineMs > 0)) throw invalid(doing, "deadlineMs must be a number above 0");
+  if (typeof maxDepth !== "number" || !(maxDepth >= 1)) throw invalid(doing, "maxDepth must be a number of at least 1");
   if (!Array.isArray(errors) || !errors.every(isErrorClass)) throw invalid(doing, "errors must list classes of Error");
   if (new Set(errors.map((one: ErrorClass) => one.name)).size < new Set(errors).size)
     throw invalid(doing, "two classes in errors have the same name");
-  const defined = { name, version, errors, deadlineMs, schema: input, run: program };
+  const defined = { name, version, errors, deadlineMs, maxDepth, schema: input, run: program };
   if (on === undefined) return defined;
   return { ...defined, on: resolvedSource(doing, on), schema: withDepthLimit(input, on) };
 }

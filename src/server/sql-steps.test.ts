@@ -13,6 +13,7 @@ import { openEngine, SagaAbort, type SagaEngine, saga } from "../saga.ts";
 import { rehearse } from "../saga-testing.ts";
 import { PASSWORD, SecuredNode } from "./testing/secured-node.ts";
 
+const PATIENT = { timeout: 60_000 };
 let node: SecuredNode;
 let client: Awaited<ReturnType<typeof connect>>;
 let url: string;
@@ -122,6 +123,48 @@ describe("ctx.sql", () => {
     const next = await node.connectSql("boss");
     await next.query("begin; select althing.begin_step('idle', 'w2', 'r', 'step', 60000); rollback");
     await expect(stalled.query("select 1")).rejects.toThrow();
+  });
+
+  test("a timeoutMs of undefined is the default", async () => {
+    const options: object = { timeoutMs: undefined };
+    const plain = saga("plain", (ctx) => ctx.sql("step", () => 1, options));
+    expect(await resultOf(plain, "plain")).toBe(1);
+  });
+
+  test("saga-start/bounded-depth: a saga that a trigger starts from the step of its child is parked", async () => {
+    await client.sql.exec(`create table again (n int);
+      create function again() returns trigger language plpgsql as $$ begin
+        if new.n < 6 then perform althing.start('again', to_jsonb(new.n), 'again-' || new.n, namespace => 'steps'); end if;
+        return null;
+      end $$;
+      create trigger again after insert on again for each row execute function again()`);
+    const insert = saga("insert", { maxDepth: 1 }, async (ctx, n: number) => {
+      await ctx.sql("insert", (sql) => sql`insert into again values (${n})`);
+    });
+    const again = (maxDepth: number) => saga("again", { maxDepth }, (ctx, n: number) => ctx.child("c", insert, n + 1));
+    const rows = () => client.sql`select max(n) from again`;
+    const first = await engineOf(again(3), insert);
+    await client.sql`insert into again values (0)`;
+    const parked = { status: "parked", note: expect.stringMatching(/more than 3 runs.*loop/) as unknown };
+    await expect.poll(() => first.run("again-4").status(), PATIENT).toMatchObject(parked);
+    expect(await rows()).toEqual([{ max: 4 }]);
+    await first.close();
+    await (await engineOf(again(Number.POSITIVE_INFINITY), insert)).run("again-4").resume();
+    await expect.poll(rows, PATIENT).toEqual([{ max: 6 }]);
+  });
+
+  test("saga-start/bounded-depth: so is a loop through events and starts", async () => {
+    await client.sql`create table mixed (n serial primary key)`;
+    const insert = saga("mixed-insert", async (ctx) => {
+      await ctx.sql("insert", (sql) => sql`insert into mixed default values`);
+    });
+    const starter = saga("mixed-start", { on: { table: "mixed", maxDepth: 4 } }, async (ctx) => {
+      await ctx.sql("start", (sql) => sql`select althing.start('mixed-insert', namespace => 'steps')`);
+    });
+    const engine = await engineOf(insert, starter);
+    await client.sql`insert into mixed default values`;
+    await expect.poll(() => engine.list({ saga: "mixed-start", status: "parked" }), PATIENT).toHaveLength(1);
+    expect(await client.sql`select n from mixed`).toHaveLength(3);
   });
 
   test("parks the run if the journal is not in a cluster", async () => {

@@ -13,6 +13,7 @@ import type { RunPorts } from "../../database/transaction-runner.ts";
 import type { ObjectEncryption } from "../../fs/encryption/object-encryption.ts";
 import { decodeObjectEvent } from "../../fs/objects/object-events.ts";
 import type { FileEvent, TableEvent, TableEventType } from "../../saga/event-source.ts";
+import { depthAfter } from "../../saga/chain-depth.ts";
 import { LATEST_VERSION, type RunHeader } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { PAYLOAD_CHARS_MAX } from "../../saga/journals/journal-rules.ts";
@@ -38,12 +39,6 @@ interface Start {
 const BATCH_RUNS = 200;
 /** Longer keys are cut, which only orders more runs than necessary. */
 const KEY_CHARS_MAX = 1_024;
-
-/** The id of a run ends in its depth. A child run has its parent's id before a slash. */
-const RUN_ID = /^event-[0-9a-f]+-(\d{1,9})(?:\/|$)/;
-
-/** saga-event/bounded-depth. `origin` is the id of the run that has made the change. */
-const depthAfter = (origin: string | undefined): number => Number(RUN_ID.exec(origin ?? "")?.[1] ?? 0) + 1;
 
 export class EventRuns {
   readonly #options: EventRunsOptions;
@@ -86,7 +81,7 @@ export class EventRuns {
     const createdMs = clock.wallMs();
     const time = Math.floor(createdMs).toString(16).padStart(11, "0") + index.toString(16).padStart(3, "0");
     return {
-      id: `event-${time}${hexOf(random.bytes(8))}-${depth}`,
+      id: `event-${time}${hexOf(random.bytes(8))}-${depth}`, // saga-event/bounded-depth
       ...{ saga, version: LATEST_VERSION, isUnchecked: true, input, createdMs, seed: hexOf(random.bytes(12)) },
       ...(key !== undefined && { key: key.slice(0, KEY_CHARS_MAX).toWellFormed() }),
       ...(user !== "" && { startedBy: user }),

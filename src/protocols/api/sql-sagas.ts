@@ -17,6 +17,7 @@ import type { Database } from "../../database/database.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import { admissionOf } from "../../saga/admission/start-options.ts";
+import { depthOfStart } from "../../saga/chain-depth.ts";
 import { toBeUndone } from "../../saga/engine/queue-slots.ts";
 import type { JsonValue } from "../../saga/entry.ts";
 import { cut, invalid } from "../../saga/failure.ts";
@@ -98,7 +99,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
     return id;
   }
 
-  #headerOf({ principal }: sql.SagaClient, request: sql.StartRequest): RunHeader {
+  #headerOf({ principal, origin }: sql.SagaCall, request: sql.StartRequest): RunHeader {
     const { saga, version, input, isEncoded, traceparent } = request;
     const createdMs = this.#now();
     const id = request.id ?? Math.floor(createdMs).toString(16).padStart(11, "0") + this.#randomId(8);
@@ -107,6 +108,8 @@ export class NodeSqlSagas implements sql.SqlSagas {
     checkName(doing, id, "the id of its run");
     if (version !== undefined && version < 1) throw invalid(doing, "version must be at least 1");
     if (!optional(isTraceparent)(traceparent)) throw invalid(doing, "traceparent must be a W3C traceparent header");
+    const admission = admissionOf(request, createdMs);
+    const depth = depthOfStart(origin, (admission.startMs ?? createdMs) - createdMs); // saga-start/bounded-depth
     return {
       id,
       saga,
@@ -114,7 +117,8 @@ export class NodeSqlSagas implements sql.SqlSagas {
       input: payloadOf(doing, input, isEncoded),
       seed: this.#randomId(12),
       createdMs,
-      ...admissionOf(request, createdMs),
+      ...admission,
+      ...(depth !== undefined && { depth }),
       ...(principal !== undefined && { startedBy: principal.user }), // saga-access/recorded-user
       ...(traceparent !== undefined && { traceparent }),
       ...(!isEncoded && { isUnchecked: true }),

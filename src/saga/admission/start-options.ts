@@ -2,7 +2,7 @@
 import { invalid } from "../failure.ts";
 import type { RunHeader } from "../journal.ts";
 import { checkName } from "../saga.ts";
-import { type Check, isId, isString, optional, type Shape } from "../stored-data.ts";
+import { type Check, isCount, isId, isString, optional, type Shape } from "../stored-data.ts";
 
 export interface AdmissionOptions {
   /** The queue in which the run waits. A worker must declare it in `openEngine(…, { queues })`. */
@@ -57,18 +57,20 @@ export function admissionOf(options: AdmissionOptions, nowMs: number): Pick<RunH
   return { ...(queue === undefined ? {} : { queue }), ...flowOf({ key, priority, startMs }) };
 }
 
-type Flow = Pick<RunHeader, "key" | "priority" | "startMs" | "parent">;
+type Flow = Pick<RunHeader, "key" | "priority" | "startMs" | "parent" | "depth">;
 
 export const flowShape: Shape = {
   key: optional(isKey),
   priority: optional(isPriority),
   startMs: optional(isTime),
   parent: optional(isId),
+  depth: optional(isCount),
 };
 
 /** Those of the fields that are set, or undefined if none is. */
 export function flowOf(header: { readonly [K in keyof Flow]?: Flow[K] | null }): Flow | undefined {
-  const { key, priority, startMs, parent } = header;
-  if ((key ?? priority ?? startMs ?? parent) === undefined) return undefined;
-  return Object.fromEntries(Object.entries({ key, priority, startMs, parent }).filter(([, one]) => one !== undefined));
+  const { key, priority, startMs, parent, depth } = header;
+  if ((key ?? priority ?? startMs ?? parent ?? depth) === undefined) return undefined;
+  const fields = Object.entries({ key, priority, startMs, parent, depth });
+  return Object.fromEntries(fields.filter(([, one]) => one !== undefined));
 }

@@ -47,6 +47,7 @@ interface StartAs {
   readonly parent?: string;
   /** For a child run: the instance of its parent. */
   readonly instance?: string;
+  readonly depth?: number | undefined;
   /** An existing run must have the same input. Not for children and schedules: a deployment may change theirs. */
   readonly comparesInput?: boolean;
   readonly tx?: unknown;
@@ -180,7 +181,7 @@ export class SagaEngine implements api.SagaEngine {
     saga: Saga<I, O>,
     input: I,
     traceparent: string | undefined,
-    { id, isNewId = false, admission = {}, parent, instance, comparesInput = false, tx }: StartAs,
+    { id, isNewId = false, admission = {}, parent, instance, depth, comparesInput = false, tx }: StartAs,
   ): Promise<Run<O>> {
     const flow = admissionOf(admission, this.#ports.clock.wallMs());
     const header: RunHeader = {
@@ -193,6 +194,7 @@ export class SagaEngine implements api.SagaEngine {
       ...(traceparent === undefined ? {} : { traceparent }),
       ...flow,
       ...(parent === undefined ? {} : { parent }),
+      ...(depth === undefined ? {} : { depth }),
     };
     const { errors = [] } = saga;
     const access = errors.length === 0 ? this.#access : { ...this.#access, errors };

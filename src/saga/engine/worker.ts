@@ -223,8 +223,9 @@ export class Worker implements RunHost {
 
   /** `isNewId`: the id was generated randomly for this run. */
   start(saga: AnySaga, header: RunHeader, isNewId: boolean): void {
-    const { id, input, seed, createdMs, traceparent } = header;
-    const run = new LiveRun(this, { placement: placementOf(header), id, saga, input, seed, createdMs, traceparent });
+    const { id, input, seed, createdMs, traceparent, depth } = header;
+    const placement = placementOf(header);
+    const run = new LiveRun(this, { placement, id, saga, input, seed, createdMs, traceparent, depth });
     this.#runs.set(id, run);
     this.#evictor.watch();
     this.#beginnings.set(run, { header, isNewId });
@@ -419,7 +420,8 @@ export class Worker implements RunHost {
     const { id, input, seed, createdMs, status, note, messages, isUnchecked, attributes, traceparent } = claimed;
     const { entries, corruption } = historyOf(claimed);
     const start = { id, saga, input, seed, createdMs, entries, status, note, isUnchecked, attributes, traceparent };
-    const run = new LiveRun(this, { ...start, startMs: claimed.startMs, placement: placementOf(claimed) });
+    const { startMs, depth } = claimed;
+    const run = new LiveRun(this, { ...start, startMs, depth, placement: placementOf(claimed) });
     this.#runs.set(id, run);
     this.#evictor.watch();
     this.#suspensions.receives(id, messages);

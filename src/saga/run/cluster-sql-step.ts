@@ -19,6 +19,8 @@ export interface SqlTarget {
   readonly sql?: Sql | undefined;
   readonly namespace?: string;
   readonly worker: string | undefined;
+  /** See `chain-depth.ts`. */
+  readonly origin: string;
 }
 
 export interface SqlStepHost extends Pick<TxHost, "run" | "stored"> {
@@ -31,7 +33,7 @@ interface Settings<T, I> {
   readonly timeoutMs: number;
 }
 
-const BEGIN = "SELECT althing.begin_step($1, $2, $3, $4, $5) AS record";
+const BEGIN = "SELECT althing.begin_step($1, $2, $3, $4, $5, $6) AS record";
 const END = "SELECT althing.end_step($1, $2, $3, $4, $5)";
 /** PostgreSQL's limit for a timeout. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
@@ -48,7 +50,7 @@ export function clusterSqlStep<T, I>(
 ): TxStep<T, I> {
   if (isolation !== undefined) isolationLevelOf(isolation);
   const once = async ({ signal }: Attempt, path: string, inner: (sql: Sql) => unknown): Promise<unknown> => {
-    const { sql: cluster, namespace, worker } = host.sqlTarget;
+    const { sql: cluster, namespace, worker, origin } = host.sqlTarget;
     if (cluster === undefined) {
       const next = "pass a node or a client to openEngine, or use ctx.tx(name, pool, work)";
       throw new UsageError(
@@ -58,7 +60,7 @@ export function clusterSqlStep<T, I>(
     const step = [namespace, worker, host.run, path];
     const attempt = async (sql: Sql): Promise<unknown> => {
       const idleMs = Math.min(Math.ceil(timeoutMs), TIMEOUT_MS_MAX);
-      const [{ record = null } = {}] = await sql.query<{ record?: string | null }>(BEGIN, [...step, idleMs]);
+      const [{ record = null } = {}] = await sql.query<{ record?: string | null }>(BEGIN, [...step, idleMs, origin]);
       if (record !== null) return record === "" ? undefined : (parseStored(record, () => true) ?? null);
       const result = await inner(sql);
       await sql.query(END, [...step, result === undefined ? "" : JSON.stringify(result)]);

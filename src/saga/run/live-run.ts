@@ -14,6 +14,7 @@ import type { JsonCompatible } from "../../database/value-codec.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Attributes } from "../attributes.ts";
+import { checkDepth, originOf } from "../chain-depth.ts";
 import type { Attempt } from "../context.ts";
 import type { Placement } from "../engine/queue-slots.ts";
 import { type Entry, encodeEntry, type JsonValue } from "../entry.ts";
@@ -65,8 +66,9 @@ export interface RunChange {
 export interface ChildId {
   readonly id: string;
   readonly parent: string;
-  /** The instance of its parent. */
+  /** The instance and the depth of its parent. */
   readonly instance: string;
+  readonly depth?: number | undefined;
 }
 
 export interface ChildRuns {
@@ -101,7 +103,7 @@ export interface RunHost {
 }
 
 export interface RunStart
-  extends Pick<RunHeader, "id" | "input" | "seed" | "createdMs" | "startMs" | "isUnchecked" | "traceparent"> {
+  extends Pick<RunHeader, "id" | "input" | "seed" | "createdMs" | "startMs" | "isUnchecked" | "traceparent" | "depth"> {
   readonly saga: AnySaga;
   readonly placement?: Placement | undefined;
   /** The journal entries, if another process started the run. */
@@ -448,7 +450,7 @@ export class LiveRun implements ProgramHost {
   }
 
   get sqlTarget(): SqlTarget {
-    return { ...this.#host.services.cluster, worker: this.#host.id };
+    return { ...this.#host.services.cluster, worker: this.#host.id, origin: originOf(this.run, this.#start.depth) };
   }
 
   stored(value: unknown): JsonValue {
@@ -457,7 +459,7 @@ export class LiveRun implements ProgramHost {
 
   async child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
     this.#hasLocks = true; // its locks are ours
-    const id = { id: `${this.run}/${path}`, parent: this.run, instance: this.instance };
+    const id = { id: `${this.run}/${path}`, parent: this.run, instance: this.instance, depth: this.#start.depth };
     return await this.#host.children.child(id, saga, input, signal);
   }
 
@@ -466,6 +468,8 @@ export class LiveRun implements ProgramHost {
     const { saga } = this.#start;
     let { input } = this.#beginning;
     try {
+      const hasBegun = this.prefix !== "" || this.#beginning.entries.some((entry) => "path" in entry);
+      if (!hasBegun && this.placement?.parent === undefined) checkDepth(this.#start.depth, saga.maxDepth);
       const source = this.prefix === "" ? inputSource(saga, this.#beginning.entries, this.#start.isUnchecked) : "given";
       // saga-input/checked-first
       if (source === "due") input = this.#json("the input", await checkedInput(saga, decodePayload(input)));

@@ -192,7 +192,8 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       const { compensate, isolation, ...rest } = options;
       if (typeof work !== "function") throw invalid(`do the step ${name}`, "its second argument must be a function");
       checkCompensation(name, compensate);
-      const step = clusterSqlStep(this.#host, work, { timeoutMs: ATTEMPT_TIMEOUT_MS, ...rest, compensate, isolation });
+      const { timeoutMs = ATTEMPT_TIMEOUT_MS } = rest;
+      const step = clusterSqlStep(this.#host, work, { timeoutMs, compensate, isolation });
       return this.#step(name, step.action, { ...rest, compensate: step.compensate });
     });
   }

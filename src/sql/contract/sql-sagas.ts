@@ -28,6 +28,8 @@ export interface SagaClient {
 
 /** The transaction in which a function is called. */
 export interface SagaCall extends SagaClient {
+  /** Identifies the run, if the transaction is one of its steps. */
+  readonly origin: string | undefined;
   /** Reads the newest values, and locks nothing. */
   read(keys: readonly Uint8Array[]): Promise<StoredValues>;
   /** Waits for transactions that write these keys, and reads them. They stay locked if none has a value. */

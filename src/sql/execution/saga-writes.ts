@@ -55,6 +55,7 @@ export function sagaCallOf({ owner, block }: SessionExecution): SagaCall {
   const { transaction } = block;
   return {
     ...sagaClientOf(owner),
+    origin: block.origin,
     read: (keys) => transaction.statement(true).getNewest(keys),
     reserve: (keys) => transaction.statement(true).reserve(keys),
     deferred: (name) => block.state.sagaWrites?.get(name),
