@@ -78,6 +78,8 @@ export interface RunJobOptions {
 export interface SubmitOptions extends RunJobOptions {
   /** For a job on the nodes that must be submitted only once. Default: a random id. */
   readonly id?: string;
+  /** Awaited after the upload has begun. If it fails, the job is not submitted. */
+  readonly confirm?: () => Promise<void>;
 }
 
 export type JobRunEvent =

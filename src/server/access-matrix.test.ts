@@ -208,6 +208,7 @@ const rows: Readonly<Record<string, Row>> = {
     "job-uploads": ["writer", staging],
     ...under("job-uploads/{}/", {
       renew: ["writer", {}, "job-uploads/staged/renew"],
+      abandon: ["writer", {}, "job-uploads/staged/abandon"],
       delete: ["writer", {}, "job-uploads/staged/delete"],
     }),
     jobs: ["writer", { header: job }],

@@ -54,6 +54,10 @@ export class JobClient {
     return (await this.#api.post(`job-uploads/${id}/renew`, {}, response, IDEMPOTENT)).isRenewed;
   }
 
+  async abandonUpload(id: string): Promise<void> {
+    await this.#api.post(`job-uploads/${id}/abandon`, {}, nothing, IDEMPOTENT);
+  }
+
   async deleteUpload(id: string): Promise<void> {
     await this.#api.post(`job-uploads/${id}/delete`, {}, nothing, IDEMPOTENT);
   }

@@ -74,6 +74,15 @@ test("a remote engine submits a job, and cancels it with its run", async () => {
   expect(await new SagaJobs({ urls: node.endpoints }).find(header.id)).toMatchObject({ type: "cancelled" });
 }, 400_000);
 
+test("saga-job/fenced: a submission that is abandoned after its confirmation fails", async () => {
+  const runner = new SagaJobs({ urls: node.endpoints });
+  const id = "ab".repeat(12);
+  const submitter = { signal: new AbortController().signal, confirm: () => runner.abandon(id) };
+  const submitted = runner.submit(id, join(folder, "count.ts"), { input: "books/in", output: "books/late" }, submitter);
+  await expect(submitted).rejects.toMatchObject({ code: "CONFLICT" });
+  expect(await runner.find(id)).toBeUndefined();
+}, 400_000);
+
 test("start() rejects job slots for a node that could not run jobs", async () => {
   await expect(start({ memory: true, jobSlots: 1 })).rejects.toMatchObject({ details: { field: "jobSlots" } });
 });

@@ -4,7 +4,7 @@ import { fileURLToPath } from "node:url";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type Credentials, ownerFilesByEndpoints } from "../../client/credentials.ts";
 import type { JobSettings } from "../../saga/job-settings.ts";
-import type { JobProgress, JobRunner } from "../../saga/run/job-step.ts";
+import type { JobProgress, JobRunner, Submitter } from "../../saga/run/job-step.ts";
 import type { JobClient, NodeEndpoints } from "./job-client.ts";
 
 /** It loads the code for jobs with the first of them. */
@@ -31,12 +31,16 @@ export class SagaJobs implements JobRunner {
     }
   }
 
-  async submit(id: string, file: string, settings: JobSettings, signal: AbortSignal): Promise<void> {
+  async submit(id: string, file: string, settings: JobSettings, submitter: Submitter): Promise<void> {
     const { runJobFile } = await import("../run-job.ts");
     const path = file.startsWith("file:") ? fileURLToPath(file) : file;
     if (!existsSync(path)) throw new AlthingError("REQUEST_INVALID", `Cannot run the job: this process has no ${path}`);
     const { urls: endpoints, credentials } = await this.#cluster();
-    await runJobFile(path, { ...settings, endpoints, credentials, id, signal, where: "nodes", detach: true });
+    await runJobFile(path, { ...settings, ...submitter, endpoints, credentials, id, where: "nodes", detach: true });
+  }
+
+  async abandon(id: string): Promise<void> {
+    await (await this.#jobs()).abandonUpload(id);
   }
 
   async cancel(id: string): Promise<void> {

@@ -102,6 +102,7 @@ export async function submitJob(
     const file = join(directory, "program.json");
     await writeFile(file, program);
     await jobs.beginUpload(header);
+    await options.confirm?.();
     const own = { ...header, stages: await uploadSideFiles(storage, header) };
     await storage.put(file, programPath(staging));
     await jobs.submit(own, s3);

@@ -136,6 +136,14 @@ export class JobStore {
     this.#warn(`removed the invalid row ${formatKey(row)}`);
   }
 
+  /** job-submit/abandoned-upload. The upload can no longer become a job, and its folder is removed later. */
+  async abandonUpload(id: string): Promise<void> {
+    await this.#transact(async (tx) => {
+      const upload = validRow<Upload>("upload", await tx.get(key("upload", id)));
+      if (upload !== undefined) tx.put(key("upload", id), pack({ ...upload, isAbandoned: true }));
+    });
+  }
+
   async deleteUpload(id: string): Promise<void> {
     await this.#transact((tx) => tx.delete(key("upload", id)));
   }

@@ -60,6 +60,10 @@ export function jobRoutes(jobs: JobAccess, guard: FileGuard | undefined): readon
       await jobs.requireUpload(principal, id);
       return { isRenewed: await store.renewUpload(id, Date.now()) };
     }),
+    byId("POST", "job-uploads/{}/abandon", async (principal, id) => {
+      await jobs.requireUpload(principal, id);
+      await store.abandonUpload(id);
+    }),
     byId("POST", "job-uploads/{}/delete", async (principal, id) => {
       await jobs.requireUpload(principal, id);
       await store.deleteUpload(id);

@@ -27,6 +27,11 @@ export class FakeJobs implements JobRunner {
     return Promise.resolve();
   }
 
+  /** A submission is complete at once. */
+  abandon(): Promise<void> {
+    return Promise.resolve();
+  }
+
   cancel(id: string): Promise<void> {
     this.#end(id, { type: "cancelled", reason: "the job was cancelled" })?.abort();
     return Promise.resolve();

@@ -51,6 +51,7 @@ async function trial(jobMs: number, cancelMs: number | undefined, crash: number)
     // It does not deduplicate, so a second submission shows.
     const runner: JobRunner = {
       find: (id) => around(() => jobs.find((job) => job.id === id)?.progress),
+      abandon: () => Promise.resolve(),
       cancel: (id) => around(() => end(id, 300, { type: "cancelled", reason: "cancelled" })),
       submit: (id) =>
         around(() => {
@@ -89,6 +90,44 @@ test.each([
   },
 );
 
+test.each(["before", "after"])(
+  "saga-job/fenced: a worker that is cut off %s it has announced a job cannot submit it once the run is cancelled",
+  async (when) => {
+    const rig = new SagaRig();
+    const resumed = Promise.withResolvers<void>();
+    let [isCutOff, isAnnounced, isSubmitted] = [false, false, false];
+    const stall = (at: string): Promise<void> | undefined => {
+      isCutOff ||= at === when;
+      return at === when ? resumed.promise : undefined;
+    };
+    const jobs: JobRunner = {
+      find: () => Promise.resolve(undefined),
+      cancel: () => Promise.resolve(),
+      abandon: () => Promise.resolve(void (isAnnounced = false)),
+      submit: async (_id, _file, _settings, { confirm }) => {
+        await stall("before");
+        isAnnounced = true;
+        await confirm();
+        await stall("after");
+        isSubmitted = isAnnounced;
+      },
+    };
+    rig.services = { jobs };
+    const report = saga("report", (ctx) => ctx.job("count", "count.ts"));
+    const cutOff = intercepted((_, call) => (isCutOff ? new Promise<never>(() => undefined) : call()));
+    const stale = rig.newEngine([report], rig.clock, cutOff, { timings: TIMINGS });
+    await rig.until(stale.open());
+    const run = await rig.until((await rig.engine([])).start(report, undefined));
+    await rig.when(() => isCutOff);
+    await rig.until(run.cancel());
+    await rig.until(rig.newEngine([report], rig.clock, undefined, { timings: TIMINGS }).open());
+    await rig.when(async () => (await run.status()).status === "aborted");
+    resumed.resolve();
+    await rig.until(sleep(rig.clock, 1_000));
+    expect(isSubmitted).toBe(false);
+  },
+);
+
 test("a failed job is an abort that the saga can catch, and a rehearsal runs each job once", async () => {
   const report = saga("report", async (ctx) => {
     const failed = await ctx.job("count", "bad.ts").catch((error: Error & { code: string }) => error.code);
@@ -122,8 +161,8 @@ test.each([
 ] as const)("a submission that fails with %s ends in %s, and the run can be cancelled", async (code, end) => {
   const rig = new SagaRig();
   const none = (): Promise<undefined> => Promise.resolve(undefined);
-  if (code !== undefined)
-    rig.services = { jobs: { find: none, cancel: none, submit: () => Promise.reject(new AlthingError(code, "no")) } };
+  const idle = { find: none, cancel: none, abandon: none };
+  if (code !== undefined) rig.services = { jobs: { ...idle, submit: () => Promise.reject(new AlthingError(code, "no")) } };
   const report = saga("report", (ctx) => ctx.job("count", "count.ts"));
   const run = await rig.until((await rig.engine([report])).start(report, undefined));
   expect(await rig.failureOf(run.result())).toMatchObject({ code: end });

@@ -4,11 +4,15 @@
  *
  * saga-job/derived-id. The id of a job is derived from the idempotency key of its step. So every attempt, in any
  *     process, finds the job of an earlier one instead of submitting another, and a cancellation needs no record of it.
+ * saga-job/fenced. No job is submitted after its step was withdrawn. A submission is announced, then its worker
+ *     confirms that it owns the run, and then it is completed. A withdrawal first abandons an announced submission. So a
+ *     worker that was suspended fails at the confirmation, or at the completion.
  */
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, hasCode, messageOf } from "../../base/errors.ts";
 import { sha256 } from "../../base/sha256.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
+import { withDeadline } from "../../ports/deadline.ts";
 import type { Attempt } from "../context.ts";
 import { invalid, SagaAbort, UsageError } from "../failure.ts";
 import type { JobSettings, JobStepResult } from "../job-settings.ts";
@@ -20,12 +24,20 @@ export type JobProgress =
   | { readonly type: "done"; readonly result: JobStepResult }
   | { readonly type: "failed" | "cancelled"; readonly reason: string };
 
+export interface Submitter {
+  readonly signal: AbortSignal;
+  /** Awaited once `abandon` would stop the submission, which fails if this does (saga-job/fenced). */
+  readonly confirm: () => Promise<void>;
+}
+
 /** The jobs of a cluster. */
 export interface JobRunner {
   /** Undefined: no job has this id. */
   find(id: string): Promise<JobProgress | undefined>;
   /** Submits the job that `file`, a path or a `file:` URL, exports. Has no effect if a job has this id. */
-  submit(id: string, file: string, settings: JobSettings, signal: AbortSignal): Promise<void>;
+  submit(id: string, file: string, settings: JobSettings, submitter: Submitter): Promise<void>;
+  /** Makes a submission fail that has called `confirm`, and is not complete. */
+  abandon(id: string): Promise<void>;
   /** Asks the job to end. Has no effect if it has ended. */
   cancel(id: string): Promise<void>;
 }
@@ -61,14 +73,17 @@ export function jobFileOf(name: string, file: unknown, hasPivoted: boolean): str
 export class JobSteps {
   readonly #runner: JobRunner;
   readonly #clock: Clock;
+  readonly #whenOwned: () => Promise<void>;
 
-  constructor(runner: JobRunner | undefined, clock: Clock) {
+  /** `whenOwned` resolves when this process certainly owns the run. It may never resolve. */
+  constructor(runner: JobRunner | undefined, clock: Clock, whenOwned: () => Promise<void>) {
     if (runner === undefined) {
       const next = "open the engine with a client from connect(), or with a node that has a port";
       throw new UsageError(`Cannot run a job: this engine has no connection to the nodes of a cluster; ${next}`);
     }
     this.#runner = runner;
     this.#clock = clock;
+    this.#whenOwned = whenOwned;
   }
 
   /** One attempt of the step. Its signal ends the wait, and not the job. */
@@ -95,8 +110,12 @@ export class JobSteps {
   }
 
   async #submit(id: string, file: string, settings: JobSettings, signal: AbortSignal): Promise<void> {
+    const confirm = async (): Promise<void> => {
+      await withDeadline(this.#clock, "submit the job", { signal }, this.#whenOwned);
+      signal.throwIfAborted();
+    };
     try {
-      await this.#runner.submit(id, file, settings, signal);
+      await this.#runner.submit(id, file, settings, { signal, confirm });
     } catch (cause) {
       // The request of a crashed process may have arrived meanwhile. Its job may even have written the output.
       if ((await this.#runner.find(id)) !== undefined) return;
@@ -111,6 +130,7 @@ export class JobSteps {
     const id = jobIdOf(key);
     for (let isCancelled = false; isNeeded(); await sleep(this.#clock, POLL_MS)) {
       try {
+        if (!isCancelled) await this.#runner.abandon(id); // saga-job/fenced
         const found = await this.#runner.find(id);
         if (found?.type === "done") return { type: "done", data: encodePayload(found.result) };
         if (found?.type !== "running") return undefined;

@@ -411,7 +411,7 @@ export class LiveRun implements ProgramHost {
   }
 
   jobs(): JobSteps {
-    return new JobSteps(this.#host.services.jobs, this.#host.clock);
+    return new JobSteps(this.#host.services.jobs, this.#host.clock, () => this.#host.mayBegin(this.run));
   }
 
   publish(what: Publication, nextCall: () => string): void {
