@@ -71,9 +71,12 @@ export function putState(tx: RowWriter, id: string, state: RunState, last = ""):
   );
 }
 
-export function setFree(tx: RowWriter, { id, saga, version }: RunHeader, state: RunState): void {
+/** The value of the row that lists a run as free, if it has never had an owner. It then has no entries. */
+export const NEVER_OWNED = "new";
+
+export function setFree(tx: RowWriter, { id, saga, version }: RunHeader, state: RunState, mark = ""): void {
   putState(tx, id, { ...state, owner: "" });
-  tx.put(key("dispatch", "free", saga, version, id), "");
+  tx.put(key("dispatch", "free", saga, version, id), mark);
 }
 
 function shortened(tx: RowWriter, id: string, part: string, text: JsonValue): string | null {

@@ -120,7 +120,7 @@ test.each(["before", "after"])(
     const run = await rig.until((await rig.engine([])).start(report, undefined));
     await rig.when(() => isCutOff);
     await rig.until(run.cancel());
-    await rig.until(rig.newEngine([report], rig.clock, undefined, { timings: TIMINGS }).open());
+    await rig.until(rig.newEngine([report], rig.clock, (journal) => journal, { timings: TIMINGS }).open());
     await rig.when(async () => (await run.status()).status === "aborted");
     resumed.resolve();
     await rig.until(sleep(rig.clock, 1_000));
@@ -162,7 +162,8 @@ test.each([
   const rig = new SagaRig();
   const none = (): Promise<undefined> => Promise.resolve(undefined);
   const idle = { find: none, cancel: none, abandon: none };
-  if (code !== undefined) rig.services = { jobs: { ...idle, submit: () => Promise.reject(new AlthingError(code, "no")) } };
+  if (code !== undefined)
+    rig.services = { jobs: { ...idle, submit: () => Promise.reject(new AlthingError(code, "no")) } };
   const report = saga("report", (ctx) => ctx.job("count", "count.ts"));
   const run = await rig.until((await rig.engine([report])).start(report, undefined));
   expect(await rig.failureOf(run.result())).toMatchObject({ code: end });
