@@ -25,6 +25,7 @@ beforeAll(async () => {
     sql: { user: "boss", password: PASSWORD },
   });
   url = `postgres://boss:${encodeURIComponent(PASSWORD)}@${node.server.address}/althing`;
+  await node.connectSql("boss"); // it loads the SQL modules, which can exceed the client's timeout on a busy machine
   await client.sql.exec(`create table log (run text, n int check (n >= 0));
     create table items (id int primary key, name text, at timestamp, tags jsonb)`);
 });
