@@ -8,7 +8,6 @@ import { warn } from "./notices.ts";
 import { sagaCallOf, sagasOf, throwAsSqlError } from "./saga-writes.ts";
 import type { SessionExecution } from "./session-context.ts";
 import { checkWritable, restricted } from "./statement-permissions.ts";
-import { changeSetting } from "./transaction-settings.ts";
 import { wallMsOf } from "./wall-micros.ts";
 
 type Work = (sagas: SqlSagas, call: SagaCall, args: Arguments, execution: SessionExecution) => Promise<SqlValue>;
@@ -92,17 +91,14 @@ export const sagaFunctions: readonly SessionFunction[] = [
     });
   }),
   // For `ctx.sql`.
-  sagaFunction(
-    `begin_step(${STEP}, timeout_ms int4, origin? text) text`,
-    async (sagas, call, args, { owner, block }) => {
-      // A worker that is suspended must not keep its locks from the next owner of the run.
-      changeSetting(owner, "idle_in_transaction_session_timeout", String(numberOf(args["timeout_ms"])), true);
-      const record = await sagas.beginStep(call, stepOf(args));
-      // Only with the permission: an origin can park the runs that the transaction causes.
-      block.origin = (textOf(args["origin"]) ?? stepOf(args).run).slice(0, ORIGIN_CHARS_MAX);
-      return record ?? null;
-    },
-  ),
+  sagaFunction(`begin_step(${STEP}, timeout_ms int4, origin? text) text`, async (sagas, call, args, { block }) => {
+    // A worker that is suspended must not keep its locks from the next owner of the run.
+    block.idleLimitMs = Math.max(1, numberOf(args["timeout_ms"]) ?? 0);
+    const record = await sagas.beginStep(call, stepOf(args));
+    // Only with the permission: an origin can park the runs that the transaction causes.
+    block.origin = (textOf(args["origin"]) ?? stepOf(args).run).slice(0, ORIGIN_CHARS_MAX);
+    return record ?? null;
+  }),
   sagaFunction(`end_step(${STEP}, record text) void`, async (sagas, call, args) => {
     sagas.endStep(call, stepOf(args), textOf(args["record"]) ?? "");
     return "";

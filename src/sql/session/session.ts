@@ -160,7 +160,7 @@ export class Session implements SqlSession, SessionContext {
 
   get idleLimitMs(): number {
     const { idleMs, idleInTransactionMs } = this.settings.timeouts;
-    return this.transaction === "none" ? idleMs : idleInTransactionMs;
+    return this.transaction === "none" ? idleMs : (this.#block?.idleLimitMs ?? idleInTransactionMs);
   }
 
   get settings(): SessionSettings {
@@ -528,7 +528,7 @@ export class Session implements SqlSession, SessionContext {
     if (this.#isClosed) return;
     if (this.#block === undefined && this.portals.size === 0) this.budget.release();
     const { idleMs, idleInTransactionMs } = this.settings.timeouts;
-    const limitMs = this.#block === undefined ? idleMs : idleInTransactionMs;
+    const limitMs = this.#block === undefined ? idleMs : (this.#block.idleLimitMs ?? idleInTransactionMs);
     this.#idleTimer?.cancel();
     this.#idleTimer = limitMs === 0 ? undefined : this.services.clock.timer(limitMs, () => void this.close());
   }

@@ -110,6 +110,8 @@ export class TransactionBlock {
   isFailed = false;
   /** The run whose `ctx.sql` step this transaction is. Its events record that, so that loops are found. */
   origin: string | undefined;
+  /** Replaces `idle_in_transaction_session_timeout` for a step. SET LOCAL would discard the caches of the settings. */
+  idleLimitMs: number | undefined;
   /** A statement has run, so the level is fixed. */
   isUsed = false;
   /** The rows that its statements have changed since it last yielded to the event loop. */
