@@ -27,6 +27,6 @@ export const depthOfStart = (origin: string | undefined, delayMs: number): numbe
 /** saga-start/bounded-depth. Throws an error that parks the run. */
 export function checkDepth(depth = 0, maxDepth: number = DEPTH_MAX): void {
   if (depth <= maxDepth) return;
-  const cause = `a chain of more than ${maxDepth} runs has led to this one, so a saga probably triggers itself in a loop`;
+  const cause = `a chain of more than ${maxDepth} runs has led to it, so a saga probably triggers itself in a loop`;
   throw new UsageError(`${cause}; cancel the run, or raise maxDepth of its saga and resume it`);
 }

@@ -135,7 +135,7 @@ describe("ctx.sql", () => {
   test("saga-start/bounded-depth: a saga that a trigger starts from the step of its child is parked", async () => {
     await client.sql.exec(`create table again (n int);
       create function again() returns trigger language plpgsql as $$ begin
-        if new.n < 6 then perform althing.start('again', to_jsonb(new.n), 'again-' || new.n, namespace => 'steps'); end if;
+        perform althing.start('again', to_jsonb(new.n), 'again-' || new.n, namespace => 'steps') where new.n < 6;
         return null;
       end $$;
       create trigger again after insert on again for each row execute function again()`);

@@ -5,8 +5,8 @@
  * saga-job/derived-id. The id of a job is derived from the idempotency key of its step. So every attempt, in any
  *     process, finds the job of an earlier one instead of submitting another, and a cancellation needs no record of it.
  * saga-job/fenced. No job is submitted after its step was withdrawn. A submission is announced, then its worker
- *     confirms that it owns the run, and then it is completed. A withdrawal first abandons an announced submission. So a
- *     worker that was suspended fails at the confirmation, or at the completion.
+ *     confirms that it owns the run, and then it is completed. A withdrawal first abandons an announced submission.
+ *     So a worker that was suspended fails at the confirmation, or at the completion.
  */
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { AlthingError, type ErrorCode, hasCode, messageOf } from "../../base/errors.ts";
