@@ -60,6 +60,7 @@ export function fileOptionsOf({
     return value;
   };
   const delimiter = given.get("delim")?.replace(/^\\t$/, "\t");
+  // oxlint-disable-next-line no-control-regex -- Hive separates fields with U+0001
   if (delimiter !== undefined && !/^[\t\x01-\x09 !#-~]$/.test(delimiter))
     throw invalid("the delimiter must be one ASCII character, and not a quote or a line break");
   return { format, delimiter, header: flag("header"), hasFilename: flag("filename"), isAllText: flag("all_varchar") };
