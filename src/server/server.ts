@@ -318,11 +318,7 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   metrics.addSource(() => accessMetrics(node.audit.counts, node.access.counts));
   if (data !== undefined) {
     const { keyspace, sqlMemory, sqlCounts, catalogLeaseCounts } = data;
-    // A read would create the keyspace.
-    const isResponsible = (): boolean => node.group.leader === node.group.nodeId && keyspace.tabletCount !== 0;
-    const changeLogs = new ChangeLogUpkeep({ ...ports, tasks: node.tasks }, keyspace.service, isResponsible);
-    scope.defer(() => changeLogs.task.stop());
-    metrics.addSource(() => changeLogs.metrics());
+    metrics.addSource(() => data.changeLogs.metrics());
     metrics.addSource(() => transactionMetrics(keyspace.transactionOutcomes, keyspace.openTransactions));
     metrics.addSource(() => replicationMetrics(data.replication.controller));
     metrics.addSource(() => diskMetrics(node.files?.local.disks ?? []));
@@ -368,6 +364,7 @@ interface MetricSources {
   readonly sqlMemory: MemoryPool;
   readonly sqlCounts: StatementCounts;
   readonly catalogLeaseCounts: CatalogLeaseCounts;
+  readonly changeLogs: ChangeLogUpkeep;
 }
 
 /** Undefined on an acceptor, which stores no data. */
@@ -440,8 +437,13 @@ function dataServices(
     cancel: (processId, key) => sql.cancel(processId, key),
   });
   const outbound = new NodeOutbound({ allowPrivate: true }); // event-access/webhooks
+  // A read would create the keyspace.
+  const isResponsible = (): boolean => node.group.leader === self && keyspace.tabletCount !== 0;
+  const changeLogs = new ChangeLogUpkeep({ ...ports, tasks: node.tasks }, keyspace.service, isResponsible);
+  scope.defer(() => changeLogs.task.stop());
   return {
     keyspace,
+    changeLogs,
     events: scope.own(openEvents({ node, ports, sql, outbound, bodyOf: eventMessage })),
     auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),
     settings: node.coordination.settings,

@@ -20,6 +20,8 @@ export interface EventDispatcherOptions
   readonly ports: EventRunsOptions["ports"] & TaskPorts & Pick<WebhookCallsOptions, "clock">;
   readonly subscriptions: Subscriptions;
   readonly directory: Pick<Directory, "get" | "onChange">;
+  /** While it is false there are no subscriptions, and a read would create the keyspace. */
+  readonly hasKeyspace: () => boolean;
   readonly meta: {
     readonly nodeId: number;
     readonly leader: number | undefined;
@@ -88,8 +90,8 @@ export class EventDispatcher {
   }
 
   async #scan(): Promise<StepResult> {
-    const { subscriptions } = this.#options;
-    const all = this.#isLeader ? await subscriptions.all() : [];
+    const { subscriptions, hasKeyspace } = this.#options;
+    const all = this.#isLeader && hasKeyspace() ? await subscriptions.all() : [];
     if (this.#task.signal.aborted) return "done";
     const logs = new Set(all.map(({ log }) => log));
     for (const [log, { task }] of this.#deliveries) {

@@ -32,6 +32,7 @@ export function openEvents({ node, ports, sql, ...calls }: NodeEventsOptions): N
     ...calls,
     ports: { ...ports, tasks },
     subscriptions,
+    hasKeyspace: () => keyspace.tabletCount > 0,
     meta,
     encryption,
   });
