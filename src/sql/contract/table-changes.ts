@@ -10,7 +10,7 @@ export interface TableSubscriptions {
    * Every transaction that commits after this call has resolved appends its changes of the table, or of its partitions,
    * to `log`, which must exist. Waits for the transactions that are writing to the table. Idempotent. `table` is SQL:
    * `orders`, `shop."Orders"`. Fails with SqlError: 42P01; 42809 if it is no permanent table; 42501 unless the user has
-   * SELECT and TRIGGER on it, and is exempt from its row security.
+   * SELECT and TRIGGER on it, and is exempt from its row security. Detaches `log` from any other table.
    */
   subscribe(table: string, log: string): Promise<TableName>;
   /** Detaches `log` from all tables, and does not drop it. Idempotent. The caller checks permissions. */

@@ -170,6 +170,7 @@ export class CapturedChanges implements PendingWrites, RowRecorder {
     if (changes.length === 0) return;
     const id = `${this.#id}${phase}${(this.#entries++).toString(36).padStart(7, "0")}`;
     const entry = encodeTableChanges({ table, changes, origin: this.#origin });
+    this.#environment.budget.checkCapacity(entry.length * logs.length); // all copies are made in one step
     for (const log of logs)
       for (const [key, part] of entryRows(log, id, entry)) this.#writes.add(encodeTuple(key), part);
   }

@@ -5,6 +5,7 @@ import { ChangeLogs } from "../../database/changes/change-logs.ts";
 import { CHANGE_ROWS } from "../../database/changes/log-rows.ts";
 import { collected } from "../../database/testing/memory-database.ts";
 import { byteValues } from "../../database/value-codec.ts";
+import { MemoryPool } from "../budget/memory-pool.ts";
 import type { FeedPage } from "../contract/feed-pages.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import { decodeTableChanges, rowAsJson } from "../contract/table-changes.ts";
@@ -128,6 +129,43 @@ describe("the change feed", () => {
       }
     },
   );
+
+  it.each([
+    ["small statements", eagerLeases],
+    ["large statements and values", withBatchesOf(4, 1_000)],
+  ])("feed/every-write: has the rows that one statement changes twice or indirectly, with %s", async (_, options) => {
+    const { ok, expectEqual } = await setUp(
+      `create table up (id int primary key, other int unique);
+      create table t (id int primary key, v text, a int references up on delete set null on update cascade,
+        b int references up (other) on delete cascade on update cascade,
+        c int references t on delete cascade on update cascade);
+      create table shared (id int primary key references up (other) on update cascade on delete cascade, v text,
+        a int references up on update cascade on delete set null);
+      create function touch(int) returns int language sql as $$ update t set v = v || '+' where id = $1 returning 1 $$;
+      create publication p for all tables`,
+      options,
+    );
+    await ok(createSlot("s"));
+    for (const statement of [
+      `insert into up select g, g from generate_series(1, 12) g`,
+      `insert into t select g, repeat('ä', 2000), g, g, g from generate_series(1, 12) g`,
+      `insert into shared select g, repeat('ö', 2000), g from generate_series(1, 12) g`,
+      `delete from up where id = 1`,
+      `update up set id = -id, other = -other where id = 2`,
+      `update up set id = id + 100, other = other + 100 where id > 2`,
+      `update t set id = id + 50`,
+      `with added as (insert into t values (7, 'new') returning id) select touch(id) from added`,
+      `do $$ begin update t set v = 'kept' where id = 53; begin delete from up; raise 'x';
+         exception when others then update t set v = 'handled' where id = 54; end; end $$`,
+      `delete from up using t where up.id = t.a and t.id > 55`,
+    ]) {
+      await ok(statement);
+      await expectEqual("t", "id, v, a, b, c", statement);
+      await expectEqual("shared", "id, v, a", statement);
+    }
+    await ok("create table made as select g id from generate_series(1, 1) g");
+    await expectEqual("made", "id");
+  });
 
   it("feed/no-missed-writer, feed/consistent-point: a new slot and its snapshot include an open writer once", async () => {
     const { server, reader, ok, last, replica, expectEqual } = await setUp(SCHEMA);
@@ -266,6 +304,27 @@ describe("the change feed", () => {
       return changes.map((it) => [it.type, rowAsJson(table, "old" in it ? it.old : "new" in it ? it.new : [])]);
     });
     expect(rows).toEqual(["insert", "delete"].map((type) => [type, { id: 200, v: "é" }]));
+  });
+
+  it("counts the copies for all subscribers as memory of the statement", async () => {
+    const pool = new MemoryPool({ bytesMax: 8_000_000, statementBytesMax: 2_000_000 });
+    const { ok, last } = await setUp("create table t (v text); create publication p for table t", { pool });
+    const insert = "insert into t values (repeat(chr(1), 100000))";
+    await ok(createSlot("s"));
+    await ok(insert);
+    for (const name of "abc") await ok(createSlot(name));
+    expect(await last(insert)).toBe("53200 out of memory");
+  });
+
+  it("moves a subscriber to the table that has its name now", async () => {
+    const { server, session, ok, logs } = await setUp("create table t (id int)");
+    const log = await server.until(server.cluster.db.transaction((tx) => logs.create(tx, { kind: "test", name: "t" })));
+    await server.until(session.session.subscriptions.subscribe("t", log));
+    await ok("alter table t rename to old; create table t (id int)");
+    await server.until(session.session.subscriptions.subscribe("t", log));
+    await ok("insert into old values (1); insert into t values (2)");
+    const { entries } = await server.until(logs.read(log));
+    expect(entries.map(({ bytes }) => decodeTableChanges(bytes).table.name)).toEqual(["t"]);
   });
 
   it("feed/confirmed-after-commit: the LSN after a message confirms no unfinished or later transaction", () => {

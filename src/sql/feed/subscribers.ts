@@ -126,15 +126,19 @@ export async function subscribeTable(session: SessionContext, name: string, log:
   if (isKnown(current)) return tableNameOf(current, table);
   return await changeOwnSubscribers(session, (change) => {
     const found = tableNameOf(change.catalog, checked(change.catalog));
-    if (!isKnown(change.catalog)) addSubscriber(change, { name: log, log, table: oid });
+    if (isKnown(change.catalog)) return found;
+    detach(change, log); // from a table that had this name before
+    addSubscriber(change, { name: log, log, table: oid });
     return found;
   });
 }
 
 /** Implements `TableSubscriptions.unsubscribe`. */
 export async function unsubscribeTables(session: SessionContext, log: string): Promise<void> {
-  await changeOwnSubscribers(session, (change) => {
-    const own = subscribersOf(change.catalog).filter((it) => it.log === log && it.table !== undefined);
-    change.drop(...own.map(({ oid }) => oid));
-  });
+  await changeOwnSubscribers(session, (change) => detach(change, log));
+}
+
+function detach(change: CatalogChange, log: string): void {
+  const own = subscribersOf(change.catalog).filter((it) => it.log === log && it.table !== undefined);
+  change.drop(...own.map(({ oid }) => oid));
 }
