@@ -122,6 +122,8 @@ describe("object-event/every-path", () => {
       await world.store.rename("photos", "out/", "in/b/");
       await world.store.delete(world.nameOf("in/b/c"));
       expect(await taken()).toEqual(["created rename in/b/c 1"]);
+      await subscribe(world);
+      await expect(world.store.rename("photos", "in/b/", "out/")).rejects.toThrow("one rename can report 1 files");
     }, TUNING));
 });
 

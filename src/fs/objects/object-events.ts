@@ -38,7 +38,7 @@ export interface ObjectEvent {
   readonly origin?: string | undefined;
 }
 
-/** object-event/every-path. One transaction writes their events. */
+/** object-event/every-path. One transaction writes their events, so the subscribers share this number. */
 export const RENAMED_FILES_MAX = 10_000;
 
 /** Throws SyntaxError. */
@@ -114,10 +114,12 @@ export class ObjectEvents {
   ): Promise<void> {
     const overlaps = ({ prefix }: BucketSubscriber): boolean =>
       [from, to].some((folder) => folder.startsWith(prefix) || prefix.startsWith(folder));
-    if (from === to || bucket.subscribers?.some(overlaps) !== true) return;
-    const { files } = await listTree(names, work.rows, bucket.id, { prefix: to, limit: this.#renamedMax + 1 });
-    if (files.length > this.#renamedMax) {
-      const why = `the bucket has subscribers, and one rename can report ${this.#renamedMax} files to them`;
+    const told = bucket.subscribers?.filter(overlaps).length ?? 0;
+    if (from === to || told === 0) return;
+    const filesMax = Math.floor(this.#renamedMax / told);
+    const { files } = await listTree(names, work.rows, bucket.id, { prefix: to, limit: filesMax + 1 });
+    if (files.length > filesMax) {
+      const why = `the bucket has subscribers, and one rename can report ${filesMax} files to them`;
       const next = "nothing was changed; move its subfolders or files separately";
       throw new ObjectStoreError("precondition-failed", `Cannot rename ${from} to ${to}: ${why}; ${next}`);
     }
