@@ -85,6 +85,7 @@ export async function restoreBucket(
   const isLessened = isCopy && (policy !== undefined || old.settings.lifecycle.length > 0);
   const warnings = isLessened ? ["The bucket policy and lifecycle rules are not restored under another name"] : [];
   if (isCopy && objectLock !== undefined) warnings.push("Object lock is not restored under another name");
+  if (old.subscribers !== undefined) warnings.push("Notifications and the subscriptions of sagas are not restored");
   if (!isStaged) return { name: newName, objects, warnings };
   for await (const page of objectsIn(source, paths)) {
     const queue = page.values();

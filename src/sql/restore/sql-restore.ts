@@ -24,7 +24,7 @@ import {
   type SqlDatabase,
 } from "../catalog/catalog-store.ts";
 import { CatalogVersion } from "../catalog/catalog-version.ts";
-import { isCopied } from "../catalog/publications.ts";
+import { isCopied, subscribersOf } from "../catalog/publications.ts";
 import { type CatalogObject, TEMPORARY_SCHEMA_OID } from "../catalog/relation.ts";
 import { withStorages } from "../catalog/storage-copy.ts";
 import type { SqlRestoreRequest, SqlRestoreResult, SqlRestorer } from "../contract/sql-restore.ts";
@@ -155,7 +155,8 @@ export class SqlRestore implements SqlRestorer {
     return {
       name,
       objects,
-      warnings: [],
+      warnings:
+        subscribersOf(old).length === 0 ? [] : ["Replication slots and the subscriptions of sagas are not restored"],
       check: async () => {
         if ((await store.databases()).some((it) => it.name === name)) throw nameTaken(`database "${name}"`);
       },
