@@ -1,4 +1,4 @@
-/** The subscriptions of sagas and webhooks, as in `althing events list`. */
+/** The subscriptions of sagas and webhooks, and the replication slots, as in `althing events list`. */
 import type { JSX } from "preact";
 import type { ListedSubscription } from "../../src/protocols/api/event-routes.ts";
 import { formatBytes } from "../data/format.ts";

@@ -10,7 +10,7 @@ import { connect } from "../client.ts";
 import { ChangeLogs } from "../database/changes/change-logs.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { NodeRandom } from "../host/node-random.ts";
-import { Subscriptions } from "../node/events/subscriptions.ts";
+import { CHANGED_ENTRY, Subscriptions } from "../node/events/subscriptions.ts";
 import type { AnySaga } from "../saga/saga.ts";
 import { type FileEvent, openEngine, saga, type TableEvent } from "../saga.ts";
 import { type Account, SecuredNode } from "./testing/secured-node.ts";
@@ -257,4 +257,52 @@ test("a backlog that overflows is discarded visibly, and does not affect writers
   await client.files.removeBucket("busy");
   await small.setWebhook({ name: "closed", url: "http://127.0.0.1:2" }); // wakes the dispatcher
   await vi.waitFor(async () => expect(await small.get("s3:busy/a")).toBeUndefined(), WAIT);
+});
+
+test("a bucket does not inherit the backlog of a deleted one for another webhook", async () => {
+  const { subscriptions } = node.server.events ?? expect.unreachable();
+  const configure = async (webhook: string): Promise<string | undefined> => {
+    await subscriptions.setWebhook({ name: webhook, url: "http://127.0.0.1:1" });
+    const notification = { id: "a", element: "", arn: "", webhook, events: ["s3:ObjectCreated:*"] };
+    await subscriptions.setNotifications(
+      "reused",
+      [{ ...notification, prefix: "", suffix: "", types: ["created"] }],
+      "",
+    );
+    return (await subscriptions.get("s3:reused/a"))?.log;
+  };
+  await client.files.createBucket("reused");
+  const log = await configure("first");
+  await client.files.write("reused/private", "text");
+  expect(await configure("second")).toBe(log);
+  await client.files.remove("reused", { recursive: true });
+  await client.files.removeBucket("reused");
+  await client.files.createBucket("reused");
+  expect(await configure("second")).toBe(log);
+  await client.files.removeBucket("reused");
+  await client.files.createBucket("reused");
+  expect(await configure("third")).not.toBe(log);
+});
+
+test("feed/replication-role: slots are listed and removed with the subscriptions", async () => {
+  const [watcher, other] = [await node.addUser("wim", "monitor,operate cluster"), await node.addUser("oda")];
+  await client.sql`select pg_create_logical_replication_slot('search', 'pgoutput')`;
+  expect((await cli(watcher, "list")).stdout).toMatch(/slot:althing\/search +publications in althing .* active/);
+  expect((await cli(other, "list")).stdout).not.toContain("search");
+  for (const account of [watcher, other])
+    expect((await cli(account, "remove", "slot:althing/search")).stderr).toContain("permission denied");
+  expect(await cli(ada, "remove", "slot:althing/search")).toMatchObject({ code: 0 });
+  expect((await cli(ada, "remove", "slot:althing/search")).stderr).toContain("does not exist");
+  expect((await cli(ada, "list")).stdout).not.toContain("search");
+});
+
+test("a node without a port maintains change logs, and the dispatcher does not create its keyspace", async () => {
+  const alone = await SecuredNode.open({ listen: false });
+  onTestFinished(() => alone.close());
+  const { tasks, coordination, keyspace } = alone.server.node;
+  const stepsOf = (task: string): number | undefined => tasks.list().find(({ name }) => name === task)?.steps;
+  expect.soft(stepsOf("change-logs")).toBeDefined();
+  await coordination.directory.update({ expect: [], changes: [{ name: CHANGED_ENTRY, bytes: Uint8Array.of(1) }] });
+  await vi.waitFor(() => expect(stepsOf("event-dispatch")).toBeGreaterThan(0), WAIT);
+  expect(keyspace?.tabletCount).toBe(0);
 });

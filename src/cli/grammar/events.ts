@@ -8,10 +8,10 @@ const WEBHOOK = "the webhook's name, as in arn:althing:sqs::NAME:webhook";
 export function defineEvents(program: Command): void {
   const events = group(program, "events", "show and remove subscriptions to tables and buckets");
   clientCommand(events.command("list"))
-    .description("list the subscriptions of sagas and webhooks, with their backlogs")
+    .description("list the subscriptions of sagas and webhooks, and the replication slots, with their backlogs")
     .action(oneShot(async () => (await commands()).list));
   clientCommand(events.command("remove"))
-    .description("remove a subscription, and discard its undelivered events")
+    .description("remove a subscription or a slot, and discard its undelivered events")
     .argument("<name>", "the subscription's name, as `events list` prints it")
     .action(oneShot(async () => (await commands()).remove));
   const webhook = group(events, "webhook", "manage the URLs that bucket notifications may use");

@@ -28,6 +28,7 @@ import {
   comparePositions,
   cursorKey,
   decodePosition,
+  decodeState,
   EntryIds,
   encodeJson,
   endOfCommit,
@@ -232,6 +233,16 @@ export class ChangeLogs {
     return head && statusOf(log, head);
   }
 
+  /** The logs whose owner is of this kind. */
+  statuses(kind: string): Promise<readonly LogStatus[]> {
+    return this.#sequencer.transaction(async (calls) => {
+      const statuses: LogStatus[] = [];
+      for (const [log, state] of await this.#states(calls))
+        if (decodeState(state).owner.kind === kind) statuses.push(statusOf(log, await headOf(calls, log)));
+      return statuses;
+    });
+  }
+
   /**
    * Orders and trims all logs, invalidates those over their limit, and deletes the entries of dropped logs. One node
    * calls it every few seconds. `onError` receives the failure of a single log.
@@ -251,14 +262,23 @@ export class ChangeLogs {
     return statuses;
   }
 
-  /** Lists the logs, and deletes a page of the entries that belong to none of them. */
-  async #sweep(calls: TransactionCalls): Promise<{ readonly logs: readonly string[]; readonly hasDeleted: boolean }> {
-    const logs: string[] = [];
+  /** The encoded states, by log. */
+  async #states(calls: TransactionCalls): Promise<ReadonlyMap<string, Uint8Array>> {
+    const states = new Map<string, Uint8Array>();
     for (let rest: KeyRange | undefined = areaRange("log"); rest !== undefined; ) {
       const page = await this.#sequencer.scan(calls, rest);
-      logs.push(...page.rows.map(([key]) => decodeTuple(key)[2]).filter((log) => typeof log === "string"));
+      for (const [key, state] of page.rows) {
+        const log = decodeTuple(key)[2];
+        if (typeof log === "string") states.set(log, state);
+      }
       rest = page.hasMore ? { from: afterPage(page), to: rest.to } : undefined;
     }
+    return states;
+  }
+
+  /** Lists the logs, and deletes a page of the entries that belong to none of them. */
+  async #sweep(calls: TransactionCalls): Promise<{ readonly logs: readonly string[]; readonly hasDeleted: boolean }> {
+    const logs = [...(await this.#states(calls)).keys()];
     for (const area of ["inbox", "ordered"] as const) {
       const [all, used] = [areaRange(area), logs.map((log) => areaRange(area, log))];
       for (const [i, from] of [all.from, ...used.map(({ to }) => to ?? all.from)].entries()) {

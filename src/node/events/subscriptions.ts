@@ -8,7 +8,7 @@
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import type { Directory } from "../../coordination/directory.ts";
-import type { ChangeLogs } from "../../database/changes/change-logs.ts";
+import type { ChangeLogs, LogStatus } from "../../database/changes/change-logs.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import { retryIdempotent } from "../../database/retry-idempotent.ts";
@@ -86,6 +86,11 @@ export class Subscriptions {
     return { subscription, state, backlogBytes: log?.bytes ?? 0 };
   }
 
+  /** The logs of the replication slots of all databases. Their owners are named DATABASE/SLOT. */
+  async slots(): Promise<readonly LogStatus[]> {
+    return await this.#options.logs.statuses("slot");
+  }
+
   /** Idempotent. `tables` has the caller's permissions. Fails with NOT_FOUND, CONFLICT, and as `tables` does. */
   async subscribe(request: SubscribeRequest, user = "", tables: TableLogs = this.#options.tables): Promise<Subscribed> {
     const { source } = request;
@@ -99,7 +104,10 @@ export class Subscriptions {
         if (isFinal) await this.#change((tx) => this.#dropIf(tx, name, isUnused));
         throw error;
       });
-      row = await this.#change((tx) => this.#declare(tx, request, user, log));
+      row = await this.#change((tx) => this.#declare(tx, request, user, log)).catch(async (error: unknown) => {
+        if (hasCode(error, "CONFLICT")) await this.#options.tables.detach(source.database, log); // it was removed
+        throw error;
+      });
     }
     return { hasOverflowed: (await this.status(row)).state === "overflowed" };
   }
@@ -135,9 +143,13 @@ export class Subscriptions {
   /** Discards the events that were not delivered yet. */
   async remove(subscription: Subscription): Promise<void> {
     const { name, log } = subscription;
-    if (subscription.type === "saga" && "table" in subscription.source)
-      await this.#options.tables.detach(subscription.source.database, log);
+    const detach = async (): Promise<void> => {
+      if (subscription.type === "saga" && "table" in subscription.source)
+        await this.#options.tables.detach(subscription.source.database, log);
+    };
+    await detach();
     await this.#change((tx) => this.#dropIf(tx, name, (now) => now.log === log));
+    await detach(); // an engine that has opened meanwhile has attached the log again
   }
 
   /** Removes a notification whose bucket was deleted. The caller has delivered its events. */
@@ -176,7 +188,11 @@ export class Subscriptions {
     await this.#change(async (tx) => {
       const kept = new Map<string, WebhookSubscription>();
       for (const row of await notificationsOf(tx, bucket)) {
-        const isWanted = notifications.some(({ id }) => id === row.notification.id);
+        // The events of a deleted bucket with this name must not go to another webhook.
+        const isCurrent = await isInBucket(tx, bucket, row.log);
+        const isWanted = notifications.some(
+          ({ id, webhook }) => id === row.notification.id && (isCurrent || webhook === row.notification.webhook),
+        );
         if (isWanted && (await logs.status(row.log))?.isInvalid === false) kept.set(row.name, row);
         else await this.#dropIf(tx, row.name, () => true);
       }

@@ -1,7 +1,6 @@
-/** Attaches the logs of subscriptions to tables, in a SQL session of their own. */
+/** Attaches the logs of subscriptions to tables, and drops replication slots, in a SQL session of their own. */
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
-import type { SqlListener, SqlPermissions, SqlServer } from "../../sql/contract/sql-session.ts";
-import type { TableSubscriptions } from "../../sql/contract/table-changes.ts";
+import type { SqlListener, SqlPermissions, SqlServer, SqlSession } from "../../sql/contract/sql-session.ts";
 import { hasState, SqlError } from "../../sql/sql-error.ts";
 import type { TableLogs } from "./subscriptions.ts";
 
@@ -15,37 +14,48 @@ const NODE: TableClient = { user: "althing", permissionsOf: () => undefined };
 const ignore = (): void => undefined;
 const listener: SqlListener = { notice: ignore, notification: ignore, setting: ignore };
 
-export function tableLogs(sql: Pick<SqlServer, "open">, client: TableClient = NODE): TableLogs {
-  const inSession = async (database: string, work: (tables: TableSubscriptions) => Promise<unknown>): Promise<void> => {
-    const permissions = client.permissionsOf(database);
-    const session = await sql.open({ user: client.user, database, settings: new Map(), listener, permissions });
-    try {
-      await work(session.subscriptions);
-    } finally {
-      await session.close();
-    }
-  };
+type Server = Pick<SqlServer, "open">;
+
+async function inSession(sql: Server, client: TableClient, database: string, work: (session: SqlSession) => unknown) {
+  const permissions = client.permissionsOf(database);
+  const session = await sql.open({ user: client.user, database, settings: new Map(), listener, permissions });
+  try {
+    await work(session);
+  } finally {
+    await session.close();
+  }
+}
+
+export function tableLogs(sql: Server, client: TableClient = NODE): TableLogs {
   return {
     attach: (database, table, log) =>
-      inSession(database, (tables) => tables.subscribe(table, log)).catch((error: unknown) => {
-        throw translated(`subscribe to the table ${table}`, error);
+      inSession(sql, client, database, (it) => it.subscriptions.subscribe(table, log)).catch((error: unknown) => {
+        throw translated(`subscribe to the table ${table}`, error, "; create it before the engine opens");
       }),
     detach: (database, log) =>
-      inSession(database, (tables) => tables.unsubscribe(log)).catch((error: unknown) => {
+      inSession(sql, client, database, (it) => it.subscriptions.unsubscribe(log)).catch((error: unknown) => {
         if (!hasState(error, "3D000")) throw translated("remove the subscription", error); // else it was dropped
       }),
   };
 }
 
-function translated(action: string, error: unknown): unknown {
+/** Fails with NOT_FOUND, ACCESS_DENIED, and with CONFLICT while the slot has a consumer. */
+export function dropSlot(sql: Server, client: TableClient, database: string, slot: string): Promise<void> {
+  return inSession(sql, client, database, (it) => it.replication.dropSlot(slot, false)).catch((error: unknown) => {
+    throw translated(`drop the replication slot ${slot}`, error);
+  });
+}
+
+function translated(action: string, error: unknown, ifMissing = ""): unknown {
   if (!(error instanceof SqlError)) return error;
   const code = codeOf(error.sqlState);
-  const next = code === "NOT_FOUND" ? "; create it before the engine opens" : "";
+  const next = code === "NOT_FOUND" ? ifMissing : "";
   return new AlthingError(code, `Cannot ${action}: ${error.message}${next}`, { cause: error });
 }
 
 function codeOf(state: string): ErrorCode {
-  if (["42P01", "3D000", "3F000"].includes(state)) return "NOT_FOUND";
+  if (["42P01", "3D000", "3F000", "42704"].includes(state)) return "NOT_FOUND";
+  if (state === "55006") return "CONFLICT";
   if (state === "42501" || state.startsWith("28")) return "ACCESS_DENIED";
   return /^(40|5)/.test(state) ? "UNREACHABLE" : "REQUEST_INVALID";
 }

@@ -1,6 +1,6 @@
 /**
- * Subscriptions and webhooks in the JSON API. Changes are POST requests with names in the body, because names contain
- * slashes.
+ * Subscriptions, replication slots and webhooks in the JSON API. Changes are POST requests with names in the body,
+ * because names contain slashes.
  *
  * event-access/subscribe. A subscription copies data into the runs of a namespace. So it needs `work` there, and the
  *     permissions to read what it reports.
@@ -9,9 +9,10 @@
 import * as v from "valibot";
 import { CLUSTER, isUser } from "../../access/principal.ts";
 import { hasCode } from "../../base/errors.ts";
+import type { LogStatus } from "../../database/changes/change-logs.ts";
 import { bucketOf, type Subscription, unknownSubscription } from "../../node/events/subscription-rows.ts";
 import type { SubscriptionStatus, Subscriptions } from "../../node/events/subscriptions.ts";
-import { tableLogs } from "../../node/events/table-logs.ts";
+import { dropSlot, type TableClient, tableLogs } from "../../node/events/table-logs.ts";
 import { type EventSource, resolvedSource } from "../../saga/event-source.ts";
 import { checkNamespace } from "../../saga/namespace.ts";
 import { checkName } from "../../saga/saga.ts";
@@ -41,6 +42,9 @@ export interface ListedSubscription extends Omit<SubscriptionStatus, "subscripti
 
 /** event-access/webhooks. With this permission a user can obtain every other one. */
 const ADMINISTER: Requirement = ["users", CLUSTER];
+
+/** The name of a replication slot among the subscriptions. A namespace has no colon, and a slot's name no slash. */
+const SLOT_NAME = /^slot:(.+)\/([^/]+)$/s;
 
 const subscribeFields = fields({ namespace: text, saga: text, version: integer(1), source: v.unknown() });
 const nameFields = fields({ name: v.pipe(text, v.maxLength(400, "is too long")) });
@@ -112,10 +116,13 @@ async function subscribe({ subscriptions, access, guard, sql }: EventRoutesOptio
     ]);
   }
   const user = isUser(principal) ? principal.user : "";
-  const permissionsOf = (database: string): SessionPermissions => new SessionPermissions(access, principal, database);
-  const tables = tableLogs(sql, { user: user === "" ? "althing" : user, permissionsOf });
-  return await subscriptions.subscribe({ ...request, source }, user, tables);
+  return await subscriptions.subscribe({ ...request, source }, user, tableLogs(sql, sqlClientOf(access, call)));
 }
+
+const sqlClientOf = (access: EventRoutesOptions["access"], { principal }: ApiCall): TableClient => ({
+  user: isUser(principal) ? principal.user : "althing",
+  permissionsOf: (database) => new SessionPermissions(access, principal, database),
+});
 
 /** Whether the caller has the permission on the subscription's namespace, or manages its bucket. */
 async function isOwn(
@@ -144,6 +151,7 @@ async function list(options: EventRoutesOptions, call: ApiCall): Promise<object>
     if (seesAll || (await isOwn(options, call, subscription, "read")))
       visible.push(jsonOf(await subscriptions.status(subscription)));
   }
+  if (seesAll) visible.push(...(await subscriptions.slots()).map(jsonOfSlot));
   return { subscriptions: visible };
 }
 
@@ -151,6 +159,11 @@ async function remove(options: EventRoutesOptions, call: ApiCall): Promise<strin
   const { subscriptions, access } = options;
   const { principal } = call;
   const { name } = parseRequest(nameFields, call.input, "remove the subscription");
+  const [, database, slot] = SLOT_NAME.exec(name) ?? [];
+  if (database !== undefined && slot !== undefined) {
+    await dropSlot(options.sql, sqlClientOf(access, call), database, slot); // feed/replication-role
+    return name;
+  }
   const found = await subscriptions.get(name);
   const isAllowed =
     access.allow(principal, ...OPERATE) ||
@@ -174,6 +187,15 @@ function jsonOf({ subscription, state, backlogBytes }: SubscriptionStatus): List
   const { source: of, saga } = subscription;
   const source = "table" in of ? `table ${of.table} in ${of.database}` : filesOf(of.bucket, of.prefix, of.suffix);
   return { ...common, source, events: of.events, target: `saga ${saga}` };
+}
+
+function jsonOfSlot({ owner, bytes, isInvalid }: LogStatus): ListedSubscription {
+  const name = `slot:${owner.name}`;
+  const [, database, slot] = SLOT_NAME.exec(name) ?? [];
+  return {
+    ...{ name, user: "", source: `publications in ${database}`, events: [], target: `replication slot ${slot}` },
+    ...{ state: isInvalid ? "overflowed" : "active", backlogBytes: bytes, failure: null },
+  };
 }
 
 const filesOf = (bucket: string, prefix: string, suffix: string): string => `files ${bucket}/${prefix}*${suffix}`;
