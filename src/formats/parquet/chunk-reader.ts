@@ -150,7 +150,7 @@ export class ChunkReader {
         definitions.push(definition);
         repetitions.push(repetition);
       }
-      this.#chargeBatch((levels.at - from) * valueBytesOf(this.leaf));
+      this.#chargeBatch((levels.at - from) * (valueBytesOf(this.leaf) + this.leaf.depth * VALUE_BYTES));
       if (present > 0) values.push(...Array.from(this.#values(present)));
       if (levels.at < levels.definitions.length) break;
     }
@@ -226,7 +226,7 @@ export class ChunkReader {
   }
 
   #unpack(packed: Uint8Array, size: number): Promise<Uint8Array> {
-    return unpackPage(this.#options.compression, this.#chunk.codec, packed, size);
+    return unpackPage(this.#options, this.#chunk.codec, packed, size);
   }
 
   /** A header does not declare its length, so this reads more until it is complete. */

@@ -78,6 +78,9 @@ export class RleDecoder {
   }
 }
 
+/** Of the lengths in one page, which are skipped in one step. Writers put at least 32 values in each. */
+const SKIPPED_MINIBLOCKS_MAX = 2 ** 18;
+
 /** DELTA_BINARY_PACKED. Values wrap around at 64 bits; the caller truncates those of 32. */
 export class DeltaDecoder {
   readonly #input: Cursor;
@@ -123,6 +126,7 @@ export class DeltaDecoder {
 
   /** Moves the cursor of a new decoder behind all values, without decoding them. */
   skipAll(): void {
+    if (this.#left > SKIPPED_MINIBLOCKS_MAX * this.#miniblockLength) throw new RangeError("a page has too many values");
     for (let left = this.#left - 1; left > 0; left -= this.#miniblockLength) this.#nextMiniblock();
   }
 

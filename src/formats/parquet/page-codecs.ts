@@ -1,13 +1,20 @@
-/** Decompresses a page into exactly the size that its header declares. */
+/**
+ * Decompresses a page into exactly the size that its header declares.
+ * Source  format_description.txt of google/snappy; lz4_Block_format.md of lz4/lz4.
+ */
 import { CompressionCodecs } from "hyparquet/src/constants.js";
-import { snappyUncompress } from "hyparquet/src/snappy.js";
-import type { Compression, NativeCodec } from "../compression.ts";
+import type { NativeCodec } from "../compression.ts";
+import type { ParquetOptions } from "./parquet.ts";
 import { Cursor } from "./thrift.ts";
 
 const native: Readonly<Record<string, NativeCodec>> = { GZIP: "gzip", ZSTD: "zstd", BROTLI: "brotli" };
+/** The output of one step. */
+const STEP_BYTES = 1024 * 1024;
+/** A loop copies fewer bytes faster than a call. */
+const SHORT_BYTES = 64;
 
 export async function unpackPage(
-  compression: Compression,
+  { compression, pause }: Pick<ParquetOptions, "compression" | "pause">,
   codec: number,
   packed: Uint8Array,
   size: number,
@@ -17,36 +24,86 @@ export async function unpackPage(
   let bytes = packed;
   if (size === 0) bytes = new Uint8Array(0);
   else if (nativeCodec !== undefined) bytes = await compression.unpack(nativeCodec, packed, size);
-  else if (name === "SNAPPY") {
-    // Its decoder would continue beyond the end of the output, so the work is bounded by the input.
-    if (new Cursor(packed).varint() !== size || packed.length > 2 * size + 64) throw wrongSize();
+  else if (name === "SNAPPY" || name === "LZ4_RAW") {
+    const input = new Cursor(packed);
+    if (name === "SNAPPY" && input.varint() !== size) throw wrongSize();
+    const step = name === "SNAPPY" ? snappyStep : lz4Step;
     bytes = new Uint8Array(size);
-    snappyUncompress(packed, bytes);
-  } else if (name === "LZ4_RAW") bytes = unpackLz4(new Cursor(packed), size);
-  else if (name !== "UNCOMPRESSED") throw new RangeError(`the compression ${name} is not supported`);
+    let at = step(input, bytes, 0);
+    for (; input.at < packed.length; at = step(input, bytes, at)) await pause?.();
+    bytes = bytes.subarray(0, at);
+  } else if (name !== "UNCOMPRESSED") throw new RangeError(`the compression ${name} is not supported`);
   if (bytes.length !== size) throw wrongSize();
   return bytes;
 }
 
 const wrongSize = (): RangeError => new RangeError("the page does not have the size that its header declares");
 
-/** LZ4's block format: sequences of literals and a copy of earlier output. */
-function unpackLz4(input: Cursor, size: number): Uint8Array {
-  const out = new Uint8Array(size);
+// Both formats alternate literals and copies of earlier output. A step continues `out` at `from`, and returns its end.
+
+/** The default codec, so the loop uses only local variables. `skip` rejects a tag that ends beyond the input. */
+function snappyStep(input: Cursor, out: Uint8Array, from: number): number {
+  const { bytes } = input;
+  const inputEnd = bytes.length;
+  const outEnd = out.length;
+  const stepEnd = from + STEP_BYTES;
+  let next = input.at;
+  let at = from;
+  while (next < inputEnd && at < stepEnd) {
+    const tag = bytes[next++] as number;
+    const kind = tag & 3;
+    let length = (tag >> 2) + 1;
+    if (kind === 0) {
+      if (length > 60) {
+        const width = length - 60;
+        length = unsignedAt(bytes, next, width) + 1;
+        next += width;
+      }
+      if (at + length > outEnd || next + length > inputEnd) throw wrongSize();
+      if (length > SHORT_BYTES) out.set(bytes.subarray(next, next + length), at);
+      else for (let i = 0; i < length; i++) out[at + i] = bytes[next + i] as number;
+      next += length;
+    } else {
+      let distance = bytes[next] as number;
+      if (kind === 1) {
+        distance |= (tag >> 5) << 8;
+        length = ((tag >> 2) & 7) + 4;
+      } else if (kind === 2) distance |= (bytes[next + 1] as number) << 8;
+      else distance = unsignedAt(bytes, next, 4);
+      next += kind === 3 ? 4 : kind;
+      if (distance === 0 || distance > at || at + length > outEnd) throw wrongSize();
+      for (let i = at, end = at + length; i < end; i++) out[i] = out[i - distance] as number;
+    }
+    at += length;
+  }
+  input.skip(next - input.at);
+  return at;
+}
+
+function unsignedAt(bytes: Uint8Array, at: number, width: number): number {
+  let value = 0;
+  for (let i = width - 1; i >= 0; i--) value = value * 256 + (bytes[at + i] ?? 0);
+  return value;
+}
+
+function lz4Step(input: Cursor, out: Uint8Array, from: number): number {
   const lengthOf = (nibble: number): number => {
     let length = nibble;
     for (let byte = nibble === 15 ? 255 : 0; byte === 255; length += byte) byte = input.byte();
     return length;
   };
-  for (let at = 0; ; ) {
+  let at = from;
+  while (input.at < input.bytes.length && at - from < STEP_BYTES) {
     const token = input.byte();
     const literals = input.take(lengthOf(token >> 4));
     out.set(literals, at);
     at += literals.length;
-    if (input.at === input.bytes.length) return out.subarray(0, at);
-    const distance = input.view.getUint16(input.skip(2), true);
+    if (input.at === input.bytes.length) break;
+    const start = at - input.view.getUint16(input.skip(2), true);
     const end = at + lengthOf(token & 15) + 4;
-    if (distance === 0 || distance > at || end > size) throw wrongSize();
-    for (; at < end; at++) out[at] = out[at - distance] ?? 0;
+    if (start === at || start < 0 || end > out.length) throw wrongSize();
+    // A copy that is longer than its distance repeats the bytes, so each round can copy twice as many.
+    for (; at < end; at += Math.min(at - start, end - at)) out.copyWithin(at, start, Math.min(at, start + end - at));
   }
+  return at;
 }

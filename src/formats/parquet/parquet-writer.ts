@@ -31,7 +31,12 @@ export function parquetWriter(options: ParquetWriterOptions): ParquetWriter {
     out.index = 0;
   };
   const flush = (): void => {
-    const columnData = columns.map(({ name }, i) => ({ name, data: buffered[i] ?? [], offsetIndex: false }));
+    const columnData = columns.map(({ name, type }, i) => {
+      const data = buffered[i] ?? [];
+      // The encoder's dictionary has one entry for both zeros.
+      const isPlain = (type.type === "double" || type.type === "float") && data.some((one) => Object.is(one, -0));
+      return { name, data, offsetIndex: false, ...(isPlain && ({ encoding: "PLAIN" } as const)) };
+    });
     void encoder.write({ columnData, rowGroupSize: Number.MAX_SAFE_INTEGER }); // synchronous, as `out` is
     buffered = columns.map((): unknown[] => []);
     size.bytes = 0;

@@ -22,7 +22,7 @@ const samples: readonly (readonly [ColumnType, ...unknown[]])[] = [
   [{ type: "int32" }, -(2 ** 31), 0, 2 ** 31 - 1],
   [{ type: "int64" }, -(2n ** 63n), 1 - 2 ** 53, -1, 2 ** 53 - 1, 2n ** 53n],
   [{ type: "float" }, 0.25, Number.NaN],
-  [{ type: "double" }, -0.1, Number.POSITIVE_INFINITY, Number.NaN],
+  [{ type: "double" }, -0.1, -0, 0, Number.POSITIVE_INFINITY, Number.NaN],
   [string, "", "\ufeffZoë", "\uffff", "😀", "é".repeat(40)],
   [{ type: "uuid" }, "00000000-0000-4000-8000-0000000000ff", "ffffffff-0000-4000-8000-000000000000"],
   [{ type: "decimal", precision: 5, scale: 2 }, "-999.99", "-0.05", "0.00"],
@@ -202,4 +202,67 @@ test("a truncated file is an error, and a changed byte gives rows or an error wi
     );
     if (error !== undefined) expect(error instanceof FormatError && error.message, `${at}`).toMatch(position);
   }
+});
+
+const snappy = (size: number, ...bytes: readonly number[]): Uint8Array =>
+  handMade({ page: Uint8Array.of(size, ...bytes), count: size / 4, header: { field_2: size }, chunk: { field_4: 1 } });
+
+test("Snappy has literals and copies of each form, and they stay within the page", async () => {
+  const copies = [0x01, 4, 0x0e, 8, 0, 0x0f, 12, 0, 0, 0];
+  expect(await rowsOf(snappy(16, 0xfc, 3, 0, 0, 0, 7, 0, 0, 0, ...copies))).toEqual([[7], [7], [7], [7]]);
+  for (const bytes of [
+    [0xfc, 0xfa, 0xff, 0xff, 0xff, 0], // a literal of −5 bytes, if its length is taken as signed
+    [0x00, 1, 0x0b, 0xff, 0xff, 0xff, 0xff],
+    [0x00, 1, 0x01, 1],
+    [0x00, 1, 0x0a, 0, 0],
+    [0x00, 1],
+  ])
+    await expect(rowsOf(snappy(4, ...bytes)), bytes.join()).rejects.toThrow(FormatError);
+});
+
+test("an LZ4 copy may be longer than its distance", async () => {
+  const page = Uint8Array.of(0x4f, 7, 0, 0, 0, 4, 0, 255, 122, 0x40, 9, 0, 0, 0);
+  const bytes = handMade({ page, count: 101, header: { field_2: 404 }, chunk: { field_4: 7 } });
+  expect((await rowsOf(bytes)).flat()).toEqual([...new Array<number>(100).fill(7), 9]);
+});
+
+test("a large Snappy page is unpacked in steps", async () => {
+  const bytes = fileOf([{ name: "s", type: string }], [["ab".repeat(2 ** 21)]]);
+  let pauses = 0;
+  const file = await opened(bytes, { pause: () => Promise.resolve(void pauses++) });
+  pauses = 0;
+  await file.read(0, ["s"])[Symbol.asyncIterator]().next();
+  expect(pauses).toBeGreaterThan(3);
+});
+
+test("parquet/bounded-memory the cost of a schema is linear in its size", async () => {
+  const schemaOnly = (elements: readonly object[]): Uint8Array => {
+    const footer = thrift({ field_2: [{ field_4: "root", field_5: 1 }, ...elements], field_3: 0 });
+    return concatBytes([utf8("PAR1"), footer, ints(footer.length), utf8("PAR1")]);
+  };
+  const leaf = { field_1: 1, field_3: 0, field_4: "n" };
+  const setOf = [
+    { field_3: 0, field_4: "set", field_5: 1, field_6: 1 },
+    { field_3: 2, field_4: "key_value", field_5: 1 },
+  ];
+  const sets = schemaOnly([...Array.from({ length: 31 }, () => setOf).flat(), leaf]);
+  expect((await opened(sets)).columns[0]?.type.type).toBe("list");
+  // The whole paths of these leaves would take 5 GB.
+  const groups = Array.from({ length: 63 }, (_, i) => ({ field_4: "g".repeat(4_096), field_5: i < 62 ? 1 : 19_000 }));
+  const wide = schemaOnly([...groups, ...new Array<object>(19_000).fill(leaf)]);
+  expect((await opened(wide)).columns).toHaveLength(1);
+});
+
+test("parquet/bounded-memory a nested value is charged for each of its levels", async () => {
+  let [type, value]: [ColumnType, unknown] = [{ type: "boolean" }, true];
+  for (let i = 0; i < 50; i++) [type, value] = [{ type: "struct", fields: [{ name: "a", type }] }, { a: value }];
+  const bytes = fileOf([{ name: "l", type: { type: "list", element: type } }], [[new Array(1_000).fill(value)]]);
+  await expect(rowsOf(bytes, { memoryBytes: 2 ** 20 })).rejects.toThrow("more than 1 MiB of memory");
+});
+
+test("the lengths of delta-encoded strings are skipped in a bounded step", async () => {
+  // Blocks of 8 values in one miniblock, and 2^28 values. Two zeros are a block.
+  const page = concatBytes([Uint8Array.of(8, 1, 0x80, 0x80, 0x80, 0x80, 1, 0), new Uint8Array(100)]);
+  const header = { field_5: { field_1: 1, field_2: 6, field_3: 3, field_4: 3 } };
+  await expect(rowsOf(handMade({ page, count: 1, header, element: { field_1: 6 } }))).rejects.toThrow("too many");
 });

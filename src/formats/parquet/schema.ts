@@ -13,6 +13,8 @@ const DEPTH_MAX = 64;
 const FIELDS_MAX = 20_000;
 const KEY_BYTES_MAX = 64;
 const NAME_BYTES_MAX = 4_096;
+/** Of the path of a leaf, which is only for errors. */
+const PATH_CHARACTERS_MAX = 200;
 const PRECISION_MAX = 1_000;
 const JULIAN_1970 = 2_440_588n;
 const [OPTIONAL, REPEATED] = [1, 2];
@@ -46,6 +48,8 @@ export interface Leaf extends Meaning {
   /** The position of its chunk in a row group. */
   readonly index: number;
   readonly path: string;
+  /** The number of groups around it. Each may be an object for each of its values. */
+  readonly depth: number;
   readonly physical: string;
   /** Of a FIXED_LEN_BYTE_ARRAY. */
   readonly length: number;
@@ -77,30 +81,34 @@ export function fieldsOf(elements: Struct): readonly Field[] {
   if (elements.length > FIELDS_MAX) throw new RangeError(`the schema has more than ${FIELDS_MAX} fields`);
   let next = 1;
   let leafCount = 0;
-  const childrenOf = (parent: Struct, path: readonly string[], definition: number, repetition: number): Node[] => {
-    if (path.length > DEPTH_MAX) throw new RangeError(`the schema has more than ${DEPTH_MAX} levels`);
+  const childrenOf = (parent: Struct, outer: Place): Node[] => {
+    const depth = outer.depth + 1;
+    if (depth > DEPTH_MAX) throw new RangeError(`the schema has more than ${DEPTH_MAX} levels`);
     const nodes: Node[] = [];
     for (let left = countOf(parent[5] ?? 0, "the number of fields"); left > 0; left--) {
       const element = structOf(elements[next++]);
       if (!(element[4] instanceof Uint8Array)) throw new RangeError("a field has no name");
       if (element[4].length > NAME_BYTES_MAX) throw new RangeError(`a name has over ${NAME_BYTES_MAX} bytes`);
       const name = fromUtf8(element[4]);
-      const maxDefinition = definition + (element[3] === OPTIONAL || element[3] === REPEATED ? 1 : 0);
-      const maxRepetition = repetition + (element[3] === REPEATED ? 1 : 0);
-      const children = childrenOf(element, [...path, name], maxDefinition, maxRepetition);
-      const levels = { maxDefinition, maxRepetition };
+      const maxDefinition = outer.maxDefinition + (element[3] === OPTIONAL || element[3] === REPEATED ? 1 : 0);
+      const maxRepetition = outer.maxRepetition + (element[3] === REPEATED ? 1 : 0);
+      const path = (depth === 0 ? name : `${outer.path}.${name}`).slice(0, PATH_CHARACTERS_MAX);
+      const place = { path, depth, maxDefinition, maxRepetition };
+      const children = childrenOf(element, place);
       const leaves =
         children.length > 0
           ? children.flatMap((child) => child.leaves)
-          : [{ ...leafOf(element), ...levels, index: leafCount++, path: [...path, name].join(".").slice(0, 200) }];
-      nodes.push({ name, element, children, leaves, ...levels });
+          : [{ ...leafOf(element), ...place, index: leafCount++ }];
+      nodes.push({ name, element, children, leaves, ...place });
     }
     return nodes;
   };
-  return childrenOf(structOf(elements[0]), [], 0, 0).map(fieldOf);
+  return childrenOf(structOf(elements[0]), { path: "", depth: -1, maxDefinition: 0, maxRepetition: 0 }).map(fieldOf);
 }
 
-interface Node extends Pick<Leaf, "maxDefinition" | "maxRepetition"> {
+type Place = Pick<Leaf, "path" | "depth" | "maxDefinition" | "maxRepetition">;
+
+interface Node extends Place {
   readonly name: string;
   readonly element: Struct;
   readonly children: readonly Node[];
@@ -129,14 +137,15 @@ function presentField(node: Node): Field {
     const isElement = only === undefined || second !== undefined || ["array", `${name}_tuple`].includes(child.name);
     return { ...listOf(child, isElement || only.element[3] === REPEATED ? presentField(child) : fieldOf(only)), name };
   }
-  const fields = (isCollection && annotation.startsWith("MAP") ? child.children : children).map(fieldOf);
+  const isMap = isCollection && annotation.startsWith("MAP");
+  if (isMap && child.children.length !== 2) return { ...fieldOf(child), name }; // a set of keys
+  const fields = (isMap ? child.children : children).map(fieldOf);
   const [key, value] = fields;
-  if (isCollection && annotation.startsWith("MAP") && key !== undefined && value !== undefined && fields.length === 2) {
+  if (isMap && key !== undefined && value !== undefined) {
     const pairs = listOf(child, { ...key, assemble: (all) => [keyText(key.assemble(all)), value.assemble(all)] });
     const assemble: Field["assemble"] = (all) => Object.fromEntries(pairs.assemble(all) as [string, unknown][]);
     return { name, leaves, type: { type: "map", key: key.type, value: value.type }, assemble };
   }
-  if (isCollection && annotation.startsWith("MAP")) return { ...fieldOf(child), name }; // a set of keys
   return {
     name,
     leaves,
