@@ -7,6 +7,7 @@ import { type DuckDBConnection, DuckDBInstance } from "@duckdb/node-api";
 import type pg from "pg";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { defaultLimits } from "../config/limits.ts";
+import { fileOf } from "../formats/testing/parquet-files.ts";
 import { SecuredNode } from "./testing/secured-node.ts";
 
 const SLOW = 180_000;
@@ -209,6 +210,34 @@ test("COPY FROM loads all files or none, and names the one that fails", async ()
   expect(await rowsOf("table loaded order by 1, 2")).toEqual(["(1,a)", "(1,none)", "(2,)"]);
 });
 
+test("read_csv() has the NULLs of a single column, and read_json() prefers the exact name", async () => {
+  await sql.query("copy (values (null), (1), (null)) to 's3://lake/nulls.csv'");
+  await put("blank.csv", "a,b\r\n\r\n1,2\r\n\r\n");
+  await put("cases.jsonl", '{"name":1,"Name":2}\n{"Name":2,"name":1}\n{"NAME":3}');
+  expect(await rowsOf("select * from read_csv('s3://lake/nulls.csv')")).toEqual(["()", "(1)", "()"]);
+  expect(await rowsOf("select * from read_csv('s3://lake/blank.csv')")).toEqual(["(1,2)"]);
+  expect(await rowsOf("select * from read_json('s3://lake/cases.jsonl') t(name int)")).toEqual(["(1)", "(1)", "(3)"]);
+});
+
+test("COPY FROM takes a column from a directory only if the file lacks it", async () => {
+  await sql.query("create table dated (id int, day int)");
+  for (const suffix of ["parquet", "jsonl"]) {
+    await sql.query(`truncate dated;
+      copy (select * from (values (1, 5), (2, null)) t (id, day)) to 's3://lake/day=9/a.${suffix}';
+      copy (select 3 as id) to 's3://lake/day=9/b.${suffix}';
+      copy dated from 's3://lake/day=9/a.${suffix}'; copy dated from 's3://lake/day=9/b.${suffix}'`);
+    expect(await rowsOf("table dated order by 1"), suffix).toEqual(["(1,5)", "(2,)", "(3,9)"]);
+  }
+});
+
+test("bucket-sql/bounded-steps the names of nested Parquet fields are charged for each value", async () => {
+  const fields = [{ name: "n".repeat(4_000), type: { type: "boolean" } }] as const;
+  const columns = [{ name: "l", type: { type: "list", element: { type: "struct", fields } } }] as const;
+  await put("names.parquet", fileOf(columns, [[new Array<object>(20_000).fill({})]]));
+  const error = await failure("select l is null from read_parquet('s3://lake/names.parquet') t(l text)");
+  expect(error.code).toMatch(/^(53200|54000)$/);
+});
+
 test("bucket-sql/whole-file a COPY TO that fails, times out or is cancelled leaves the file as it was", async () => {
   await put("old.csv", "old");
   const failing = "select repeat('x', 100), 1 / (i - 3000) from generate_series(1, 4000) i";
@@ -233,9 +262,9 @@ test("bucket-sql/bounded-steps a read is charged to the statement's memory, and 
   // 10 GB of blank lines, which yield no row.
   await put(
     "blank.csv.gz",
-    Buffer.concat(new Array<Buffer>(1_000).fill(gzipSync(`${"\n".repeat(9_999)}1\n`.repeat(1_000)))),
+    Buffer.concat(new Array<Buffer>(1_000).fill(gzipSync(`${"\n".repeat(9_999)}1,2\n`.repeat(1_000)))),
   );
-  const endless = "select count(*) from read_csv('s3://lake/blank.csv.gz') t(a int)";
+  const endless = "select count(*) from read_csv('s3://lake/blank.csv.gz') t(a int, b int)";
   expect(await failure(`set local statement_timeout = 200; ${endless}`)).toMatchObject({ code: "57014" });
 });
 

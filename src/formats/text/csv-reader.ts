@@ -24,6 +24,8 @@ export interface CsvReaderOptions {
   readonly header: boolean;
   /** Whether an empty field without quotes is null, as in PostgreSQL. Otherwise it is the empty string. */
   readonly isEmptyNull?: boolean;
+  /** Called for each blank line. */
+  readonly onBlank?: () => void;
   readonly separator: string;
   readonly quotedNewlines: boolean;
   readonly encoding?: Encoding;
@@ -108,13 +110,14 @@ export class CsvReader implements RecordReader {
         }
         if (count < fields.length) fields.length = count;
         this.#row(fields, text, start, end);
-      }
+      } else this.#options.onBlank?.();
       start = newline + 1;
     }
   }
 
   #line(line: string): void {
     const text = line.endsWith("\r") ? line.slice(0, -1) : line;
+    if (text === "") this.#options.onBlank?.();
     const hasReturn = text.includes("\r");
     for (let at = 0; at < text.length; ) at = this.#parseRow(text, at, hasReturn) + 1;
   }

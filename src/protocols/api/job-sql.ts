@@ -253,7 +253,7 @@ async function* chunksOf(body: HttpBody, table: string): AsyncGenerator<Uint8Arr
 /** By the beginning of an SQLSTATE. The job fails after any other error. */
 const codes: readonly (readonly [RegExp, ErrorCode])[] = [
   [/^(42501|28)/, "ACCESS_DENIED"],
-  [/^(42P01|3D000|3F000)/, "NOT_FOUND"],
+  [/^(42P01|3D000|3F000|58P01)/, "NOT_FOUND"],
   [/^(40001|40P01|55P03)/, "TXN_RETRY"],
   [/^(57P03|53300|53400)/, "GROUP_OVERLOADED"],
   [/^(40003|57P01|58)/, "OUTCOME_UNKNOWN"],

@@ -37,7 +37,16 @@ export function csvPump({ environment }: FileContext, file: BucketFile, separato
   const options = { path, separator, recordBytesMax: ROW_BYTES_MAX, head: new Uint8Array(0) };
   const dialect = { header: false, isEmptyNull: true, quotedNewlines: true };
   return new RecordPump<CsvRow>({
-    open: (range, sink) => new CsvReader(range, sink, { ...options, ...dialect }),
+    open(range, sink) {
+      let width: number | undefined;
+      const record = (row: CsvRow): void => {
+        width ??= row.length;
+        sink.record(row);
+      };
+      // PostgreSQL and DuckDB write NULL in the only column as a blank line.
+      const onBlank = (): void => (width === 1 ? sink.record([null]) : undefined);
+      return new CsvReader(range, { ...sink, record }, { ...options, ...dialect, onBlank });
+    },
     recordBytesMax: ROW_BYTES_MAX,
     budget: environment.budget,
     whereOf: (row) => `${path}, row ${row}`,

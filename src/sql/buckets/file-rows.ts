@@ -57,7 +57,10 @@ export async function* fileRows(
       const fixed = fixedValues(context, file, options, fields);
       const read = { file, fields, isNeeded, load: options.load, isFixed: fixed.map((value) => value !== undefined) };
       const hasFixed = read.isFixed.includes(true);
-      const complete = (row: SqlRow): SqlRow => row.map((value, i) => (fixed[i] === undefined ? value : fixed[i]));
+      // COPY loads what the file has: a table may have been exported to a directory that is named after a column.
+      const isKept = (value: SqlValue): boolean => options.load !== undefined && value !== options.load.missing;
+      const complete = (row: SqlRow): SqlRow =>
+        row.map((value, i) => (fixed[i] === undefined || isKept(value) ? value : fixed[i]));
       for await (const batch of reader.read(read)) {
         if (batch.rows.length > 0) yield hasFixed ? { ...batch, rows: batch.rows.map(complete) } : batch;
         await context.pause(); // bucket-sql/bounded-steps

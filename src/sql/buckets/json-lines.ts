@@ -89,6 +89,7 @@ export class JsonLines {
   #rowOf(members: Iterable<JsonSlice>, where: string): SqlRow {
     const { fields, missing, isStrict, environment } = this.#options;
     const row = new Array<SqlValue>(fields.length).fill(missing);
+    const isExact: boolean[] = [];
     for (const { key = "", text } of members) {
       const at = this.#positions.get(key) ?? this.#positions.get(key.toLowerCase()) ?? -1;
       const field = fields[at];
@@ -96,6 +97,8 @@ export class JsonLines {
         if (isStrict) throw extraColumn(key);
         continue;
       }
+      if (key === field.name) isExact[at] = true;
+      else if (isExact[at] === true) continue;
       try {
         row[at] = valueOfJson(text, field, environment, null);
       } catch (error) {

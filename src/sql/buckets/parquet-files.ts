@@ -83,7 +83,8 @@ export class ParquetFiles {
     if (extra !== undefined) throw extraColumn(extra.name, path);
     return fields.flatMap((field, position) => {
       const column = found[position];
-      if (isFixed[position] === true || (column === undefined && load?.isStrict === true)) return [];
+      if (isFixed[position] === true && (load === undefined || column === undefined)) return [];
+      if (column === undefined && load?.isStrict === true) return [];
       if (column === undefined) throw missingColumn(path, field.name, names);
       if (isNeeded[position] !== true) return [];
       return { name: column.name, position, convert: sqlConverter(column.type, field, this.#context.environment) };

@@ -74,9 +74,10 @@ function jsonOf(value: unknown, type: ColumnType, environment: SqlEnvironment): 
   if (type.type === "map" || type.type === "struct") {
     const members = value as Readonly<Record<string, unknown>>;
     const fields = type.type === "map" ? Object.keys(members).map((name) => ({ name, type: type.value })) : type.fields;
-    const texts = fields.map(
-      (field) => `${JSON.stringify(field.name)}:${jsonOf(members[field.name], field.type, environment)}`,
-    );
+    const texts = fields.map((field) => {
+      environment.budget.created(field.name.length + 16); // the file stores a name once, and the text repeats it
+      return `${JSON.stringify(field.name)}:${jsonOf(members[field.name], field.type, environment)}`;
+    });
     return `{${texts.join(",")}}`;
   }
   if (value instanceof Uint8Array) return JSON.stringify(hexText(value, environment));

@@ -19,7 +19,7 @@ export interface FileRead {
   readonly file: BucketFile;
   readonly fields: readonly FileField[];
   readonly isNeeded: readonly boolean[];
-  /** The field's value comes from the path of the file. */
+  /** The field's value comes from the path of the file. For COPY, only if the file has none. */
   readonly isFixed: readonly boolean[];
   readonly load?: { readonly missing: SqlValue; readonly isStrict: boolean } | undefined;
 }
@@ -34,7 +34,8 @@ export interface FileBatch {
 const SLICE_BYTES = 16 * 1024;
 
 export function* slicesOf(bytes: Uint8Array): Generator<Uint8Array, void, undefined> {
-  for (let at = 0; at < bytes.length; at += SLICE_BYTES) yield bytes.subarray(at, at + SLICE_BYTES);
+  // Also for no bytes: a compressed file may have millions of empty blocks, and its reader must pause.
+  for (let at = 0; at < bytes.length || at === 0; at += SLICE_BYTES) yield bytes.subarray(at, at + SLICE_BYTES);
 }
 
 export interface PumpOptions<R> {

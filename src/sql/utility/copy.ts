@@ -129,6 +129,7 @@ async function loadFiles(load: Load, files: Files): Promise<void> {
     for (const file of await filesAt(files, files.url)) {
       const input = textInput(load, `${label}, ${urlOf(file)}`);
       for await (const chunk of files.buckets.contents(file)) {
+        if (chunk.length === 0) await files.pause();
         for (let at = 0; at < chunk.length; at += LINES_BYTES) {
           await input.write(new Uint8Array(chunk.subarray(at, at + LINES_BYTES))); // the chunk is reused
           await files.pause();
