@@ -56,16 +56,8 @@ export function csvPump({ environment }: FileContext, file: BucketFile, separato
 /** The names of the columns that a header row defines. */
 export function headerNames(row: CsvRow, file: BucketFile): readonly string[] {
   if (row.length > COLUMNS_MAX) throw new SqlError("54011", `${urlOf(file)} has more than ${COLUMNS_MAX} columns`);
-  return distinctNames(
-    row.map(
-      (name, i) =>
-        nameOfText(
-          withoutNul(name ?? "")
-            .trim()
-            .slice(0, 200),
-        ) || `column${i}`,
-    ),
-  );
+  const texts = row.map((name) => withoutNul(name ?? "").trim());
+  return distinctNames(texts.map((text, i) => (text === "" ? `column${i}` : nameOfText(text.slice(0, 200)))));
 }
 
 export class CsvFiles {
