@@ -161,6 +161,20 @@ describe("sql.pg()", () => {
     expect(await idsFrom(10)).toEqual([10, 11]);
   });
 
+  test("sql.transaction retries a conflict that Drizzle has wrapped", async () => {
+    await client.sql`insert into items (id, name) values (90, 'old')`;
+    let attempts = 0;
+    const work = async (sql: Sql): Promise<void> => {
+      const db = drizzle(sql.pg<pg.Client>());
+      await db.select().from(items);
+      if (++attempts === 1) await client.sql`update items set name = 'other' where id = 90`;
+      await db.execute("update items set name = name || '!' where id = 90");
+    };
+    await client.sql.transaction(work, { isolation: "repeatable read" });
+    expect(attempts).toBeGreaterThan(1);
+    expect(await client.sql`delete from items where id = 90 returning name`).toEqual([{ name: "other!" }]);
+  });
+
   test("Kysely works in a step", async () => {
     const withKysely = saga("kysely", (ctx) =>
       ctx.sql("insert", async (sql) => {

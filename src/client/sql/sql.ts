@@ -167,13 +167,18 @@ async function transaction<T>(
       try {
         return await attempt({ ...context, defaults: { int8 } }, begin, deadline, work);
       } catch (error) {
-        const isConflict = error instanceof SqlError && (error.code === "40001" || error.code === "40P01");
-        if (!isConflict || !(await deadline.race(retries.wait()))) throw error;
+        if (!isConflict(error) || !(await deadline.race(retries.wait()))) throw error;
       }
     }
   } finally {
     deadline.close();
   }
+}
+
+/** Drizzle wraps the errors of its driver, so a conflict may be the cause of the error that `work` throws. */
+function isConflict(thrown: unknown): boolean {
+  const error = thrown instanceof Error && !(thrown instanceof AlthingError) ? thrown.cause : thrown;
+  return error instanceof SqlError && (error.code === "40001" || error.code === "40P01");
 }
 
 async function attempt<T>(
