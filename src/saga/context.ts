@@ -159,7 +159,10 @@ export interface Approval {
 export type Action<T> = (attempt: Attempt) => T | Promise<T>;
 
 export interface SignalOptions {
-  /** The time in milliseconds after which the call returns undefined. Default: no limit. */
+  /**
+   * The time in milliseconds after which the call returns undefined. A signal without data is then received as null.
+   * Default: no limit.
+   */
   readonly timeoutMs?: number;
 }
 

@@ -94,6 +94,28 @@ describe.each(journalKinds)("a saga on the %s journal", (kind) => {
     for (const run of runs) expect((await rig.until(run.result())).length).toBe(text.length);
   });
 
+  it("distinguishes a signal without data from the timeout", async () => {
+    const rig = new SagaRig(kind);
+    const waiting = saga("waiting", async (ctx) => {
+      const first = await ctx.signal("paid", { timeoutMs: 3_600_000 });
+      const second = await ctx.signal("paid", { timeoutMs: 1_000 });
+      return [String(first), String(second)];
+    });
+    const run = await rig.until((await rig.engine([waiting])).start(waiting, undefined));
+    await rig.until(run.signal("paid"));
+    expect(await rig.until(run.result())).toEqual(["null", "undefined"]);
+  });
+
+  it("shows the error of a failed step after its compensation", async () => {
+    const rig = new SagaRig(kind);
+    const failing = saga("failing", (ctx) =>
+      ctx.step("reserve", () => Promise.reject(new SagaAbort("sold out")), { compensate: () => undefined }),
+    );
+    const run = await rig.until((await rig.engine([failing])).start(failing, undefined));
+    await rig.failureOf(run.result());
+    expect(await rig.until(run.timeline())).toMatchObject([{ state: "failed", undo: "done", reason: "sold out" }]);
+  });
+
   it("receives a signal once, whether it comes before or after it is waited for", async () => {
     const rig = new SagaRig(kind);
     const chat = saga("chat", async (ctx) => {

@@ -70,8 +70,8 @@ function change(row: Row | undefined, entry: RecordedEntry): void {
       row.untilMs = entry.dueMs;
       return;
     case "undone":
+      if (row.undo === "failing" || row.state !== "failed") row.reason = undefined; // a failed step keeps its error
       row.undo = entry.skipped === true ? "skipped" : "done";
-      row.reason = undefined;
       row.untilMs = undefined;
       return;
     default:

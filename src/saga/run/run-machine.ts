@@ -27,6 +27,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Failure } from "../failure.ts";
+import { encodePayload } from "../payload.ts";
 import { announcementOf, isPatch, outcomeWhenClosed } from "./announcement.ts";
 import { divergenceMessage, noCompensationMessage, quote, uncaughtMessage } from "./divergence.ts";
 import { type CallOutcome, cancelled, lastFailure } from "./outcome.ts";
@@ -372,7 +373,10 @@ export class RunMachine {
   #match(): void {
     const match = this.#signals.take();
     if (match === undefined) return;
-    const [operation, { id, data, user }] = match;
+    const [operation, { id, data: sent, user }] = match;
+    // After a wait with a timeout, undefined means that no signal has arrived.
+    const hasTimeout = operation.call?.type === "signal" && operation.call.timeoutMs !== undefined;
+    const data = sent ?? (hasTimeout ? encodePayload(null) : undefined);
     const sender = user === undefined ? {} : { user };
     this.#ledger.write({ type: "done", path: operation.path, message: id, ...sender, data }, id);
     operation.work = { type: "none" };
