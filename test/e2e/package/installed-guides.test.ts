@@ -86,6 +86,22 @@ const settings: Readonly<Record<string, Setting>> = {
     `process.argv[2] = "1";\n${(first ?? code).replace("[1, 2, 3]", "[1]")}\n${first === undefined ? "" : code}`,
   "ring.md": (code, earlier) => `globalThis.Worker = class {}; globalThis.script = "";\n${continuing(code, earlier)}`,
   "s3.md": after('import { PutObjectCommand, S3Client } from "@aws-sdk/client-s3";'),
+  "saga-jobs.md": (code, [first]) =>
+    first === undefined
+      ? code
+      : `import assert from "node:assert/strict";
+        import { crashEverywhere } from "althing/saga/testing";
+        const expect = (value) => ({ toEqual: (to) => assert.deepEqual(value, to) });
+        const mail = () => undefined;\n${first}\n${code}`,
+  "saga-runs.md": (code, [first]) =>
+    first === undefined || !code.includes("engine.")
+      ? code
+      : `${node}\n${first}
+        const pack = () => undefined;
+        let lastId;
+        const engine = await openEngine(_node, { sagas: [order] });
+        await (await engine.start(order, { customer: "anna", total: 90, items: ["chair"] }, { id: "order-17" })).signal("paid");
+        ${code}`,
   "sagas.md": inSaga,
   "simulate.md": inSimulation,
   "transactions.md": inTransaction,
@@ -93,7 +109,10 @@ const settings: Readonly<Record<string, Setting>> = {
 
 const isOutline = (code: string): boolean => code.replace(/\/\/.*|"[^"\n]*"/g, "").includes("…");
 
-const examples = readdirSync(join(root, "docs/guide")).flatMap((page) => {
+/** The code of shop.md consists of excerpts of an application, which installed-shop.test.ts runs. */
+const guides = readdirSync(join(root, "docs/guide")).filter((page) => page !== "shop.md");
+
+const examples = guides.flatMap((page) => {
   const blocks = codeBlocks(`docs/guide/${page}`);
   return blocks.map((code, i) => ({ page, number: i + 1, code, earlier: blocks.slice(0, i) }));
 });
