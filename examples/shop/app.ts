@@ -6,7 +6,7 @@ import { json } from "node:stream/consumers";
 import { AlthingError, start } from "althing";
 import { connect } from "althing/client";
 import { openEngine } from "althing/saga";
-import { eq } from "drizzle-orm";
+import { DrizzleQueryError, eq } from "drizzle-orm";
 import * as v from "valibot";
 import { orderSaga, report, restock } from "./sagas.ts";
 import { createTables, db, invoices, orders, products } from "./schema.ts";
@@ -34,9 +34,9 @@ const routes: Record<string, (id: string, request: IncomingMessage) => Promise<u
 
   "POST /orders": async (_, request) => {
     const order = v.parse(NewOrder, await json(request));
-    // The row and the run are one commit. The client chooses the id, so it can safely repeat the request.
+    // The row and the run are one commit. The client chooses the id, so a repeated request cannot order twice.
     return await sql.transaction(async (tx) => {
-      await db(tx).insert(orders).values(order).onConflictDoNothing();
+      await db(tx).insert(orders).values(order);
       await tx`select althing.start('order', ${order}, ${`order-${order.id}`})`;
       return order;
     });
@@ -50,7 +50,7 @@ const routes: Record<string, (id: string, request: IncomingMessage) => Promise<u
     return order;
   },
 
-  "POST /orders/:id/pay": async (id) => (await sql`select althing.signal(${`order-${id}`}, 'paid', 'true') as ok`)[0],
+  "POST /orders/:id/pay": async (id) => (await sql`select althing.signal(${`order-${id}`}, 'paid') as ok`)[0],
 
   "POST /orders/:id/cancel": async (id) => (await sql`select althing.cancel(${`order-${id}`}) as ok`)[0],
 
@@ -73,7 +73,7 @@ const routes: Record<string, (id: string, request: IncomingMessage) => Promise<u
 
 function statusOf(error: unknown): number {
   if (error instanceof v.ValiError || error instanceof SyntaxError) return 400;
-  if (!(error instanceof AlthingError)) return error instanceof Error && error.cause ? statusOf(error.cause) : 500;
+  if (!(error instanceof AlthingError)) return 500;
   if (error.code.startsWith("22")) return 400; // SQLSTATE: invalid data
   if (error.code.startsWith("23") || error.code === "CHECK_FAILED") return 409; // a constraint, or `createNew`
   return error.retry === "never" ? 500 : 503;
@@ -85,7 +85,8 @@ async function respond(request: IncomingMessage): Promise<[status: number, body:
   try {
     const body = await route?.(id, request);
     return body === undefined ? [404, { error: "not found" }] : [200, body];
-  } catch (error) {
+  } catch (thrown) {
+    const error = thrown instanceof DrizzleQueryError ? thrown.cause : thrown;
     return [statusOf(error), { error: String(error) }];
   }
 }
