@@ -11,10 +11,11 @@ import * as v from "valibot";
 import { orderSaga, report, restock } from "./sagas.ts";
 import { createTables, db, invoices, orders, products } from "./schema.ts";
 
-const { ALTHING_ENDPOINTS, PORT = "3000" } = process.env;
-const althing = ALTHING_ENDPOINTS
-  ? await connect(ALTHING_ENDPOINTS)
-  : await start({ dir: "shop-data", listen: process.env["ALTHING_LISTEN"] ?? "127.0.0.1:7400", jobSlots: 1 });
+const { ALTHING_ENDPOINTS, ALTHING_LISTEN = "127.0.0.1:7400", PORT = "3000" } = process.env;
+const althing =
+  ALTHING_ENDPOINTS !== undefined
+    ? await connect(ALTHING_ENDPOINTS)
+    : await start({ dir: "shop-data", listen: ALTHING_LISTEN, jobSlots: 1 });
 const { sql, files } = althing;
 
 await sql.exec(createTables);
@@ -81,7 +82,7 @@ function statusOf(error: unknown): number {
 
 async function respond(request: IncomingMessage): Promise<[status: number, body: unknown]> {
   const [, collection, id = "", action = ""] = /^(\/\w+)(?:\/([\w-]+)(\/\w+)?)?$/.exec(request.url ?? "") ?? [];
-  const route = routes[`${request.method} ${collection}${id && "/:id"}${action}`];
+  const route = routes[`${request.method} ${collection}${id === "" ? "" : "/:id"}${action}`];
   try {
     const body = await route?.(id, request);
     return body === undefined ? [404, { error: "not found" }] : [200, body];
