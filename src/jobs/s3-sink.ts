@@ -22,6 +22,8 @@ export const SUCCESS = "_SUCCESS";
 const PART_BYTES = 8 * 1024 * 1024;
 const PARTS_MAX = 10_000;
 const CONCURRENT_FILES = 4;
+/** The names that `mapreduce/master/stage-run.ts` gives to files. Other clients may have stored objects meanwhile. */
+const OUTPUT_FILE = /^(?:_bad\/[^/]+|(?:[^/]+\/)?part-\d{5}[^/]*)$/;
 
 interface Upload {
   readonly target: string;
@@ -81,7 +83,7 @@ export class S3Sink implements OutputSink {
     await this.#abortUploads();
     for await (const { key } of this.#client.list(this.#call, this.#prefix)) {
       const name = key.slice(this.#prefix.length);
-      if (name !== STARTED) await this.#delete(name);
+      if (OUTPUT_FILE.test(name)) await this.#delete(name);
     }
     await this.#delete(STARTED);
     return "withdrawn";

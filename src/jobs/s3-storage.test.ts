@@ -83,7 +83,10 @@ test("s3-output/claimed s3-output/success-last a delivery that stops at any requ
       expect(await namesBelow(`${path}/`), "another job changes nothing").toEqual(before);
     }
     if (point % 2 === 0) await sink.deliver("job", output, undefined);
+    await files.write(`${path}/notes.txt`, "of another client");
     const outcome = await sink.withdraw("job");
+    expect(await files.text(`${path}/notes.txt`)).toBe("of another client");
+    await files.remove(`${path}/notes.txt`);
     outcomes.add(outcome);
     const after = (await namesBelow(`${path}/`)).filter((name) => outcome === "withdrawn" || name !== "_STARTED");
     expect(after, `point ${point}`).toEqual(outcome === "delivered" ? complete : []);
