@@ -37,7 +37,16 @@ export function csvPump({ environment }: FileContext, file: BucketFile, separato
   const options = { path, separator, recordBytesMax: ROW_BYTES_MAX, head: new Uint8Array(0) };
   const dialect = { header: false, isEmptyNull: true, quotedNewlines: true };
   return new RecordPump<CsvRow>({
-    open: (range, sink) => new CsvReader(range, sink, { ...options, ...dialect }),
+    open(range, sink) {
+      let width: number | undefined;
+      const record = (row: CsvRow): void => {
+        width ??= row.length;
+        sink.record(row);
+      };
+      // PostgreSQL and DuckDB write NULL in the only column as a blank line.
+      const onBlank = (): void => (width === 1 ? sink.record([null]) : undefined);
+      return new CsvReader(range, { ...sink, record }, { ...options, ...dialect, onBlank });
+    },
     recordBytesMax: ROW_BYTES_MAX,
     budget: environment.budget,
     whereOf: (row) => `${path}, row ${row}`,
@@ -47,16 +56,8 @@ export function csvPump({ environment }: FileContext, file: BucketFile, separato
 /** The names of the columns that a header row defines. */
 export function headerNames(row: CsvRow, file: BucketFile): readonly string[] {
   if (row.length > COLUMNS_MAX) throw new SqlError("54011", `${urlOf(file)} has more than ${COLUMNS_MAX} columns`);
-  return distinctNames(
-    row.map(
-      (name, i) =>
-        nameOfText(
-          withoutNul(name ?? "")
-            .trim()
-            .slice(0, 200),
-        ) || `column${i}`,
-    ),
-  );
+  const texts = row.map((name) => withoutNul(name ?? "").trim());
+  return distinctNames(texts.map((text, i) => (text === "" ? `column${i}` : nameOfText(text.slice(0, 200)))));
 }
 
 export class CsvFiles {

@@ -42,7 +42,7 @@ export function fileOptionsOf({
   const known = format === "csv" ? ["filename", "header", "delim", "all_varchar"] : ["filename"];
   const invalid = (problem: string): SqlError =>
     new SqlError("22023", `${name}: ${problem}`, {
-      hint: `Its arguments are a path, and the options ${known.join(", ")}.`,
+      hint: `Its arguments are a path, and optionally ${known.join(", ")}.`,
     });
   const given = new Map<string, string>();
   for (const arg of node.args?.slice(1) ?? []) {
@@ -60,6 +60,7 @@ export function fileOptionsOf({
     return value;
   };
   const delimiter = given.get("delim")?.replace(/^\\t$/, "\t");
+  // oxlint-disable-next-line no-control-regex -- Hive separates fields with U+0001
   if (delimiter !== undefined && !/^[\t\x01-\x09 !#-~]$/.test(delimiter))
     throw invalid("the delimiter must be one ASCII character, and not a quote or a line break");
   return { format, delimiter, header: flag("header"), hasFilename: flag("filename"), isAllText: flag("all_varchar") };
