@@ -1,4 +1,5 @@
-import type { IncomingMessage } from "node:http";
+import { IncomingMessage } from "node:http";
+import { Socket } from "node:net";
 import { expect, test, vi } from "vitest";
 import { NODE, type Principal } from "../../access/principal.ts";
 import { memoryAccess } from "../../access/testing/memory-access.ts";
@@ -17,8 +18,9 @@ function call(
 ): Promise<unknown> {
   const route = sqlRoutes({ sql: memory.server, access }).find((one) => one.method === method);
   const signal = options.signal ?? new AbortController().signal;
+  const request = new IncomingMessage(new Socket());
   return memory.until(
-    route?.handle({ names: [], input, signal, principal: options.principal ?? NODE, request: {} as IncomingMessage }) ??
+    route?.handle({ names: [], input, signal, principal: options.principal ?? NODE, request }) ??
       Promise.reject(new Error("no route")),
   );
 }
