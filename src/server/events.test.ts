@@ -91,8 +91,8 @@ describe("on", () => {
       /default\/uploaded +files uploads\/in\/\*\.txt +saga uploaded +active/,
     );
     await files.remove("uploads", { recursive: true });
-    await expect(files.removeBucket("uploads")).rejects.toThrow("althing events remove default/uploaded");
-    expect(await cli(ada, "remove", "default/uploaded")).toMatchObject({ code: 0 });
+    await expect(files.removeBucket("uploads")).rejects.toThrow("althing events delete default/uploaded");
+    expect(await cli(ada, "delete", "default/uploaded")).toMatchObject({ code: 0 });
     await files.removeBucket("uploads");
   });
 
@@ -157,7 +157,7 @@ describe("on", () => {
     await expect(open({ bucket: "loop" }, "bob", ada)).rejects.toMatchObject({ code: "CONFLICT" });
     const listed = JSON.parse((await cli(bob, "list", "--json")).stdout) as unknown;
     expect(listed).toMatchObject({ subscriptions: [{ name: "bob/one", user: "bob" }] });
-    expect((await cli(bob, "remove", "default/sizes")).stderr).toContain("work on its namespace");
+    expect((await cli(bob, "delete", "default/sizes")).stderr).toContain("work on its namespace");
   });
 });
 
@@ -228,9 +228,9 @@ test("webhook/at-least-once, event-dispatch/isolated: notifications are retried,
     { EventName: "s3:ObjectCreated:Put", Key: "hooks/größe/a b+c", Records, authorization: "Bearer secret" },
     { EventName: "s3:ObjectRemoved:Delete" },
   ]);
-  expect((await cli(ada, "webhook", "remove", "good")).stderr).toContain("it is in use");
+  expect((await cli(ada, "webhook", "delete", "good")).stderr).toContain("it is in use");
   await configure();
-  expect(await cli(ada, "webhook", "remove", "good")).toMatchObject({ code: 0 });
+  expect(await cli(ada, "webhook", "delete", "good")).toMatchObject({ code: 0 });
   expect((await cli(ada, "webhook", "list")).stdout).toMatch(/^NAME.*\nsilent .*\/silent\n$/);
 });
 
@@ -290,9 +290,9 @@ test("feed/replication-role: slots are listed and removed with the subscriptions
   expect((await cli(watcher, "list")).stdout).toMatch(/slot:althing\/search +publications in althing .* active/);
   expect((await cli(other, "list")).stdout).not.toContain("search");
   for (const account of [watcher, other])
-    expect((await cli(account, "remove", "slot:althing/search")).stderr).toContain("permission denied");
-  expect(await cli(ada, "remove", "slot:althing/search")).toMatchObject({ code: 0 });
-  expect((await cli(ada, "remove", "slot:althing/search")).stderr).toContain("does not exist");
+    expect((await cli(account, "delete", "slot:althing/search")).stderr).toContain("permission denied");
+  expect(await cli(ada, "delete", "slot:althing/search")).toMatchObject({ code: 0 });
+  expect((await cli(ada, "delete", "slot:althing/search")).stderr).toContain("does not exist");
   expect((await cli(ada, "list")).stdout).not.toContain("search");
 });
 

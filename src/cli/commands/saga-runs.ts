@@ -19,7 +19,7 @@ interface SagaStartOptions extends ClientOptions {
   readonly id?: string;
   readonly sagaVersion?: number;
   readonly queue?: string;
-  readonly key?: string;
+  readonly concurrencyKey?: string;
   readonly priority?: number;
   readonly delay?: number;
   readonly startAt?: number;
@@ -162,7 +162,14 @@ function selectSaga(
   throw new CliFailure("usage", `Cannot choose a saga of ${file}: it exports ${names}`);
 }
 
-const startOptions = ({ id, queue, key, priority, delay, startAt }: SagaStartOptions): StartRunOptions => ({
+const startOptions = ({
+  id,
+  queue,
+  concurrencyKey: key,
+  priority,
+  delay,
+  startAt,
+}: SagaStartOptions): StartRunOptions => ({
   ...(id === undefined ? {} : { id }),
   ...{ queue, key, priority, delayMs: delay, startAt },
 });

@@ -12,7 +12,7 @@ import type { Column } from "../table.ts";
 interface ScheduleOptions extends ClientOptions {
   readonly cron?: string;
   readonly saga?: string;
-  readonly input?: string;
+  readonly sagaInput?: string;
   readonly timeZone?: string;
   /** False: `--no-queue`. */
   readonly queue?: string | false;
@@ -96,7 +96,15 @@ async function change(
   });
 }
 
-function changesOf({ cron, saga, input, timeZone, queue, overlap, catchupWindow }: ScheduleOptions): ScheduleChanges {
+function changesOf({
+  cron,
+  saga,
+  sagaInput: input,
+  timeZone,
+  queue,
+  overlap,
+  catchupWindow,
+}: ScheduleOptions): ScheduleChanges {
   const all = { cron, saga, timeZone, overlap, catchupWindowMs: catchupWindow, input: jsonOrText(input) };
   const given = Object.entries({ ...all, queue: queue === false ? null : queue });
   return Object.fromEntries(given.filter(([, value]) => value !== undefined));

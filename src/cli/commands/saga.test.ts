@@ -189,7 +189,7 @@ whenInstalled(
 );
 
 test("starts a run with a key, a priority and a delay", async () => {
-  const flags = ["--id", "later", "--queue", "q", "--key", "kunde/ü", "--priority", "-5"];
+  const flags = ["--id", "later", "--queue", "q", "--concurrency-key", "kunde/ü", "--priority", "-5"];
   expect(await run("start", "payout", ...flags, "--start-at", "2100-01-01 00:00")).toMatchObject({ code: 0 });
   const startMs = Date.parse("2100-01-01T00:00Z");
   expect(await engine.run("later").status()).toMatchObject({ status: "queued", key: "kunde/ü", priority: -5, startMs });

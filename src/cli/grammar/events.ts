@@ -6,12 +6,12 @@ const commands = () => import("../commands/events.ts");
 const WEBHOOK = "the webhook's name, as in arn:althing:sqs::NAME:webhook";
 
 export function defineEvents(program: Command): void {
-  const events = group(program, "events", "show and remove subscriptions to tables and buckets");
+  const events = group(program, "events", "show and delete subscriptions to tables and buckets");
   clientCommand(events.command("list"))
     .description("list the subscriptions of sagas and webhooks, and the replication slots, with their backlogs")
     .action(oneShot(async () => (await commands()).list));
-  clientCommand(events.command("remove"))
-    .description("remove a subscription or a slot, and discard its undelivered events")
+  clientCommand(events.command("delete"))
+    .description("delete a subscription or a slot, and discard its undelivered events")
     .argument("<name>", "the subscription's name, as `events list` prints it")
     .action(oneShot(async () => (await commands()).remove));
   const webhook = group(events, "webhook", "manage the URLs that bucket notifications may use");
@@ -24,8 +24,8 @@ export function defineEvents(program: Command): void {
     .argument("<url>", "the URL that receives POST requests")
     .option("--bearer-file <file>", "a file with the token for the Authorization header")
     .action(oneShot(async () => (await commands()).setWebhook));
-  clientCommand(webhook.command("remove"))
-    .description("remove a webhook that no notification uses")
+  clientCommand(webhook.command("delete"))
+    .description("delete a webhook that no notification uses")
     .argument("<name>", WEBHOOK)
     .action(oneShot(async () => (await commands()).removeWebhook));
 }

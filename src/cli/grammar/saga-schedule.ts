@@ -38,9 +38,9 @@ export function defineSagaSchedule(saga: Command): void {
   withPolicy(byId("update"))
     .description("change a schedule; what is not given stays as it is")
     .option("--no-queue", "start the runs without a queue")
-    .option("--cron <expression>", CRON)
+    .option("--cron <pattern>", CRON)
     .option("--saga <name>", "the name of the saga")
-    .option("--input <input>", INPUT)
+    .option("--saga-input <input>", INPUT)
     .action(oneShot(async () => (await commands()).update));
   byId("pause")
     .description("start no runs until the schedule is resumed")

@@ -81,8 +81,8 @@ function defineRunCommands(saga: Command, byFilter: (name: string) => Command): 
       .option("--id <id>", "the id of the run; starting the same id twice returns the same run")
       .option("--saga-version <version>", "the version of the saga", integerIn(1, Number.MAX_SAFE_INTEGER))
       .option("--queue <name>", "enqueue the run in this queue")
-      .option("--key <key>", "runs with the same key start in order")
-      .option("--priority <priority>", "its queue admits higher priorities first", Number)
+      .option("--concurrency-key <key>", "runs with the same key start in order")
+      .option("--priority <number>", "its queue admits higher priorities first", Number)
       .option("--delay <duration>", "start the run after this time", duration)
       .option("--start-at <time>", 'start the run at this time, such as "2026-03-01 09:30:00" (UTC)', pointInTime);
   withStartFlags(clientCommand(saga.command("start")))

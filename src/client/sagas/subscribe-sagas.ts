@@ -26,7 +26,7 @@ export async function subscribeSagas(sagas: readonly AnySaga[], options: Subscri
   for (const { name: saga, version, on: source } of sagas) {
     if (source === undefined || sagas.some((other) => other.name === saga && other.version > version)) continue;
     const { hasOverflowed } = await subscribeOne({ namespace, saga, version, source }, options);
-    const next = `run \`althing events remove ${namespace}/${saga}\`, and open the engine again`;
+    const next = `run \`althing events delete ${namespace}/${saga}\`, and open the engine again`;
     if (hasOverflowed) onOverflowed(saga, `its backlog has exceeded the limit, and was discarded; ${next}`);
   }
 }

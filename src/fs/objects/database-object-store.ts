@@ -368,7 +368,7 @@ class DatabaseObjectStore implements OpenObjectStore {
         new ObjectStoreError("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
       if (snapshots.length > 0) throw notEmpty(`it has ${snapshots.length} snapshots; remove them first`);
       const saga = subscribers.find((subscriber) => subscriber.saga !== undefined)?.saga;
-      if (saga !== undefined) throw notEmpty(`it has the subscription ${saga}; run \`althing events remove ${saga}\``);
+      if (saga !== undefined) throw notEmpty(`it has the subscription ${saga}; run \`althing events delete ${saga}\``);
       if (!(await names.isEmpty(rows, id))) {
         throw notEmpty("it has objects, old versions or delete markers; delete them first");
       }

@@ -121,7 +121,7 @@ export class Subscriptions {
     const conflict = (why: string): AlthingError =>
       new AlthingError("CONFLICT", `Cannot subscribe the saga ${saga} to ${describe(source)}: ${why}`);
     if (old !== undefined && describe(old.source) !== describe(source)) {
-      const next = `nothing was changed; run \`althing events remove ${name}\`, or give the saga another name`;
+      const next = `nothing was changed; run \`althing events delete ${name}\`, or give the saga another name`;
       throw conflict(`it is subscribed to ${describe(old.source)}; ${next}`);
     }
     if (attached !== undefined && old?.log !== attached) throw conflict("it was removed meanwhile; try again");
@@ -242,7 +242,7 @@ export class Subscriptions {
       const all = await rowsBelow<Subscription>(tx, SUBSCRIPTIONS);
       const user = all.find((row) => row.type === "webhook" && row.notification.webhook === name)?.name;
       if (user !== undefined)
-        throw new AlthingError("CONFLICT", `${action}: it is in use; run \`althing events remove ${user}\` first`);
+        throw new AlthingError("CONFLICT", `${action}: it is in use; run \`althing events delete ${user}\` first`);
       tx.delete(webhookKey(name));
     });
   }
