@@ -16,7 +16,7 @@ const isValue = (value: unknown): boolean =>
   typeof value === "string" ? isText(value) : typeof value === "boolean" || Number.isFinite(value);
 
 const isRecord = (value: unknown): value is object =>
-  typeof value === "object" && value !== null && [null, Object.prototype].includes(Object.getPrototypeOf(value));
+  typeof value === "object" && value !== null && [null, Object.prototype].includes(Reflect.getPrototypeOf(value));
 
 export const isAttributes = (value: unknown): value is Attributes =>
   isRecord(value) && Object.entries(value).every(([name, one]) => name !== "" && isText(name) && isValue(one));
