@@ -13,7 +13,7 @@
  *     owned, worker, …             the worker's runs (`run-lists.ts`)
  *     shared, key                  rows that processes share: locks, queues, timers and schedules
  *     dispatch, beat, id           the heartbeat counter
- *     dispatch, free, saga, version, id   unowned runs; the value marks those that have never had an owner
+ *     dispatch, free, saga, version, id   unowned runs
  *     dispatch, inbox, worker, id  this run has new inbox messages
  *     dispatch, worker, id         "live", "ended" or "crashed": the fence, read by every write of the worker
  *     at node, "", worker, id      a copy of the fence for writes in the home. One transaction changes both
@@ -88,7 +88,6 @@ import { readEntries, readHistories, type Unread } from "./run-histories.ts";
 import { findOwned, listEnded, listedIn, OwnedRuns } from "./run-lists.ts";
 import {
   isCorrupt,
-  NEVER_OWNED,
   putHeader,
   putState,
   readRuns,
@@ -333,10 +332,8 @@ export class DatabaseJournal implements Journal {
   async #claim(worker: string, runs: readonly string[]): Promise<readonly Unread[]> {
     const home = this.#home?.node;
     return await this.#db.transaction(async (tx) => {
-      const rows = [key("dispatch", "worker", worker), ...rowsOfRuns(runs), ...runs.flatMap((id) => this.#marksOf(id))];
-      const [fence, ...values] = await tx.getMany(rows);
+      const [fence, ...values] = await tx.getMany([key("dispatch", "worker", worker), ...rowsOfRuns(runs)]);
       checkLive(fence);
-      const marks = values.slice(2 * runs.length);
       const acquired: Unread[] = [];
       for (const [index, run] of runsIn(runs, values).entries()) {
         const isListed = this.#checkListing(tx, runs[index] ?? "", run);
@@ -355,17 +352,10 @@ export class DatabaseJournal implements Journal {
         // The header names the home before any entry is written there.
         const homes = home === undefined || run.homes.includes(home) ? run.homes : [...run.homes, home];
         if (isUnbound || homes !== run.homes) putHeader(tx, header, { owner: worker, homes });
-        const isEmpty = marks[2 * index] === NEVER_OWNED && marks[2 * index + 1] === undefined;
-        acquired.push({ run: { ...header, ...owned }, homes: run.homes, isEmpty });
+        acquired.push({ run: { ...header, ...owned }, homes: run.homes });
       }
       return acquired;
     });
-  }
-
-  /** The rows that show whether a run has a history. Reading them with the claim saves a new run two round trips. */
-  #marksOf(id: string): readonly Parts[] {
-    const { saga = "", version = 0 } = this.#free.get(id) ?? {};
-    return [key("dispatch", "free", saga, version, id), key("history", id, "signaled", 0)];
   }
 
   /** Deletes the row that lists the run as free if no worker could ever claim it: each poll would find it again. */

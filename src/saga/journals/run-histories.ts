@@ -43,8 +43,6 @@ const PAGE_ROWS = 8;
 export interface Unread {
   readonly run: RunView;
   readonly homes: readonly number[];
-  /** Its claim has found that it has neither entries nor messages. */
-  readonly isEmpty?: boolean;
 }
 
 /** The remaining read budget, in characters. */
@@ -161,16 +159,14 @@ async function readShort(
   budget: Budget,
 ): Promise<readonly (Unread | ClaimedRun)[]> {
   const numbers = Array.from({ length: FIRST_ENTRIES }, (_, number) => number);
-  const stored = runs.filter(({ isEmpty }) => isEmpty !== true);
-  const rows = stored.flatMap(({ run: { id }, homes }) => [
+  const rows = runs.flatMap(({ run: { id }, homes }) => [
     key("history", id, "signaled", 0),
     ...numbers.flatMap((number) => entryParts(homes).map((part) => key(part, id, "entry", number))),
   ]);
   // One snapshot: the last owner may still be deleting the entries before a checkpoint
-  const texts = rows.length === 0 ? [] : await db.getMany(rows);
+  const texts = await db.getMany(rows);
   let at = 0;
   return runs.map((unread) => {
-    if (unread.isEmpty === true) return { ...unread.run, entries: [], messages: [] };
     const signaled = texts[at++];
     const own = numbers.map(() => {
       const from = at;

@@ -71,12 +71,9 @@ export function putState(tx: RowWriter, id: string, state: RunState, last = ""):
   );
 }
 
-/** The value of the row that lists a run as free, if it has never had an owner. It then has no entries. */
-export const NEVER_OWNED = "new";
-
-export function setFree(tx: RowWriter, { id, saga, version }: RunHeader, state: RunState, mark = ""): void {
+export function setFree(tx: RowWriter, { id, saga, version }: RunHeader, state: RunState): void {
   putState(tx, id, { ...state, owner: "" });
-  tx.put(key("dispatch", "free", saga, version, id), mark);
+  tx.put(key("dispatch", "free", saga, version, id), "");
 }
 
 function shortened(tx: RowWriter, id: string, part: string, text: JsonValue): string | null {

@@ -36,7 +36,7 @@ import {
   runEndedError,
   unknownRunError,
 } from "./journal-rules.ts";
-import { NEVER_OWNED, putHeader, putState, readRuns, runOf, setFree } from "./run-rows.ts";
+import { putHeader, putState, readRuns, runOf, setFree } from "./run-rows.ts";
 import { ALL_WORKERS } from "./work-notifier.ts";
 
 /** The rows of one namespace in an open transaction. Reads see its writes, and are still valid when it commits. */
@@ -79,7 +79,7 @@ export async function startIn(
   putHeader(tx, header);
   const state = { ...(await enter(sharedRows(tx), header)), owner: "" };
   if (isSuspended(state.status)) putState(tx, id, state);
-  else setFree(tx, header, state, NEVER_OWNED);
+  else setFree(tx, header, state);
   tx.notify(ALL_WORKERS);
   return undefined;
 }
