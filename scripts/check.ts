@@ -38,8 +38,8 @@ function vitest(reports: string, name: string, args: readonly string[]): Step {
 }
 
 function tests(reports: string, tier: Tier, project: Project): Step {
-  // The quick tier's unit tests outlast the other lane, and vitest would leave one of two cores idle.
-  const workers = tier === "quick" && project === "unit" ? [`--maxWorkers=${availableParallelism()}`] : [];
+  // The unit tests outlast the other lane, and vitest would leave one of two cores idle.
+  const workers = project === "unit" ? [`--maxWorkers=${availableParallelism()}`] : [];
   const step = {
     ...vitest(reports, project, ["--project", project, ...workers]),
     fileCount: testFiles(project, tier).length,
