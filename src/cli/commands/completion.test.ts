@@ -19,7 +19,7 @@ describe("completion in bash", () => {
     ["d", ["dev", "demo", "doctor", "debug", "db"]],
     ["kv lease ", ["grant", "revoke", "keep-alive", "ttl", "list"]],
     ["--json help fs tr", ["trash"]],
-    ["job run a.ts --e", ["--endpoints", "--executors"]],
+    ["job run a.ts --e", ["--endpoints", "--executors", "--engine"]],
     ["dev --consensus ", ["raft", "paxos"]],
     ["dev --consensus = p", ["paxos"]],
     ["completion ", ["bash", "zsh", "fish"]],
