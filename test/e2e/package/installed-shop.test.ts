@@ -91,14 +91,16 @@ test("the shop runs on an embedded node, and its orders survive kill -9", async 
   });
 });
 
-test.runIf(process.env["ALTHING_LONG"] === "1")("the shop runs on three nodes, and loses the first", async () => {
-  await using cluster = await Cluster.start(althingSpec({ preferBuilt: true }), { ports: await freePorts(6) });
-  const shop = await openShop({ ALTHING_ENDPOINTS: cluster.endpoints.join() });
-  await followTutorial(shop, async () => {
-    await cluster.node(1).process.kill();
-    return shop;
+if (process.env["ALTHING_LONG"] === "1") {
+  test("the shop runs on three nodes, and loses the first", async () => {
+    await using cluster = await Cluster.start(althingSpec({ preferBuilt: true }), { ports: await freePorts(6) });
+    const shop = await openShop({ ALTHING_ENDPOINTS: cluster.endpoints.join() });
+    await followTutorial(shop, async () => {
+      await cluster.node(1).process.kill();
+      return shop;
+    });
   });
-});
+}
 
 test("the tutorial quotes the example's code", async () => {
   const unindented = (code: string): string => code.replace(/^ +/gm, "");
