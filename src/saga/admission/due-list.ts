@@ -43,7 +43,7 @@ export const timerRow = (run: string, wakeMs: number): string => dueRow(COMMON, 
 export const wakeRow = (run: string, cause: string, atMs: number): string =>
   dueRow(COMMON, atMs, "wake", `${digestOf(cause)}/${run}`);
 
-/** Replaces a text of any length and any characters in a key. */
+/** Replaces a string of any length and any characters in a key. */
 export const digestOf = (text: string): string => hexOf(sha256(utf8(JSON.stringify(text))).slice(0, 16));
 
 /** The first entries in time order. A corrupt one is due at once, so that it is deleted. */
