@@ -293,6 +293,14 @@ describe("several endpoints", () => {
     expect(performance.now() - start).toBeLessThan(30_000);
   });
 
+  test("a read that times out after a rejection reports the rejection, and a write reports the timeout", async () => {
+    const leaderless = await serve(refuse(14, "etcdserver: no leader"));
+    const late = await serve(refuse(4, "deadline exceeded"));
+    const call = (method: typeof read) => failureOf(connect(leaderless, late).unary(method, "x", { timeoutMs: 60_000 }));
+    expect((await call(read)).message).toBe("etcdserver: no leader");
+    expect((await call(write)).code).toBe(grpcCode.deadlineExceeded);
+  });
+
   test("a node that names the cause is called once, and its words are reported, not those of dead endpoints", async () => {
     let asked = 0;
     const alone = await serve((stream, headers) => {

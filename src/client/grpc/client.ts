@@ -54,7 +54,7 @@ export class GrpcClient {
     options: CallOptions = {},
   ): Promise<Response> {
     try {
-      return await this.#withFailover(options, method.idempotent, (connection, left) =>
+      return await this.#withFailover(options, method, (connection, left) =>
         connection.unary(method, request, left),
       );
     } catch (error) {
@@ -67,7 +67,7 @@ export class GrpcClient {
     method: GrpcMethod<Request, Response>,
     options: { readonly signal?: AbortSignal | undefined } = {},
   ): Promise<GrpcStream<Request, Response>> {
-    return await this.#withFailover(options, true, (connection) =>
+    return await this.#withFailover(options, { idempotent: true, reads: false }, (connection) =>
       Promise.resolve(connection.stream(method, { signal: options.signal })),
     );
   }
@@ -89,7 +89,7 @@ export class GrpcClient {
 
   async #withFailover<T>(
     options: CallOptions,
-    idempotent: boolean,
+    { idempotent, reads }: Pick<GrpcMethod<unknown, unknown>, "idempotent" | "reads">,
     attempt: (connection: GrpcConnection, options: CallOptions) => Promise<T>,
   ): Promise<T> {
     const timeoutMs = options.timeoutMs ?? this.timeoutMs;
@@ -100,6 +100,8 @@ export class GrpcClient {
     let transient = false;
     /** An error that names its cause. It takes precedence over connection errors. */
     let detailedError: GrpcError | undefined;
+    /** The last rejection that was retried. It explains a read whose last attempt runs out of time. */
+    let rejection: GrpcError | undefined;
     for (let tried = 0; ; tried++) {
       const index = (this.#preferred + tried) % this.endpoints.length;
       const endpoint = this.endpoints[index] ?? "";
@@ -111,8 +113,10 @@ export class GrpcClient {
         this.#preferred = index;
         return result;
       } catch (error) {
-        if (!(error instanceof GrpcError) || options.signal?.aborted === true || !mayFailOver(error, idempotent))
-          throw error;
+        if (!(error instanceof GrpcError) || options.signal?.aborted === true) throw error;
+        if (!mayFailOver(error, idempotent))
+          throw reads && error.code === grpcCode.deadlineExceeded ? (rejection ?? error) : error;
+        if (error.progress === "rejected") rejection = error;
         if (error.detail !== undefined) detailedError = error;
         // A removed node will not return, and a node that names the cause knows that waiting does not help.
         else if (error.progress !== "not-sent" && error.message !== REMOVED_TEXT) transient = true;

@@ -64,9 +64,10 @@ beforeAll(async () => {
   );
   const start = (id: number): Promise<void> => startNode(["node", "--config", file(`node-${id}`, "node.json")]);
   const first = [1, 2].map(start);
-  incomplete = await until("a node that listens", 60_000, async () => {
+  // A node that is still starting accepts connections before it responds.
+  incomplete = await until("a node that responds", 60_000, async () => {
     const result = await althing("status");
-    return result.stderr.includes("Cannot reach") ? undefined : result;
+    return /Cannot reach|timed out/.test(result.stderr) ? undefined : result;
   });
   await Promise.all([...first, start(3)]);
 });
