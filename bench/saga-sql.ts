@@ -44,6 +44,7 @@ export async function benchSagaSql(args: readonly string[]): Promise<void> {
       rounds: { type: "string", default: "3" },
       only: { type: "string", multiple: true, default: [...systems] },
       quick: { type: "boolean", default: false },
+      profile: { type: "string" },
       dir: { type: "string", default: tmpdir() },
     },
   });
@@ -59,7 +60,7 @@ export async function benchSagaSql(args: readonly string[]): Promise<void> {
     chmodSync(folder, 0o755); // PostgreSQL runs as another user
     const remove = (): void => rmSync(folder, { recursive: true, force: true });
     const forget = atExit(remove);
-    const system = name === "dbos" ? await openDbos(folder) : await openAlthing(folder, name);
+    const system = name === "dbos" ? await openDbos(folder) : await openAlthing(folder, name, values.profile && resolve(values.profile));
     try {
       process.stderr.write(`${system.name}\n`);
       columns.set(system.name, await measure(system, options));
@@ -82,17 +83,19 @@ async function measure(system: StepSystem | AlthingSystem, options: Options): Pr
   const column: Column = new Map();
   const cell = ({ perSecond, cpuMs }: Rate, size = 1): string =>
     `${Math.round(perSecond * size).toLocaleString("en-US")}/s, ${(cpuMs / size).toFixed(2)} ms CPU`;
+  await warmUp(system, [() => system.run()], options);
   for (const atOnce of concurrencies) {
     const [rate] = await ratesOf(system, [() => system.run()], atOnce, options);
     if (rate !== undefined) column.set(`${STEP_ROW}, ${atOnce} concurrent`, cell(rate, STEPS));
   }
   if (!("order" in system)) return column;
+  const loads = Object.values(starts).map((start) => () => system.order(start));
+  await warmUp(system, loads, options);
   const delaysMs: number[] = [];
   for (const endMs = performance.now() + 2 * options.loadMs; performance.now() < endMs; )
     delaysMs.push(await system.firstStepMs());
   column.set("commit to first step (p50)", `${median(delaysMs).toFixed(1)} ms`);
   for (const atOnce of concurrencies) {
-    const loads = Object.values(starts).map((start) => () => system.order(start));
     const rates = await ratesOf(system, loads, atOnce, options);
     for (const [i, rate] of rates.entries()) {
       const ratio = i === 0 ? "" : `, ${((rates[0]?.perSecond ?? 0) / rate.perSecond).toFixed(2)} × the time`;
@@ -100,6 +103,11 @@ async function measure(system: StepSystem | AlthingSystem, options: Options): Pr
     }
   }
   return column;
+}
+
+/** The JIT compiler needs thousands of calls, which one round at a concurrency of 1 does not make. */
+async function warmUp(system: StepSystem, loads: readonly (() => Promise<unknown>)[], { loadMs }: Options) {
+  await ratesOf(system, loads, 64, { rounds: Math.ceil(12 / loads.length), loadMs });
 }
 
 /** The loads alternate, so that they see the same machine. The first round is a warm-up. */

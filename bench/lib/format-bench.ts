@@ -2,7 +2,6 @@
 import { linkSync, mkdirSync, rmSync, statSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { openHttpFiles } from "../../src/client/http-files.ts";
-import { runJobFile } from "../../src/jobs/run-job.ts";
 import { althingSpec } from "../../test/e2e/lib/althing-spec.ts";
 import { Cluster } from "../../test/e2e/lib/cluster.ts";
 import { freePorts } from "../../test/e2e/lib/free-ports.ts";
@@ -45,6 +44,13 @@ async function compare(
   run.mustBe(run.sorted("duck.tsv"), run.sorted(`${output}/*`), `the results of "${what}"`);
 }
 
+/** After `compare`, whose expected result it uses. */
+async function measureFloor(run: JobRunner, what: string, format: "lines" | "jsonl", input: string): Promise<void> {
+  const loop = fileURLToPath(new URL("./plain-loop.ts", import.meta.url));
+  await run.theirs(what, "a plain loop in Node.js", `"${process.execPath}" "${loop}" ${format} ${input} > plain.tsv`);
+  run.mustBe(run.sorted("duck.tsv"), run.sorted("plain.tsv"), `the results of the loop for "${what}"`);
+}
+
 export async function measureLines(run: JobRunner): Promise<void> {
   mkdirSync(run.path("listing"));
   const listing = run.input("listing/files.tsv", writeListing);
@@ -56,6 +62,7 @@ export async function measureLines(run: JobRunner): Promise<void> {
     ["listing"],
     `SELECT package, count(*) FROM ${LISTING} GROUP BY 1`,
   );
+  await measureFloor(run, "count, lines()", "lines", "listing/files.tsv");
   const joined = `SELECT package, section, sum(size) FROM ${LISTING} l JOIN ${PACKAGES} p USING (package) GROUP BY 1, 2`;
   await compare(run, "join, lines()", jobs.joinLines, ["listing", "packages.tsv"], joined);
   // A stable sort by the first field, as the job's is.
@@ -76,6 +83,7 @@ export async function measureRows(run: JobRunner): Promise<void> {
   const rowCount = Math.ceil(statSync(sales).size / 90);
   run.shell(run.duckCommand(`COPY (FROM 'sales.csv' LIMIT ${rowCount}) TO 'sales.jsonl' (FORMAT json)`));
   await compare(run, "count, jsonl()", jobs.sumJsonl, ["sales.jsonl"], sums("'sales.jsonl'"));
+  await measureFloor(run, "count, jsonl()", "jsonl", "sales.jsonl");
   for (const name of ["sales.csv", "sales.jsonl"]) rmSync(run.path(name));
 }
 
@@ -121,7 +129,7 @@ export async function measureSmallJob(run: JobRunner): Promise<void> {
     const seconds: number[] = [];
     for (let round = 0; round <= SMALL_ROUNDS; round++) {
       const [output, startedMs] = [`small/${round}`, performance.now()];
-      await runJobFile(jobs.countLines, { input: "small/files.tsv", output, endpoints: cluster.endpoints });
+      await run.submit(jobs.countLines, { input: "small/files.tsv", output, endpoints: cluster.endpoints });
       seconds.push((performance.now() - startedMs) / 1_000);
       run.mustBe("Köln\t5000\nZürich\t5000\n", await files.text(`${output}/part-00000`), "the counts of the small job");
     }

@@ -1,6 +1,6 @@
 /** What `npm run bench mapreduce` runs. */
 import { execFileSync } from "node:child_process";
-import { existsSync, readdirSync, rmSync, unlinkSync } from "node:fs";
+import { readdirSync, rmSync, unlinkSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { checkSorted, sumOfRecords, writeRecords } from "../../examples/sort-data.ts";
 import { measureLines, measureParquet, measureRows, measureSmallJob } from "./format-bench.ts";
@@ -33,8 +33,7 @@ const jobs = {
   sort: fileURLToPath(new URL("../../examples/sort-records.ts", import.meta.url)),
   sales: fileURLToPath(new URL("./sales-job.ts", import.meta.url)),
 };
-const built = fileURLToPath(new URL("../../dist/bundle/main.js", import.meta.url));
-const cli = existsSync(built) ? built : fileURLToPath(new URL("../../src/cli/main.ts", import.meta.url));
+const cli = fileURLToPath(new URL("../../dist/bundle/main.js", import.meta.url));
 
 const START_ROUNDS = 5;
 
@@ -74,7 +73,7 @@ export class JobBench {
       case "shuffle":
         return await this.#shuffle();
       case "spark":
-        return measureSpark({ ...this.#options, cli, job: jobs.strings }, (who, cost) =>
+        return measureSpark({ ...this.#options, cli, job: this.#run.asUserJob(jobs.strings) }, (who, cost) =>
           this.#run.note({ what: SPARK_WHAT, who, megabytes: this.#options.megabytes, ...cost }),
         );
       case "large":
@@ -134,7 +133,7 @@ export class JobBench {
       const args = [
         "job",
         "run",
-        jobs.strings,
+        this.#run.asUserJob(jobs.strings),
         "--input",
         path,
         "--output",

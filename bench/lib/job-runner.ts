@@ -1,11 +1,10 @@
 /** Runs jobs and the programs that they are compared with, and records their cost. */
 import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { RunJobOptions } from "../../src/jobs/job-options.ts";
-import { runJobFile } from "../../src/jobs/run-job.ts";
+import type { JobResult, RunJobOptions } from "../../src/jobs/job-options.ts";
 import { type Cost, childrenOf, costOf, peakBytesOf } from "./process-cost.ts";
 
 export interface Measurement extends Cost {
@@ -30,6 +29,11 @@ const WATCH_MS = 100;
 const duckVersion = (createRequire(import.meta.url)("@duckdb/node-api/package.json") as { readonly version: string })
   .version;
 
+const built = new URL("../../dist/jobs/run-job.js", import.meta.url);
+if (!existsSync(built)) throw new Error("Cannot measure jobs without the built package: run npm run build");
+// From the sources, each executor would first spend about a second on stripping types.
+const { runJobFile } = (await import(built.href)) as typeof import("../../src/jobs/run-job.ts");
+
 export class JobRunner {
   readonly #options: JobBenchOptions;
   readonly measurements: Measurement[] = [];
@@ -53,9 +57,20 @@ export class JobRunner {
     options: RunJobOptions = { partitions: 2 },
   ): Promise<string> {
     const output = this.path(`${what}-${who}`.replaceAll(/\W+/g, "-"));
-    const cost = await costOf(() => runJobFile(file, { input, output, executors: 2, ...options }));
+    const cost = await costOf(() => this.submit(file, { input, output, executors: 2, ...options }));
     this.note({ what, who, megabytes: this.#options.megabytes, ...cost });
     return output;
+  }
+
+  /** Runs a job of this repository as a user's job, which imports the package. */
+  submit(file: string, options: RunJobOptions): Promise<JobResult> {
+    return runJobFile(this.asUserJob(file), options);
+  }
+
+  asUserJob(file: string): string {
+    const copy = this.path(basename(file).replace(/\.ts$/, ".mts"));
+    writeFileSync(copy, readFileSync(file, "utf8").replace(/"[./]+src\/mapreduce\.ts"/, '"althing/mapreduce"'));
+    return copy;
   }
 
   async theirs(what: string, who: string, command: string): Promise<void> {

@@ -33,8 +33,8 @@ export interface AlthingSystem extends StepSystem {
   firstStepMs(): Promise<number>;
 }
 
-export async function openAlthing(folder: string, kind: "embedded" | "nodes"): Promise<AlthingSystem> {
-  const nodes = kind === "nodes" ? await althingOnNodes(folder) : undefined;
+export async function openAlthing(folder: string, kind: "embedded" | "nodes", profiles?: string): Promise<AlthingSystem> {
+  const nodes = kind === "nodes" ? await althingOnNodes(folder, profiles) : undefined;
   const source = nodes === undefined ? await start({ dir: folder, listen: false }) : await connect(nodes.url);
   await source.sql.exec(TABLE);
   let ids = 0;
