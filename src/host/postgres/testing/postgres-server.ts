@@ -46,38 +46,45 @@ export interface PostgresServerOptions {
   /** Whether commits are synced to the disk. Tests kill processes, never the machine, so they do without. */
   readonly isSynced?: boolean;
   readonly directory?: string;
+  /** Further server settings, such as `max_prepared_transactions`. */
+  readonly settings?: Settings;
 }
+
+type Settings = Readonly<Record<string, string | number>>;
 
 export class PostgresServer {
   readonly url: string;
   readonly #port: number;
   readonly #directory: string;
   readonly #owner: Owner;
-  readonly #isSynced: boolean;
+  /** They apply at the next `start`. */
+  settings: Settings;
+  #paused: readonly number[] = [];
   #child: ChildProcess | undefined;
 
-  private constructor(port: number, directory: string, owner: Owner, isSynced: boolean) {
+  private constructor(port: number, directory: string, owner: Owner, settings: Settings) {
     this.#port = port;
     this.#directory = directory;
     this.#owner = owner;
-    this.#isSynced = isSynced;
+    this.settings = settings;
     this.url = `postgres://althing@127.0.0.1:${port}/postgres`;
   }
 
   static async start({
     isSynced = false,
     directory = defaultDirectory(),
+    settings = {},
   }: PostgresServerOptions = {}): Promise<PostgresServer> {
     const [port = 0] = await freePorts(1);
     const own = mkdtempSync(join(directory, "althing-postgres-"));
     const owner = ownerOf(own);
-    const settings = ["-U", "althing", "--auth", "trust", "--no-sync", "-E", "UTF8", "--locale", "C"];
-    execFileSync(program("initdb"), ["-D", own, ...settings], {
+    const flags = ["-U", "althing", "--auth", "trust", "--no-sync", "-E", "UTF8", "--locale", "C"];
+    execFileSync(program("initdb"), ["-D", own, ...flags], {
       ...owner,
       cwd: own,
       stdio: ["ignore", "ignore", "pipe"],
     });
-    const server = new PostgresServer(port, own, owner, isSynced);
+    const server = new PostgresServer(port, own, owner, { fsync: isSynced ? "on" : "off", ...settings });
     await server.start();
     return server;
   }
@@ -89,7 +96,7 @@ export class PostgresServer {
     const owner = ownerOf(own);
     const copy = ["-d", this.url, "-D", own, "--write-recovery-conf", "--checkpoint", "fast"];
     execFileSync(program("pg_basebackup"), copy, { ...owner, cwd: "/", stdio: ["ignore", "ignore", "pipe"] });
-    const standby = new PostgresServer(port, own, owner, this.#isSynced);
+    const standby = new PostgresServer(port, own, owner, this.settings);
     await standby.start();
     return standby;
   }
@@ -104,8 +111,8 @@ export class PostgresServer {
       port: this.#port,
       listen_addresses: "127.0.0.1",
       unix_socket_directories: "",
-      fsync: this.#isSynced ? "on" : "off",
       max_connections: 200,
+      ...this.settings,
     };
     const args = Object.entries(settings).flatMap(([name, value]) => ["-c", `${name}=${value}`]);
     const command = [
@@ -138,7 +145,8 @@ export class PostgresServer {
   }
 
   /** `INT` closes all connections and shuts down cleanly; `QUIT` stops immediately, and the next start recovers. */
-  async stop(signal: "INT" | "QUIT" = "INT"): Promise<void> {
+  async stop(signal: "INT" | "QUIT" | "KILL" = "INT"): Promise<void> {
+    this.resume();
     const child = this.#child;
     if (child === undefined) return;
     child.ref();
@@ -147,9 +155,41 @@ export class PostgresServer {
     await ended;
   }
 
+  /** Sends SIGSTOP to every process of the server. */
+  pause(): void {
+    const { pid } = this;
+    signalAll([pid], "SIGSTOP"); // so that it starts no further process
+    const children = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8");
+    this.#paused = [pid, ...(children.match(/\d+/g) ?? []).map(Number)];
+    signalAll(this.#paused, "SIGSTOP");
+  }
+
+  resume(): void {
+    signalAll(this.#paused, "SIGCONT");
+    this.#paused = [];
+  }
+
+  /** `kill -9` of every process of the server. */
+  async kill(): Promise<void> {
+    this.pause();
+    signalAll(this.#paused.slice(1), "SIGKILL");
+    this.#paused = [];
+    await this.stop("KILL");
+  }
+
   async close(): Promise<void> {
     await this.stop("QUIT");
     rmSync(this.#directory, { recursive: true, force: true });
+  }
+}
+
+function signalAll(pids: readonly number[], signal: NodeJS.Signals): void {
+  for (const pid of pids) {
+    try {
+      process.kill(pid, signal);
+    } catch {
+      // It has exited.
+    }
   }
 }
 

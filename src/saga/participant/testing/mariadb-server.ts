@@ -1,5 +1,6 @@
 /** A private MariaDB server for tests, on a free port and with a temporary data directory. */
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
@@ -15,31 +16,52 @@ export const hasMariadb: boolean = existsSync(program);
 
 export interface MariadbServer {
   readonly url: string;
+  /** Starts it again after `kill`. */
+  start(): Promise<void>;
+  /** `kill -9`. The data stays. */
+  kill(): Promise<void>;
+  pause(): void;
+  resume(): void;
+  /** Ends the server, and removes its data. */
   stop(): void;
 }
 
-export async function startMariadb(): Promise<MariadbServer> {
+export async function startMariadb(database = "saga"): Promise<MariadbServer> {
   const [port = 0] = await freePorts(1);
   const directory = mkdtempSync(join(tmpdir(), "althing-mariadb-"));
   // Without grant tables no setup is needed, and any local user may connect.
   const settings = ["--no-defaults", "--skip-grant-tables", `--user=${userInfo().username}`, `--datadir=${directory}`];
   const listen = [`--port=${port}`, "--bind-address=127.0.0.1", `--socket=${join(directory, "s")}`];
-  const child = spawn(program, [...settings, ...listen, "--innodb-flush-log-at-trx-commit=0"], { stdio: "ignore" });
+  // The log is written at each commit, but not synced: tests kill processes, never the machine.
+  const log = ["--innodb-flush-log-at-trx-commit=2", "--innodb-log-file-size=8M"];
+  let child: ChildProcess;
+  const start = async (): Promise<void> => {
+    child = spawn(program, [...settings, ...listen, ...log], { stdio: "ignore" });
+    await until("MariaDB", 60_000, async () => {
+      try {
+        const connection = await createConnection(`mysql://root@127.0.0.1:${port}`);
+        await connection.query(`create database if not exists ${database}`);
+        await connection.end();
+        return true;
+      } catch {
+        return undefined; // it is starting
+      }
+    });
+  };
   const stop = (): void => {
     child.kill("SIGKILL");
     rmSync(directory, { recursive: true, force: true });
   };
   atExit(stop);
-  const url = `mysql://root@127.0.0.1:${port}/saga`;
-  await until("MariaDB", 60_000, async () => {
-    try {
-      const connection = await createConnection(`mysql://root@127.0.0.1:${port}`);
-      await connection.query("create database if not exists saga");
-      await connection.end();
-      return true;
-    } catch {
-      return undefined; // it is starting
-    }
-  });
-  return { url, stop };
+  await start();
+  return {
+    url: `mysql://root@127.0.0.1:${port}/${database}`,
+    start,
+    kill: async () => {
+      if (child.kill("SIGKILL")) await once(child, "exit");
+    },
+    pause: () => void child.kill("SIGSTOP"),
+    resume: () => void child.kill("SIGCONT"),
+    stop,
+  };
 }
