@@ -1,0 +1,34 @@
+import { expect, test } from "vitest";
+import { transactionControlIn } from "./transaction-control.ts";
+
+test.each([
+  ["commit", "COMMIT"],
+  ["\n  End work;", "END"],
+  ["update t set a = 1;abort", "ABORT"],
+  ["rollback and chain", "ROLLBACK"],
+  ["rollback prepared 'to'", "ROLLBACK"],
+  ["start /* a */ transaction", "START TRANSACTION"],
+  ["/* a /* b */ c */ begin", "BEGIN"],
+  ["-- it's\nprepare transaction 'x'", "PREPARE TRANSACTION"],
+  ["select '\\'; commit", "COMMIT"],
+  ["select größe$a$ from t; commit; select $a$", "COMMIT"],
+  ["create function f() returns int begin atomic select case when true then 1 end; end; commit", "COMMIT"],
+])("transactionControlIn() finds the command in %j", (script, command) => {
+  expect(transactionControlIn(script)).toBe(command);
+});
+
+test.each([
+  "select case when a\nthen 1\nend from t",
+  "rollback to savepoint a",
+  "ROLLBACK WORK TO a",
+  "prepare a as select 1",
+  "select '; commit', \"; commit\"",
+  "select E'a''\\'; commit'",
+  "do $body$\nbegin perform $$;$$; end $body$",
+  "select 1 -- ; commit",
+  "select 1 /* /* */ ; commit */",
+  "create function f() returns int\nbegin atomic select 1; end",
+  "select '; commit",
+])("transactionControlIn() finds nothing in %j", (script) => {
+  expect(transactionControlIn(script)).toBeUndefined();
+});

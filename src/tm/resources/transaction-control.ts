@@ -1,0 +1,79 @@
+/**
+ * Finds the statements of a PostgreSQL script that begin or end a transaction, without parsing it.
+ * Source  PostgreSQL's manual, section 4.1 (lexical structure).
+ */
+
+const CANDIDATE = /(?:^|;|\*\/|\n)[ \t\r\f\v]*(?:begin|start|commit|end|rollback|abort|prepare)\b/i;
+const WORD = /[\w\u0080-\uffff][\w$\u0080-\uffff]*/y;
+const DOLLAR_QUOTE = /\$(?:[A-Za-z_\u0080-\uffff][\w\u0080-\uffff]*)?\$/y;
+const CONTROL = /^(?:BEGIN|START TRANSACTION|COMMIT|END|ABORT|PREPARE TRANSACTION|ROLLBACK(?!(?: \w+)? TO\b))\b/;
+
+/** Returns the first such command, as in `COMMIT`. `ROLLBACK TO SAVEPOINT` is none. */
+export function transactionControlIn(script: string): string | undefined {
+  if (!CANDIDATE.test(script)) return undefined;
+  let first: string[] = [];
+  let previous = "";
+  let isInBody = false; // of `BEGIN ATOMIC …; END`, whose last statement is an END
+  for (const token of tokensOf(script)) {
+    isInBody ||= first[0] === "CREATE" && previous === "BEGIN" && token === "ATOMIC";
+    if (isInBody && token === "END" && (previous === ";" || previous === "ATOMIC")) isInBody = false;
+    previous = token;
+    if (token === ";" && !isInBody) {
+      const control = CONTROL.exec(first.join(" "))?.[0];
+      if (control !== undefined) return control;
+      first = [];
+    } else if (first.length < 3) first.push(token);
+  }
+  return undefined;
+}
+
+/** Yields the words in upper case, and a semicolon after each statement. Skips comments and quoted text. */
+function* tokensOf(script: string): Generator<string> {
+  for (let at = 0; at < script.length; ) {
+    const character = script[at];
+    const word = matchAt(WORD, script, at);
+    const quote = character === "$" ? matchAt(DOLLAR_QUOTE, script, at) : undefined;
+    if (word !== undefined) {
+      at += word.length;
+      if (script[at] === "'" && word.toUpperCase() === "E") at = afterEscapeString(script, at + 1);
+      else yield word.toUpperCase();
+    } else if (quote !== undefined) at = after(script, quote, at + quote.length);
+    else if (character === "'" || character === '"') at = after(script, character, at + 1);
+    else if (script.startsWith("--", at)) at = after(script, "\n", at);
+    else if (script.startsWith("/*", at)) at = afterComment(script, at);
+    else {
+      if (character === ";") yield ";";
+      at++;
+    }
+  }
+  yield ";";
+}
+
+function matchAt(pattern: RegExp, script: string, at: number): string | undefined {
+  pattern.lastIndex = at;
+  return pattern.exec(script)?.[0];
+}
+
+function after(script: string, end: string, from: number): number {
+  const at = script.indexOf(end, from);
+  return at < 0 ? script.length : at + end.length;
+}
+
+function afterEscapeString(script: string, from: number): number {
+  for (let at = from; at < script.length; at++) {
+    if (script[at] === "\\" || script.startsWith("''", at)) at++;
+    else if (script[at] === "'") return at + 1;
+  }
+  return script.length;
+}
+
+/** Comments nest. */
+function afterComment(script: string, from: number): number {
+  let at = from + 2;
+  for (let depth = 1; depth > 0 && at < script.length; ) {
+    const step = script.startsWith("/*", at) ? 1 : script.startsWith("*/", at) ? -1 : 0;
+    depth += step;
+    at += step === 0 ? 1 : 2;
+  }
+  return at;
+}
