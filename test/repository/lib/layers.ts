@@ -17,7 +17,7 @@ export const layers: readonly (readonly string[])[] = [
   ["access"],
   ["txn"],
   ["database"],
-  ["sql", "fs", "mapreduce", "saga"],
+  ["sql", "fs", "mapreduce", "saga", "tm"],
   ["node"],
   ["sim", "host"],
   ["protocols"],

@@ -1,0 +1,95 @@
+/** The errors of `tm.run`. An error that the application's function throws is rethrown unchanged, after the rollback. */
+import { AlthingError, type ErrorCode, isCoreError, messageOf } from "../base/errors.ts";
+import type { HeuristicRecord } from "./log/records.ts";
+
+/** Why the manager has aborted a transaction. */
+export type AbortReason =
+  | "timeout"
+  | "signal"
+  | "closed"
+  | "begin-failed"
+  | "prepare-failed"
+  | "commit-failed"
+  | "fenced"
+  | "log-unavailable"
+  | "key-settled";
+
+const aborts: Readonly<Record<AbortReason, readonly [code: ErrorCode, why: string, next: string]>> = {
+  timeout: ["TXN_TIMEOUT", "its deadline has passed", "retry it, or raise timeoutMs"],
+  signal: ["ABORTED", "the signal was aborted", "it can be retried"],
+  closed: ["CLOSED", "the transaction manager is closed", "retry it with an open manager"],
+  "begin-failed": ["TXN_RETRY", "could not begin its branch", "check the resource, then retry"],
+  "prepare-failed": ["TXN_RETRY", "did not prepare its branch", "fix the cause, then retry"],
+  "commit-failed": ["TXN_RETRY", "did not commit its branch", "fix the cause, then retry"],
+  fenced: ["TXN_RETRY", "this manager missed its heartbeats, and its epoch has ended", "retry it"],
+  "log-unavailable": ["TXN_RETRY", "the decision log cannot be written", "check the cluster, then retry"],
+  "key-settled": ["CHECK_FAILED", "its key was settled as not committed", "use another key"],
+};
+
+/** The transaction has changed nothing, and never will. */
+export class TransactionAborted extends AlthingError {
+  /** Undefined: it was aborted before it began. */
+  readonly txId: string | undefined;
+  readonly reason: AbortReason;
+  /** The name of the resource that failed. Its error is the `cause`. */
+  readonly resource: string | undefined;
+
+  constructor(
+    txId: string | undefined,
+    reason: AbortReason,
+    { resource, cause }: { readonly resource?: string | undefined; readonly cause?: unknown } = {},
+  ) {
+    const [code, why, next] = aborts[reason];
+    const subject = resource === undefined ? "" : `the resource ${resource} `;
+    const detail = cause === undefined || reason === "signal" ? "" : ` (${messageOf(cause)})`;
+    const name = txId === undefined ? "the transaction" : `the transaction ${txId}`;
+    super(
+      code === "TXN_RETRY" && isCoreError(cause) && cause.retry === "never" ? cause.code : code,
+      `Cannot commit ${name}: ${subject}${why}${detail}. Nothing was changed; ${next}`,
+      { cause, details: { txId, reason, resource } },
+    );
+    this.name = "TransactionAborted";
+    this.txId = txId;
+    this.reason = reason;
+    this.resource = resource;
+  }
+}
+
+/** The call has ended before the transaction. The managers finish it. Do not run it again without a `key`. */
+export class TransactionInDoubt extends AlthingError {
+  readonly txId: string;
+  /** True: the decision is commit, but a resource has not applied it yet. False: the outcome is unknown. */
+  readonly isCommitted: boolean;
+
+  constructor(txId: string, isCommitted: boolean, cause?: unknown) {
+    const state = isCommitted
+      ? "it is committed, but not every resource has applied it yet. Do not run it again"
+      : "it may or may not commit. Ask tm.outcome() before you run it again";
+    const detail = cause === undefined ? "" : ` (${messageOf(cause)})`;
+    super("OUTCOME_UNKNOWN", `Cannot confirm the transaction ${txId}${detail}: ${state}; see althing tx why ${txId}`, {
+      cause,
+      details: { txId, reason: "in-doubt", isCommitted },
+    });
+    this.name = "TransactionInDoubt";
+    this.txId = txId;
+    this.isCommitted = isCommitted;
+  }
+}
+
+/** A resource has ended its branch against the decision. The record is kept until `tm.forget`. */
+export class TransactionHeuristic extends AlthingError {
+  readonly txId: string;
+  readonly heuristic: HeuristicRecord;
+
+  constructor(txId: string, heuristic: HeuristicRecord) {
+    const states = heuristic.branches.map(({ resource, state }) => `${resource}: ${state}`).join(", ");
+    const next = `repair the data, then run althing tx forget ${txId}`;
+    const why = `the decision is ${heuristic.decision}, but its branches ended as follows (${states})`;
+    super("OUTCOME_UNKNOWN", `Cannot finish the transaction ${txId} atomically: ${why}; ${next}`, {
+      details: { txId, reason: "heuristic" },
+    });
+    this.name = "TransactionHeuristic";
+    this.txId = txId;
+    this.heuristic = heuristic;
+  }
+}
