@@ -173,11 +173,11 @@ export const sagaMutants: readonly Mutant[] = [
   {
     name: "signature-without-the-operation",
     engine: "unit",
-    invariant: "saga-http/signs-request",
+    invariant: "signature/covers-request",
     test: "src/saga/http/http.test.ts",
     edits: [
       {
-        file: "src/saga/http/signature.ts",
+        file: "src/saga/http/branch-protocol.ts",
         find: '"saga-branch", "saga-op"] as const',
         replace: '"saga-branch"] as const',
       },
@@ -187,9 +187,9 @@ export const sagaMutants: readonly Mutant[] = [
   {
     name: "signature-for-ever",
     engine: "unit",
-    invariant: "saga-http/signature-expiry",
+    invariant: "signature/expiry",
     test: "src/saga/http/http.test.ts",
-    edits: [{ file: "src/saga/http/signature.ts", find: "> AGE_S_MAX)", replace: "> 1e9)" }],
+    edits: [{ file: "src/access/message-signature.ts", find: "> AGE_S_MAX)", replace: "> 1e9)" }],
     why: "a recorded request can be sent again next year",
   },
   {

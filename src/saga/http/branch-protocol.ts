@@ -18,6 +18,7 @@
  * | 425, or 503 with `Retry-After` | not ready. Retry after that delay, without a limit |
  * | anything else, or none | outcome unknown. Retry with backoff |
  */
+import { MessageSignature } from "../../access/message-signature.ts";
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { sha256 } from "../../base/sha256.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
@@ -31,6 +32,9 @@ export interface Branch {
   readonly branch: string;
   readonly op: BranchOp;
 }
+
+const signedHeaders = ["idempotency-key", "saga-run", "saga-branch", "saga-op"] as const;
+export const branchSignature: MessageSignature = new MessageSignature("saga", signedHeaders);
 
 /** The retry delay if the participant did not specify one. */
 const RETRY_AFTER_MS = 1_000;

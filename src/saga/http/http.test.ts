@@ -12,7 +12,6 @@ import { type Handlers, responseOf } from "../participant/participant.ts";
 import { MemoryBarrier } from "../participant/testing/memory-barrier.ts";
 import type { ServiceReply } from "../rehearsal/rehearse.ts";
 import { saga } from "../saga.ts";
-import { signatureFault, signed } from "./signature.ts";
 
 const shop = "https://shop.example";
 const order = saga("order", async (ctx, cents: number) => {
@@ -144,23 +143,23 @@ it("a step may say when it wants to be retried, however often", async () => {
   expect(await rehearse(open, undefined)).toMatchObject({ status: "completed", durationMs: 20 * MINUTE_MS });
 });
 
-it("saga-http/signs-request, saga-http/signature-expiry: a signature is right for one request and for a short time", () => {
+it("signature/covers-request, signature/expiry: a signature is right for one request and for a short time", () => {
   const headers = { "idempotency-key": '"r/charge"', "saga-run": "r", "saga-branch": "charge", "saga-op": "action" };
   const request = { method: "POST", target: "/charge?x=1", headers, body: utf8('{"cents":5}') };
   const nowMs = 1_767_225_600_000;
-  const own = { ...request, headers: { ...headers, ...signed(request, "secret", nowMs) } };
-  expect(signatureFault(own, "secret", nowMs + 60_000)).toBeUndefined();
-  expect(signatureFault(own, "another", nowMs)).toBe("its signature is wrong");
-  expect(signatureFault(own, "secret", nowMs + 3_600_000)).toContain("too old");
-  expect(signatureFault(request, "secret", nowMs)).toBe("it is not signed");
-  expect(signatureFault({ ...own, target: "/refund?x=1" }, "secret", nowMs)).toBe("its signature is wrong");
-  expect(signatureFault({ ...own, target: "/charge?x=2" }, "secret", nowMs)).toBe("its signature is wrong");
-  expect(signatureFault({ ...own, body: utf8('{"cents":9}') }, "secret", nowMs)).toContain("its body");
-  expect(signatureFault({ ...own, headers: { ...own.headers, "saga-op": "compensate" } }, "secret", nowMs)).toBe(
+  const own = { ...request, headers: { ...headers, ...branchSignature.sign(request, "secret", nowMs) } };
+  expect(branchSignature.fault(own, "secret", nowMs + 60_000)).toBeUndefined();
+  expect(branchSignature.fault(own, "another", nowMs)).toBe("its signature is wrong");
+  expect(branchSignature.fault(own, "secret", nowMs + 3_600_000)).toContain("too old");
+  expect(branchSignature.fault(request, "secret", nowMs)).toBe("it is not signed");
+  expect(branchSignature.fault({ ...own, target: "/refund?x=1" }, "secret", nowMs)).toBe("its signature is wrong");
+  expect(branchSignature.fault({ ...own, target: "/charge?x=2" }, "secret", nowMs)).toBe("its signature is wrong");
+  expect(branchSignature.fault({ ...own, body: utf8('{"cents":9}') }, "secret", nowMs)).toContain("its body");
+  expect(branchSignature.fault({ ...own, headers: { ...own.headers, "saga-op": "compensate" } }, "secret", nowMs)).toBe(
     "its signature is wrong",
   );
-  const weaker = signed(request, "secret", nowMs)["signature-input"]?.replace('"saga-op"', "");
-  expect(signatureFault({ ...own, headers: { ...own.headers, "signature-input": weaker } }, "secret", nowMs)).toContain(
+  const weaker = branchSignature.sign(request, "secret", nowMs)["signature-input"]?.replace('"saga-op"', "");
+  expect(branchSignature.fault({ ...own, headers: { ...own.headers, "signature-input": weaker } }, "secret", nowMs)).toContain(
     "does not cover",
   );
 });

@@ -13,8 +13,7 @@ import type { Outbound, OutboundResponse } from "../../ports/outbound.ts";
 import type { Attempt } from "../context.ts";
 import { RetryLater, SagaAbort, UsageError } from "../failure.ts";
 import type { Tracing } from "../tracing.ts";
-import { type Branch, branchHeaders, readResponse } from "./branch-protocol.ts";
-import { signed } from "./signature.ts";
+import { type Branch, branchHeaders, branchSignature, readResponse } from "./branch-protocol.ts";
 
 export interface ServiceRequest {
   readonly url: string;
@@ -89,7 +88,7 @@ export class Participants {
     const signature =
       secret === undefined // saga-http/same-origin
         ? {}
-        : signed({ method, target, headers: own, body: utf8(text ?? "") }, secret, this.#clock.wallMs());
+        : branchSignature.sign({ method, target, headers: own, body: utf8(text ?? "") }, secret, this.#clock.wallMs());
     const all = { ...own, ...signature };
     try {
       return await this.#outbound.send({

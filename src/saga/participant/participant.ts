@@ -5,12 +5,12 @@
  * saga-service/signed-only. A request that is not signed with the service's secret reaches no handler.
  * saga-service/opaque-errors. Internal errors are not exposed: the response names no table and no file.
  */
+import type { SignedRequest } from "../../access/message-signature.ts";
 import { fromUtf8 } from "../../base/bytes.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import type { StandardSchema } from "../context.ts";
 import { RetryLater, SagaAbort } from "../failure.ts";
-import type { Branch } from "../http/branch-protocol.ts";
-import { type SignedRequest, signatureFault } from "../http/signature.ts";
+import { type Branch, branchSignature } from "../http/branch-protocol.ts";
 import { UNDO_SUFFIX } from "../journal.ts";
 import type { Barrier, Passed } from "./barrier.ts";
 
@@ -53,7 +53,7 @@ export async function responseOf<C, B>(
   handlers: Handlers<C, B>,
   nowMs: number,
 ): Promise<ServiceResponse> {
-  const fault = secret === undefined ? undefined : signatureFault(request, secret, nowMs); // saga-service/signed-only
+  const fault = secret === undefined ? undefined : branchSignature.fault(request, secret, nowMs); // saga-service/signed-only
   if (fault !== undefined) return failed(401, fault);
   const sent = callOf(request);
   if (typeof sent === "string") return failed(400, sent);
