@@ -12,6 +12,7 @@ import { type Handlers, responseOf } from "../participant/participant.ts";
 import { MemoryBarrier } from "../participant/testing/memory-barrier.ts";
 import type { ServiceReply } from "../rehearsal/rehearse.ts";
 import { saga } from "../saga.ts";
+import { branchSignature } from "./branch-protocol.ts";
 
 const shop = "https://shop.example";
 const order = saga("order", async (ctx, cents: number) => {

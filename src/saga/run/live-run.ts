@@ -94,6 +94,8 @@ export interface RunHost {
   /** Resolves when this process certainly owns the run, and lets it begin an attempt. It may never resolve. */
   mayBegin(run: string): Promise<void>;
   once(run: string, path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown>;
+  /** As `Journal.memo`. */
+  memo(run: string, name: string, value?: string): Promise<string | undefined>;
   /** Called when an attempt starts, and when it has ended but is not recorded yet. */
   attempting(at: "begin" | "end", timeoutMs: number): void;
   /** `run` has written a checkpoint, and `next` continues from it. */
@@ -447,6 +449,10 @@ export class LiveRun implements ProgramHost {
 
   async once(path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown> {
     return await this.#host.once(this.run, path, work);
+  }
+
+  async memo(name: string, value?: string): Promise<string | undefined> {
+    return await this.#host.memo(this.run, name, value);
   }
 
   get sqlTarget(): SqlTarget {
