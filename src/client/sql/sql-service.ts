@@ -9,6 +9,8 @@ export interface SqlRequest {
   readonly parameters: readonly (string | null)[] | undefined;
   /** The session belongs to a change feed, which never finishes. It ends when the client closes. */
   readonly isBackground?: boolean;
+  /** The request runs even if the session's transaction has ended, as COMMIT PREPARED must. */
+  readonly spansTransactions?: boolean;
 }
 
 export interface SqlResponse {

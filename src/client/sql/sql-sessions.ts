@@ -69,7 +69,8 @@ export class SqlSessions implements SqlService {
     if (request.isBackground === true) reserved.isBackground = true;
     return await inOrder(reserved, async () => {
       const { connection } = reserved;
-      if (!this.#reserved.has(session) || (reserved.hasBegun && !connection.inTransaction)) throw transactionEnded();
+      const hasEnded = reserved.hasBegun && !connection.inTransaction && request.spansTransactions !== true;
+      if (!this.#reserved.has(session) || hasEnded) throw transactionEnded();
       const response = await runOn(connection, request, signal);
       reserved.hasBegun ||= connection.inTransaction;
       return response;

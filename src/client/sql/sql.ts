@@ -50,6 +50,16 @@ interface Context {
 
 const sqlOptionNames = ["signal", "timeoutMs", "int8"] as const;
 
+/** What a branch of a two-phase commit needs from a `Sql`. */
+export interface SqlInternals {
+  readonly service: SqlService;
+  /** Returns the `Sql` of a transaction that the caller has begun. Its statements go to `run`. */
+  readonly inSession: (session: number, run: SqlService["run"]) => Sql;
+}
+
+/** Has every `Sql` outside a transaction. */
+export const sqlInternals: WeakMap<Sql, SqlInternals> = new WeakMap();
+
 export const openSql = (service: SqlService, ports: SqlPorts): Sql => sqlOf({ service, ports, defaults: {} });
 
 function sqlOf(context: Context): Sql {
@@ -105,7 +115,22 @@ function sqlOf(context: Context): Sql {
       return new TransactionAsPg((text, parameters) => run(text, parameters, defaults)) as T; // the caller's claim
     },
   };
-  return Object.assign(tagged, methods);
+  const sql = Object.assign(tagged, methods);
+  if (block === undefined) sqlInternals.set(sql, internalsOf(context));
+  return sql;
+}
+
+function internalsOf(context: Context): SqlInternals {
+  const { service } = context;
+  return {
+    service,
+    inSession: (session, run) =>
+      sqlOf({
+        ...context,
+        service: { open: (signal) => service.open(signal), close: (number) => service.close(number), run },
+        block: { session, lastSavepoint: Promise.resolve() },
+      }),
+  };
 }
 
 const invalid = (action: string, reason: string): AlthingError =>

@@ -1,0 +1,61 @@
+/**
+ * Stands between the application and the connection of one branch.
+ *
+ * resource/stays-inside. A statement of the application runs inside its branch or not at all. After the transaction's
+ *     function has ended, the connection may belong to another caller, so every statement fails.
+ * resource/manager-decides. The application cannot end a branch. An attempt fails, and so does the branch, even if the
+ *     application ignores the error: it believes that its changes were committed or undone.
+ */
+import { AlthingError } from "../../base/errors.ts";
+import { transactionControlIn } from "./transaction-control.ts";
+
+export class BranchGuard {
+  /** The number of statements without a response. */
+  running = 0;
+  /** A statement has reported a change, so the read-only test needs no round trip. */
+  hasWritten = false;
+  /** Why the branch must not commit. */
+  failure: Error | undefined;
+  /** The application has ended the server's transaction after all, and may have committed it. */
+  hasEscaped = false;
+  #isClosed = false;
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Returns the error for a statement that must not be sent. `script` is its text, if it is PostgreSQL's SQL. */
+  refusal(script?: unknown): Error | undefined {
+    if (this.#isClosed) {
+      const why = "its transaction has ended. It was not sent; await every statement inside the function of tm.run";
+      return new AlthingError("REQUEST_INVALID", `Cannot run the statement: ${why}`, { details: { reason: "ended" } });
+    }
+    const command = typeof script === "string" ? transactionControlIn(script) : undefined;
+    return command === undefined ? this.failure : this.rejectControl(command);
+  }
+
+  /** resource/manager-decides */
+  rejectControl(command: string, cause?: unknown): Error {
+    const next = "return from the function to commit, throw to roll back, or use a SAVEPOINT";
+    const message = `Cannot run ${command} in a branch: the transaction manager begins and ends it; ${next}`;
+    this.failure ??= new AlthingError("REQUEST_INVALID", message, { cause, details: { reason: "control" } });
+    return this.failure;
+  }
+
+  /** Records the command tag of a PostgreSQL statement. NOTIFY takes no transaction id, but cannot be undone. */
+  observe(command: string, rowCount: number): void {
+    this.hasWritten ||= command === "NOTIFY" || (rowCount > 0 && WRITES.has(command));
+    if (command === "COMMIT") this.escaped();
+  }
+
+  escaped(): void {
+    this.hasEscaped = true;
+    this.rejectControl("COMMIT or ROLLBACK");
+  }
+}
+
+const WRITES: ReadonlySet<string> = new Set(["INSERT", "UPDATE", "DELETE", "MERGE"]);

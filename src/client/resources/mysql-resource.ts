@@ -1,0 +1,174 @@
+/**
+ * `mysqlResource`: a branch on a connection of the application's `mysql2` pool.
+ * Source  the documentation of mysql2: "Using Connection Pools" and "Promise Wrappers".
+ */
+import type { Resource } from "../../tm/resource.ts";
+import type { BranchGuard } from "./branch-guard.ts";
+import {
+  type Connection,
+  fieldOf,
+  invalidArgument,
+  type Result,
+  type SqlResourceOptions,
+  settingsOf,
+} from "./dialect.ts";
+import { errno, MysqlDialect } from "./mysql-dialect.ts";
+import { SqlResource } from "./sql-resource.ts";
+
+/** The part of a pool of `mysql2/promise` that the resource uses. */
+export interface MysqlPool<Client> {
+  getConnection(): Promise<Client>;
+}
+
+/** The part of a pool of `mysql2` that the resource uses. */
+export interface MysqlCallbackPool<Client> {
+  getConnection(callback: (error: Error | null, connection: Client) => unknown): void;
+  promise(): unknown;
+}
+
+type Callback = (error: Error | null, ...results: readonly unknown[]) => void;
+type Method = (...args: readonly unknown[]) => unknown;
+
+/** A connection with callbacks. A connection with promises wraps one, so the guard goes between the two. */
+interface CoreConnection {
+  readonly threadId: number;
+  readonly stream?: { destroy(error: Error): unknown };
+  query(...args: readonly unknown[]): unknown;
+  execute(...args: readonly unknown[]): unknown;
+  prepare(...args: readonly unknown[]): unknown;
+  promise(): unknown;
+  release(): void;
+  destroy(): void;
+  on(event: "error", listener: (error: Error) => void): unknown;
+  off(event: "error", listener: (error: Error) => void): unknown;
+}
+
+type WrappingPool = MysqlPool<{ readonly connection: CoreConnection }>;
+
+/**
+ * A MariaDB or MySQL database behind a pool of the `mysql2` package. `tx.use` returns the pool's `PoolConnection`: with
+ * promises for a pool of `mysql2/promise`, and otherwise with callbacks. Its tables must use InnoDB.
+ */
+export function mysqlResource<Client>(pool: MysqlPool<Client>, options?: SqlResourceOptions): Resource<Client>;
+export function mysqlResource<Client>(pool: MysqlCallbackPool<Client>, options?: SqlResourceOptions): Resource<Client>;
+export function mysqlResource(pool: MysqlPool<unknown> | MysqlCallbackPool<unknown>, options?: SqlResourceOptions): Resource {
+  const settings = settingsOf(options);
+  if (typeof pool?.getConnection !== "function")
+    throw invalidArgument("mysqlResource needs a pool of mysql2, not a connection or a URL");
+  const hasCallbacks = "promise" in pool;
+  const promises = (hasCallbacks ? pool.promise() : pool) as WrappingPool; // as mysql2 documents it
+  const connect = async (): Promise<Connection> =>
+    new MysqlConnection((await promises.getConnection()).connection, hasCallbacks);
+  return new SqlResource("mysql", connect, new MysqlDialect(settings), settings);
+}
+
+class MysqlConnection implements Connection {
+  cleanup: readonly string[] = [];
+  readonly #core: CoreConnection;
+  readonly #hasCallbacks: boolean;
+  #loss: Error | undefined;
+  readonly #onError = (error: Error): void => {
+    this.#loss ??= error;
+  };
+
+  constructor(core: CoreConnection, hasCallbacks: boolean) {
+    this.#core = core;
+    this.#hasCallbacks = hasCallbacks;
+    core.on("error", this.#onError);
+  }
+
+  get serverId(): number | undefined {
+    return this.#loss === undefined ? this.#core.threadId : undefined;
+  }
+
+  /** One round trip each: several statements in a message need a setting of the pool. */
+  async run(...statements: readonly string[]): Promise<Result> {
+    let rows: unknown;
+    for (const sql of statements) {
+      if (this.#loss !== undefined) throw this.#loss;
+      rows = await new Promise((resolve, reject) => {
+        const done: Callback = (error, result) => (error === null ? resolve(result) : reject(error));
+        this.#core.query({ sql, rowsAsArray: true, nestTables: false, typeCast: asText }, done);
+      });
+    }
+    return { command: "", rows: Array.isArray(rows) ? (rows as Result["rows"]) : [] };
+  }
+
+  guarded(guard: BranchGuard): unknown {
+    const core = this.#core;
+    const forbidden = (name: string): Method => (...args) =>
+      refuse(guard.refusal() ?? guard.rejectControl(`connection.${name}()`), args);
+    const overrides: Readonly<Record<PropertyKey, Method>> = {
+      query: guardedMethod(guard, (...args) => core.query(...args)),
+      execute: guardedMethod(guard, (...args) => core.execute(...args)),
+      prepare: guardedMethod(guard, (options, callback) => core.prepare(options, withGuardedStatement(guard, callback))),
+      reset: forbidden("reset"),
+      changeUser: forbidden("changeUser"),
+      end: forbidden("end"),
+      release: () => undefined, // Kysely calls it after each statement
+      destroy: () => (guard.isClosed ? undefined : guard.rejectControl("connection.destroy()")),
+    };
+    const get = (target: CoreConnection, name: PropertyKey): unknown =>
+      Object.hasOwn(overrides, name) ? overrides[name] : Reflect.get(target, name);
+    const proxy = new Proxy(core, { get });
+    return this.#hasCallbacks ? proxy : proxy.promise();
+  }
+
+  release(): void {
+    this.#core.off("error", this.#onError);
+    this.#core.release();
+  }
+
+  /** After `destroy` alone, a statement in flight would never call back. */
+  destroy(): void {
+    this.#loss ??= new Error("The connection was closed");
+    this.#core.destroy();
+    this.#core.stream?.destroy(this.#loss);
+  }
+}
+
+/** The application may have configured other conversions. */
+const asText = (field: { string(encoding: string): string | null }): string | null => field.string("utf8");
+
+const isCallback = (arg: unknown): arg is Callback => typeof arg === "function";
+
+function refuse(error: Error, args: readonly unknown[]): undefined {
+  const callback = args.find(isCallback);
+  if (callback === undefined) throw error;
+  process.nextTick(callback, error);
+  return undefined;
+}
+
+function guardedMethod(guard: BranchGuard, method: Method): Method {
+  return (...args) => {
+    const refusal = guard.refusal();
+    if (refusal !== undefined) return refuse(refusal, args);
+    const observed =
+      (callback: Callback): Callback =>
+      (error, ...results) => {
+        guard.running--;
+        callback(error === null ? null : observeError(guard, error), ...results);
+      };
+    // A stream has no callback, and so counts as running: a rollback then closes the connection.
+    guard.running++;
+    return method(...args.map((arg) => (isCallback(arg) ? observed(arg) : arg)));
+  };
+}
+
+/** A deadlock has rolled back the whole branch. The server itself rejects COMMIT, ROLLBACK and DDL in a branch. */
+function observeError(guard: BranchGuard, error: Error): Error {
+  const number = fieldOf(error, "errno");
+  if (number === errno.deadlock) guard.failure ??= error;
+  return number === errno.wrongXaState ? guard.rejectControl("BEGIN, COMMIT, ROLLBACK or DDL", error) : error;
+}
+
+/** A prepared statement refers to the connection itself, and outlives the branch. */
+function withGuardedStatement(guard: BranchGuard, callback: unknown): Callback {
+  return (error, result) => {
+    if (!isCallback(callback)) return;
+    if (error !== null) return callback(error);
+    const statement = result as { execute(...args: readonly unknown[]): unknown };
+    const execute = guardedMethod(guard, (...args) => statement.execute(...args));
+    callback(null, Object.create(statement, { execute: { value: execute } }));
+  };
+}

@@ -1,0 +1,146 @@
+/**
+ * `postgresResource`: a branch on a client of the application's `pg` pool.
+ * Source  the documentation of node-postgres: "pg.Pool" and "pg.Client".
+ */
+import type { Resource } from "../../tm/resource.ts";
+import type { BranchGuard } from "./branch-guard.ts";
+import { type Connection, invalidArgument, type Result, type SqlResourceOptions, settingsOf } from "./dialect.ts";
+import { PostgresDialect } from "./postgres-dialect.ts";
+import { SqlResource } from "./sql-resource.ts";
+
+/** The part of `pg.Pool` that the resource uses. The second signature lets TypeScript infer `Client` from `pg`'s. */
+export interface PostgresPool<Client> {
+  connect(): Promise<Client>;
+  connect(callback: never): unknown;
+  readonly totalCount: number;
+  on(event: "error", listener: () => void): unknown;
+}
+
+interface PgResult extends Result {
+  readonly rowCount: number | null;
+}
+
+type PgResults = PgResult | readonly PgResult[];
+
+/** The part of `pg.PoolClient` that the resource uses. */
+interface PgClient {
+  readonly processID?: number | null;
+  query(...args: readonly unknown[]): unknown;
+  getTransactionStatus?(): string | null;
+  release(isBroken?: boolean): void;
+  on(event: "error", listener: (error: Error) => void): unknown;
+  off(event: "error", listener: (error: Error) => void): unknown;
+}
+
+const ignore = (): undefined => undefined;
+const guardedPools = new WeakSet<object>();
+
+/**
+ * A PostgreSQL database, or an Althing cluster, behind a pool of the `pg` package. `tx.use` returns a `pg.PoolClient`.
+ * PostgreSQL needs `max_prepared_transactions` above 0.
+ */
+export function postgresResource<Client>(pool: PostgresPool<Client>, options?: SqlResourceOptions): Resource<Client> {
+  const settings = settingsOf(options);
+  if (typeof pool?.connect !== "function" || typeof pool.totalCount !== "number")
+    throw invalidArgument("postgresResource needs a pg.Pool, not a client or a URL");
+  // Scans leave an idle client in the pool. Without a listener, a restart of the server would end the process.
+  if (!guardedPools.has(pool)) pool.on("error", ignore);
+  guardedPools.add(pool);
+  const connect = async (): Promise<Connection<Client>> => new PgConnection((await pool.connect()) as PgClient);
+  return new SqlResource("postgres", connect, new PostgresDialect(settings), settings);
+}
+
+/** The application may have installed type parsers. */
+const asText = { getTypeParser: () => (text: string) => text };
+
+class PgConnection<Client> implements Connection<Client> {
+  cleanup: readonly string[] = [];
+  readonly #client: PgClient;
+  #loss: Error | undefined;
+  /** A client that is checked out has no listener, so an error between two statements would end the process. */
+  readonly #onError = (error: Error): void => {
+    this.#loss ??= error;
+  };
+
+  constructor(client: PgClient) {
+    this.#client = client;
+    client.on("error", this.#onError);
+  }
+
+  get serverId(): number | undefined {
+    return this.#loss === undefined ? (this.#client.processID ?? undefined) : undefined;
+  }
+
+  async run(...statements: readonly string[]): Promise<Result> {
+    if (this.#loss !== undefined) throw this.#loss;
+    const query = { text: statements.join("; "), rowMode: "array", types: asText };
+    return listOf((await this.#client.query(query)) as PgResults).at(-1) ?? { command: "", rows: [] };
+  }
+
+  guarded(guard: BranchGuard): Client {
+    const overrides: Readonly<Record<PropertyKey, unknown>> = {
+      query: (...args: readonly unknown[]) => this.#query(guard, args),
+      release: ignore, // Kysely calls it after each statement
+      end: () => Promise.reject(guard.refusal() ?? guard.rejectControl("client.end()")),
+    };
+    const get = (client: PgClient, name: PropertyKey): unknown =>
+      Object.hasOwn(overrides, name) ? overrides[name] : Reflect.get(client, name);
+    return new Proxy(this.#client, { get }) as Client; // it is the pool's client
+  }
+
+  /** `client.query` returns a promise, takes a callback, or takes an object with `submit`, such as a cursor. */
+  #query(guard: BranchGuard, args: readonly unknown[]): unknown {
+    const config = (typeof args[0] === "string" ? { text: args[0] } : (args[0] ?? {})) as QueryConfig;
+    const callback = [...args, config.callback].find((arg): arg is Callback => typeof arg === "function");
+    const refusal = guard.refusal(config.text ?? config.cursor?.text);
+    if (typeof config.submit === "function") {
+      if (refusal !== undefined) throw refusal;
+      guard.running++; // its end cannot be observed, so a rollback closes the connection
+      return this.#client.query(...args);
+    }
+    const withoutCallback = args.filter((arg) => arg !== callback);
+    if (config.callback !== undefined) withoutCallback[0] = { ...config, callback: undefined };
+    const result = refusal === undefined ? this.#observed(guard, withoutCallback) : Promise.reject(refusal);
+    if (callback === undefined) return result;
+    result.then(
+      (value) => process.nextTick(callback, null, value),
+      (error: unknown) => process.nextTick(callback, error),
+    );
+    return undefined;
+  }
+
+  async #observed(guard: BranchGuard, args: readonly unknown[]): Promise<PgResults> {
+    guard.running++;
+    try {
+      const results = (await this.#client.query(...args)) as PgResults;
+      for (const { command, rowCount } of listOf(results)) guard.observe(command, rowCount ?? 0);
+      // The check of the text misses a ROLLBACK that is hidden with `standard_conforming_strings = off`.
+      if (this.#client.getTransactionStatus?.() === "I") guard.escaped();
+      return results;
+    } finally {
+      guard.running--;
+    }
+  }
+
+  release(): void {
+    this.#client.release();
+    this.#client.off("error", this.#onError);
+  }
+
+  destroy(): void {
+    this.#loss ??= new Error("The connection was closed");
+    this.#client.release(true);
+  }
+}
+
+type Callback = (error: unknown, result?: unknown) => void;
+
+interface QueryConfig {
+  readonly text?: unknown;
+  /** Of `pg-query-stream`. */
+  readonly cursor?: { readonly text?: unknown };
+  readonly submit?: unknown;
+  readonly callback?: unknown;
+}
+
+const listOf = (results: PgResults): readonly PgResult[] => ("command" in results ? [results] : results);

@@ -1,0 +1,272 @@
+/**
+ * A SQL database as a resource of the transaction manager (ADR 187).
+ * Source  X/Open XA 1991, chapter 5.
+ *
+ * resource/witness-decides. An error never proves an outcome. Unless the branch's own connection has confirmed it, the
+ *     outcome is read from the witness row, which commits if and only if the branch does. A missing row is inserted as
+ *     `forbidden`, so that a PREPARE that is still in the network fails on the primary key.
+ * resource/keeps-connection. A branch keeps its connection until it has ended. Otherwise transactions that wait for its
+ *     locks could take every connection of the pool, and MariaDB would not let another connection finish it.
+ * resource/clean-release. A connection returns to the pool only after the server has confirmed that it is outside a
+ *     transaction. Any other connection is closed.
+ */
+import { AlthingError, messageOf } from "../../base/errors.ts";
+import type { Decision } from "../../tm/log/records.ts";
+import type {
+  BeginOptions,
+  BranchState,
+  CallOptions,
+  PreparedBranch,
+  Resource,
+  Vote,
+  XidRange,
+} from "../../tm/resource.ts";
+import type { Xid } from "../../tm/xid.ts";
+import { BranchGuard } from "./branch-guard.ts";
+import { type Connection, type Dialect, type Settings, unusable, type Witness } from "./dialect.ts";
+
+/** The server's timeouts expire this long after the deadline, so that the caller gets the manager's error. */
+const GRACE_MS = 1_000;
+const TIMEOUT_MS_MAX = 2 ** 31 - 1;
+const TERMINATE_MS = 10_000;
+
+const states: Readonly<Record<string, BranchState>> = {
+  done: "committed",
+  "one-phase": "committed-one-phase",
+  forbidden: "rolled-back",
+} satisfies Record<Witness, BranchState>;
+
+/** A branch whose connection this process holds. */
+interface Branch<Client> {
+  readonly guard: BranchGuard;
+  readonly connection: Connection<Client>;
+  /** Closes the connection if the manager has given up on the branch. */
+  readonly expiry: NodeJS.Timeout;
+  /** `sent`: PREPARE or COMMIT may have reached the server. */
+  state: "active" | "sent" | "prepared";
+  isReadOnly?: boolean;
+}
+
+export class SqlResource<Client> implements Resource<Client> {
+  readonly kind: string;
+  readonly #connect: () => Promise<Connection<Client>>;
+  readonly #dialect: Dialect;
+  readonly #settings: Settings;
+  readonly #branches = new Map<Xid, Branch<Client>>();
+  /** The branches that wait for a connection. */
+  readonly #waiting = new Set<Xid>();
+
+  constructor(kind: string, connect: () => Promise<Connection<Client>>, dialect: Dialect, settings: Settings) {
+    this.kind = kind;
+    this.#connect = connect;
+    this.#dialect = dialect;
+    this.#settings = settings;
+  }
+
+  async identify({ signal }: CallOptions): Promise<string> {
+    try {
+      return await this.#borrow(signal, (connection) => this.#dialect.identify(connection));
+    } catch (error) {
+      if (!this.#dialect.isMisconfigured(error)) throw error;
+      const next = `check the pool's database and user, who must be able to create or use ${this.#settings.witnessTable}`;
+      throw unusable(`${messageOf(error)}; ${next}`, error);
+    }
+  }
+
+  async begin(xid: Xid, { signal, timeoutMs }: BeginOptions): Promise<Client> {
+    this.#waiting.add(xid); // if this call fails, the rollback that follows removes it
+    const connection = await this.#acquire(signal);
+    if (!this.#waiting.delete(xid)) {
+      connection.release();
+      throw ended();
+    }
+    const idleMs = Math.min(Math.ceil(timeoutMs) + GRACE_MS, TIMEOUT_MS_MAX);
+    const lockMs = Math.min(Math.ceil(this.#settings.lockTimeoutMs), idleMs);
+    const expiry = setTimeout(() => this.detach(xid), idleMs).unref();
+    const branch: Branch<Client> = { guard: new BranchGuard(), connection, expiry, state: "active" };
+    this.#branches.set(xid, branch);
+    await this.#call(branch, signal, this.#dialect.begin(connection, xid, { lockMs, idleMs }));
+    return connection.guarded(branch.guard);
+  }
+
+  async isReadOnly(xid: Xid, { signal }: CallOptions): Promise<boolean> {
+    try {
+      return await this.#isReadOnly(this.#afterWork(xid), signal);
+    } catch {
+      return false; // `prepare` fails for the same reason, and reports it
+    }
+  }
+
+  async prepare(xid: Xid, { signal }: CallOptions): Promise<Vote> {
+    const branch = this.#afterWork(xid);
+    if (await this.#isReadOnly(branch, signal)) {
+      await this.commitOnePhase(xid, { signal });
+      return "read-only";
+    }
+    branch.state = "sent";
+    await this.#call(branch, signal, this.#dialect.end(branch.connection, xid, "done"));
+    branch.state = "prepared";
+    return "prepared";
+  }
+
+  /** A branch without changes gets no witness: both outcomes describe it, and it may be READ ONLY. */
+  async commitOnePhase(xid: Xid, { signal }: CallOptions): Promise<void> {
+    const branch = this.#afterWork(xid);
+    const witness = (await this.#isReadOnly(branch, signal)) ? undefined : "one-phase";
+    if (witness !== undefined) branch.state = "sent";
+    await this.#call(branch, signal, this.#dialect.end(branch.connection, xid, witness));
+    if (this.#take(xid) !== undefined) release(branch.connection);
+  }
+
+  async commit(xid: Xid, { signal }: CallOptions): Promise<BranchState> {
+    const branch = this.#take(xid);
+    if (branch !== undefined && (await this.#endOwn(xid, branch, "commit", signal))) return "committed";
+    return await this.#settle(xid, "commit", signal);
+  }
+
+  async rollback(xid: Xid, { signal }: CallOptions): Promise<BranchState> {
+    if (this.#waiting.delete(xid)) return "rolled-back";
+    const branch = this.#take(xid);
+    if (branch !== undefined) {
+      const isConfirmed = await this.#endOwn(xid, branch, "abort", signal);
+      if (branch.guard.hasEscaped) return "unknown";
+      if (isConfirmed || branch.state === "active") return "rolled-back";
+    }
+    return await this.#settle(xid, "abort", signal);
+  }
+
+  /** Closes the connection of a branch. If it is prepared, it stays prepared. */
+  detach(xid: Xid): void {
+    this.#take(xid)?.connection.destroy();
+  }
+
+  recover({ signal }: CallOptions): Promise<readonly PreparedBranch[]> {
+    return this.#borrow(signal, (connection) => this.#dialect.list(connection));
+  }
+
+  prune(range: XidRange, { signal }: CallOptions): Promise<void> {
+    return this.#borrow(signal, async (connection) => {
+      while (await this.#dialect.prune(connection, range));
+    });
+  }
+
+  /** resource/stays-inside. Throws if the branch must not commit. */
+  #afterWork(xid: Xid): Branch<Client> {
+    const branch = this.#branches.get(xid);
+    if (branch === undefined) throw ended();
+    branch.guard.close();
+    if (branch.guard.failure !== undefined) throw branch.guard.failure;
+    return branch;
+  }
+
+  async #isReadOnly(branch: Branch<Client>, signal: AbortSignal): Promise<boolean> {
+    if (branch.guard.hasWritten) return false;
+    branch.isReadOnly ??= await this.#call(branch, signal, this.#dialect.isReadOnly(branch.connection));
+    return branch.isReadOnly;
+  }
+
+  /** The caller then owns the branch's connection. */
+  #take(xid: Xid): Branch<Client> | undefined {
+    const branch = this.#branches.get(xid);
+    this.#branches.delete(xid);
+    clearTimeout(branch?.expiry);
+    branch?.guard.close();
+    return branch;
+  }
+
+  /** Ends a branch on its own connection, and gives the connection up. False: the outcome is not confirmed. */
+  async #endOwn(xid: Xid, branch: Branch<Client>, decision: Decision, signal: AbortSignal): Promise<boolean> {
+    const { connection, guard, state } = branch;
+    if (guard.running > 0) {
+      this.#interrupt(connection);
+      return false;
+    }
+    try {
+      if (state !== "prepared") await abortable(this.#dialect.abandon(connection, xid), signal);
+      else if (await abortable(this.#dialect.finish(connection, xid, decision), signal)) {
+        release(connection);
+        return true;
+      }
+      if (state === "prepared") connection.destroy();
+      else release(connection);
+    } catch {
+      connection.destroy(); // resource/witness-decides
+    }
+    return false;
+  }
+
+  /** A server notices a closed connection only after the statement, and keeps its locks until then. */
+  #interrupt(connection: Connection<Client>): void {
+    const { serverId } = connection;
+    connection.destroy();
+    if (serverId === undefined) return;
+    const terminate = (other: Connection): Promise<void> => this.#dialect.terminate(other, serverId);
+    this.#borrow(AbortSignal.timeout(TERMINATE_MS), terminate).catch(() => undefined); // the statement ends by itself
+  }
+
+  /** resource/witness-decides */
+  #settle(xid: Xid, decision: Decision, signal: AbortSignal): Promise<BranchState> {
+    return this.#borrow(signal, async (connection) => {
+      for (;;) {
+        await this.#dialect.finish(connection, xid, decision);
+        const witness = await this.#dialect.forbid(connection, xid);
+        if (witness !== undefined) return states[witness] ?? "unknown";
+        await this.#dialect.evict(connection, xid);
+      }
+    });
+  }
+
+  /** Counts `work` as running for as long as the server has not responded, even if the caller stops waiting. */
+  #call<T>({ guard }: Branch<Client>, signal: AbortSignal, work: Promise<T>): Promise<T> {
+    guard.running++;
+    return abortable(
+      work.finally(() => guard.running--),
+      signal,
+    );
+  }
+
+  async #borrow<T>(signal: AbortSignal, work: (connection: Connection) => Promise<T>): Promise<T> {
+    const connection = await this.#acquire(signal);
+    try {
+      const result = await abortable(work(connection), signal);
+      release(connection);
+      return result;
+    } catch (error) {
+      connection.destroy();
+      throw error;
+    }
+  }
+
+  async #acquire(signal: AbortSignal): Promise<Connection<Client>> {
+    signal.throwIfAborted();
+    const connecting = this.#connect();
+    try {
+      return await abortable(connecting, signal);
+    } catch (error) {
+      connecting.then((late) => late.release()).catch(() => undefined);
+      throw error;
+    }
+  }
+}
+
+const ended = (): AlthingError => new AlthingError("CONFLICT", "Cannot use the branch: it has been rolled back");
+
+/** resource/clean-release. The outcome is known, so nobody waits for the cleanup. */
+function release(connection: Connection): void {
+  if (connection.cleanup.length === 0) connection.release();
+  else {
+    connection.run(...connection.cleanup).then(
+      () => connection.release(),
+      () => connection.destroy(),
+    );
+  }
+}
+
+function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const onAbort = (): void => reject(signal.reason);
+    if (signal.aborted) onAbort();
+    signal.addEventListener("abort", onAbort);
+    void work.then(resolve, reject).then(() => signal.removeEventListener("abort", onAbort));
+  });
+}
