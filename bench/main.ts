@@ -44,6 +44,10 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
     const { benchTxn } = await import("./txn.ts");
     await benchTxn(args);
   },
+  tm: async (args) => {
+    const { benchTm } = await import("./tm.ts");
+    await benchTm(args);
+  },
   events: async (args) => {
     const { benchEvents } = await import("./events.ts");
     await benchEvents(args);

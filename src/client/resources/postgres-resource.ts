@@ -115,7 +115,7 @@ class PgConnection<Client> implements Connection<Client> {
       const results = (await this.#client.query(...args)) as PgResults;
       for (const { command, rowCount } of listOf(results)) guard.observe(command, rowCount ?? 0);
       // The check of the text misses a ROLLBACK that is hidden with `standard_conforming_strings = off`.
-      if (this.#client.getTransactionStatus?.() === "I") guard.escaped();
+      if (!guard.isClosed && this.#client.getTransactionStatus?.() === "I") guard.escaped();
       return results;
     } finally {
       guard.running--;

@@ -98,11 +98,11 @@ export class SqlResource<Client> implements Resource<Client> {
   }
 
   async prepare(xid: Xid, { signal }: CallOptions): Promise<Vote> {
-    const branch = this.#afterWork(xid);
-    if (await this.#isReadOnly(branch, signal)) {
+    if (await this.#isReadOnly(this.#afterWork(xid), signal)) {
       await this.commitOnePhase(xid, { signal });
       return "read-only";
     }
+    const branch = this.#afterWork(xid); // a rollback may have come meanwhile
     branch.state = "sent";
     await this.#call(branch, signal, this.#dialect.end(branch.connection, xid, "done"));
     branch.state = "prepared";
@@ -111,8 +111,8 @@ export class SqlResource<Client> implements Resource<Client> {
 
   /** A branch without changes gets no witness: both outcomes describe it, and it may be READ ONLY. */
   async commitOnePhase(xid: Xid, { signal }: CallOptions): Promise<void> {
-    const branch = this.#afterWork(xid);
-    const witness = (await this.#isReadOnly(branch, signal)) ? undefined : "one-phase";
+    const witness = (await this.#isReadOnly(this.#afterWork(xid), signal)) ? undefined : "one-phase";
+    const branch = this.#afterWork(xid); // a rollback may have come meanwhile
     if (witness !== undefined) branch.state = "sent";
     await this.#call(branch, signal, this.#dialect.end(branch.connection, xid, witness));
     if (this.#take(xid) !== undefined) release(branch.connection);
@@ -177,21 +177,24 @@ export class SqlResource<Client> implements Resource<Client> {
   /** Ends a branch on its own connection, and gives the connection up. False: the outcome is not confirmed. */
   async #endOwn(xid: Xid, branch: Branch<Client>, decision: Decision, signal: AbortSignal): Promise<boolean> {
     const { connection, guard, state } = branch;
-    if (guard.running > 0) {
+    if (state !== "prepared" && guard.running > 0) {
       this.#interrupt(connection);
       return false;
     }
     try {
-      if (state !== "prepared") await abortable(this.#dialect.abandon(connection, xid), signal);
-      else if (await abortable(this.#dialect.finish(connection, xid, decision), signal)) {
+      if (state !== "prepared") {
+        await abortable(this.#dialect.abandon(connection, xid), signal);
+        release(connection);
+        return false;
+      }
+      if (await abortable(this.#dialect.finish(connection, xid, decision), signal)) {
         release(connection);
         return true;
       }
-      if (state === "prepared") connection.destroy();
-      else release(connection);
     } catch {
-      connection.destroy(); // resource/witness-decides
+      // resource/witness-decides
     }
+    connection.destroy();
     return false;
   }
 

@@ -1,0 +1,224 @@
+/**
+ * The failure matrix of two-phase commit on a real PostgreSQL and a real MariaDB. Each test deposits 1 in an account of
+ * both, injects one fault at one point, and checks that both have the same outcome, and that no lock and no prepared
+ * branch remains. The numbers are the rows of the matrix in `docs/internals/transaction-manager.md`. Most cases run only
+ * with ALTHING_LONG=1.
+ */
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { start } from "../../../src/althing.ts";
+import {
+  openTransactionManager,
+  type Resource,
+  TransactionAborted,
+  TransactionHeuristic,
+  TransactionInDoubt,
+} from "../../../src/two-phase-commit.ts";
+import { describeWithNeeds, isLong } from "../lib/faults/needs.ts";
+import {
+  type Bank,
+  type BankName,
+  type Banks,
+  bankNames,
+  bankNeeds,
+  type Client,
+  deposit,
+  intercepted,
+  link,
+  startBanks,
+} from "../lib/two-phase/banks.ts";
+import { type Point, startCoordinator } from "../lib/two-phase/coordinator.ts";
+import { until } from "../lib/until.ts";
+
+const LIMIT_MS = 120_000;
+/** The deadline of a transaction that must reach it. */
+const DEADLINE_MS = 5_000;
+
+type Outcome = "committed" | "aborted";
+
+let banks: Banks;
+let node: Awaited<ReturnType<typeof start>>;
+
+const open = (resources: Readonly<Record<BankName, Resource<Client>>>) =>
+  openTransactionManager({ resources, log: node, onEvent: () => undefined });
+
+type Manager = Awaited<ReturnType<typeof open>>;
+
+async function expectOutcome(tm: Manager, txId: string, account: number, outcome: Outcome, used: readonly BankName[]) {
+  const state = async () => ({
+    prepared: [...(await banks.postgres.prepared()), ...(await banks.mariadb.prepared())].filter((xid) =>
+      xid.includes(txId),
+    ),
+    balances: await Promise.all(used.map((name) => banks[name].balance(account))),
+    inDoubt: (await tm.inDoubt()).filter((it) => it.txId === txId),
+    outcome: await tm.outcome(txId),
+  });
+  const balances = used.map(() => (outcome === "committed" ? 1 : 0));
+  await expect.poll(state, { timeout: LIMIT_MS, interval: 100 }).toEqual({ prepared: [], balances, inDoubt: [], outcome });
+}
+
+const coordinatorCases: readonly (readonly [row: number, point: Point, outcome: Outcome])[] = [
+  [1, "before any prepare", "aborted"],
+  [1, "before a one-phase commit", "aborted"],
+  [2, "after one prepare", "aborted"],
+  [2, "after all prepares", "aborted"],
+  [3, "after the decision", "committed"],
+  [4, "after one commit", "committed"],
+  [5, "after all commits", "committed"],
+  [5, "after a one-phase commit", "committed"],
+];
+
+interface DatabaseCase {
+  readonly row: number;
+  readonly point: string;
+  readonly step: "prepare" | "commit" | "commitOnePhase";
+  /** The fault comes when the server has executed this statement, and its response is lost. Default: before the step. */
+  readonly statement?: RegExp;
+  readonly outcome: Outcome;
+}
+
+const databaseCases: readonly DatabaseCase[] = [
+  { row: 7, point: "before its vote", step: "prepare", outcome: "aborted" },
+  { row: 8, point: "before its vote arrives", step: "prepare", statement: /PREPARE/, outcome: "aborted" },
+  { row: 9, point: "after its vote", step: "commit", outcome: "committed" },
+  { row: 10, point: "before its commit is confirmed", step: "commit", statement: /COMMIT/, outcome: "committed" },
+  {
+    row: 10,
+    point: "before its one-phase commit is confirmed",
+    step: "commitOnePhase",
+    statement: /COMMIT/,
+    outcome: "committed",
+  },
+];
+
+const faults = {
+  killed: async (bank: Bank) => {
+    await bank.kill();
+    await bank.start();
+  },
+  terminated: (bank: Bank) => bank.terminate(),
+  paused: async (bank: Bank) => bank.pause(),
+} as const;
+
+const alwaysRun: readonly string[] = [
+  "row 2: the coordinator is killed after all prepares",
+  "rows 6 and 15: the coordinator is paused after the decision",
+  "row 8: mariadb is terminated before its vote arrives",
+  "row 9: postgres is killed after its vote",
+  "row 10: postgres is terminated before its one-phase commit is confirmed",
+];
+
+const isRun = (name: string): boolean => isLong || alwaysRun.includes(name);
+
+async function failCoordinator(point: Point, signal: "SIGKILL" | "SIGSTOP", outcome: Outcome): Promise<void> {
+  await using postgres = link(banks.postgres.url);
+  await using mariadb = link(banks.mariadb.url);
+  await using tm = await open({ postgres: postgres.resource, mariadb: mariadb.resource });
+  const account = banks.newAccount();
+  const databases = { postgres: banks.postgres.url, mariadb: banks.mariadb.url };
+  // The server ends a branch that is not prepared, and whose process is paused, only at the deadline.
+  const timeoutMs = signal === "SIGSTOP" && /before|one prepare/.test(point) ? DEADLINE_MS : LIMIT_MS;
+  using coordinator = startCoordinator({ log: node.address, databases, account, point, signal, timeoutMs });
+  const txId = await coordinator.txId;
+  const used = point.includes("one-phase") ? (["mariadb"] as const) : bankNames;
+  await expectOutcome(tm, txId, account, outcome, used);
+  if (signal === "SIGKILL") return;
+  coordinator.process.kill("SIGCONT");
+  expect(await coordinator.result).toMatch(new RegExp(`^${outcome}$|^TransactionInDoubt`));
+  await expectOutcome(tm, txId, account, outcome, used);
+}
+
+async function failDatabase(name: BankName, fault: keyof typeof faults, { step, statement, outcome }: DatabaseCase) {
+  await using postgres = link(banks.postgres.url);
+  await using mariadb = link(banks.mariadb.url);
+  const [bank, victim, account] = [banks[name], { postgres, mariadb }[name], banks.newAccount()];
+  const hasExecuted = async (): Promise<boolean> =>
+    step === "prepare" ? (await bank.prepared()).length > 0 : (await bank.balance(account)) === 1;
+  let injected: Promise<void> | undefined;
+  const faulty = intercepted(victim.resource, step, async (call) => {
+    if (statement === undefined) await (injected ??= faults[fault](bank));
+    else {
+      victim.onStatement = (text, socket) => {
+        if (injected !== undefined || !statement.test(text)) return;
+        socket.pause();
+        injected = until("the statement", LIMIT_MS, async () => (await hasExecuted()) || undefined)
+          .then(() => faults[fault](bank))
+          .then(() => void (fault === "paused" || socket.destroy()));
+      };
+    }
+    return await call();
+  });
+  await using tm = await open({ postgres: postgres.resource, mariadb: mariadb.resource, [name]: faulty });
+  const used = step === "commitOnePhase" ? [name] : bankNames;
+  let txId = "";
+  const ended = await tm
+    .run(
+      async (tx) => {
+        txId = tx.id;
+        for (const each of used) await (await tx.use(each)).query(deposit(account));
+      },
+      { timeoutMs: fault === "paused" ? DEADLINE_MS : LIMIT_MS },
+    )
+    .catch((error: unknown) => error);
+  expect(injected).toBeDefined();
+  await injected;
+  bank.resume();
+  if (outcome === "aborted") expect(ended).toBeInstanceOf(TransactionAborted);
+  else if (fault !== "paused") expect(ended).toMatchObject({ txId, replayed: false });
+  else expect(ended).toEqual(expect.objectContaining({ name: TransactionInDoubt.name, isCommitted: step === "commit" }));
+  await expectOutcome(tm, txId, account, outcome, used);
+}
+
+describeWithNeeds("two-phase commit over PostgreSQL and MariaDB has one outcome", bankNeeds, () => {
+  beforeAll(async () => {
+    [node, banks] = await Promise.all([start({ memory: true, port: 0 }), startBanks()]);
+  });
+  afterAll(async () => {
+    await node?.close();
+    await banks?.[Symbol.asyncDispose]();
+  });
+
+  describe("coordinator", { concurrent: !isLong }, () => {
+    for (const [row, point, outcome] of coordinatorCases) {
+      const killed = `row ${row}: the coordinator is killed ${point}`;
+      if (isRun(killed)) test(killed, () => failCoordinator(point, "SIGKILL", outcome));
+      const paused = `rows 6 and 15: the coordinator is paused ${point}`;
+      if (isRun(paused)) test(paused, () => failCoordinator(point, "SIGSTOP", outcome));
+    }
+  });
+
+  for (const each of databaseCases) {
+    for (const name of bankNames) {
+      for (const fault of ["killed", "terminated", "paused"] as const) {
+        const row = fault === "paused" && each.step === "commit" ? `rows ${each.row} and 13` : `row ${each.row}`;
+        const title = `${row}: ${name} is ${fault} ${each.point}`;
+        if (isRun(title)) test(title, () => failDatabase(name, fault, each));
+      }
+    }
+  }
+
+  test.each(bankNames)("row 11: an administrator rolls back the branch of %s after the decision", async (name) => {
+    await using postgres = link(banks.postgres.url);
+    await using mariadb = link(banks.mariadb.url);
+    await using administrator = link(banks[name].url);
+    const signal = AbortSignal.timeout(LIMIT_MS);
+    await administrator.resource.identify?.({ signal });
+    const tampered = intercepted({ postgres, mariadb }[name].resource, "commit", async (call, xid) => {
+      await administrator.resource.rollback(xid, { signal });
+      await banks[name].query(`delete from althing_witness where xid = '${xid}'`); // by hand it would leave no row
+      return await call();
+    });
+    await using tm = await open({ postgres: postgres.resource, mariadb: mariadb.resource, [name]: tampered });
+    const account = banks.newAccount();
+    const error: unknown = await tm
+      .run(async (tx) => {
+        for (const each of bankNames) await (await tx.use(each)).query(deposit(account));
+      })
+      .catch((thrown: unknown) => thrown);
+    if (!(error instanceof TransactionHeuristic)) throw error;
+    expect(error.message).toContain(`${name}: rolled-back`);
+    expect(await banks[name].balance(account)).toBe(0);
+    expect(await tm.inDoubt()).toMatchObject([{ txId: error.txId, state: "heuristic" }]);
+    await tm.forget(error.txId);
+    await expect.poll(() => tm.inDoubt()).toEqual([]);
+  });
+});

@@ -1,0 +1,368 @@
+/** The PostgreSQL and MariaDB resources with their real drivers, query builders and servers, and with bad input. */
+import { sql as fragment } from "drizzle-orm";
+import { drizzle as drizzleMysql } from "drizzle-orm/mysql2";
+import { drizzle as drizzlePostgres } from "drizzle-orm/node-postgres";
+import { Kysely, MysqlDialect, PostgresDialect } from "kysely";
+import { createPool as createCallbackPool, type PoolConnection as CallbackConnection } from "mysql2";
+import mysql from "mysql2/promise";
+import pg from "pg";
+import Cursor from "pg-cursor";
+import { afterAll, beforeAll, describe, expect, expectTypeOf, test } from "vitest";
+import { start } from "../../../src/althing.ts";
+import { formatXid } from "../../../src/tm/xid.ts";
+import {
+  mysqlResource,
+  openTransactionManager,
+  postgresResource,
+  type Resource,
+} from "../../../src/two-phase-commit.ts";
+import { describeWithNeeds } from "../lib/faults/needs.ts";
+import {
+  type BankName,
+  type Banks,
+  bankNames,
+  bankNeeds,
+  type Client,
+  deposit,
+  type Link,
+  link,
+  startBanks,
+} from "../lib/two-phase/banks.ts";
+
+let banks: Banks;
+let node: Awaited<ReturnType<typeof start>>;
+
+const open = <R extends Readonly<Record<string, Resource>>>(resources: R) =>
+  openTransactionManager({ resources, log: node, onEvent: () => undefined });
+
+const call = { signal: new AbortController().signal, timeoutMs: 120_000 };
+let sequence = 0;
+const newXid = (): string => formatXid(`00000000-0000000100000000-${String(++sequence).padStart(10, "0")}`, 0);
+
+/** A resource that the test drives without a manager. */
+async function direct(url: string, options?: Parameters<typeof link>[1]): Promise<Link & Required<Resource<Client>>> {
+  const made = link(url, options);
+  await made.resource.identify?.(call);
+  const get = (target: Link, name: PropertyKey): unknown => {
+    const member: unknown = Reflect.get(made.resource, name);
+    return typeof member === "function" ? member.bind(made.resource) : Reflect.get(target, name);
+  };
+  return new Proxy(made, { get }) as Link & Required<Resource<Client>>;
+}
+
+/** Begins a branch that deposits 1 in a new account. */
+async function depositIn(resource: Required<Resource<Client>>) {
+  const [xid, account] = [newXid(), banks.newAccount()];
+  const client = await resource.begin(xid, call);
+  await client.query(deposit(account));
+  return { xid, account, client };
+}
+
+const expectBalance = (name: BankName, account: number, balance: number) =>
+  expect.poll(() => banks[name].balance(account)).toBe(balance);
+
+const sleeps = { postgres: "select pg_sleep(600)", mariadb: "select sleep(600)" } as const;
+const activity = {
+  postgres: "select 1 from pg_stat_activity where query like 'select pg_sleep%'",
+  mariadb: "select 1 from information_schema.processlist where info like 'select sleep%'",
+} as const;
+
+function eachDatabase(name: BankName): void {
+  test("resource/witness-decides: another process learns how each branch has ended", async () => {
+    await using owner = await direct(banks[name].url);
+    await using other = await direct(banks[name].url);
+    expect(await other.identify(call)).toBe(await owner.identify(call));
+    const [twoPhase, onePhase, late] = [await depositIn(owner), await depositIn(owner), await depositIn(owner)];
+    expect(await owner.prepare(twoPhase.xid, call)).toBe("prepared");
+    expect([...(await other.recover(call))]).toMatchObject([{ xid: twoPhase.xid }]);
+    expect(await owner.commit(twoPhase.xid, call)).toBe("committed");
+    expect(await other.commit(twoPhase.xid, call)).toBe("committed");
+    expect(await other.rollback(twoPhase.xid, call)).toBe("committed");
+    await owner.commitOnePhase(onePhase.xid, call);
+    expect(await other.rollback(onePhase.xid, call)).toBe("committed-one-phase");
+    expect(await other.commit(newXid(), call)).toBe("rolled-back");
+    expect(await other.rollback(late.xid, call)).toBe("rolled-back");
+    await expect(owner.prepare(late.xid, call)).rejects.toThrow("another manager has already rolled it back");
+    expect(await owner.rollback(late.xid, call)).toBe("rolled-back");
+    await expectBalance(name, late.account, 0);
+  });
+
+  test("prune() deletes a range of several batches, beside a prepared branch", async () => {
+    await using resource = await direct(banks[name].url, { witnessTable: "pruned" });
+    const [before, from] = [newXid(), newXid()];
+    const xids = [before, from, ...Array.from({ length: 4_500 }, newXid)];
+    await resource.query(`insert into pruned (xid, state) values ${xids.map((xid) => `('${xid}', 'done')`).join()}`);
+    const { xid: to } = await depositIn(resource);
+    await resource.prepare(to, call);
+    await resource.prune({ from, to }, call);
+    await resource.commit(to, call);
+    const left = await resource.query("select xid from pruned order by xid");
+    expect(left.flat().map(String)).toEqual([before, to, "identity"]);
+  });
+
+  test("recover() leaves out the branches of the server's other databases", async () => {
+    await banks[name].query("create database other");
+    await using resource = await direct(banks[name].url);
+    await using other = await direct(banks[name].url.replace(/\w+$/, "other"));
+    const { xid } = await depositIn(resource);
+    await resource.prepare(xid, call);
+    expect(await other.recover(call)).toEqual([]);
+    expect(await other.identify(call)).not.toBe(await resource.identify(call));
+    await resource.rollback(xid, call);
+  });
+
+  test("resource/keeps-connection, resource/clean-release: a pool of one serves concurrent transactions", async () => {
+    await using postgres = link(banks.postgres.url, { connections: 1, isolation: "serializable" });
+    await using mariadb = link(banks.mariadb.url, { connections: 1, isolation: "read committed" });
+    await using tm = await open({ postgres: postgres.resource, mariadb: mariadb.resource });
+    const account = banks.newAccount();
+    const show = { postgres: "show lock_timeout", mariadb: "select @@innodb_lock_wait_timeout, @@wait_timeout" }[name];
+    const transfer = (fails: boolean) =>
+      tm.run(async (tx) => {
+        for (const each of bankNames) await (await tx.use(each)).query(deposit(account));
+        if (fails) throw new Error("no");
+      });
+    await Promise.allSettled([false, true, false, true, false].map(transfer));
+    expect(await banks[name].balance(account)).toBe(3);
+    expect(await { postgres, mariadb }[name].query(show)).toEqual(await banks[name].query(show));
+  });
+
+  test("resource/stays-inside: a client fails after its transaction, and sends nothing", async () => {
+    await using only = link(banks[name].url);
+    await using tm = await open({ only: only.resource });
+    const account = banks.newAccount();
+    const { value } = await tm.run(async (tx) => ({ client: await tx.use("only") }));
+    await expect(value.client.query(deposit(account))).rejects.toThrow("its transaction has ended");
+    expect(await banks[name].balance(account)).toBe(0);
+  });
+
+  test.each(["commit", "rollback", "begin"])("resource/manager-decides: %s fails the transaction", async (command) => {
+    await using only = link(banks[name].url);
+    await using tm = await open({ only: only.resource });
+    const account = banks.newAccount();
+    const run = tm.run(async (tx) => {
+      const client = await tx.use("only");
+      await client.query(deposit(account));
+      await client.query(command).catch(() => undefined);
+    });
+    await expect(run).rejects.toThrow(/the transaction manager begins and ends it.*Nothing was changed/);
+    await expectBalance(name, account, 0);
+  });
+
+  test("a rollback ends the statement in flight, and releases its locks", async () => {
+    await using resource = await direct(banks[name].url);
+    const { xid, account, client } = await depositIn(resource);
+    const sleeping = client.query(sleeps[name]).catch((error: unknown) => error);
+    await expect.poll(() => banks[name].query(activity[name])).toHaveLength(1);
+    expect(await resource.rollback(xid, call)).toBe("rolled-back");
+    expect(await sleeping).toBeInstanceOf(Error);
+    await expectBalance(name, account, 0);
+  });
+
+  test("a transaction that outlives its deadline, or a lock timeout, changes nothing", async () => {
+    await using only = link(banks[name].url, { lockTimeoutMs: 50 });
+    await using holder = await direct(banks[name].url);
+    await using tm = await open({ only: only.resource });
+    const { xid, account } = await depositIn(holder);
+    const blocked = tm.run(async (tx) => await (await tx.use("only")).query(deposit(account)));
+    await expect(blocked).rejects.toThrow(/lock (wait )?timeout/i);
+    await holder.rollback(xid, call);
+    const late = tm.run(
+      async (tx) => {
+        await (await tx.use("only")).query(deposit(account));
+        await new Promise(() => undefined);
+      },
+      { timeoutMs: 200 },
+    );
+    await expect(late).rejects.toThrow(/deadline has passed.*Nothing was changed; retry it, or raise timeoutMs/);
+    await expectBalance(name, account, 0);
+  });
+
+  test("a pool that closes meanwhile aborts the transaction in the other database", async () => {
+    await using postgres = link(banks.postgres.url);
+    await using mariadb = link(banks.mariadb.url);
+    await using tm = await open({ postgres: postgres.resource, mariadb: mariadb.resource });
+    const [account, other] = [banks.newAccount(), name === "postgres" ? "mariadb" : "postgres"] as const;
+    const run = tm.run(async (tx) => {
+      await (await tx.use(other)).query(deposit(account));
+      await { postgres, mariadb }[name][Symbol.asyncDispose]();
+      await tx.use(name);
+    });
+    await expect(run).rejects.toThrow(new RegExp(`resource ${name} could not begin.*pool.*Nothing was changed`, "i"));
+    await expectBalance(other, account, 0);
+  });
+
+  test("a missing database fails the opening of the manager", async () => {
+    await using missing = link(banks[name].url.replace(/\w+$/, "missing"));
+    await expect(open({ missing: missing.resource })).rejects.toMatchObject({ code: "CONFIG_INVALID" });
+  });
+}
+
+function postgresOnly(): void {
+  test("a branch that only reads is not prepared, but one that writes through a function is", async () => {
+    await using resource = await direct(banks.postgres.url, { isolation: "repeatable read" });
+    const account = banks.newAccount();
+    await resource.query(`create function pay() returns void language sql as '${deposit(account)}'`);
+    const [reader, writer] = [newXid(), newXid()];
+    const level = await (await resource.begin(reader, call)).query("show transaction_isolation");
+    expect(level).toMatchObject({ rows: [{ transaction_isolation: "repeatable read" }] });
+    await (await resource.begin(writer, call)).query("select pay()");
+    expect(await resource.isReadOnly(writer, call)).toBe(false);
+    expect([await resource.prepare(reader, call), await resource.prepare(writer, call)]).toEqual(["read-only", "prepared"]);
+    await resource.commit(writer, call);
+    expect(await banks.postgres.balance(account)).toBe(1);
+  });
+
+  test.each(["prepare", "commitOnePhase"] as const)("resource/checked-tag: %s() after a failed statement", async (step) => {
+    await using resource = await direct(banks.postgres.url);
+    const { xid, account, client } = await depositIn(resource);
+    await client.query("select 1 / 0").catch(() => undefined);
+    await expect(resource[step](xid, call)).rejects.toThrow("one of its statements has failed");
+    expect(await resource.rollback(xid, call)).toBe("rolled-back");
+
+    // Without the witness's INSERT, which fails first, the server reports success with the tag ROLLBACK.
+    const pool = new pg.Pool({ connectionString: banks.postgres.url });
+    pool.on("connect", (raw) => {
+      const query = raw.query.bind(raw);
+      const withoutWitness = (config: pg.QueryConfig) =>
+        query({ ...config, text: config.text.replace(/^INSERT.*?; (?=PREPARE|COMMIT)/, "") });
+      Object.assign(raw, { query: withoutWitness });
+    });
+    const bare = postgresResource(pool) as Required<Resource<pg.PoolClient>>;
+    await bare.identify(call);
+    const second = await bare.begin(xid, call);
+    await second.query({ text: deposit(account) });
+    await second.query({ text: "select 1 / 0" }).catch(() => undefined);
+    await expect(bare[step](xid, call)).rejects.toThrow('the command tag "ROLLBACK"');
+    await bare.rollback(xid, call);
+    await pool.end();
+  });
+
+  test("a COMMIT that is hidden from the check of the text is a heuristic outcome", async () => {
+    await using resource = await direct(banks.postgres.url);
+    const { xid, client } = await depositIn(resource);
+    await client.query("set local standard_conforming_strings = off");
+    await client.query("select '\\''; commit; select ''");
+    await expect(resource.prepare(xid, call)).rejects.toThrow("the transaction manager begins and ends it");
+    expect(await resource.rollback(xid, call)).toBe("unknown");
+  });
+
+  test("a rollback ends a session that holds the witness and has not prepared", async () => {
+    await using owner = await direct(banks.postgres.url);
+    await using other = await direct(banks.postgres.url);
+    await owner.query(`create table slow (id int);
+      create function stall() returns trigger language plpgsql as 'begin perform pg_sleep(600); end';
+      create constraint trigger stall after insert on slow initially deferred for each row execute function stall()`);
+    const { xid, account, client } = await depositIn(owner);
+    await client.query("insert into slow values (1)");
+    const preparing = Promise.resolve(owner.prepare(xid, call)).catch((error: unknown) => error);
+    await expect.poll(() => other.query("select 1 from pg_stat_activity where wait_event = 'PgSleep'")).toHaveLength(1);
+    expect(await other.rollback(xid, call)).toBe("rolled-back");
+    expect(await preparing).toMatchObject({ code: "57P01" });
+    expect(await owner.rollback(xid, call)).toBe("rolled-back");
+    await expectBalance("postgres", account, 0);
+  });
+
+  test("max_prepared_transactions = 0 names the setting, at the start and after a restart", async () => {
+    const { postgresServer } = banks;
+    await using earlier = await direct(banks.postgres.url);
+    await postgresServer.stop();
+    postgresServer.settings = { ...postgresServer.settings, max_prepared_transactions: 0 };
+    await postgresServer.start();
+    const next = /max_prepared_transactions.*set it to at least max_connections, and restart/;
+    await expect(open({ earlier: link(banks.postgres.url).resource })).rejects.toThrow(next);
+    const { xid, account } = await depositIn(earlier);
+    await expect(earlier.prepare(xid, call)).rejects.toThrow(next);
+    expect(await earlier.rollback(xid, call)).toBe("rolled-back");
+    await expectBalance("postgres", account, 0);
+  });
+}
+
+function mariadbOnly(): void {
+  test("row 14: a read-only server is rejected", async () => {
+    await using replica = link(banks.mariadb.url);
+    await banks.mariadb.query("set global read_only = on");
+    const error: unknown = await open({ replica: replica.resource }).catch((thrown: unknown) => thrown);
+    await banks.mariadb.query("set global read_only = off");
+    expect(error).toMatchObject({ code: "CONFIG_INVALID", message: expect.stringContaining("to the primary") });
+  });
+
+  test("row 16: the victim of a deadlock votes no, even if the application ignores the error", async () => {
+    await using resource = await direct(banks.mariadb.url);
+    const [first, second] = [await depositIn(resource), await depositIn(resource)];
+    const crossed = [first.client.query(deposit(second.account)), second.client.query(deposit(first.account))];
+    const [{ status } = { status: "" }] = await Promise.allSettled(crossed);
+    const [victim, winner] = status === "rejected" ? [first, second] : [second, first];
+    await expect(resource.prepare(victim.xid, call)).rejects.toMatchObject({ errno: 1213 });
+    expect(await resource.rollback(victim.xid, call)).toBe("rolled-back");
+    await resource.commitOnePhase(winner.xid, call);
+    for (const { account } of [first, second]) await expectBalance("mariadb", account, 1);
+  });
+}
+
+interface Schema {
+  readonly accounts: { readonly id: number; readonly balance: number };
+}
+
+async function withEveryClientApi(): Promise<void> {
+  const pgPool = new pg.Pool({ connectionString: banks.postgres.url });
+  const promises = mysql.createPool({ uri: banks.mariadb.url, rowsAsArray: true, namedPlaceholders: true });
+  const callbacks = createCallbackPool(banks.mariadb.url);
+  const tm = await open({
+    postgres: postgresResource(pgPool),
+    promises: mysqlResource(promises),
+    callbacks: mysqlResource(callbacks),
+  });
+  const [first, second] = [banks.newAccount(), banks.newAccount()];
+  const add = (db: Kysely<Schema>, id: number) =>
+    db.updateTable("accounts").set((it) => ({ balance: it("balance", "+", 1) })).where("id", "=", id).execute();
+  const transfer = (fails: boolean) =>
+    tm.run(async (tx) => {
+      const client = await tx.use("postgres");
+      expectTypeOf(client).toEqualTypeOf<pg.PoolClient>();
+      await drizzlePostgres(client).execute(fragment.raw(deposit(first)));
+      const pool = { connect: async () => client, end: async () => undefined, options: {} };
+      await add(new Kysely<Schema>({ dialect: new PostgresDialect({ pool }) }), first);
+      await new Promise((resolve) => client.query(deposit(first), resolve));
+      const cursor = client.query(new Cursor("select 1"));
+      await cursor.read(1);
+      await cursor.close();
+
+      const connection = await tx.use("promises");
+      expectTypeOf(connection).toEqualTypeOf<mysql.PoolConnection>();
+      await drizzleMysql(connection).execute(fragment.raw(deposit(first)));
+      await connection.execute(deposit(first));
+      const statement = await connection.prepare(deposit(first));
+      await statement.execute([]);
+
+      const core = await tx.use("callbacks");
+      expectTypeOf(core).toEqualTypeOf<CallbackConnection>();
+      const getConnection = (done: (error: unknown, it: CallbackConnection) => void) => done(null, core);
+      await add(new Kysely<Schema>({ dialect: new MysqlDialect({ pool: { getConnection, end: () => undefined } }) }), second);
+      if (fails) throw new Error("no");
+      return { statement, connection, client };
+    });
+  await expect(transfer(true)).rejects.toThrow(/^no$/);
+  const { statement, connection, client } = (await transfer(false)).value;
+  for (const late of [() => statement.execute([]), () => connection.reset(), () => client.end()])
+    await expect(late()).rejects.toThrow("its transaction has ended");
+  await expectBalance("postgres", first, 3);
+  await expectBalance("mariadb", first, 3);
+  await expectBalance("mariadb", second, 1);
+  await tm.close();
+  await Promise.all([pgPool.end(), promises.end(), callbacks.promise().end()]);
+}
+
+describeWithNeeds("SQL resources", bankNeeds, () => {
+  beforeAll(async () => {
+    [node, banks] = await Promise.all([start({ memory: true }), startBanks()]);
+  });
+  afterAll(async () => {
+    await node?.close();
+    await banks?.[Symbol.asyncDispose]();
+  });
+  test("promises, callbacks, cursors, Drizzle and Kysely all run inside the branch", withEveryClientApi);
+  describe.each(bankNames)("%s", eachDatabase);
+  describe("mariadb", mariadbOnly);
+  describe("postgres", postgresOnly); // last, because it disables prepared transactions
+});
