@@ -44,6 +44,7 @@ import { defaultNodeRecord } from "../node/tablets/node-records.ts";
 import { firstSlotTable, nodesFor, SLOTS_NAME } from "../node/tablets/placement.ts";
 import type { Ports } from "../ports/ports.ts";
 import type { EngineOpener } from "../storage/engine/engine.ts";
+import { isOmittedByRestore } from "../tm/log/log-rows.ts";
 import { IngestWriter, rowRule } from "../txn/ingest-writer.ts";
 import { TabletMachine } from "../txn/tablet/tablet-machine.ts";
 import { firstCheckpointMeta, noChildren } from "./first-checkpoint-meta.ts";
@@ -147,7 +148,7 @@ export async function fillTablets(ports: Ports, filling: TabletFilling): Promise
         filled.push(tablet);
         tablet = openTablet(ports, share, next.next().value, filling);
       }
-      tablet.put(key, keyLength, bytes, start, end);
+      if (!isOmittedByRestore(key, keyLength)) tablet.put(key, keyLength, bytes, start, end); // tm/restore-cuts-epochs
       keys++;
     };
     for await (const _ of readRows(put)) {

@@ -82,7 +82,7 @@ export interface Resource<Client = unknown> {
   recover(options: CallOptions): MaybePromise<Iterable<string | PreparedBranch>>;
   /**
    * Commits a branch that is not prepared. This requires a witness: in any process, `rollback` must afterwards return
-   * `committed-one-phase`, and once `rollback` has returned `rolled-back`, this call must fail.
+   * `committed-one-phase`, and once `rollback` has returned `rolled-back`, this call must fail. It requires `identify`.
    */
   commitOnePhase?(xid: Xid, options: CallOptions): MaybePromise<void>;
   /** Deletes the witnesses in a range. The manager no longer asks about these branches. */

@@ -9,7 +9,8 @@
 import type { Decision, DecisionRecord, EpochRecord, HeuristicRecord, Resolution } from "./log/records.ts";
 
 /**
- * - `committed`: its changes are applied, or will be. `aborted`: it has changed nothing, and never will.
+ * - `committed`: its changes are applied, or will be.
+ * - `aborted`: it has changed nothing, and never will. That includes a read-only transaction whose manager has died.
  * - `pending`: its manager has not recorded an outcome, and may still decide. Ask again.
  * - `heuristic`: a resource has ended its branch against the decision.
  * - `forgotten`: it is older than the retention. `unknown`: the log cannot tell, for example after a restore.
@@ -41,6 +42,7 @@ export interface Facts {
   /** The log has issued the epoch's counter value. */
   readonly isIssued: boolean;
   readonly hasSession: boolean;
+  readonly isSealed: boolean;
   readonly epoch: EpochRecord | undefined;
   readonly decision: DecisionRecord | undefined;
   readonly ended: Decision | undefined;
@@ -63,7 +65,7 @@ export function judge(facts: Facts): Judgment {
   if (epoch === undefined) return { verdict: "unknown", basis: facts.isIssued ? "forgotten" : "restored" };
   if (facts.sequence < epoch.horizon) return { verdict: "unknown", basis: "forgotten" };
   if (facts.hasSession) return { verdict: "wait", basis: "undecided" };
-  if (epoch.state !== "sealed") return { verdict: "unknown", basis: "restored" };
+  if (!facts.isSealed) return { verdict: "unknown", basis: "restored" };
   return { verdict: "abort", basis: "presumed" };
 }
 

@@ -4,9 +4,10 @@
  * system-rows/nodes-only. The rows of jobs and held snapshots are for nodes, their job workers, and administrators, who
  *     can obtain every permission anyway. All other clients use calls of a node.
  *
- * Two kinds of rows must commit together with a client's own rows, so the client writes them:
+ * Clients write three kinds of rows themselves:
  *
  *     ["althing saga NAMESPACE", …]      with `work` on the namespace (saga-access/own-namespace)
+ *     ["althing tm NAMESPACE", …]        likewise: the decision log of transaction managers (ADR 186)
  *     ["althing receipt", …KEY]          with the same permission on KEY (row-output/receipt)
  */
 import type { Authorizer } from "../../access/authorizer.ts";
@@ -15,6 +16,7 @@ import { containsRange, type KeyRange } from "../../keyspace/key-range.ts";
 import { tupleRange } from "../../keyspace/tuple.ts";
 import { RECEIPT_SPACE } from "../../mapreduce/row-output.ts";
 import { namespaceOf } from "../../saga/namespace.ts";
+import { logNamespaceOf } from "../../tm/namespace.ts";
 import { allowsNamespace } from "./saga-access.ts";
 
 /** The keys that begin with one string. */
@@ -48,7 +50,7 @@ export function requireSystemRows(
   target: { readonly range: KeyRange; readonly isKey: boolean },
 ): KeyRange | undefined {
   const space = spaceContaining(target.range);
-  const namespace = space && namespaceOf(space.name);
+  const namespace = space && (namespaceOf(space.name) ?? logNamespaceOf(space.name));
   if (space !== undefined && namespace !== undefined) {
     const needed = action === "read" ? "read" : "work";
     if (allowsNamespace(access, principal, needed, namespace)) return space.range;

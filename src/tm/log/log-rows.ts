@@ -4,19 +4,21 @@
  *     log                          its id, and the counter of epochs
  *     time                         log time: the milliseconds for which managers have run (`retention.ts`)
  *     session, epoch, …            the liveness session of a manager, which is the fence of its decisions
- *     epoch, epoch                 its resources, and whether it was sealed
+ *     epoch, epoch                 its resources, and its horizon
+ *     sealed, epoch                written when the session ends: the log has all decisions of the epoch
  *     decision, txId               a commit decision with unfinished branches
  *     ended, txId                  "commit" or "abort", written lazily when a transaction has ended
  *     heuristic, txId              kept until it is forgotten
  *     resolution, txId             an operator's decision
  *     key, key                     the transaction that committed with an idempotency key, and its value
- *     expiry, log time, type, name what is deleted at that time
+ *     expiry, log time, …          what is deleted at that time: a key, or an epoch below a sequence number
  *     resource, name, id           what the last scan has left in a resource
  *     requests                     the last requests for scans
  *     report, request, epoch, n    a manager's response: the number of its resources, or the scan of resource n
  *
- * tm/restore-cuts-epochs. A restore omits the session rows (`isSessionKey`). That fences the managers of the old
- *     cluster, and leaves their epochs unsealed, so that nothing is presumed about them (tm/no-guess).
+ * tm/restore-cuts-epochs. A restore omits the `session` and `sealed` rows (`isOmittedByRestore`). That fences the
+ *     managers of the old cluster, and leaves all earlier epochs unsealed, so nothing is presumed about them
+ *     (tm/no-guess). After the backup they may have logged decisions, and pruned witnesses.
  */
 import { BytesError, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -31,6 +33,7 @@ import type { Facts } from "../verdict.ts";
 import { counterOf, parseTxId, type TxIdParts } from "../xid.ts";
 import {
   type Check,
+  isCount,
   isDecision,
   isDecisionRecord,
   isEpochRecord,
@@ -61,7 +64,9 @@ export class LogRows {
   constructor(db: Pick<Database, "withValues">, namespace: string) {
     this.#space = spaceOf(namespace);
     this.db = db.withValues(rowValues, "reserved");
-    this.sessions = new SessionRows(db, this.key("session"), () => ({}));
+    // It asks for strict text values, with which one corrupt row would fail every scan of the sessions
+    const lenient = { withValues: () => this.db } as Pick<Database, "withValues">;
+    this.sessions = new SessionRows(lenient, this.key("session"), () => ({}));
   }
 
   key(...parts: readonly (string | number)[]): Tuple {
@@ -89,13 +94,17 @@ export class LogRows {
     }
   }
 
+  /** Returns the log time. */
+  async time(reader: LogReader): Promise<number> {
+    return (await this.get(reader, ["time"], isCount)) ?? 0;
+  }
+
   /** Reads the rows about a transaction in one call. Throws REQUEST_INVALID for a malformed id. */
   async facts(reader: LogReader, txId: string): Promise<Facts> {
     const { log, epoch, sequence } = checkTxId(txId);
-    const [logText, session, epochText, decision, ended, resolution, heuristic] = await reader.getMany([
+    const [logText, session, sealed, epochText, decision, ended, resolution, heuristic] = await reader.getMany([
       this.key("log"),
-      this.key("session", epoch),
-      this.key("epoch", epoch),
+      ...["session", "sealed", "epoch"].map((type) => this.key(type, epoch)),
       ...["decision", "ended", "resolution", "heuristic"].map((type) => this.key(type, txId)),
     ]);
     let isCorrupt = false;
@@ -119,6 +128,7 @@ export class LogRows {
       isForeign: header === undefined ? logText === undefined : header.id !== log,
       isIssued: counterOf(epoch) <= (header?.epochs ?? 0),
       hasSession: session !== undefined,
+      isSealed: sealed !== undefined,
     };
   }
 }
@@ -130,12 +140,12 @@ export function checkTxId(txId: unknown): TxIdParts {
   throw new AlthingError("REQUEST_INVALID", `Cannot find the transaction ${String(txId).slice(0, 100)}: ${rule}`);
 }
 
-/** tm/restore-cuts-epochs. Whether `key[0, length)` is a session row of any log. */
-export function isSessionKey(key: Uint8Array, length: number): boolean {
+/** tm/restore-cuts-epochs. Whether a restore omits the row with the key `key[0, length)`. */
+export function isOmittedByRestore(key: Uint8Array, length: number): boolean {
   for (let at = 0; at < SPACE_PREFIX.length; at++) if (key[at] !== SPACE_PREFIX[at]) return false;
   try {
     const [space, type] = decodeTuple(key.subarray(0, length));
-    return logNamespaceOf(space) !== undefined && type === "session";
+    return logNamespaceOf(space) !== undefined && (type === "session" || type === "sealed");
   } catch (error) {
     if (!(error instanceof BytesError)) throw error;
     return false;

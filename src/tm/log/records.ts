@@ -28,8 +28,8 @@ export interface ResourceRecord {
 
 /** One liveness session of one manager. */
 export interface EpochRecord {
-  /** `lost`, or `open` without a session: a restore has cut it off. */
-  readonly state: "open" | "sealed" | "lost";
+  /** Its session has ended, and its collection is scheduled. */
+  readonly isEnded: boolean;
   /** The name of the manager, for display. */
   readonly manager: string;
   readonly openedAtMs: number;
@@ -156,7 +156,7 @@ export const isLogRecord: Check<LogRecord> = objectOf<LogRecord>({
 });
 
 export const isEpochRecord: Check<EpochRecord> = objectOf<EpochRecord>({
-  state: oneOf("open", "sealed", "lost"),
+  isEnded: isBoolean,
   manager: isText,
   openedAtMs: isTime,
   resources: arrayOf(

@@ -1,0 +1,340 @@
+/**
+ * One transaction in its coordinator's process: runs the application's function, and performs the effects of
+ * `coordinator.ts`. It outlives the call of `tm.run` until its second phase has ended and that is recorded.
+ */
+import { assert } from "../base/assert.ts";
+import { Deferred } from "../base/deferred.ts";
+import { AlthingError, messageOf } from "../base/errors.ts";
+import type { Timer } from "../ports/clock.ts";
+import { Coordinator, type CoordinatorEffect, type CoordinatorEvent } from "./coordinator.ts";
+import { type BranchReport, contradicts, recordEnds } from "./log/branch-ends.ts";
+import type { Epoch } from "./log/epoch.ts";
+import { encodeResult, type KeyClaim } from "./log/idempotency-keys.ts";
+import { type Decision, type EndState, shortened } from "./log/records.ts";
+import { CALL_TIMEOUT_MS, endStateOf, type ManagedResource } from "./managed-resource.ts";
+import type { Transaction } from "./manager-api.ts";
+import type { ManagerContext } from "./manager-settings.ts";
+import {
+  type AbortReason,
+  TransactionAborted,
+  TransactionHeuristic,
+  TransactionInDoubt,
+} from "./transaction-errors.ts";
+import { judge } from "./verdict.ts";
+import { formatXid, type Xid } from "./xid.ts";
+
+/** The caller learns of an abort when the locks are released, but no later than this. */
+export const ROLLBACK_WAIT_MS = 1_000;
+
+export interface TransactionPlan {
+  readonly txId: string;
+  readonly epoch: Epoch;
+  readonly resources: readonly ManagedResource[];
+  readonly key: string | undefined;
+  readonly ack: "decided" | "applied";
+  /** On the monotonic clock. The manager calls `interrupt` then. */
+  readonly deadlineMs: number;
+  /** A rollback has failed, so the resource needs a scan. */
+  readonly onOrphan: (resource: ManagedResource) => void;
+}
+
+/** `key-taken`: another transaction has the key, and this one was rolled back. */
+export type Reply = { readonly type: "committed"; readonly value: unknown } | { readonly type: "key-taken" };
+
+export class RunningTransaction {
+  readonly #context: ManagerContext;
+  readonly #plan: TransactionPlan;
+  readonly #machine = new Coordinator();
+  readonly #aborted = new AbortController();
+  readonly #reply = new Deferred<Reply>();
+  readonly #ended = new Deferred<void>();
+  readonly #clients = new Map<string, Promise<unknown>>();
+  #isWorking = true;
+  #isFinished = false;
+  #value: unknown;
+  #claim: KeyClaim | undefined;
+  /** The first reason for an abort. */
+  #failure: { readonly error: unknown } | "key-taken" | undefined;
+  #decision: Decision | undefined;
+  /** The branches that the logged decision names. */
+  #logged: readonly number[] | undefined;
+  #lastError: unknown;
+  #replyTimer: Timer | undefined;
+
+  constructor(context: ManagerContext, plan: TransactionPlan) {
+    this.#context = context;
+    this.#plan = plan;
+  }
+
+  get epoch(): Epoch {
+    return this.#plan.epoch;
+  }
+
+  /** Undefined: not final yet. */
+  get decision(): Decision | undefined {
+    return this.#decision;
+  }
+
+  /** Whether the second phase has ended. */
+  get isFinished(): boolean {
+    return this.#isFinished;
+  }
+
+  /** Resolves when this process has nothing left to do for the transaction. */
+  get ended(): Promise<void> {
+    return this.#ended.promise;
+  }
+
+  run(work: (tx: Transaction) => unknown): Promise<Reply> {
+    void this.#work(work);
+    return this.#reply.promise;
+  }
+
+  /** Aborts the transaction if that is still possible. */
+  abort(reason: AbortReason, source: { readonly resource?: string; readonly cause?: unknown } = {}): void {
+    if (this.#machine.isAbortable) this.#fail(new TransactionAborted(this.#plan.txId, reason, source));
+  }
+
+  /** Aborts the transaction, or ends the caller's wait if it is too late for that (tm/final-decision). */
+  interrupt(reason: AbortReason, cause?: unknown): void {
+    this.abort(reason, { cause });
+    if (this.#decision !== "abort")
+      this.#reply.reject(new TransactionInDoubt(this.#plan.txId, this.#decision === "commit", this.#lastError));
+  }
+
+  async #work(work: (tx: Transaction) => unknown): Promise<void> {
+    const { txId, key } = this.#plan;
+    const use = (name: string): Promise<never> => this.#use(name) as Promise<never>; // typed by `Transaction<R>`
+    try {
+      this.#value = await work({ id: txId, signal: this.#aborted.signal, use });
+      this.#isWorking = false;
+      await Promise.all(this.#clients.values());
+      if (key !== undefined) this.#claim = { key, record: { txId, value: encodeResult(this.#value) } };
+    } catch (error) {
+      this.#fail(error);
+    }
+    // The timer of the deadline is late if the function has blocked the event loop
+    if (this.#context.clock.monotonicMs() >= this.#plan.deadlineMs) this.abort("timeout");
+    this.#step({ type: "worked", needsRecord: key !== undefined });
+  }
+
+  #use(name: string): Promise<unknown> {
+    const invalid = (why: string): Promise<never> =>
+      Promise.reject(new AlthingError("REQUEST_INVALID", `Cannot use the resource ${String(name)}: ${why}`));
+    if (this.#aborted.signal.aborted) return Promise.reject(this.#aborted.signal.reason);
+    if (!this.#isWorking) return invalid("the function of the transaction has ended; await all of its work");
+    const { resources } = this.#plan;
+    const managed = resources.find((resource) => resource.name === name);
+    if (managed === undefined) return invalid(`the manager has only ${resources.map((one) => one.name).join(", ")}`);
+    const client = this.#clients.get(name) ?? this.#begin(managed);
+    client.catch(() => undefined); // the caller of `run` receives the error
+    this.#clients.set(name, client);
+    return client;
+  }
+
+  async #begin(managed: ManagedResource): Promise<unknown> {
+    const { epoch, deadlineMs } = this.#plan;
+    const { branch, resource } = managed;
+    const { signal } = this.#aborted;
+    const xid = this.#xid(branch);
+    try {
+      if (!epoch.knows(branch)) {
+        await managed.identify();
+        await epoch.declare(branch, managed.record);
+        signal.throwIfAborted();
+      }
+      this.#step({ type: "enlist", branch, onePhase: resource.commitOnePhase !== undefined });
+      const timeoutMs = Math.max(1, Math.ceil(deadlineMs - this.#context.clock.monotonicMs()));
+      const client = resource.begin === undefined ? xid : await resource.begin(xid, { signal, timeoutMs });
+      if (!signal.aborted) return client;
+      void this.#rollback(managed); // the first rollback has overtaken this call
+    } catch (cause) {
+      this.abort("begin-failed", { resource: managed.name, cause });
+    }
+    throw signal.reason;
+  }
+
+  #fail(error: unknown): void {
+    if (!this.#machine.isAbortable) return;
+    this.#failure = { error };
+    this.#step({ type: "abort" });
+  }
+
+  #step(event: CoordinatorEvent): void {
+    for (const effect of this.#machine.step(event)) void this.#perform(effect);
+  }
+
+  async #perform(effect: CoordinatorEffect): Promise<void> {
+    switch (effect.type) {
+      case "probe":
+        return await this.#probe(effect.branches);
+      case "prepare":
+        return await this.#prepare(this.#resource(effect.branch));
+      case "commit-one-phase":
+        return this.#step({ type: "decided", decision: await this.#commitOnePhase(this.#resource(effect.branch)) });
+      case "decide":
+        return this.#step({ type: "decided", decision: await this.#decide(effect.branches) });
+      case "conclude":
+        return this.#conclude(effect.decision);
+      case "commit":
+        return await this.#commit(this.#resource(effect.branch));
+      case "rollback": {
+        const state = await this.#rollback(this.#resource(effect.branch));
+        return this.#step({ type: "finished", branch: effect.branch, state });
+      }
+      case "end":
+        await this.#end(effect.decision);
+        return this.#ended.resolve();
+    }
+  }
+
+  async #probe(branches: readonly number[]): Promise<void> {
+    const { signal } = this.#aborted;
+    const isReadOnly = async (branch: number): Promise<boolean> => {
+      const { name, resource } = this.#resource(branch);
+      try {
+        return (await resource.isReadOnly?.(this.#xid(branch), { signal })) === true;
+      } catch (cause) {
+        this.abort("prepare-failed", { resource: name, cause });
+        return false;
+      }
+    };
+    const results = await Promise.all(branches.map(isReadOnly));
+    this.#step({ type: "probed", readOnly: branches.filter((_, index) => results[index]) });
+  }
+
+  async #prepare(managed: ManagedResource): Promise<void> {
+    const { branch, name } = managed;
+    const { signal } = this.#aborted;
+    const vote = await managed
+      .prepare(this.#xid(branch), { signal })
+      .catch((cause: unknown) => void this.abort("prepare-failed", { resource: name, cause }));
+    if (vote === "prepared" && signal.aborted)
+      await this.#rollback(managed); // the first one may have overtaken it
+    else if (vote !== undefined) this.#step({ type: "voted", branch, vote });
+  }
+
+  /** Any failure leaves the outcome open. The rollback then finds the witness, or forbids it. */
+  async #commitOnePhase(managed: ManagedResource): Promise<Decision | "unknown"> {
+    const { clock, lifetime, rows } = this.#context;
+    const { txId, deadlineMs, epoch } = this.#plan;
+    const xid = this.#xid(managed.branch);
+    try {
+      await managed.commitOnePhase(xid, Math.max(CALL_TIMEOUT_MS, Math.ceil(deadlineMs - clock.monotonicMs())));
+      return "commit";
+    } catch (cause) {
+      this.#lastError = cause;
+      this.#failure = { error: new TransactionAborted(txId, "commit-failed", { resource: managed.name, cause }) };
+    }
+    const settle = async (): Promise<Decision | "unknown"> => {
+      const state = endStateOf(await managed.finish("rollback", xid));
+      if (state !== "rolled-back") return state === "committed" ? "commit" : "unknown";
+      if (epoch.session.isValid) return "abort";
+      // tm/no-guess: the witness may have been pruned while this process was suspended
+      const { verdict } = judge(await rows.facts(rows.db, txId));
+      return verdict === "wait" ? "abort" : verdict;
+    };
+    return (await lifetime.persist(settle, (error) => managed.failed("rollback", error))) ?? "unknown";
+  }
+
+  async #decide(numbers: readonly number[]): Promise<Decision | "unknown"> {
+    const { txId, epoch } = this.#plan;
+    const branches = numbers.map((branch) => {
+      const { name, id } = this.#resource(branch);
+      return { branch, resource: name, resourceId: id };
+    });
+    const record = { decidedAtMs: Math.round(this.#context.clock.wallMs()), branches };
+    const result = await epoch.writer.decide({ txId, record, claim: this.#claim });
+    if (result.type === "commit") this.#logged = numbers;
+    if (result.type === "commit" || result.type === "unknown") return result.type;
+    const source = "cause" in result ? { cause: result.cause } : {};
+    this.#failure =
+      result.type === "key-taken" ? result.type : { error: new TransactionAborted(txId, result.type, source) };
+    return "abort";
+  }
+
+  #conclude(decision: Decision): void {
+    this.#decision = decision;
+    if (decision === "commit") {
+      if (this.#plan.ack === "decided") this.#sendReply();
+      return;
+    }
+    this.#aborted.abort(typeof this.#failure === "object" ? this.#failure.error : undefined);
+    this.#replyTimer = this.#context.clock.timer(ROLLBACK_WAIT_MS, () => this.#sendReply());
+  }
+
+  async #commit(managed: ManagedResource): Promise<void> {
+    const { branch } = managed;
+    const onError = (error: unknown, failures: number): void => {
+      this.#lastError = error;
+      managed.failed("commit", error);
+      if ((failures & (failures - 1)) !== 0) return; // failures 1, 2, 4, 8, …
+      // For operators, and so that a manager that reaches only this resource can end the transaction
+      const report = this.#report("commit", { branch, error: shortened(messageOf(error)) });
+      recordEnds(this.#context, report).catch((cause: unknown) => this.#logFailed(cause));
+    };
+    const state = await this.#context.lifetime.persist(() => managed.finish("commit", this.#xid(branch)), onError);
+    if (state !== undefined) this.#step({ type: "finished", branch, state: endStateOf(state) });
+  }
+
+  /** One attempt, so that an outage accumulates nothing in memory. The scans find a branch that stays prepared. */
+  async #rollback(managed: ManagedResource): Promise<EndState | undefined> {
+    try {
+      return endStateOf(await managed.finish("rollback", this.#xid(managed.branch)));
+    } catch (error) {
+      managed.failed("rollback", error);
+      this.#plan.onOrphan(managed);
+      return undefined;
+    }
+  }
+
+  async #end(decision: Decision | "unknown"): Promise<void> {
+    const { txId, epoch } = this.#plan;
+    if (decision === "unknown") return this.#reply.reject(new TransactionInDoubt(txId, false, this.#lastError));
+    this.#isFinished = true;
+    this.#replyTimer?.cancel();
+    if ([...this.#machine.ends.values()].some((state) => contradicts(decision, state))) {
+      const report = this.#report(decision);
+      const record = async () => ({ heuristic: await recordEnds(this.#context, report) });
+      const recorded = await this.#context.lifetime.persist(record, (error) => {
+        this.#logFailed(error);
+        this.#reply.reject(new TransactionInDoubt(txId, decision === "commit", error));
+      });
+      if (recorded === undefined) return this.#reply.reject(new TransactionInDoubt(txId, decision === "commit"));
+      if (recorded.heuristic !== undefined) this.#reply.reject(new TransactionHeuristic(txId, recorded.heuristic));
+    }
+    this.#sendReply();
+    await epoch.writer.end(txId, decision, this.#logged !== undefined);
+  }
+
+  /** Only the first reply has an effect. */
+  #sendReply(): void {
+    const failure = this.#failure;
+    if (this.#decision === "commit") return this.#reply.resolve({ type: "committed", value: this.#value });
+    assert(this.#decision === "abort" && failure !== undefined, "tm/no-guess: only a final outcome is reported");
+    if (failure === "key-taken") this.#reply.resolve({ type: "key-taken" });
+    else this.#reply.reject(failure.error);
+  }
+
+  #report(decision: Decision, failed?: { readonly branch: number; readonly error: string }): BranchReport {
+    const ends = [...this.#machine.ends].map(([branch, state]) => ({ branch, state }));
+    const all = failed === undefined ? ends : [...ends, failed];
+    const branches = all.map((one) => ({ ...one, resource: this.#resource(one.branch).name }));
+    const isComplete = ends.length === (this.#logged?.length ?? this.#clients.size);
+    return { txId: this.#plan.txId, decision, branches, isComplete };
+  }
+
+  #logFailed(error: unknown): void {
+    this.#context.emit({ type: "log-failed", operation: "record a branch", error });
+  }
+
+  #resource(branch: number): ManagedResource {
+    const resource = this.#plan.resources[branch];
+    assert(resource !== undefined, "a branch number is the position of its resource", { branch });
+    return resource;
+  }
+
+  #xid(branch: number): Xid {
+    return formatXid(this.#plan.txId, branch);
+  }
+}
