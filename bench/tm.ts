@@ -66,7 +66,7 @@ async function measure(databases: { first: string; second: string }, dir: string
     await pool.query(`create table accounts (id int primary key, balance int not null default 0);
       insert into accounts select generate_series(0, ${options.clients * ACCOUNTS_PER_CLIENT})`);
   }
-  await using node = await start({ dir, port: 0 });
+  await using node = await start({ dir });
   const resources = { first: postgresResource(pools[0]), second: postgresResource(pools[1]) };
   const tm = await openTransactionManager({ resources, log: node });
   let deposits = await compareLoads(options, {

@@ -2,11 +2,11 @@
  * `althing/two-phase-commit`: atomic transactions over several databases and services.
  *
  * ```ts
- * import { mysql, openTransactionManager, postgres } from "althing/two-phase-commit";
+ * import { mysqlResource, openTransactionManager, postgresResource } from "althing/two-phase-commit";
  *
  * await using tm = await openTransactionManager({
  *   dir: "decisions",
- *   resources: { billing: postgres(billingPool), stock: mysql(stockPool) },
+ *   resources: { billing: postgresResource(billingPool), stock: mysqlResource(stockPool) },
  * });
  * await tm.run(async (tx) => {
  *   await (await tx.use("billing")).query("update accounts set balance = balance - 40 where id = 7");
@@ -32,6 +32,10 @@ import { checkSettings, type ManagerSettings, settingNames } from "./tm/manager-
 import type { Resources } from "./tm/resource.ts";
 
 export { AlthingError, type ErrorCode, errors } from "./base/errors.ts";
+export { althingResource } from "./client/resources/althing-resource.ts";
+export type { SqlResourceOptions } from "./client/resources/dialect.ts";
+export { type MysqlCallbackPool, type MysqlPool, mysqlResource } from "./client/resources/mysql-resource.ts";
+export { type PostgresPool, postgresResource } from "./client/resources/postgres-resource.ts";
 export type { BranchView, ForgetOptions, InDoubtTransaction, ResolveOptions } from "./tm/log/log-views.ts";
 export type { Decision, HeuristicRecord, ResourceScan, ScannedBranch } from "./tm/log/records.ts";
 export type { ManagerEvent, RunOptions, RunResult, Transaction, TransactionManager } from "./tm/manager-api.ts";

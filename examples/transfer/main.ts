@@ -22,7 +22,7 @@ async function coordinate(cluster: string, postgresUrl: string, mariadbUrl: stri
 
 async function main(): Promise<void> {
   const [node, mariadb, postgres] = await Promise.all([
-    start({ memory: true, port: 0 }), // the decision log; in production, a cluster
+    start({ memory: true }), // the decision log; in production, a cluster
     startMariadb("bank"),
     PostgresServer.start({ settings: { max_prepared_transactions: 10 } }),
   ]);

@@ -170,7 +170,7 @@ async function failDatabase(name: BankName, fault: keyof typeof faults, { step, 
 
 describeWithNeeds("two-phase commit over PostgreSQL and MariaDB has one outcome", bankNeeds, () => {
   beforeAll(async () => {
-    [node, banks] = await Promise.all([start({ memory: true, port: 0 }), startBanks()]);
+    [node, banks] = await Promise.all([start({ memory: true }), startBanks()]);
   });
   afterAll(async () => {
     await node?.close();

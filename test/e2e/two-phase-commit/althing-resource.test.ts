@@ -1,0 +1,87 @@
+/** Althing's own SQL as a resource: through `node.sql`, through a client's `sql`, and through a `pg` pool. */
+import pg from "pg";
+import { afterAll, expect, test } from "vitest";
+import { start } from "../../../src/althing.ts";
+import { connect } from "../../../src/client.ts";
+import { formatXid } from "../../../src/tm/xid.ts";
+import { althingResource, openTransactionManager, postgresResource, type Resource } from "../../../src/two-phase-commit.ts";
+
+const node = await start({ memory: true });
+const client = await connect(node.address);
+const pool = new pg.Pool({ connectionString: `postgres://althing@${node.address}/althing` });
+await node.sql.exec("create table notes (name text primary key)");
+const resources = { embedded: althingResource(node.sql), remote: althingResource(client.sql), pool: postgresResource(pool) };
+const tm = await openTransactionManager({ resources, log: node });
+
+afterAll(async () => {
+  await tm.close();
+  await pool.end();
+  await client.close();
+  await node.close();
+});
+
+const notesLike = async (prefix: string): Promise<readonly string[]> =>
+  (await node.sql<{ name: string }>`select name from notes where starts_with(name, ${prefix}) order by 1`).map(
+    ({ name }) => name,
+  );
+
+test("three branches commit together, or roll back together", async () => {
+  const write = (prefix: string, last: string) =>
+    tm.run(async (tx) => {
+      await (await tx.use("embedded"))`insert into notes values (${`${prefix} é`})`;
+      await (await tx.use("remote")).transaction((sql) => sql.exec(`insert into notes values ('${prefix} r')`));
+      await (await tx.use("pool")).query(last).catch(() => undefined);
+    });
+  await expect(write("a", "select 1 / 0")).rejects.toThrow("one of its statements has failed");
+  await write("a", "insert into notes values ('a p')");
+  expect((await notesLike("a ")).toSorted()).toEqual(["a p", "a r", "a é"]);
+  expect(await node.sql`select gid from pg_prepared_xacts`).toEqual([]);
+});
+
+test("a single writer commits in one phase beside readers", async () => {
+  const { txId } = await tm.run(async (tx) => {
+    await (await tx.use("pool")).query("select count(*) from notes");
+    await (await tx.use("remote"))`select count(*) from notes`;
+    await (await tx.use("embedded")).exec("insert into notes values ('b')");
+  });
+  expect(await node.sql`select state from althing_witness where strpos(xid, ${txId}) > 0`).toEqual([
+    { state: "one-phase" },
+  ]);
+});
+
+test.each(["embedded", "remote"] as const)("the sql of %s can neither end its branch nor outlive it", async (name) => {
+  const script = "insert into notes values ('c'); commit";
+  const run = tm.run(async (tx) => await (await tx.use(name)).exec(script).catch(() => undefined));
+  await expect(run).rejects.toThrow("Cannot run COMMIT in a branch");
+  const { value } = await tm.run(async (tx) => ({ sql: await tx.use(name) }));
+  await expect(value.sql`insert into notes values ('c')`).rejects.toThrow("its transaction has ended");
+  expect(await notesLike("c")).toEqual([]);
+});
+
+test("another resource finishes a prepared branch, and forbids a late one", async () => {
+  const call = { signal: new AbortController().signal, timeoutMs: 120_000 };
+  const owner = resources.remote as Required<typeof resources.remote>;
+  const other = resources.pool as Required<Resource>;
+  const txId = "00000000-0000000100000000-0000000001";
+  const [prepared, late] = [formatXid(txId, 0), formatXid(txId, 1)];
+  expect(await other.identify(call)).toBe(await owner.identify(call));
+  await (await owner.begin(prepared, call))`insert into notes values ('d prepared')`;
+  await (await owner.begin(late, call))`insert into notes values ('d late')`;
+  await owner.prepare(prepared, call);
+  expect(await other.recover(call)).toEqual([{ xid: prepared, preparedAtMs: expect.any(Number) }]);
+  expect(await other.commit(prepared, call)).toBe("committed");
+  expect(await owner.commit(prepared, call)).toBe("committed");
+  expect(await other.rollback(late, call)).toBe("rolled-back");
+  await expect(owner.prepare(late, call)).rejects.toThrow("another manager has already rolled it back");
+  expect(await owner.rollback(late, call)).toBe("rolled-back");
+  expect(await notesLike("d")).toEqual(["d prepared"]);
+  await other.prune({ from: prepared, to: late }, call);
+  expect(await node.sql`select xid from althing_witness where strpos(xid, ${txId}) > 0`).toEqual([{ xid: late }]);
+});
+
+test("invalid arguments are rejected", async () => {
+  await expect(node.sql.transaction(async (sql) => althingResource(sql))).rejects.toThrow("outside a transaction");
+  expect(() => postgresResource(new pg.Client() as never)).toThrow("needs a pg.Pool");
+  expect(() => postgresResource(pool, { witnessTable: "a; drop table b" })).toThrow("witnessTable");
+  expect(() => postgresResource(pool, { lockTimeoutMs: 0 })).toThrow("lockTimeoutMs");
+});
