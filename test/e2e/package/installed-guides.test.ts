@@ -18,6 +18,7 @@ import { shellCommands } from "../lib/page-commands.ts";
 const cannotRun: Readonly<Record<string, string>> = {
   "10.0.0.1:7400": "it connects to another machine",
   "postgres://shop@localhost/shop": "it needs PostgreSQL; src/saga.test.ts has the same program",
+  "mysql://bank@localhost/savings": "it needs PostgreSQL and MariaDB; examples/transfer has the same program",
   "@prisma/adapter-pg": "Prisma downloads a binary at install, so it is not a dependency",
   "createServer(charge).listen": "it needs PostgreSQL, and serves until it is stopped",
 };
