@@ -36,7 +36,7 @@ const quick: readonly string[] = [
 /** Other tests of the full tier: each takes more than about a second, or starts a system program. */
 const slow: readonly string[] = [
   "lab/lab.test.ts",
-  "src/althing.test.ts",
+  "src/{althing,two-phase-commit}.test.ts",
   "src/backup/format/directory-target.test.ts",
   "src/backup/restore/restore.test.ts",
   "src/sql/restore/sql-restore.test.ts",

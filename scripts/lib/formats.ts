@@ -18,7 +18,7 @@ type Sources = ReadonlyMap<string, string>;
 
 /** The directories whose bytes reach a disk or another node. Client protocols are defined by their own standards. */
 const LAYERS =
-  /^src\/(access|backup|consensus|coordination|database|fs|group|host\/(lmdb|network)|jobs|keyspace|mapreduce|node|ring|saga|server|sql|storage|txn)\//;
+  /^src\/(access|backup|consensus|coordination|database|fs|group|host\/(lmdb|network)|jobs|keyspace|mapreduce|node|ring|saga|server|sql|storage|tm|txn)\//;
 
 const BYTE_CALL =
   /\.(?:u8|u16|u32|u53|u64|f64|varint|raw|rawText|bytes|text|[gs]et(?:Big)?(?:Uint|Int|Float)\d+)\((?:\d\w*(?=[,)]))?/g;
@@ -29,7 +29,7 @@ const TAG =
   /^(?:export )?const (?![A-Z_]*(?:MAX|MIN|MS|BYTES|ROWS)\b)\w+ = (?:\d\w*;|(?:\{[^{}()]*\}|\[[^[\]()]*\]) as const)|\bcase \d+:/gm;
 const TAG_TABLE = /^(?:export )?const [A-Z]\w+ = \{[\w\s:,]*\d,?\s*\} as const/gm;
 const JSON_TYPE =
-  /JSON\.parse\(.*\) as ([^;\n]+)|\b(?:decode|decodeCatalogValue|jsonOf|parseStored|unpack|SessionRows)<([^(\n]+)>/g;
+  /JSON\.parse\(.*\) as ([^;\n]+)|\b(?:decode|decodeCatalogValue|jsonOf|objectOf|parseStored|unpack|SessionRows)<([^(\n]+)>/g;
 
 /** The fingerprint of each module that has a format, by path. */
 export function fingerprints(given: Sources): ReadonlyMap<string, string> {

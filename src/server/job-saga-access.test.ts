@@ -18,6 +18,7 @@ import { ABANDONED_MS, JobStore } from "../mapreduce/cluster/job-store.ts";
 import type { StorageLocation, StoredFile } from "../mapreduce/job-storage.ts";
 import { taskPermissions } from "../protocols/api/job-permissions.ts";
 import { type EngineOptions, openEngine, saga } from "../saga.ts";
+import { openTransactionManager } from "../two-phase-commit.ts";
 import { type Account, PASSWORD, SecuredNode } from "./testing/secured-node.ts";
 
 const DENIED = { code: "ACCESS_DENIED" };
@@ -162,6 +163,7 @@ describe("jobs", () => {
     [["althing history", "x"]],
     [["althing saga", "run", "x"]],
     [["althing saga shop", "run", "x"]],
+    [["althing tm default", "decision", "x"]],
     [["althing receipt", "b", "x"]],
     [["althing other"]],
   ])("system-rows/nodes-only a client cannot use %j", async (key) => {
@@ -360,6 +362,14 @@ describe("sagas", () => {
     const scan = rows.scan({ from: ["althing saga other"], to: ["althing saga z"] });
     await expect(scan[Symbol.asyncIterator]().next()).rejects.toMatchObject(DENIED);
     await expect(node.addUser("one", "work saga:refund")).rejects.toThrow("all sagas of a namespace");
+  });
+
+  test("a transaction manager needs the permission to work in its namespace", async () => {
+    const log = await clientOf(await node.addUser("manager", "work saga:bank/*", "read saga:shop/*"));
+    for (const namespace of ["shop", "default", "bank2"])
+      await expect(openTransactionManager({ log, namespace, resources: {} })).rejects.toMatchObject(DENIED);
+    await using tm = await openTransactionManager({ log, namespace: "bank", resources: {} });
+    expect(await tm.outcome((await tm.run(() => 1, { key: "é" })).txId)).toBe("committed");
   });
 });
 

@@ -1,7 +1,7 @@
 /**
  * The outcome of a transaction that this process does not coordinate.
  *
- * tm/ask-witnesses (I6). A sealed epoch without a decision does not prove an abort: a one-phase commit logs nothing
+ * tm/ask-witnesses. (I6) A sealed epoch without a decision does not prove an abort: a one-phase commit logs nothing
  *     before it is applied. Every resource in which that could have happened is asked to roll the branch back. It
  *     reports the witness of the commit, or makes a late commit impossible. If one cannot be asked, the outcome is
  *     unknown.

@@ -3,7 +3,7 @@
  * scans, and collects old rows.
  * Leaves  the branches to `resource-scanner.ts`.
  *
- * tm/takeover-bound (I4). With a live manager that reaches their resources, the locks of a dead manager are released
+ * tm/takeover-bound. (I4) With a live manager that reaches their resources, the locks of a dead manager are released
  *     after the TTL, two polls and one scan: about 3.6 s.
  */
 import { AssertionError } from "../base/assert.ts";

@@ -2,7 +2,7 @@
  * What the rows of the log say about one transaction. Pure.
  * Source  Mohan, Lindsay & Obermarck 1986, section 3 (presumed abort).
  *
- * tm/no-guess (I6). Abort is presumed only where a commit decision would be in the log: the epoch is sealed, so no
+ * tm/no-guess. (I6) Abort is presumed only where a commit decision would be in the log: the epoch is sealed, so no
  *     decision can be added; it was sealed in this log, not cut off by a restore; and the sequence number is not below
  *     the horizon, up to which rows were collected.
  */

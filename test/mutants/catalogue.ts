@@ -55,6 +55,7 @@ import { sqlObjectMutants } from "./sql-objects.ts";
 import { sqlSagaMutants } from "./sql-sagas.ts";
 import { threadMutants } from "./threads.ts";
 import { tlsMutants } from "./tls.ts";
+import { tmMutants } from "./tm.ts";
 import { txnMutants } from "./txn.ts";
 import { unitMutants } from "./unit.ts";
 import { upgradeMutants } from "./upgrades.ts";
@@ -102,6 +103,7 @@ export const mutants: readonly Mutant[] = [
   ...replicationMutants,
   ...formatMutants,
   ...mapreduceMutants,
+  ...tmMutants,
   ...jobSqlMutants,
   ...auditMutants,
   ...availabilityMutants,

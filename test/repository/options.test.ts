@@ -16,6 +16,7 @@ import * as saga from "../../src/saga.ts";
 import * as participant from "../../src/saga-participant.ts";
 import * as sagaTesting from "../../src/saga-testing.ts";
 import * as sim from "../../src/sim.ts";
+import * as twoPhase from "../../src/two-phase-commit.ts";
 import { functionsWithOptions } from "./lib/public-functions.ts";
 
 const unknown = { noSuchOption: 1 };
@@ -36,12 +37,14 @@ const replica = await raft.replicate(member);
 const waiting = saga.saga("waiting", (ctx) => ctx.signal("never"));
 const engine = await saga.openEngine(node, { sagas: [waiting] });
 const run = await engine.start(waiting, null);
+const manager = await twoPhase.openTransactionManager({ log: node, resources: {} });
 await node.files.createBucket("handles");
 const handle = await node.files.open("handles/a", "w+");
 
 afterAll(async () => {
   await handle.close();
   await engine.close();
+  await manager.close();
   await replica.close();
   await node.close();
   rmSync(directory, { recursive: true });
@@ -233,6 +236,17 @@ const probes: Probes = {
       "result retry resume state status stream entries timeline": [unknown],
     },
     run,
+  ),
+  ...probesOf("althing/two-phase-commit ", { openTransactionManager: [{ resources: {}, ...unknown }] }, twoPhase),
+  ...probesOf(
+    "TransactionManager.",
+    {
+      run: [nothing, unknown],
+      "outcome settle forget": ["a", unknown],
+      "inDoubt scan": [unknown],
+      resolve: ["a", "abort", unknown],
+    },
+    manager,
   ),
   ...probesOf("CommonContext.", { "approve signal": ["a", unknown] }, inSaga),
   ...probesOf(

@@ -2,7 +2,7 @@
  * Records how branches have ended, wherever one blind write by the coordinator does not suffice: a failed or heuristic
  * second phase, and recovery, in which each manager finishes only the branches of its own resources.
  *
- * tm/heuristic-kept (I1). A branch that ends against the decision is recorded no later than the decision is deleted,
+ * tm/heuristic-kept. (I1) A branch that ends against the decision is recorded no later than the decision is deleted,
  *     and only `forget` deletes that record.
  */
 import { retryIdempotent } from "../../database/retry-idempotent.ts";

@@ -2,7 +2,7 @@
  * The decision log as operators see it: for nodes (CLI, console, metrics) and for the methods of a manager. It needs
  * no resource. What does need one is requested with `scan`, and done by the live managers.
  *
- * tm/final-decision (I3). `resolve` decides only a transaction whose verdict is unknown. No manager can decide it any
+ * tm/resolve-once. (I3) `resolve` decides only a transaction whose verdict is unknown. No manager can decide it any
  *     longer, and a second operator sees the first one's decision.
  */
 import { hexOf } from "../../base/bytes.ts";

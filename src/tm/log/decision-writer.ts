@@ -3,7 +3,7 @@
  * arrived meanwhile. The ends of transactions are not forced. They join the next write, or wait for `END_DELAY_MS`.
  * Source  DeWitt et al. 1984, section 5.2 (group commit).
  *
- * tm/uncertain-write (I3, I6). After a write with an unknown outcome, no failure aborts its transactions: the write may
+ * tm/uncertain-write. (I3, I6) After a write with an unknown outcome, no failure aborts its transactions: the write may
  *     have committed, or may still commit. It is repeated until it succeeds or the epoch is fenced. Then no attempt can
  *     commit any longer, and the log says what happened.
  */

@@ -3,7 +3,7 @@
  * Source  Gray & Cheriton 1989, section 2; `database/liveness.ts`.
  * Leaves  the writing of decisions to `decision-writer.ts`, and the expiry of other managers to `recovery.ts`.
  *
- * tm/fenced-decision (I3). A decision commits only while the session row exists, and one transaction deletes that row
+ * tm/fenced-decision. (I3) A decision commits only while the session row exists, and one transaction deletes that row
  *     and seals the epoch. So a reader that sees the seal sees every decision that the epoch will ever have.
  *
  *     A prepares both branches, and is suspended

@@ -1,7 +1,7 @@
 /**
  * The rows of idempotency keys.
  *
- * tm/once-per-key (I5). A key row is written once, in the transaction that logs the decision, or by `settle`. So of all
+ * tm/once-per-key. (I5) A key row is written once, in the transaction that logs the decision, or by `settle`. So of all
  *     attempts with one key at most one commits, even if a suspended manager resumes during the next attempt.
  */
 import { utf8 } from "../../base/bytes.ts";

@@ -3,7 +3,7 @@
  *
  * tm/log-time. Retention is measured in log time: a counter that a manager advances by `TICK_MS` after it has seen the
  *     same value for that long on its monotonic clock. A wall clock that jumps expires nothing, nor does an outage.
- * tm/horizon-first (I6). The horizon of an epoch is raised in the transaction that deletes its outcomes, and before its
+ * tm/horizon-first. (I6) The horizon of an epoch is raised in the transaction that deletes its outcomes, and before its
  *     witnesses are pruned. It never passes a running transaction or an unfinished decision.
  */
 import type { Tuple } from "../../keyspace/tuple.ts";

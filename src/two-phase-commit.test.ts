@@ -1,0 +1,79 @@
+/** The entry point, with real nodes. The protocol is tested in `test/sim/tm-*.test.ts`. */
+import { existsSync } from "node:fs";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { start } from "./althing.ts";
+import { runInProcess } from "./cli/testing/run-in-process.ts";
+import { connect } from "./client.ts";
+import { openTransactionManager, type Resource } from "./two-phase-commit.ts";
+
+/** The four required methods. `tx.use` returns the xid. */
+function ledger() {
+  const state = { prepared: new Set<string>(), committed: [] as string[], isDown: false };
+  const resource = {
+    prepare: (xid) => void state.prepared.add(xid),
+    commit: (xid) => {
+      if (state.isDown) throw new Error("connection refused");
+      if (state.prepared.delete(xid)) state.committed.push(xid);
+    },
+    rollback: (xid) => void state.prepared.delete(xid),
+    recover: () => state.prepared,
+  } satisfies Resource;
+  return { state, resource };
+}
+
+async function temporary(): Promise<string> {
+  const directory = await mkdtemp(join(tmpdir(), "althing-tm-"));
+  onTestFinished(() => rm(directory, { recursive: true, force: true }));
+  return directory;
+}
+
+test("an embedded node keeps decisions and keys across a restart", async () => {
+  const { state, resource } = ledger();
+  const options = { dir: join(await temporary(), "log"), resources: { ledger: resource }, shutdownTimeoutMs: 0 };
+  state.isDown = true;
+  const first = await openTransactionManager(options);
+  const { txId, value } = await first.run((tx) => tx.use("ledger"), { ack: "decided", key: "order 17" });
+  await first.close();
+  state.isDown = false;
+  await using second = await openTransactionManager(options);
+  expect(await second.run(() => "again", { key: "order 17" })).toEqual({ txId, value, replayed: true });
+  expect(state.committed).toEqual([value]);
+  expect(await second.outcome(txId)).toBe("committed");
+}, 120_000);
+
+test("tm/restore-cuts-epochs: a cluster that was restored from a backup does not roll back a later decision", async () => {
+  const directory = await temporary();
+  const { state, resource } = ledger();
+  const resources = { ledger: resource };
+  const old = await start({ dir: join(directory, "old"), guestAccess: "all", thread: false });
+  const client = await connect(old.address);
+  const first = await openTransactionManager({ log: client, resources, shutdownTimeoutMs: 0 });
+  const backup = await runInProcess(["backup", "create", join(directory, "backup"), "--endpoints", old.address]);
+  expect(backup.code, backup.stderr).toBe(0);
+  state.isDown = true;
+  const { txId } = await first.run((tx) => tx.use("ledger"), { ack: "decided", timeoutMs: 60_000 });
+  for (const open of [first, client, old]) await open.close();
+  const restore = await runInProcess(["backup", "restore", join(directory, "backup"), "--dir", join(directory, "new")]);
+  expect(restore.code, restore.stderr).toBe(0);
+  state.isDown = false;
+  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  await using second = await openTransactionManager({ dir: join(directory, "new"), resources });
+  expect(await second.scan()).toMatchObject([{ branches: [{ verdict: "unknown", basis: "restored" }] }]);
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining(txId), "AlthingTransaction");
+  await second.resolve(txId, "commit", { operator: "anna", reason: "the order was confirmed" });
+  expect(state.committed).toHaveLength(1);
+}, 120_000);
+
+test("invalid options create no directory", async () => {
+  const dir = join(await temporary(), "log");
+  const open = (options: object) => openTransactionManager({ dir, resources: {}, ...options });
+  await expect(open({ resources: { pool: { query: () => undefined } } })).rejects.toThrow("as in postgres(pool)");
+  await expect(open({ log: {} })).rejects.toThrow("either log or dir");
+  await expect(open({ retentionMs: 5 })).rejects.toMatchObject({ code: "CONFIG_INVALID" });
+  await expect(open({ namespace: "a b" })).rejects.toMatchObject({ code: "REQUEST_INVALID" });
+  expect(existsSync(dir)).toBe(false);
+});
