@@ -56,7 +56,13 @@ test("tm/restore-cuts-epochs: a cluster that was restored from a backup does not
   state.isDown = true;
   const { txId } = await first.run((tx) => tx.use("ledger"), { ack: "decided", timeoutMs: 60_000 });
   for (const open of [first, client, old]) await open.close();
-  const restore = await runInProcess(["backup", "restore", join(directory, "backup"), "--dir", join(directory, "new")]);
+  const restore = await runInProcess([
+    "restore",
+    "cluster",
+    join(directory, "backup"),
+    "--dir",
+    join(directory, "new"),
+  ]);
   expect(restore.code, restore.stderr).toBe(0);
   state.isDown = false;
   const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
@@ -71,7 +77,9 @@ test("tm/restore-cuts-epochs: a cluster that was restored from a backup does not
 test("invalid options create no directory", async () => {
   const dir = join(await temporary(), "log");
   const open = (options: object) => openTransactionManager({ dir, resources: {}, ...options });
-  await expect(open({ resources: { pool: { query: () => undefined } } })).rejects.toThrow("as in postgres(pool)");
+  await expect(open({ resources: { pool: { query: () => undefined } } })).rejects.toThrow(
+    "as in postgresResource(pool)",
+  );
   await expect(open({ log: {} })).rejects.toThrow("either log or dir");
   await expect(open({ retentionMs: 5 })).rejects.toMatchObject({ code: "CONFIG_INVALID" });
   await expect(open({ namespace: "a b" })).rejects.toMatchObject({ code: "REQUEST_INVALID" });

@@ -12,7 +12,9 @@ describe("Coordinator", () => {
   it("tm/all-prepared: decides after the last vote, and only for the prepared branches", () => {
     const coordinator = working(false);
     for (const _ of [1, 2]) expect(coordinator.step({ type: "voted", branch: 1, vote: "prepared" })).toEqual([]);
-    expect(coordinator.step({ type: "voted", branch: 0, vote: "read-only" })).toEqual([{ type: "decide", branches: [1] }]);
+    expect(coordinator.step({ type: "voted", branch: 0, vote: "read-only" })).toEqual([
+      { type: "decide", branches: [1] },
+    ]);
   });
 
   it("tm/final-decision: ignores an abort once the decision was sent, and leaves an unknown one alone", () => {

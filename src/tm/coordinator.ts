@@ -55,6 +55,11 @@ export class Coordinator {
     return type === "working" || type === "probing" || type === "preparing";
   }
 
+  /** Whether all branches are prepared, and wait for the log. */
+  get isDeciding(): boolean {
+    return this.#state.type === "deciding";
+  }
+
   /** The branches whose second phase has ended. */
   get ends(): ReadonlyMap<number, EndState> {
     return this.#ends;

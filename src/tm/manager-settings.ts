@@ -81,7 +81,7 @@ export function checkSettings(settings: ManagerSettings): void {
     const has = (method: keyof Resource): boolean => typeof resource?.[method] === "function";
     check(isName(key), field, `needs a name of 1 to ${NAME_CHARS_MAX} characters`);
     for (const method of ["prepare", "commit", "rollback", "recover"] as const)
-      check(has(method), field, `has no method ${method}; a pool must be wrapped, as in postgres(pool)`);
+      check(has(method), field, `has no method ${method}; a pool must be wrapped, as in postgresResource(pool)`);
     check(has("identify") || !has("commitOnePhase"), field, "has commitOnePhase, and so needs identify");
     check(resource.kind === undefined || isName(resource.kind), `${field}.kind`, "must be a short string");
   }

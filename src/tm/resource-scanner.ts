@@ -138,7 +138,8 @@ export class ResourceScanner {
     const managed = this.#managed;
     const { xid, txId, branch, preparedAtMs } = prepared;
     const facts = await rows.facts(rows.db, txId);
-    const owner = facts.epoch?.resources[branch]?.id ?? managed.id;
+    const recorded = facts.epoch?.resources[branch]?.id ?? "";
+    const owner = recorded === "" ? managed.id : recorded;
     if (owner !== managed.id && this.#host.resources.some(({ id }) => id === owner)) return undefined;
     const { verdict, basis } = judge(facts);
     const before = this.#seen.get(xid);

@@ -85,6 +85,11 @@ export interface Resource<Client = unknown> {
    * `committed-one-phase`, and once `rollback` has returned `rolled-back`, this call must fail. It requires `identify`.
    */
   commitOnePhase?(xid: Xid, options: CallOptions): MaybePromise<void>;
+  /**
+   * Frees what this process holds for a branch, such as a connection, because its end is delayed or left to other
+   * managers. A prepared branch must stay prepared. `commit` or `rollback` may still follow.
+   */
+  detach?(xid: Xid): void;
   /** Deletes the witnesses in a range. The manager no longer asks about these branches. */
   prune?(range: XidRange, options: CallOptions): MaybePromise<void>;
 }

@@ -98,6 +98,7 @@ export class RunningTransaction {
   /** Aborts the transaction, or ends the caller's wait if it is too late for that (tm/final-decision). */
   interrupt(reason: AbortReason, cause?: unknown): void {
     this.abort(reason, { cause });
+    if (reason === "closed" || this.#machine.isDeciding) this.#detach();
     if (this.#decision !== "abort")
       this.#reply.reject(new TransactionInDoubt(this.#plan.txId, this.#decision === "commit", this.#lastError));
   }
@@ -290,7 +291,10 @@ export class RunningTransaction {
 
   async #end(decision: Decision | "unknown"): Promise<void> {
     const { txId, epoch } = this.#plan;
-    if (decision === "unknown") return this.#reply.reject(new TransactionInDoubt(txId, false, this.#lastError));
+    if (decision === "unknown") {
+      this.#detach();
+      return this.#reply.reject(new TransactionInDoubt(txId, false, this.#lastError));
+    }
     this.#isFinished = true;
     this.#replyTimer?.cancel();
     if ([...this.#machine.ends.values()].some((state) => contradicts(decision, state))) {
@@ -322,6 +326,16 @@ export class RunningTransaction {
     const branches = all.map((one) => ({ ...one, resource: this.#resource(one.branch).name }));
     const isComplete = ends.length === (this.#logged?.length ?? this.#clients.size);
     return { txId: this.#plan.txId, decision, branches, isComplete };
+  }
+
+  #detach(): void {
+    for (const managed of this.#plan.resources) {
+      try {
+        if (this.#clients.has(managed.name)) managed.resource.detach?.(this.#xid(managed.branch));
+      } catch (error) {
+        managed.failed("detach", error);
+      }
+    }
   }
 
   #logFailed(error: unknown): void {

@@ -61,7 +61,11 @@ export const tmMutants: readonly Mutant[] = [
     "unreachable-witness-means-abort",
     "tm/ask-witnesses",
     "a one-phase commit is reported as aborted by a manager that lacks its resource",
-    edit("outcome-inquiry.ts", "if (managed === undefined) return undefined;", 'if (managed === undefined) return "rolled-back";'),
+    edit(
+      "outcome-inquiry.ts",
+      "if (managed === undefined) return undefined;",
+      'if (managed === undefined) return "rolled-back";',
+    ),
   ),
   mutant(
     "resources-matched-by-name",

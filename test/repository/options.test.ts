@@ -292,6 +292,7 @@ const exempt: Readonly<Record<string, string>> = {
   "althing EtcdError": "the cause of an error",
   "althing SqlError": "the fields of an error",
   "althing/saga SagaAbort": "the code and cause of an error",
+  "althing/two-phase-commit TransactionAborted": "the resource and cause of an error",
   "SqlError.with": "the fields of an error",
   "Format.open": "the engine calls it",
   "Slice.eachWord": "the parameter is a function",

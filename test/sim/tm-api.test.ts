@@ -6,7 +6,12 @@ import type { Resource } from "../../src/tm/resource.ts";
 import { SPACE, TmWorld, type Transfer } from "./lib/tm-world.ts";
 
 const never = (): Promise<never> => new Promise(() => undefined);
-const minimal: Resource = { prepare: () => undefined, commit: () => undefined, rollback: () => undefined, recover: () => [] };
+const minimal: Resource = {
+  prepare: () => undefined,
+  commit: () => undefined,
+  rollback: () => undefined,
+  recover: () => [],
+};
 
 /** A manager with the resources a and `odd`, and a transaction that uses both. */
 async function withResource(odd: object, shutdownTimeoutMs?: number) {
@@ -58,7 +63,9 @@ describe("tm.run()", () => {
       (await tx.use("a")).write("x");
       await tx.use("odd").catch(() => undefined);
     });
-    await expect(world.until(run)).rejects.toThrow(/odd could not begin its branch \(the pool has ended\). Nothing was/);
+    await expect(world.until(run)).rejects.toThrow(
+      /odd could not begin its branch \(the pool has ended\). Nothing was/,
+    );
     expect([world.a.effects, world.a.branches.size]).toEqual([[], 0]);
   });
 
@@ -127,10 +134,13 @@ describe("tm.run()", () => {
     expect((await world.until(member.tm.run(() => "", { key }))).value === value).toBe(true);
   });
 
-  it.each([{ ack: "soon" }, { key: "" }, { key: "\ud800" }, { timeoutMs: -1 }, { timeout: 1 }])("rejects %j", async (options) => {
-    const { member } = await withResource({});
-    await expect(member.tm.run(() => 1, options as object)).rejects.toMatchObject({ code: "REQUEST_INVALID" });
-  });
+  it.each([{ ack: "soon" }, { key: "" }, { key: "\ud800" }, { timeoutMs: -1 }, { timeout: 1 }])(
+    "rejects %j",
+    async (options) => {
+      const { member } = await withResource({});
+      await expect(member.tm.run(() => 1, options as object)).rejects.toMatchObject({ code: "REQUEST_INVALID" });
+    },
+  );
 });
 
 describe("opening and closing", () => {
@@ -169,6 +179,16 @@ describe("opening and closing", () => {
   });
 });
 
+it("detaches the branches that wait for an unavailable log", async () => {
+  const detached: string[] = [];
+  const { world, run } = await withResource({ detach: (xid: string) => detached.push(xid) });
+  await world.until(run());
+  expect(detached).toEqual([]);
+  world.inject({ at: "before log decision", type: "outage", forMs: 5_000 });
+  await expect(world.until(run({ timeoutMs: 500 }))).rejects.toMatchObject({ name: "TransactionInDoubt" });
+  expect(detached).toHaveLength(1);
+});
+
 describe("corrupt rows", () => {
   it("stop no manager", async () => {
     const world = new TmWorld();
@@ -178,7 +198,8 @@ describe("corrupt rows", () => {
     const values = [Uint8Array.of(255), ...["null", "{}", "[1]"].map((text) => textValues.encode(text))];
     const write = world.cluster.db.withValues(byteValues).transaction((tx) => {
       for (const [row, type] of [...types, "time", "requests"].entries())
-        for (const [column, tail] of tails.entries()) tx.put([SPACE, type, ...tail], values[(row + column) % 4] ?? expect.unreachable());
+        for (const [column, tail] of tails.entries())
+          tx.put([SPACE, type, ...tail], values[(row + column) % 4] ?? expect.unreachable());
     });
     await world.until(write);
     await world.pass(21_000);

@@ -150,7 +150,8 @@ describe("the failure matrix", () => {
   it.each(["pause", "death"] as const)("11: a branch vanishes after the decision, during a %s", async (type) => {
     const { world, second, call } = await after([{ at: "after log decision", type, forMs: 500 }]);
     world.b.branches.clear();
-    if (type === "pause") await expect(world.until(call.result)).rejects.toMatchObject({ name: "TransactionHeuristic" });
+    if (type === "pause")
+      await expect(world.until(call.result)).rejects.toMatchObject({ name: "TransactionHeuristic" });
     await world.pass(5_000);
     expect(await world.outcome(second, call)).toBe("heuristic");
     expect((await world.until(world.log.explain(idOf(call)))).heuristic).toMatchObject({ kind: "mixed" });
@@ -241,30 +242,36 @@ describe("tm/no-guess", () => {
     world.check();
   });
 
-  it.each(["before", "after"])("tm/restore-cuts-epochs: a backup from %s the epoch lacks the decision", async (when) => {
-    const world = new TmWorld();
-    await world.until((await world.start()).tm.close());
-    const early = await world.backup();
-    const coordinator = await world.start();
-    const restore = when === "before" ? early : await world.backup();
-    world.inject({ at: "before commit b", type: "loss" }, { at: "after commit a", type: "death" });
-    const call = world.transfer(coordinator);
-    await world.pass(100);
-    await restore();
-    const member = await world.start();
-    await world.pass(25_000);
-    expect(world.b.prepared).toHaveLength(1);
-    expect(await world.outcome(member, call)).toBe("unknown");
-    expect(await world.until(member.tm.inDoubt())).toMatchObject([{ txId: idOf(call), state: "orphaned" }]);
-    expect(world.events.filter(({ type }) => type === "orphan-found")).toHaveLength(1);
-    await world.until(world.log.resolve(idOf(call), "commit", operator));
-    const [dry] = await world.until(world.log.scan({ dryRun: true }));
-    expect(dry?.resources[1]).toMatchObject({ branches: [{ verdict: "commit", isFinished: false }], foreignCount: 1 });
-    await expect(world.until(member.tm.resolve(idOf(call), "abort", operator))).rejects.toThrow("never changes");
-    await world.until(world.log.scan({ dryRun: false }));
-    expect(await world.until(member.tm.inDoubt())).toEqual([]);
-    world.check();
-  });
+  it.each(["before", "after"])(
+    "tm/restore-cuts-epochs: a backup from %s the epoch lacks the decision",
+    async (when) => {
+      const world = new TmWorld();
+      await world.until((await world.start()).tm.close());
+      const early = await world.backup();
+      const coordinator = await world.start();
+      const restore = when === "before" ? early : await world.backup();
+      world.inject({ at: "before commit b", type: "loss" }, { at: "after commit a", type: "death" });
+      const call = world.transfer(coordinator);
+      await world.pass(100);
+      await restore();
+      const member = await world.start();
+      await world.pass(25_000);
+      expect(world.b.prepared).toHaveLength(1);
+      expect(await world.outcome(member, call)).toBe("unknown");
+      expect(await world.until(member.tm.inDoubt())).toMatchObject([{ txId: idOf(call), state: "orphaned" }]);
+      expect(world.events.filter(({ type }) => type === "orphan-found")).toHaveLength(1);
+      await world.until(world.log.resolve(idOf(call), "commit", operator));
+      const [dry] = await world.until(world.log.scan({ dryRun: true }));
+      expect(dry?.resources[1]).toMatchObject({
+        branches: [{ verdict: "commit", isFinished: false }],
+        foreignCount: 1,
+      });
+      await expect(world.until(member.tm.resolve(idOf(call), "abort", operator))).rejects.toThrow("never changes");
+      await world.until(world.log.scan({ dryRun: false }));
+      expect(await world.until(member.tm.inDoubt())).toEqual([]);
+      world.check();
+    },
+  );
 
   it("tm/horizon-first: old outcomes become forgotten, and their rows, keys and witnesses are deleted", async () => {
     const world = new TmWorld();
@@ -292,7 +299,10 @@ describe("tm/no-guess", () => {
   it("a zombie that resumes after its witness was pruned does not report an abort", async () => {
     const world = new TmWorld();
     const [zombie] = [await world.start(undefined, MINUTE), await world.start(undefined, MINUTE)];
-    world.inject({ at: "after commit-one-phase a", type: "loss" }, { at: "before rollback a", type: "pause", forMs: 140_000 });
+    world.inject(
+      { at: "after commit-one-phase a", type: "loss" },
+      { at: "before rollback a", type: "pause", forMs: 140_000 },
+    );
     const call = world.transfer(zombie, { writes: ["a"], timeoutMs: 200_000 });
     await world.pass(139_000);
     expect([world.a.effects.length, world.a.witnesses.size]).toEqual([1, 0]);

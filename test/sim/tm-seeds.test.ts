@@ -55,7 +55,8 @@ async function runStory(story: Transfer, faults: readonly Fault[], forMs = 300):
 }
 
 describe.each(Object.entries(stories))("a transaction with %s", (name, story) => {
-  const types = isLong || name === "two phases" ? faultTypes : (["death", name === "a key" ? "pause" : "delay"] as const);
+  const types =
+    isLong || name === "two phases" ? faultTypes : (["death", name === "a key" ? "pause" : "delay"] as const);
   it.each(types)(
     "has one outcome after a %s at any point",
     async (type) => {
@@ -92,7 +93,14 @@ async function runSeed(seed: number): Promise<TmWorld> {
   const members = [await world.start(), await world.start(), await world.start({ b, a })];
   await world.start({ a: b, plain }); // recovers only, under another name
   const faults = Array.from({ length: prng.between(2, 12) }, (): Fault => {
-    const call = prng.pick(["log decision", "log ended", "prepare a", "prepare plain", "commit b", "commit-one-phase a"]);
+    const call = prng.pick([
+      "log decision",
+      "log ended",
+      "prepare a",
+      "prepare plain",
+      "commit b",
+      "commit-one-phase a",
+    ]);
     const at = prng.chance(0.5) ? prng.below(500) : `${prng.pick(["before", "after"])} ${call}`;
     return { at, type: prng.pick(faultTypes), forMs: prng.pick([10, 400, 2_900, 3_400, 6_000]) };
   });
@@ -106,7 +114,8 @@ async function runSeed(seed: number): Promise<TmWorld> {
       ? { key: `schlüssel ${prng.below(4)}` }
       : { writes: used.slice(0, writers), reads: used.slice(writers), workMs: prng.pick([0, 0, 30, 500]) };
     const ack = prng.pick(["decided", "applied"] as const);
-    if (!member.process.isDead) world.transfer(member, { ...options, ack, timeoutMs: prng.pick([8, 15, 5_000, 5_000]) });
+    if (!member.process.isDead)
+      world.transfer(member, { ...options, ack, timeoutMs: prng.pick([8, 15, 5_000, 5_000]) });
     if (world.attempts.length > 0) world.ask(prng.pick(members), prng.pick(world.attempts)).catch(() => undefined);
     if (prng.chance(0.05)) world.clock.wallOffsetMs += prng.between(-2, 2) * 1e10;
     if (prng.chance(0.03)) world.cluster.link.changeLeaders();
@@ -118,7 +127,10 @@ async function runSeed(seed: number): Promise<TmWorld> {
   return world;
 }
 
-const [firstSeed = 1, count = isLong ? 5_000 : 25] = (process.env["TM_SEEDS"] ?? "").split(":").filter(Boolean).map(Number);
+const [firstSeed = 1, count = isLong ? 5_000 : 25] = (process.env["TM_SEEDS"] ?? "")
+  .split(":")
+  .filter(Boolean)
+  .map(Number);
 
 it(
   `concurrent transactions of managers with different resources survive random faults, from ${count} seeds`,

@@ -315,5 +315,7 @@ function ignoreRefusal(error: unknown): void {
 /** The most significant type of row that a write stores. */
 function labelOf(writes: readonly PlainWrite[]): string {
   const types = writes.filter(({ value }) => value !== undefined).map(({ key }) => String(decodeTuple(key)[1]));
-  return ["heuristic", "decision", "ended", "sealed", "log"].find((type) => types.includes(type)) ?? types[0] ?? "delete";
+  return (
+    ["heuristic", "decision", "ended", "sealed", "log"].find((type) => types.includes(type)) ?? types[0] ?? "delete"
+  );
 }
