@@ -84,6 +84,6 @@ export interface TransactionManager<R extends Resources = Resources> extends Asy
   forget(txId: string, options?: ForgetOptions & WaitOptions): Promise<void>;
   /** Scans this manager's resources for prepared branches now, and finishes them unless `dryRun` is set. */
   scan(options?: { readonly dryRun?: boolean | undefined } & WaitOptions): Promise<readonly ResourceScan[]>;
-  /** Waits up to `shutdownTimeoutMs` for running transactions, and leaves the rest to other managers. Closes no pool. */
+  /** Waits up to `shutdownTimeoutMs` for running transactions, and leaves the rest to recovery. Closes no pool. */
   close(): Promise<void>;
 }

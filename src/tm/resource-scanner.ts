@@ -3,8 +3,8 @@
  * unconfirmed branches of decisions. Each resource has its own task, so one that hangs does not delay the others.
  * Source  Mohan, Lindsay & Obermarck 1986, section 3; X/Open XA 1991, section 3.6 (recovery).
  *
- * tm/no-orphan. (I4) A prepared branch whose verdict is commit or abort is finished by the next scan of any manager that
- *     reaches its resource. The commit of a live manager is left to that manager for one scan.
+ * tm/no-orphan. (I4) A prepared branch whose verdict is commit or abort is finished by the next scan of any manager
+ *     that reaches its resource. The commit of a live manager is left to that manager for one scan.
  */
 import { AssertionError } from "../base/assert.ts";
 import { backoffMs } from "../base/backoff.ts";

@@ -66,7 +66,7 @@ export interface Resource<Client = unknown> {
    * to find out whether a single writer remains. False is always safe, so avoid a round trip.
    */
   isReadOnly?(xid: Xid, options: CallOptions): MaybePromise<boolean>;
-  /** Makes the branch durable, so that it can still commit after a crash. No result means `prepared`. Throw to vote no. */
+  /** Makes the branch durable, so that it can commit after a crash. No result means `prepared`. Throw to vote no. */
   prepare(xid: Xid, options: CallOptions): MaybePromise<Vote | undefined> | MaybePromise<void>;
   /**
    * Commits a prepared branch. If it is no longer prepared, returns how it has ended. No result means `committed`.

@@ -1,4 +1,4 @@
-/** The errors of `tm.run`. An error that the application's function throws is rethrown unchanged, after the rollback. */
+/** The errors of `tm.run`. An error of the application's function is rethrown unchanged, after the rollback. */
 import { AlthingError, type ErrorCode, isCoreError, messageOf } from "../base/errors.ts";
 import type { HeuristicRecord } from "./log/records.ts";
 

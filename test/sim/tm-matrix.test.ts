@@ -96,7 +96,7 @@ describe("the failure matrix", () => {
   });
 
   it("6: a zombie whose decision was durable reports the commit, although the response was lost", async () => {
-    const { world, first, call, ends } = await after([{ at: "after log decision", type: "loss" }]);
+    const { world, first, call, ends } = await after([{ at: "after log decision", type: "outage", forMs: 300 }]);
     first.process.pause(8_000);
     expect(world.prepared).toHaveLength(2);
     await ends("committed", 5_000);

@@ -133,7 +133,7 @@ export class DecisionLog {
     return await retryIdempotent(() => this.#rows.db.transaction(resolve));
   }
 
-  /** Deletes a heuristic record. Fails with NOT_FOUND if there is nothing to forget, or CONFLICT if it needs `force`. */
+  /** Deletes a heuristic record. Fails with NOT_FOUND if there is none, or CONFLICT if it needs `force`. */
   async forget(txId: string, { force = false }: ForgetOptions = {}): Promise<void> {
     const rows = this.#rows;
     const action = `Cannot forget the transaction ${txId}`;

@@ -18,7 +18,12 @@ import type { ManagerEvent, RunOptions, RunResult } from "../../../src/tm/manage
 import type { ManagerSettings } from "../../../src/tm/manager-settings.ts";
 import type { Resource } from "../../../src/tm/resource.ts";
 import type { Outcome } from "../../../src/tm/verdict.ts";
-import type { PlainTransaction, PlainWrite, TransactionService } from "../../../src/txn/transaction-service.ts";
+import type {
+  PlainTransaction,
+  PlainWrite,
+  TransactionOutcome,
+  TransactionService,
+} from "../../../src/txn/transaction-service.ts";
 import { SagaProcess } from "./saga-processes.ts";
 import { type Attempt, checkAttempts, claimOf, type ModelClient, ModelDatabase } from "./tm-databases.ts";
 
@@ -207,12 +212,13 @@ export class TmWorld {
     return await work;
   }
 
-  /** A suspended process loses its open transactions, as it does when the cluster misses its heartbeats. */
+  /** A suspended process loses the transactions that hold locks, as it does when the cluster misses its heartbeats. */
   #serviceOf(process: SagaProcess): TransactionService {
     const { gateway } = this.cluster;
     const begin: TransactionService["begin"] = (options) => {
       const plain = gateway.begin(options);
       let isExpired = false;
+      let holdsLocks = false;
       let timer: { cancel(): void } | undefined;
       const reach = async (): Promise<void> => {
         await process.awake();
@@ -221,12 +227,13 @@ export class TmWorld {
         if (this.quorum.isDown) throw new AlthingError("GROUP_NO_LEADER", "the log has no quorum");
       };
       const expire = (): void => {
-        isExpired = true;
-        plain.abort();
+        isExpired = holdsLocks;
+        if (holdsLocks) plain.abort();
       };
       const transaction: PlainTransaction = {
         run: async (writes, step) => {
           await reach();
+          holdsLocks ||= step.type === "lock";
           const result = await plain.run(writes, step);
           timer = this.clock.timer(1_000, expire);
           await process.awake();
@@ -236,10 +243,12 @@ export class TmWorld {
           await reach();
           if (writes.length === 0) return await plain.commit(writes);
           let isSent = false;
-          const send = () => {
+          const send = (): Promise<TransactionOutcome> => {
             timer?.cancel();
             isSent = true;
-            return isExpired ? ({ type: "retry", why: "conflict" } as never) : plain.commit(writes);
+            return isExpired
+              ? Promise.reject(new AlthingError("TXN_RETRY", "the transaction has expired"))
+              : plain.commit(writes);
           };
           timer = this.clock.timer(1_000, () => void (isSent || !(process.isDead || process.isPaused) || expire()));
           transaction.abort = () => undefined; // a delayed request must still arrive
