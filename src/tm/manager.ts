@@ -148,7 +148,7 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
       if (deadline.signal.aborted) throw new TransactionAborted(undefined, reason());
       const { txId, running } = this.#begin({ key, ack, deadlineMs });
       deadline.signal.addEventListener("abort", () => running.interrupt(reason(), signal?.reason));
-      const reply = await running.run(work as (tx: Transaction) => unknown); // `use` returns the clients of R
+      const reply = await running.run(work);
       if (reply.type === "committed") return { txId, value: reply.value as T, replayed: false };
       const winner = await deadline.race(readKey(rows, rows.db, key ?? "")).catch(unavailable);
       return await this.#replay(winner ?? {}, ack, deadline);

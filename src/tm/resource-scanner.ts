@@ -30,6 +30,7 @@ import { judge } from "./verdict.ts";
 import { formatXid, parseTxId, parseXid, type XidParts } from "./xid.ts";
 
 export const SCAN_INTERVAL_MS = 10_000;
+const WATCH_INTERVAL_MS = 2_000;
 const RETRY = { initialDelayMs: 500, maxDelayMs: SCAN_INTERVAL_MS } as const;
 /** An unchanged result is stored again after this time. Witnesses are pruned as often. */
 const REFRESH_MS = 60_000;
@@ -55,7 +56,8 @@ export class ResourceScanner {
   #unconfirmed: ReadonlySet<string> = new Set();
   #pruned: ReadonlySet<string> = new Set();
   #prunedAtMs = Number.NEGATIVE_INFINITY;
-  #stored = { content: "", atMs: 0 };
+  /** The stored result lists a branch that will soon be finished. */
+  #isWatching = false;
   #failures = 0;
 
   constructor(context: ManagerContext, managed: ManagedResource, host: ScannerHost) {
@@ -66,7 +68,10 @@ export class ResourceScanner {
       { clock: context.clock, observer: noopObserver },
       {
         name: "tm-scan",
-        intervalMs: () => (this.#failures === 0 ? SCAN_INTERVAL_MS : backoffMs(RETRY, this.#failures)),
+        intervalMs: () => {
+          if (this.#failures > 0) return backoffMs(RETRY, this.#failures);
+          return this.#isWatching ? WATCH_INTERVAL_MS : SCAN_INTERVAL_MS;
+        },
         step: () => this.#step(),
       },
     );
@@ -126,6 +131,7 @@ export class ResourceScanner {
     const isLeft = ({ xid, verdict, isFinished, error }: ScannedBranch): boolean =>
       !isFinished && (verdict === "unknown" || error !== undefined || this.#seen.has(xid));
     const left = found.filter(isLeft);
+    this.#isWatching = left.some(({ verdict }) => verdict !== "unknown");
     this.#seen = new Map(found.map((branch) => [branch.xid, branch]));
     await this.#confirmDecisions();
     await this.#store(this.#result(left, foreignCount));
@@ -200,19 +206,28 @@ export class ResourceScanner {
 
   /** Stores the result, so that the cluster can alert even when all managers are dead. */
   async #store(scan: ResourceScan): Promise<void> {
-    const { rows, clock, lifetime } = this.#context;
+    const { rows, lifetime } = this.#context;
     if (lifetime.isStopped) return;
-    const parts = ["resource", scan.resource, scan.resourceId];
-    const content = JSON.stringify({ ...scan, scannedAtMs: 0, foreignCount: 0 });
-    if (content === this.#stored.content && clock.monotonicMs() < this.#stored.atMs + REFRESH_MS) return;
+    const contentOf = (one: ResourceScan): string => JSON.stringify({ ...one, scannedAtMs: 0, foreignCount: 0 });
     await rows.db.transaction(async (tx) => {
-      if (scan.resourceId !== "") tx.delete(rows.key("resource", scan.resource, ""));
-      if (scan.error === undefined) return rows.put(tx, parts, scan);
-      const last = await rows.get(tx, parts, isResourceScan);
-      const unreachableSinceMs = last?.unreachableSinceMs ?? scan.scannedAtMs;
-      rows.put(tx, parts, { ...(last ?? scan), scannedAtMs: scan.scannedAtMs, error: scan.error, unreachableSinceMs });
+      let last: ResourceScan | undefined;
+      for await (const { key, record } of rows.records(tx, ["resource"], isResourceScan)) {
+        const isSame = record.resourceId === scan.resourceId;
+        if (record.resource === scan.resource && isSame) last = record;
+        else if (record.resource === scan.resource && record.resourceId === "") tx.delete(key);
+        else if (isSame && scan.error === undefined) {
+          // The same database under another name, whose manager may be gone
+          const branches = record.branches.filter(({ xid }) => this.#seen.get(xid)?.isFinished === false);
+          if (branches.length < record.branches.length)
+            tx.put(key, JSON.stringify({ ...record, branches, branchCount: branches.length }));
+        }
+      }
+      const { scannedAtMs, error } = scan;
+      const unreachableSinceMs = last?.unreachableSinceMs ?? scannedAtMs;
+      const next = error === undefined ? scan : { ...(last ?? scan), scannedAtMs, error, unreachableSinceMs };
+      if (last === undefined || contentOf(last) !== contentOf(next) || scannedAtMs - last.scannedAtMs >= REFRESH_MS)
+        rows.put(tx, ["resource", scan.resource, scan.resourceId], next);
     });
-    this.#stored = { content, atMs: clock.monotonicMs() };
   }
 
   async #prune(): Promise<void> {

@@ -14,6 +14,7 @@ import { type Decision, type EndState, shortened } from "./log/records.ts";
 import { CALL_TIMEOUT_MS, endStateOf, type ManagedResource } from "./managed-resource.ts";
 import type { Transaction } from "./manager-api.ts";
 import type { ManagerContext } from "./manager-settings.ts";
+import type { Resources } from "./resource.ts";
 import {
   type AbortReason,
   TransactionAborted,
@@ -85,7 +86,7 @@ export class RunningTransaction {
     return this.#ended.promise;
   }
 
-  run(work: (tx: Transaction) => unknown): Promise<Reply> {
+  run<R extends Resources>(work: (tx: Transaction<R>) => unknown): Promise<Reply> {
     void this.#work(work);
     return this.#reply.promise;
   }
@@ -103,7 +104,7 @@ export class RunningTransaction {
       this.#reply.reject(new TransactionInDoubt(this.#plan.txId, this.#decision === "commit", this.#lastError));
   }
 
-  async #work(work: (tx: Transaction) => unknown): Promise<void> {
+  async #work<R extends Resources>(work: (tx: Transaction<R>) => unknown): Promise<void> {
     const { txId, key } = this.#plan;
     const use = (name: string): Promise<never> => this.#use(name) as Promise<never>; // typed by `Transaction<R>`
     try {

@@ -39,8 +39,8 @@ export interface Facts {
   readonly isForeign: boolean;
   /** A row exists, but is invalid. */
   readonly isCorrupt: boolean;
-  /** The log has issued the epoch's counter value. */
-  readonly isIssued: boolean;
+  /** This epoch or a later one was deleted by the retention. */
+  readonly isCollected: boolean;
   readonly hasSession: boolean;
   readonly isSealed: boolean;
   readonly epoch: EpochRecord | undefined;
@@ -62,7 +62,7 @@ export function judge(facts: Facts): Judgment {
   if (facts.ended !== undefined) return { verdict: facts.ended, basis: "ended" };
   if (facts.resolution !== undefined) return { verdict: facts.resolution.decision, basis: "resolved" };
   if (facts.isCorrupt) return { verdict: "unknown", basis: "corrupt" };
-  if (epoch === undefined) return { verdict: "unknown", basis: facts.isIssued ? "forgotten" : "restored" };
+  if (epoch === undefined) return { verdict: "unknown", basis: facts.isCollected ? "forgotten" : "restored" };
   if (facts.sequence < epoch.horizon) return { verdict: "unknown", basis: "forgotten" };
   if (facts.hasSession) return { verdict: "wait", basis: "undecided" };
   if (!facts.isSealed) return { verdict: "unknown", basis: "restored" };

@@ -337,17 +337,21 @@ describe("tm/once-per-key", () => {
 
 it("group commit logs many decisions in few writes, and one recovery finishes them all", async () => {
   const world = new TmWorld();
-  const [first] = [await world.start(), await world.start()];
+  const refusing = {
+    ...world.b.connect(undefined, async (_, call) => call()),
+    commit: () => Promise.reject(new Error("busy")),
+  };
+  const [first] = [await world.start({ a: world.a }, { resources: { b: refusing } }), await world.start()];
   const count = 2 * DECISIONS_PER_WRITE + SCAN_CONCURRENCY + 1;
-  world.inject({ at: "before commit b", type: "outage", forMs: 1_000 });
+  world.inject();
   const calls = Array.from({ length: count }, () => world.transfer(first, { ack: "decided" }));
   await world.until(Promise.all(calls.map(({ result }) => result)));
   world.kill(first.process);
   expect(world.b.prepared).toHaveLength(count);
   await world.within(5_000, "tm/takeover-bound", () => world.prepared.length === 0);
+  await world.within(5_000, "the decisions end", async () => (await world.log.inDoubt()).length === 0);
   world.check();
   const healthy = await world.start();
-  await world.within(5_000, "the decisions end", async () => (await world.log.inDoubt()).length === 0);
   world.inject();
   await world.until(Promise.all(Array.from({ length: count }, () => world.transfer(healthy).result)));
   expect(world.points.filter((label) => label === "before log decision").length).toBeLessThan(12);

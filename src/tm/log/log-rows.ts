@@ -3,6 +3,7 @@
  *
  *     log                          its id, and the counter of epochs
  *     time                         log time: the milliseconds for which managers have run (`retention.ts`)
+ *     collected                    the highest counter of an epoch that was deleted
  *     session, epoch, …            the liveness session of a manager, which is the fence of its decisions
  *     epoch, epoch                 its resources, and its horizon
  *     sealed, epoch                written when the session ends: the log has all decisions of the epoch
@@ -102,11 +103,13 @@ export class LogRows {
   /** Reads the rows about a transaction in one call. Throws REQUEST_INVALID for a malformed id. */
   async facts(reader: LogReader, txId: string): Promise<Facts> {
     const { log, epoch, sequence } = checkTxId(txId);
-    const [logText, session, sealed, epochText, decision, ended, resolution, heuristic] = await reader.getMany([
-      this.key("log"),
-      ...["session", "sealed", "epoch"].map((type) => this.key(type, epoch)),
-      ...["decision", "ended", "resolution", "heuristic"].map((type) => this.key(type, txId)),
-    ]);
+    const [logText, collected, session, sealed, epochText, decision, ended, resolution, heuristic] =
+      await reader.getMany([
+        this.key("log"),
+        this.key("collected"),
+        ...["session", "sealed", "epoch"].map((type) => this.key(type, epoch)),
+        ...["decision", "ended", "resolution", "heuristic"].map((type) => this.key(type, txId)),
+      ]);
     let isCorrupt = false;
     const parsed = <T>(text: string | undefined, check: Check<T>): T | undefined => {
       const record = parseRecord(text, check);
@@ -126,7 +129,7 @@ export class LogRows {
       sequence,
       isCorrupt,
       isForeign: header === undefined ? logText === undefined : header.id !== log,
-      isIssued: counterOf(epoch) <= (header?.epochs ?? 0),
+      isCollected: counterOf(epoch) <= (parseRecord(collected, isCount) ?? 0),
       hasSession: session !== undefined,
       isSealed: sealed !== undefined,
     };

@@ -150,8 +150,10 @@ export class Collector {
     for (const key of ended) tx.delete(key);
     const hasMore = ended.length === ROWS_PER_STEP;
     if (hasMore) horizon = (parseTxId(ended.at(-1)?.[2])?.sequence ?? epoch.horizon - 1) + 1;
-    if (horizon === SEQUENCE_END) for (const type of ["epoch", "sealed"]) tx.delete(rows.key(type, upTo.epoch));
-    else rows.put(tx, ["epoch", upTo.epoch], { ...epoch, horizon });
+    if (horizon === SEQUENCE_END) {
+      for (const type of ["epoch", "sealed"]) tx.delete(rows.key(type, upTo.epoch));
+      rows.put(tx, ["collected"], Math.max(counterOf(upTo.epoch), (await rows.get(tx, ["collected"], isCount)) ?? 0));
+    } else rows.put(tx, ["epoch", upTo.epoch], { ...epoch, horizon });
     if (!hasMore && horizon < upTo.sequence) {
       const laterMs = await expiryAfter(rows, tx, epoch.retentionMs); // an unfinished decision holds the horizon
       tx.put(rows.key("expiry", laterMs, "epoch", upTo.epoch, upTo.sequence), "");
