@@ -258,6 +258,10 @@ export class TabletStore implements MergeableTablet {
     this.#manifests.setRunMeta(owner, meta);
   }
 
+  widenRun(owner: string, span: ProvisionalRun["span"], meta: Uint8Array): void {
+    this.#manifests.widenRun(owner, span, meta);
+  }
+
   discardFromRun(owner: string, discard: Parameters<RunWriter["discardFromRun"]>[1]): void {
     this.#manifests.discardFromRun(owner, discard);
   }

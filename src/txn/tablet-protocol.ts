@@ -146,6 +146,36 @@ interface SpanRequest {
   readonly range: KeyRange;
 }
 
+/**
+ * The first step of PREPARE TRANSACTION (`runs/prepared-runs.ts`). Validates the reads, makes the run hold those in
+ * `protects`, and rejects flushes up to `attempt`. The response is a vote.
+ */
+export interface PrepareRunRequest extends SpanRequest {
+  readonly type: "prepare-run";
+  readonly attempt: Attempt;
+  readonly anchor: Uint8Array;
+  readonly snapshot: Timestamp;
+  /** Ascending, and within `range`. */
+  readonly reads: readonly KeyRange[];
+  readonly protects: KeyRange & { readonly to: Uint8Array };
+}
+
+/** The record of a transaction that only COMMIT PREPARED or ROLLBACK PREPARED may decide. */
+export interface PreparedState {
+  readonly type: "prepared";
+  /** Ascending. They cover all runs of the transaction. */
+  readonly spans: readonly KeyRange[];
+  /** Belongs to the caller. */
+  readonly description: Uint8Array;
+}
+
+/** A run that has passed `prepare-run`. `key`: its first key in the requested range. */
+export interface PreparedRun {
+  readonly transaction: TransactionId;
+  readonly anchor: Uint8Array;
+  readonly key: Uint8Array;
+}
+
 /** The requests of a large transaction (ADR 89, ADR 98). Each is idempotent, and is for one tablet. */
 export type RunRequest =
   | FlushRequest
@@ -153,6 +183,9 @@ export type RunRequest =
   | (SpanRequest & { readonly type: "discard"; readonly attempt: Attempt; readonly discards: readonly Discard[] })
   /** From now on readers of the run's rows wait, and flushes up to `attempt` are rejected. The response is a vote. */
   | (SpanRequest & { readonly type: "seal-run"; readonly attempt: Attempt })
+  | PrepareRunRequest
+  /** Writes the record PREPARED, unless there is a record. `range` is the anchor alone. The response is `state`. */
+  | (SpanRequest & { readonly type: "mark-prepared"; readonly record: PreparedState })
   /** Gives the run its timestamp or deletes it, and rejects all later flushes. The response is `done`. */
   | (SpanRequest & { readonly type: "resolve-run"; readonly decision: Decision });
 
@@ -297,7 +330,10 @@ export type TabletRequest =
       readonly transaction: TransactionId;
       readonly anchor: Uint8Array;
       readonly decision: Decision;
-      /** For recovery: decide only if the record is STAGING with this attempt or, for 0, if there is no record. */
+      /**
+       * Decide only if the record is STAGING with this attempt; for 0, if there is no record; for `RUN_ATTEMPT`, if it
+       * is PREPARED.
+       */
       readonly ifAttempt: Attempt | undefined;
     }
   /** Turns intents into versions (committed), or removes them (aborted). Idempotent. */
@@ -319,6 +355,8 @@ export type TabletRequest =
   | { readonly type: "clear-range"; readonly range: KeyRange; readonly horizon: Timestamp }
   /** Queries the anchor's record, and the time since the anchor's leader last received a message from the gateway. */
   | { readonly type: "inquire"; readonly transaction: TransactionId; readonly anchor: Uint8Array }
+  /** Lists the prepared runs that hold a key of the range. The response is `prepared-runs`. */
+  | { readonly type: "find-prepared"; readonly range: KeyRange }
   /** The gateway is alive. The leader of the tablet with this key remembers it in memory. */
   | { readonly type: "heartbeat"; readonly transaction: TransactionId; readonly anchor: Uint8Array }
   /** Waits until one of the keys changes (`tablet/key-watches.ts`). `watcher`: a random number. */
@@ -382,6 +420,7 @@ export type TabletResponse =
   | { readonly type: "prepared" }
   | { readonly type: "forbidden" }
   | { readonly type: "state"; readonly state: RecordState; readonly heartbeatAgeMs: number }
+  | { readonly type: "prepared-runs"; readonly runs: readonly PreparedRun[] }
   /** These keys have changed, or are about to. Empty: the wait timed out, or a newer request has replaced it. */
   | { readonly type: "changed"; readonly keys: readonly Uint8Array[] }
   | { readonly type: "done" }
@@ -406,6 +445,7 @@ export type RecordState =
       readonly at: Timestamp;
       readonly keys: readonly Uint8Array[];
     }
+  | PreparedState
   | Decision;
 
 export type RequestOf<Type extends TabletRequest["type"]> = Extract<TabletRequest, { readonly type: Type }>;

@@ -57,10 +57,13 @@ const decision: fc.Arbitrary<Decision> = fc.oneof(
   fc.record({ type: type("aborted") }),
   fc.record({ type: type("committed"), attempt, at }),
 );
+const ranges = fc.array(range, { maxLength: 3 });
+const prepared = fc.record({ type: type("prepared"), spans: ranges, description: value });
 const state: fc.Arbitrary<RecordState> = fc.oneof(
   decision,
   fc.record({ type: type("none") }),
   fc.record({ type: type("staging"), attempt, at, keys }),
+  prepared,
 );
 const rejection: fc.Arbitrary<Rejection> = fc.oneof(
   fc.record({ type: type("forbidden") }),
@@ -140,6 +143,12 @@ const request: fc.Arbitrary<TabletRequest> = fc.oneof(
   fc.record({ type: type("decide"), transaction: id, anchor: key, decision, ifAttempt: optional(fc.nat()) }),
   fc.record({ type: type("resolve"), transaction: id, decision, keys }),
   fc.record({ type: type("forbid"), transaction: id, attempt, at, keys }),
+  fc.record({ type: type("find-prepared"), range }),
+  fc.record({ type: type("mark-prepared"), transaction: id, range, record: prepared }),
+  fc.record({
+    ...{ type: type("prepare-run"), transaction: id, range, attempt, anchor: key, snapshot: at, reads: ranges },
+    protects: fc.record({ from: key, to: key }),
+  }),
   fc.record({ type: fc.constantFrom("inquire", "heartbeat"), transaction: id, anchor: key }),
   fc.record({
     type: type("watch"),
@@ -171,6 +180,7 @@ const response: fc.Arbitrary<TabletResponse> = fc.oneof(
   fc.record({ type: type("wrong-tablet"), range, epoch: fc.nat() }),
   fc.record({ type: type("unavailable"), why: fc.string({ unit: "grapheme", maxLength: 20 }) }),
   fc.record({ type: type("changed"), keys }),
+  fc.record({ type: type("prepared-runs"), runs: fc.array(fc.record({ transaction: id, anchor: key, key })) }),
   fc.record({ type: type("computed"), rows: fc.array(fc.tuple(key, key)), more: fc.option(key, { nil: undefined }) }),
 );
 const strength = fc.constantFrom(...lockStrengths);

@@ -14,7 +14,15 @@ import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import { decodeRange, encodeRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
 import { rankOf } from "./lock-strength.ts";
-import { putFlushResponse, putRunRequest, readFlush, readFlushResponse, readSpanRequest } from "./runs/run-wire.ts";
+import {
+  putFlushResponse,
+  putPreparedRuns,
+  putRunRequest,
+  readFlush,
+  readFlushResponse,
+  readPreparedRuns,
+  readSpanRequest,
+} from "./runs/run-wire.ts";
 import type {
   LockGrant,
   PartialUnlock,
@@ -82,6 +90,9 @@ const requestTags = [
   "discard",
   "seal-run",
   "resolve-run",
+  "prepare-run",
+  "mark-prepared",
+  "find-prepared",
 ] as const satisfies readonly TabletRequest["type"][];
 
 const responseTags = [
@@ -107,6 +118,7 @@ const responseTags = [
   "grants",
   "flushed",
   "exists",
+  "prepared-runs",
 ] as const satisfies readonly TabletResponse["type"][];
 
 const messageTags = ["blocked", "probe", "victim"] as const satisfies readonly DeadlockMessage["type"][];
@@ -217,8 +229,13 @@ export function putRequest(out: ByteWriter, request: TabletRequest): ByteWriter 
     case "flush":
     case "discard":
     case "seal-run":
+    case "prepare-run":
+    case "mark-prepared":
     case "resolve-run":
       putRunRequest(out, request);
+      break;
+    case "find-prepared":
+      encodeRange(out, request.range);
       break;
   }
   if (isRead(request)) out.varint(request.sequence === undefined ? 0 : request.sequence + 1);
@@ -344,8 +361,12 @@ function readRequest(input: ByteReader, type: TabletRequest["type"]): TabletRequ
       return readFlush(input);
     case "discard":
     case "seal-run":
+    case "prepare-run":
+    case "mark-prepared":
     case "resolve-run":
       return readSpanRequest(input, type);
+    case "find-prepared":
+      return { type, range: decodeRange(input) };
   }
 }
 
@@ -435,6 +456,9 @@ export function putResponse(out: ByteWriter, response: TabletResponse): ByteWrit
     case "exists":
       putFlushResponse(out, response);
       break;
+    case "prepared-runs":
+      putPreparedRuns(out, response.runs);
+      break;
   }
   return out;
 }
@@ -507,6 +531,8 @@ function readResponse(input: ByteReader, type: TabletResponse["type"]): TabletRe
     case "flushed":
     case "exists":
       return readFlushResponse(input, type);
+    case "prepared-runs":
+      return { type, runs: readPreparedRuns(input) };
     case "yes":
     case "prepared":
     case "forbidden":

@@ -18,8 +18,12 @@
 import type { Timestamp } from "../base/timestamp.ts";
 import type { KeyRange } from "../keyspace/key-range.ts";
 import type {
+  Decision,
   Guard,
   LockStrength,
+  PreparedRun,
+  PreparedState,
+  PrepareRunRequest,
   RangeScan,
   RowLockStrength,
   TransactionId,
@@ -71,6 +75,35 @@ export interface TransactionService {
    * AlthingError. Absent in clients of a remote gateway.
    */
   takeTimestamps?(count: number): Promise<Timestamp>;
+  /** Absent in clients of a remote gateway. */
+  readonly prepared?: PreparedTransactions;
+}
+
+/** The arguments of `PlainTransaction.prepare`. */
+export interface Preparation {
+  /** Stored with the transaction until it is finished. */
+  readonly description: Uint8Array;
+  /** SERIALIZABLE: what was read in this range stays locked. Other reads are only validated. */
+  readonly protects: PrepareRunRequest["protects"];
+}
+
+export interface PreparedTransaction extends Omit<PreparedState, "type"> {
+  readonly transaction: TransactionId;
+  readonly anchor: Uint8Array;
+}
+
+/** The prepared transactions of the cluster (ADR 188). They are found by a key that they have locked, their name. */
+export interface PreparedTransactions {
+  /** Includes transactions that are about to be prepared, or were just finished. Fails with UNREACHABLE or CLOSED. */
+  holders(names: KeyRange, signal?: AbortSignal): Promise<readonly PreparedRun[]>;
+  /** undefined: the transaction is not prepared. Fails as `holders` does. */
+  read(holder: PreparedRun, signal?: AbortSignal): Promise<PreparedTransaction | undefined>;
+  /** Resolves with the final decision, which may be that of another caller. undefined: the outcome is unknown. */
+  finish(
+    prepared: PreparedTransaction,
+    action: "commit" | "abort",
+    signal?: AbortSignal,
+  ): Promise<Decision | undefined>;
 }
 
 /**
@@ -176,6 +209,13 @@ export interface PlainTransaction {
   runMaybeSync?(writes: readonly PlainWrite[], step: TransactionStep): StepResult | Promise<StepResult>;
   /** Once, as the last call. Fails as `run` does, and with REQUEST_TOO_LARGE. */
   commit(writes: readonly PlainWrite[]): Promise<TransactionOutcome>;
+  /**
+   * In place of `commit`, once the transaction has locked its name. The outcome `committed` means that it is prepared:
+   * it keeps its writes and locks without this gateway, until `PreparedTransactions.finish`. Absent in remote clients.
+   */
+  prepare?(writes: readonly PlainWrite[], preparation: Preparation): Promise<TransactionOutcome>;
+  /** SERIALIZABLE: the ranges that were read, ascending. Absent in clients of a remote gateway. */
+  readRanges?(): readonly KeyRange[];
   /** At any time: rolls back an open transaction, or resolves a commit in progress with its outcome, even `unknown`. */
   abort(): void;
   /**

@@ -12,6 +12,7 @@ import { rankOf, strengthOfRank } from "./lock-strength.ts";
 import type {
   Decision,
   LockedKey,
+  PreparedState,
   RecordState,
   Rejection,
   TabletWork,
@@ -25,7 +26,13 @@ export const TIMESTAMP_BYTES = 8;
 const GRANT_BYTES = 8;
 const writeStrengths = ["update", "no-key-update"] as const satisfies readonly Write["strength"][];
 const rejectionTags = ["changed", "intent", "forbidden"] as const satisfies readonly Rejection["type"][];
-const stateTags = ["none", "staging", "committed", "aborted"] as const satisfies readonly RecordState["type"][];
+const stateTags = [
+  "none",
+  "staging",
+  "committed",
+  "aborted",
+  "prepared",
+] as const satisfies readonly RecordState["type"][];
 
 export function readTag<Tag>(input: ByteReader, tags: readonly Tag[]): Tag {
   const tag = tags[input.u8()];
@@ -91,6 +98,25 @@ export function readKeys(input: ByteReader): readonly Uint8Array[] {
   return keys;
 }
 
+export function putRanges(out: ByteWriter, ranges: readonly KeyRange[]): void {
+  out.varint(ranges.length);
+  for (const range of ranges) encodeRange(out, range);
+}
+
+export function readRanges(input: ByteReader): readonly KeyRange[] {
+  const ranges: KeyRange[] = [];
+  for (let left = readCount(input, 2); left > 0; left--) ranges.push(decodeRange(input));
+  return ranges;
+}
+
+export function putPrepared(out: ByteWriter, { spans, description }: PreparedState): void {
+  putRanges(out.bytes(description), spans);
+}
+
+export function readPrepared(input: ByteReader): PreparedState {
+  return { type: "prepared", description: input.bytes(), spans: readRanges(input) };
+}
+
 export function putWatchedKeys(out: ByteWriter, keys: readonly WatchedKey[]): void {
   out.varint(keys.length);
   for (const { key, after } of keys) out.bytes(key).u53(after);
@@ -130,8 +156,7 @@ export function putWork(out: ByteWriter, { writes, locks, absent, reads, snapsho
   out.varint(locks.length);
   for (const { key, strength, seen, grant = 0 } of locks) out.bytes(key).u8(rankOf(strength)).u53(seen).u53(grant);
   putKeys(out, absent);
-  out.varint(reads.length);
-  for (const range of reads) encodeRange(out, range);
+  putRanges(out, reads);
   out.u53(snapshot);
 }
 
@@ -151,8 +176,7 @@ export function readWork(input: ByteReader): TabletWork {
     locks.push(grant === 0 ? { key, strength, seen } : { key, strength, seen, grant });
   }
   const absent = readKeys(input);
-  const reads: KeyRange[] = [];
-  for (let left = readCount(input, 2); left > 0; left--) reads.push(decodeRange(input));
+  const reads = readRanges(input);
   return { writes, locks, absent, reads, snapshot: readTimestamp(input) };
 }
 
@@ -160,6 +184,7 @@ export function readWork(input: ByteReader): TabletWork {
 export function putState(out: ByteWriter, state: RecordState): void {
   out.u8(stateTags.indexOf(state.type));
   if (state.type === "none" || state.type === "aborted") return;
+  if (state.type === "prepared") return putPrepared(out, state);
   out.varint(state.attempt).u53(state.at);
   if (state.type === "staging") putKeys(out, state.keys);
 }
@@ -167,6 +192,7 @@ export function putState(out: ByteWriter, state: RecordState): void {
 export function readState(input: ByteReader): RecordState {
   const type = readTag(input, stateTags);
   if (type === "none" || type === "aborted") return { type };
+  if (type === "prepared") return readPrepared(input);
   const attempt = input.varint();
   const at = readTimestamp(input);
   return type === "committed" ? { type, attempt, at } : { type, attempt, at, keys: readKeys(input) };
@@ -174,7 +200,7 @@ export function readState(input: ByteReader): RecordState {
 
 export function readDecision(input: ByteReader): Decision {
   const state = readState(input);
-  if (state.type === "none" || state.type === "staging") throw new BytesError("not a decision");
+  if (state.type !== "committed" && state.type !== "aborted") throw new BytesError("not a decision");
   return state;
 }
 

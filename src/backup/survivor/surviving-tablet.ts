@@ -106,6 +106,10 @@ export class SurvivingTablet implements TabletBackend {
     this.store.setRunMeta(owner, meta);
   }
 
+  widenRun(owner: string, span: ProvisionalRun["span"], meta: Uint8Array): void {
+    this.store.widenRun(owner, span, meta);
+  }
+
   discardFromRun(owner: string, discard: Parameters<RunWriter["discardFromRun"]>[1]): void {
     this.store.discardFromRun(owner, discard);
   }

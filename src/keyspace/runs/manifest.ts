@@ -73,9 +73,18 @@ export function withRunParts(
 ): Manifest {
   const [first, last] = [parts[0], parts.at(-1)];
   assert(first !== undefined && last !== undefined, "a run grows by at least one part");
+  return withWiderRun(manifest, { owner, span: { from: first.from, to: last.to }, meta }, parts);
+}
+
+/** Creates the run, or widens it to `span`. `parts` are in that span. */
+export function withWiderRun(
+  manifest: Manifest,
+  { owner, span, meta }: Omit<ProvisionalRun, "discards">,
+  parts: readonly SegmentPart[],
+): Manifest {
   const before = manifest.runs.find((run) => run.owner === owner);
-  const from = before !== undefined && compareBytes(before.span.from, first.from) < 0 ? before.span.from : first.from;
-  const to = before !== undefined && compareBytes(before.span.to, last.to) > 0 ? before.span.to : last.to;
+  const from = before !== undefined && compareBytes(before.span.from, span.from) < 0 ? before.span.from : span.from;
+  const to = before !== undefined && compareBytes(before.span.to, span.to) > 0 ? before.span.to : span.to;
   const segments = new SegmentList([...(before?.segments.parts ?? []), ...parts]);
   return withRun(manifest, { owner, span: { from, to }, meta, discards: before?.discards ?? NO_DISCARDS, segments });
 }

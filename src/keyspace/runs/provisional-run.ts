@@ -76,7 +76,7 @@ export interface RunReader {
   runCursor(owner: string, range: KeyRange, reverse?: boolean): KeyCursor;
 }
 
-/** Except for `addToRun`, the run must exist. No call reads the rows of a run, so all are fast. */
+/** Except for `addToRun` and `widenRun`, the run must exist. No call reads the rows of a run, so all are fast. */
 export interface RunWriter {
   /**
    * Creates the run or adds to it. Adding a row again with the same key and sequence number has no effect; the caller
@@ -85,6 +85,8 @@ export interface RunWriter {
    */
   addToRun(owner: string, addition: RunAddition): boolean;
   setRunMeta(owner: string, meta: Uint8Array): void;
+  /** Creates the run or widens its span, without rows, and replaces its metadata. `span` is in the tablet's range. */
+  widenRun(owner: string, span: ProvisionalRun["span"], meta: Uint8Array): void;
   /**
    * Discards the rows with sequence numbers in [from, to), also those that are added later. With `keepsLocks` they
    * become locks instead, with the same tag and without a value.

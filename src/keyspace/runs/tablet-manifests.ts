@@ -17,6 +17,7 @@ import {
   withoutRun,
   withRun,
   withRunParts,
+  withWiderRun,
 } from "./manifest.ts";
 import type { KeyCursor, RunAddition, RunWriter } from "./provisional-run.ts";
 import { RowMerge } from "./row-merge.ts";
@@ -86,6 +87,11 @@ export class TabletManifests implements RunWriter {
 
   setRunMeta(owner: string, meta: Uint8Array): void {
     this.#set(withRun(this.live, { ...runOf(this.live, owner), meta: new Uint8Array(meta) }));
+  }
+
+  widenRun(...[owner, { from, to }, meta]: Parameters<RunWriter["widenRun"]>): void {
+    const span = { from: new Uint8Array(from), to: new Uint8Array(to) };
+    this.#set(withWiderRun(this.live, { owner, span, meta: new Uint8Array(meta) }, []));
   }
 
   discardFromRun(owner: string, discard: Parameters<RunWriter["discardFromRun"]>[1]): void {

@@ -57,6 +57,14 @@ export class NaiveRuns {
     this.#runs.set(owner, { ...this.#get(owner), meta: new Uint8Array(meta) });
   }
 
+  widen(owner: string, wider: ProvisionalRun["span"], meta: Uint8Array): void {
+    const before = this.#runs.get(owner);
+    const bounds = [wider, before?.span ?? wider].flatMap(({ from, to }) => [from, to]).sort(compareBytes);
+    const span = { from: new Uint8Array(bounds[0] ?? []), to: new Uint8Array(bounds.at(-1) ?? []) };
+    const empty = { discards: NO_DISCARDS, history: [], rows: [] };
+    this.#runs.set(owner, { ...empty, ...before, owner, span, meta: new Uint8Array(meta) });
+  }
+
   discard(owner: string, discard: Discard): void {
     const run = this.#get(owner);
     this.#runs.set(owner, { ...run, discards: withDiscard(run.discards, discard), history: [...run.history, discard] });

@@ -140,6 +140,10 @@ export class NaiveTablet implements MergeableTablet {
     this.#runs.setMeta(owner, meta);
   }
 
+  widenRun(owner: string, span: ProvisionalRun["span"], meta: Uint8Array): void {
+    this.#runs.widen(owner, span, meta);
+  }
+
   discardFromRun(owner: string, discard: Parameters<RunWriter["discardFromRun"]>[1]): void {
     this.#runs.discard(owner, discard);
   }

@@ -338,7 +338,8 @@ export class AdminService implements KeyspaceAdmin {
     if (bytes === undefined) {
       const reason =
         "its gateway is alive and continues it, or the tablet with its record has no leader; try again later";
-      throw conflict(`Cannot resolve transaction ${transaction}: ${reason}`);
+      const prepared = "if it is in pg_prepared_xacts, use COMMIT PREPARED or ROLLBACK PREPARED";
+      throw conflict(`Cannot resolve transaction ${transaction}: ${reason}; ${prepared}`);
     }
     return decodeSettled(bytes)?.type ?? "forgotten";
   }

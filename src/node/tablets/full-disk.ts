@@ -97,6 +97,7 @@ export function rejectingWrites(inner: PlainTransaction, nodes: FullNodes): Plai
     const next = "earlier deletions free space within half a minute; if there were none, free space on that disk";
     return fullError("delete", nodes.exhausted(), next);
   };
+  const prepare = inner.prepare?.bind(inner);
   return {
     run: async (writes, step) => {
       const error = rejectionOf(writes, step);
@@ -108,6 +109,14 @@ export function rejectingWrites(inner: PlainTransaction, nodes: FullNodes): Plai
       if (error !== undefined) throw error;
       return await inner.commit(writes);
     },
+    ...(prepare && {
+      prepare: async (writes, preparation) => {
+        const error = rejectionOf(writes);
+        if (error !== undefined) throw error;
+        return await prepare(writes, preparation);
+      },
+    }),
+    readRanges: () => inner.readRanges?.() ?? [],
     abort: () => inner.abort(),
     ...(inner.cancel && { cancel: () => inner.cancel?.() }),
     lockPosition: () => inner.lockPosition?.() ?? 0,

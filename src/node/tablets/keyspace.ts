@@ -213,7 +213,7 @@ export class Keyspace {
     const link = options.watchedLink?.(router) ?? router;
     const replicaAt = (key: Uint8Array) => replicaOf(map().at(key).descriptor.tablet)?.replica;
     this.openVersions = (request) => openVersions({ ports, link, engine, replicaAt }, request);
-    const recoveries = new RecoveryDriver({ link, clock, observer });
+    const recoveries = new RecoveryDriver({ link, clock, observer, timestamps });
     scope.own(recoveries);
     serveTabletCalls(calls, { nodeId, replicaOf, all: () => this.#replicas.services });
     const tabletCalls = new TabletCallClient({ calls, clock, leaderOf: (tablet) => replicaOf(tablet)?.leader });
@@ -341,6 +341,11 @@ export class Keyspace {
       clearRange: async (range, marker) => this.#map.isBootstrapped && (await gateway.clearRange(range, marker)),
       isFull: () => this.#fullNodes.full().length > 0,
       takeTimestamps: (count) => gateway.takeTimestamps(count),
+      prepared: {
+        holders: async (names, signal) => (this.#map.isBootstrapped ? gateway.prepared.holders(names, signal) : []),
+        read: (holder, signal) => gateway.prepared.read(holder, signal),
+        finish: (prepared, action, signal) => gateway.prepared.finish(prepared, action, signal),
+      },
       watch: async (call, signal) => (this.#map.isBootstrapped ? await gateway.watch(call, signal) : undefined),
     };
   }

@@ -250,6 +250,9 @@ function keyOf(request: TabletRequest): Uint8Array {
     case "clear-range":
     case "discard":
     case "seal-run":
+    case "prepare-run":
+    case "mark-prepared":
+    case "find-prepared":
     case "resolve-run":
       return request.range.from;
     case "scan-ranges":

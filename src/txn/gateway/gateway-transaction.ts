@@ -17,6 +17,7 @@
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { TIMESTAMP_ZERO, type Timestamp, timestamp } from "../../base/timestamp.ts";
+import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { SendEffect } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
 import type { ReadRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
@@ -25,6 +26,7 @@ import type {
   LockStatus,
   PlainTransaction,
   PlainWrite,
+  Preparation,
   Statement,
   StatementResult,
   StepResult,
@@ -67,6 +69,7 @@ interface StepCall {
 
 interface CommitCall {
   readonly type: "commit";
+  readonly preparation?: Preparation;
   readonly writes: readonly PlainWrite[];
   readonly resolve: (outcome: TransactionOutcome) => void;
   readonly reject: (error: AlthingError) => void;
@@ -165,6 +168,18 @@ export class GatewayTransaction implements PlainTransaction {
       this.#enqueue({ type: "commit", writes, resolve, reject });
       this.#closedBecause ??= "ended";
     });
+  }
+
+  prepare(writes: readonly PlainWrite[], preparation: Preparation): Promise<TransactionOutcome> {
+    assert(this.hasId || this.#closedBecause !== undefined, "a transaction locks its name before it prepares");
+    return new Promise((resolve, reject) => {
+      this.#enqueue({ type: "commit", preparation, writes, resolve, reject });
+      this.#closedBecause ??= "ended";
+    });
+  }
+
+  readRanges(): readonly KeyRange[] {
+    return this.#machine?.readRanges ?? [];
   }
 
   abort(): void {
@@ -273,7 +288,8 @@ export class GatewayTransaction implements PlainTransaction {
   #runStep(call: Call, machine: Transaction): void {
     if (call.type === "commit") {
       if (this.#outcome !== undefined) return this.#commitDone(this.#outcome); // a statement failed before
-      return this.#runEffects(machine.step({ type: "commit", nowMs: this.#gateway.nowMs() }));
+      const { preparation } = call;
+      return this.#runEffects(machine.step({ type: "commit", preparation, nowMs: this.#gateway.nowMs() }));
     }
     const { step } = call;
     const failure = this.#failure;

@@ -24,6 +24,7 @@ import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage, type WaitCounts } from "../deadlock.ts";
 import type { SendEffect } from "../retried-request.ts";
+import { PreparedFinisher } from "../runs/finish-prepared.ts";
 import type { FreshRead, Routing, TabletLink } from "../tablet-link.ts";
 import type { ReadRequest, RequestOf, TabletResponse, TransactionId } from "../tablet-protocol.ts";
 import { transactionId } from "../transaction-id.ts";
@@ -98,6 +99,7 @@ const ignore = (): void => undefined;
 export class Gateway implements TransactionService {
   readonly limits: TransactionOptions["limits"];
   readonly checksNewKeys = true;
+  readonly prepared: PreparedFinisher;
   readonly #options: GatewayOptions;
   readonly #timeoutMs: number;
   readonly #defaults: Readonly<Record<IsolationLevel, TransactionOptions>>;
@@ -130,6 +132,12 @@ export class Gateway implements TransactionService {
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
     const all = { ...defaultTransactionOptions, ...options.transaction };
     this.limits = all.limits;
+    const nextTimestamp = async (): Promise<Timestamp> => {
+      const at = await options.timestamps.take(1);
+      this.#received(at);
+      return at;
+    };
+    this.prepared = new PreparedFinisher({ link, clock, nextTimestamp });
     this.#defaults = {
       "read-committed": { ...all, level: "read-committed" },
       "repeatable-read": { ...all, level: "repeatable-read" },
@@ -326,6 +334,7 @@ export class Gateway implements TransactionService {
   #abortAll(): void {
     for (const transaction of this.#transactions.values()) transaction.end(closed());
     this.#isClosed = true;
+    this.prepared.close();
     this.#timer?.cancel();
   }
 

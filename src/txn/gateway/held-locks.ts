@@ -183,10 +183,10 @@ export class HeldLocks {
     if (lock !== undefined && strength !== "key-share") lock.reported = spare.reported;
   }
 
-  /** The locks and upgrades that tablets have granted, in acquisition order. */
-  records(): readonly LockRecord[] {
+  /** The locks and upgrades that tablets have granted, and optionally the leased ones, in acquisition order. */
+  records(withLeased = false): readonly LockRecord[] {
     return this.#changes.flatMap(({ lock: { key, grant }, to, position }) =>
-      grant === LEASED ? [] : [{ key, strength: to, position }],
+      grant === LEASED && !withLeased ? [] : [{ key, strength: to, position }],
     );
   }
 

@@ -20,7 +20,14 @@ import type {
   TransactionId,
   Write,
 } from "../tablet-protocol.ts";
-import type { IsolationLevel, Lease, LeaseUse, ReadBefore, WriteStatement } from "../transaction-service.ts";
+import type {
+  IsolationLevel,
+  Lease,
+  LeaseUse,
+  Preparation,
+  ReadBefore,
+  WriteStatement,
+} from "../transaction-service.ts";
 import type { CommitWork } from "./commit-work.ts";
 import { HeldLocks, type LockRecord, type SpareLock } from "./held-locks.ts";
 import { ReadSet } from "./read-set.ts";
@@ -104,6 +111,8 @@ export class TransactionState {
   lockEpoch: LockEpoch = 0;
   /** undefined until the first flush. */
   runs: FlushedRuns | undefined;
+  /** Set when the transaction begins to prepare. Its flush then includes the locks that it has under a lease. */
+  preparation: Preparation | undefined;
 
   constructor(id: TransactionId, routing: Routing, options: StatementOptions) {
     this.id = id;
@@ -129,7 +138,11 @@ export class TransactionState {
 
   /** True if a flush has something to move. */
   get hasUnflushed(): boolean {
-    return this.buffer.size > 0 || this.locks.keys.length > 0;
+    return this.buffer.size > 0 || (this.preparation === undefined ? this.locks.keys.length : this.locks.count) > 0;
+  }
+
+  get readRanges(): readonly KeyRange[] {
+    return this.#reads.spans();
   }
 
   openRuns(): FlushedRuns {
@@ -350,7 +363,7 @@ export class TransactionState {
       ),
       absent: this.#absent === undefined ? [] : [...this.#absent.values()].map(({ key }) => key),
       isInsert: (key) => this.isInsert(key),
-      reads: this.#reads.spans(),
+      reads: this.preparation !== undefined && this.buffer.position === 0 ? [] : this.#reads.spans(),
       snapshot: this.snapshot,
       // Without writes, SERIALIZABLE commits at its snapshot.
       lease: level === "serializable" && this.buffer.position === 0 ? undefined : this.#lease,

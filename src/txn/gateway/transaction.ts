@@ -39,7 +39,7 @@ import { assert } from "../../base/assert.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { defaultLimits } from "../../config/limits.ts";
-import { containsKey } from "../../keyspace/key-range.ts";
+import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
 import type { OwnLocks } from "../deadlock.ts";
 import { keysByTablet } from "../retried-request.ts";
 import { FlushRun } from "../runs/flush-run.ts";
@@ -47,7 +47,14 @@ import { RunCoordinator } from "../runs/run-coordinator.ts";
 import { portableChecksums } from "../runs/run-rows.ts";
 import type { Routing } from "../tablet-link.ts";
 import type { LockStrength, TabletResponse, TransactionId, Write } from "../tablet-protocol.ts";
-import type { Ingest, LeaseUse, Statement, StatementResult, TransactionOutcome } from "../transaction-service.ts";
+import type {
+  Ingest,
+  LeaseUse,
+  Preparation,
+  Statement,
+  StatementResult,
+  TransactionOutcome,
+} from "../transaction-service.ts";
 import { defaultTxnLimits } from "../txn-limits.ts";
 import {
   Coordinator,
@@ -88,7 +95,8 @@ export const defaultTransactionOptions: TransactionOptions = {
 
 export type TransactionEvent =
   | { readonly type: "statement"; readonly id: number; readonly statement: Statement | Ingest; readonly nowMs: number }
-  | { readonly type: "commit"; readonly nowMs: number }
+  /** With `preparation`, the commit ends after its first phase (PREPARE TRANSACTION). */
+  | { readonly type: "commit"; readonly preparation?: Preparation | undefined; readonly nowMs: number }
   | { readonly type: "rollback" }
   /** Ends the running statement, and not the transaction. */
   | { readonly type: "cancel" }
@@ -172,6 +180,10 @@ export class Transaction implements OwnLocks {
 
   get reader(): Reader {
     return this.#state;
+  }
+
+  get readRanges(): readonly KeyRange[] {
+    return this.#state.readRanges;
   }
 
   /** Returns the buffered writes, in key order. */
@@ -266,6 +278,7 @@ export class Transaction implements OwnLocks {
       case "statement":
         return this.#statement(event.id, event.statement, event.nowMs);
       case "commit":
+        this.#state.preparation = event.preparation;
         return this.#commit(event.nowMs);
       case "rollback":
         return this.#rollback();
@@ -441,16 +454,18 @@ export class Transaction implements OwnLocks {
     if (phase.type === "ended") return NOTHING;
     assert(phase.type === "open", "a commit comes after the last statement", { phase: phase.type });
     const state = this.#state;
-    const { routing, ids, runs, buffer } = state;
+    const { routing, ids, runs, buffer, preparation } = state;
     const isLarge = runs?.anchor !== undefined;
-    if (((isLarge || state.isBufferFull) && state.hasUnflushed) || runs?.isSettled === false)
+    const flushesAll = isLarge || state.isBufferFull || preparation !== undefined;
+    if ((flushesAll && state.hasUnflushed) || runs?.isSettled === false)
       return this.#run(new FlushRun(0, { type: "buffer" }, state, nowMs), "commit");
+    assert(isLarge || preparation === undefined, "a transaction locks its name before it prepares");
     // Without writes, SERIALIZABLE commits at its snapshot, and does not depend on its locks.
-    if (isLarge && buffer.position === 0 && this.#options.level === "serializable")
+    if (isLarge && buffer.position === 0 && this.#options.level === "serializable" && preparation === undefined)
       return this.#end({ type: "committed", at: state.snapshot });
     const options = this.#options.commit;
     const coordinator = isLarge
-      ? new RunCoordinator(state.commitWork(), runs, { routing, ids, options })
+      ? new RunCoordinator(state.commitWork(), runs, { routing, ids, options }, preparation)
       : new Coordinator(state.commitWork(), routing, options, ids);
     this.#phase = { type: "committing", coordinator };
     let started = this.#coordinated(coordinator.step({ type: "start", nowMs }));

@@ -7,10 +7,13 @@
  */
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
+import type { Timestamp } from "../../base/timestamp.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
+import { PreparedFinisher } from "../runs/finish-prepared.ts";
 import type { Routing, TabletLink } from "../tablet-link.ts";
 import type { Decision, TransactionId } from "../tablet-protocol.ts";
+import type { PreparedTransaction } from "../transaction-service.ts";
 import type { Suspicion } from "./recovery.ts";
 import {
   defaultRecoveryQueueOptions,
@@ -23,6 +26,7 @@ export interface RecoveryDriverOptions {
   readonly link: TabletLink;
   readonly clock: Clock;
   readonly observer: Observer;
+  readonly timestamps: { next(): Promise<Timestamp> };
   readonly recovering?: RecoveryQueueOptions;
 }
 
@@ -36,11 +40,15 @@ export class RecoveryDriver {
   readonly #observer: Observer;
   readonly #queue: RecoveryQueue;
   readonly #waiters = new Map<TransactionId, Deferred<Decision | undefined>>();
+  readonly #finisher: PreparedFinisher;
+  /** Prepared transactions whose commit this node is finishing. */
+  readonly #committing = new Set<TransactionId>();
   #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor({ link, clock, observer, recovering = defaultRecoveryQueueOptions }: RecoveryDriverOptions) {
+  constructor({ link, clock, observer, timestamps, recovering = defaultRecoveryQueueOptions }: RecoveryDriverOptions) {
     this.#link = link;
+    this.#finisher = new PreparedFinisher({ link, clock, nextTimestamp: () => timestamps.next() });
     this.#clock = clock;
     this.#observer = observer;
     // Reads the map each time, because the link may replace it.
@@ -58,7 +66,10 @@ export class RecoveryDriver {
     this.#runEffects(this.#queue.step({ type: "suspect", suspicion, nowMs: this.#clock.monotonicMs() }));
   }
 
-  /** Like `suspect`, but waits for the decision (undefined: forgotten) while the gateway lives. Fails with CLOSED. */
+  /**
+   * Like `suspect`, but waits for the decision (undefined: forgotten) while the gateway lives. Fails with CLOSED,
+   * and with CONFLICT for a prepared transaction.
+   */
   settle(suspicion: Suspicion): Promise<Decision | undefined> {
     if (this.#isClosed) return Promise.reject(closed());
     const decided = this.#waiters.get(suspicion.transaction) ?? new Deferred();
@@ -70,6 +81,7 @@ export class RecoveryDriver {
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
+    this.#finisher.close();
     for (const decided of this.#waiters.values()) decided.reject(closed());
     this.#waiters.clear();
   }
@@ -77,6 +89,7 @@ export class RecoveryDriver {
   #runEffects(effects: readonly RecoveryQueueEffect[]): void {
     for (const effect of effects) {
       if (effect.type === "recovered") this.#recovered(effect.transaction, effect.decision);
+      else if (effect.type === "prepared") void this.#foundPrepared(effect.prepared, effect.isCommitting);
       else {
         const { id, key, request } = effect;
         this.#link.send(key, request, TIMEOUT_MS, (response) => {
@@ -92,6 +105,19 @@ export class RecoveryDriver {
     this.#observer.observe({ type: "transaction-recovered", transaction, decision: decision?.type ?? "forgotten" });
     this.#waiters.get(transaction)?.resolve(decision);
     this.#waiters.delete(transaction);
+  }
+
+  /** prepared/commit-completes. After a failure, the sealed run is reported again. */
+  async #foundPrepared(prepared: PreparedTransaction, isCommitting: boolean): Promise<void> {
+    const { transaction } = prepared;
+    const message = `Cannot settle transaction ${transaction}: it waits for COMMIT PREPARED or ROLLBACK PREPARED`;
+    this.#waiters.get(transaction)?.reject(new AlthingError("CONFLICT", message));
+    this.#waiters.delete(transaction);
+    if (!isCommitting || this.#committing.has(transaction)) return;
+    this.#committing.add(transaction);
+    const decision = await this.#finisher.finish(prepared, "commit");
+    this.#committing.delete(transaction);
+    if (decision !== undefined) this.#recovered(transaction, decision);
   }
 
   #arm(): void {

@@ -13,6 +13,7 @@ import { keyName } from "../key-name.ts";
 import { RequestIds, type RetryBackoff, type SendEffect } from "../retried-request.ts";
 import type { Routing } from "../tablet-link.ts";
 import type { Decision, TabletResponse, TransactionId } from "../tablet-protocol.ts";
+import type { PreparedTransaction } from "../transaction-service.ts";
 import { Recovery, type RecoveryEffect, type Suspicion } from "./recovery.ts";
 
 export interface RecoveryQueueOptions extends RetryBackoff {
@@ -39,15 +40,19 @@ export type RecoveryQueueEvent =
 export type RecoveryQueueEffect =
   | SendEffect
   /** For metrics and diagnostics. `decision` is undefined if the record was garbage-collected. */
-  | { readonly type: "recovered"; readonly transaction: TransactionId; readonly decision: Decision | undefined };
+  | { readonly type: "recovered"; readonly transaction: TransactionId; readonly decision: Decision | undefined }
+  /** The transaction waits for its client. `isCommitting`: a run is sealed, so the driver has to finish the commit. */
+  | { readonly type: "prepared"; readonly prepared: PreparedTransaction; readonly isCommitting: boolean };
 
 interface Suspect {
   readonly anchor: Uint8Array;
   readonly isRun: boolean;
+  prepared: Suspicion["prepared"];
   readonly keys: Map<string, Uint8Array>;
 }
 
 interface Running {
+  readonly suspicion: Suspicion;
   readonly recovery: Recovery;
   decision: Decision | undefined;
 }
@@ -91,24 +96,26 @@ export class RecoveryQueue {
     }
   }
 
-  #suspect({ transaction, anchor, keys, isRun = false }: Suspicion): void {
+  #suspect({ transaction, anchor, keys, isRun = false, prepared }: Suspicion): void {
     let suspect = this.#suspects.get(transaction);
     if (suspect === undefined) {
       if (this.#suspects.size >= this.#options.suspectsMax) return;
-      suspect = { anchor, isRun, keys: new Map() };
+      suspect = { anchor, isRun, prepared, keys: new Map() };
       this.#suspects.set(transaction, suspect);
     }
+    if (suspect.prepared !== "sealed") suspect.prepared = prepared ?? suspect.prepared;
     for (const key of keys) suspect.keys.set(keyName(key), key);
   }
 
   #startRecoveries(nowMs: number): readonly RecoveryQueueEffect[] {
     const effects: RecoveryQueueEffect[] = [];
-    for (const [transaction, { anchor, keys, isRun }] of this.#suspects) {
+    for (const [transaction, { anchor, keys, isRun, prepared }] of this.#suspects) {
       if (this.#running.size >= this.#options.recoveriesMax) break;
       if (this.#running.has(transaction)) continue;
       this.#suspects.delete(transaction);
-      const suspicion: Suspicion = { transaction, anchor, keys: [...keys.values()], isRun };
+      const suspicion: Suspicion = { transaction, anchor, keys: [...keys.values()], isRun, prepared };
       const running: Running = {
+        suspicion,
         recovery: new Recovery(suspicion, this.#routing, this.#options, this.#ids),
         decision: undefined,
       };
@@ -130,6 +137,12 @@ export class RecoveryQueue {
           return [];
         case "ended":
           this.#running.delete(transaction);
+          if (effect.how === "prepared") {
+            const { anchor, prepared: run } = running.suspicion;
+            const { spans, description } = effect.record;
+            const prepared = { transaction, anchor, spans, description };
+            return [{ type: "prepared", prepared, isCommitting: run === "sealed" }];
+          }
           return [{ type: "recovered", transaction, decision: running.decision }];
       }
     });

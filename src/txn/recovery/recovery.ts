@@ -38,6 +38,7 @@ import type { Routing } from "../tablet-link.ts";
 import type {
   Attempt,
   Decision,
+  PreparedState,
   RecordState,
   TabletRequest,
   TabletResponse,
@@ -51,6 +52,8 @@ export interface Suspicion {
   readonly keys: readonly Uint8Array[];
   /** The transaction is large: `keys` are keys of tablets in which it has a provisional run. */
   readonly isRun?: boolean;
+  /** The run is prepared. If it is also sealed, COMMIT PREPARED has begun. */
+  readonly prepared?: "unsealed" | "sealed" | undefined;
 }
 
 export interface RecoveryOptions extends RetryBackoff {
@@ -68,7 +71,9 @@ export type RecoveryEffect =
   /** The final, durable decision. The intents are resolved next. */
   | { readonly type: "decided"; readonly decision: Decision }
   /** `forgotten`: the transaction is so old that its record was deleted, and it has no intents any more. */
-  | { readonly type: "ended"; readonly how: "resolved" | "forgotten" };
+  | { readonly type: "ended"; readonly how: "resolved" | "forgotten" }
+  /** prepared/stays: recovery has ended without a decision. */
+  | { readonly type: "ended"; readonly how: "prepared"; readonly record: PreparedState };
 
 type Staging = Extract<RecordState, { readonly type: "staging" }>;
 
@@ -89,13 +94,14 @@ export class Recovery {
   readonly #anchor: Uint8Array;
   readonly #keys: readonly Uint8Array[];
   readonly #isRun: boolean;
+  readonly #isPrepared: boolean;
   readonly #routing: Routing;
   readonly #options: RecoveryOptions;
   readonly #ids: RequestIds;
   #phase: Phase = { type: "idle" };
 
   constructor(
-    { transaction, anchor, keys, isRun = false }: Suspicion,
+    { transaction, anchor, keys, isRun = false, prepared }: Suspicion,
     routing: Routing,
     options: RecoveryOptions,
     ids: RequestIds = new RequestIds(),
@@ -104,6 +110,7 @@ export class Recovery {
     this.#anchor = anchor;
     this.#keys = keys;
     this.#isRun = isRun;
+    this.#isPrepared = prepared !== undefined;
     this.#routing = routing;
     this.#options = options;
     this.#ids = ids;
@@ -151,6 +158,8 @@ export class Recovery {
         const final = phase.call.onResponse(id, response, nowMs);
         if (final === undefined) return NOTHING;
         if (final.type === "decided") return this.#resolve(final.decision, phase.keys);
+        // prepared/record-outlives-runs
+        if (final.type === "no" && this.#isPrepared) return this.#resolve({ type: "aborted" }, phase.keys);
         if (final.type === "no") return this.#end("forgotten");
         return this.#inquire(); // recovery/names-attempt
       }
@@ -178,6 +187,9 @@ export class Recovery {
       case "committed":
       case "aborted":
         return this.#resolve(state, this.#keys);
+      case "prepared":
+        this.#phase = { type: "ended" };
+        return [{ type: "ended", how: "prepared", record: state }];
       case "none":
       case "staging":
         if (heartbeatAgeMs < (this.#isRun ? RUN_TIMEOUTS : 1) * this.#options.heartbeatTimeoutMs) {

@@ -19,7 +19,7 @@ import { INSPECT_UNITS, ROW_UNITS, type SliceMeter, type Steps } from "../../bas
 import { TIMESTAMP_MAX, timestamp } from "../../base/timestamp.ts";
 import { intersectRanges, type KeyRange, rangesOverlap } from "../../keyspace/key-range.ts";
 import { RowKind } from "../../keyspace/runs/block.ts";
-import type { CursorRow, KeyCursor } from "../../keyspace/runs/provisional-run.ts";
+import type { CursorRow, KeyCursor, ProvisionalRun } from "../../keyspace/runs/provisional-run.ts";
 import { segmentCursor } from "../../keyspace/runs/row-merge.ts";
 import type { Segment } from "../../keyspace/runs/segment.ts";
 import { SegmentWriter } from "../../keyspace/runs/segment-writer.ts";
@@ -29,6 +29,7 @@ import { strengthByte } from "../tablet/stored-value.ts";
 import { intentOn, intentStrength } from "../tablet/transaction-records.ts";
 import { onlyCompatibleWrites } from "../tablet/validation.ts";
 import type { FlushRequest, Rejection } from "../tablet-protocol.ts";
+import { readRank, readsOf } from "./run-records.ts";
 import {
   advanceTo,
   type Checksums,
@@ -94,6 +95,8 @@ class SpanCheck {
   readonly #hasIntents: boolean;
   readonly #own: KeyCursor | undefined;
   readonly #others: readonly KeyCursor[];
+  /** Other runs that hold ranges which they have read (prepared/holds-reads). */
+  readonly #readers: readonly ProvisionalRun[];
   readonly #spanEnd: Uint8Array | undefined;
   /** No key between the last search and this one has changed. Undefined: no key up to the end of the span. */
   #unchangedBelow: Uint8Array | undefined;
@@ -115,11 +118,13 @@ class SpanCheck {
       else others.push(cursor);
     }
     this.#others = others;
+    this.#readers = state.runs.filter((run) => readsOf(run)?.some((read) => rangesOverlap(read, span)) === true);
   }
 
   /** True if every row passes, as in a load of new rows. */
   get isEmpty(): boolean {
-    return !this.#hasVersions && !this.#hasIntents && this.#own === undefined && this.#others.length === 0;
+    const hasRuns = this.#own !== undefined || this.#others.length > 0 || this.#readers.length > 0;
+    return !this.#hasVersions && !this.#hasIntents && !hasRuns;
   }
 
   /** The work since the last call. */
@@ -156,6 +161,7 @@ class SpanCheck {
       if (other.isValid) this.#lookups++;
       if (advanceTo(other, key) && ranksConflict(rankAt(other), rank)) return true;
     }
+    for (const reader of this.#readers) if (ranksConflict(readRank(reader, key), rank)) return true;
     return false;
   }
 

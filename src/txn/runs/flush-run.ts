@@ -112,7 +112,7 @@ export class FlushRun {
 
   *#bufferRows(): Generator<FlushRows | undefined> {
     const [state, runs] = [this.#state, this.#runs];
-    this.#locks = state.locks.records();
+    this.#locks = state.locks.records(state.preparation !== undefined);
     runs.willFlush(state.buffer.position, (this.#locks.at(-1)?.position ?? -1) + 1);
     yield* lockRows(state, this.#locks);
     yield* bufferedRows(state, runs);

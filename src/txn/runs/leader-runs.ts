@@ -14,12 +14,13 @@ import { segmentCursor } from "../../keyspace/runs/row-merge.ts";
 import { isIntactSegment, openSegment, type Segment } from "../../keyspace/runs/segment.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
-import { ranksConflict, type StrengthRank } from "../lock-strength.ts";
+import { rankOf, ranksConflict, type StrengthRank } from "../lock-strength.ts";
 import type { Suspicion } from "../recovery/recovery.ts";
 import type { RunHolder } from "../tablet/lock-table.ts";
 import { wrongTablet } from "../tablet/validation.ts";
-import type { FlushRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
-import { anchorOf, ownerOf, runHolders } from "./run-records.ts";
+import type { FlushRequest, PrepareRunRequest, TabletResponse, TransactionId } from "../tablet-protocol.ts";
+import { protectedReads } from "./prepared-runs.ts";
+import { anchorOf, isPrepared, isSealed, ownerOf, runHolders } from "./run-records.ts";
 import { advanceTo, type Checksums, rankAt, type Span, spanOf } from "./run-rows.ts";
 
 /** The locks in the leader's memory that other transactions hold in a span. */
@@ -108,6 +109,22 @@ export class LeaderRuns {
     return { type: "admitted", busy };
   }
 
+  /**
+   * A transaction that has locked a row for writing expects to commit (isolation/no-retry), so a prepared run does not
+   * take the row from it. If it gets the lock while the entry is in flight, its commit is rejected (run/is-lock).
+   */
+  lockedRead(request: PrepareRunRequest, foreignLocks: ForeignLocks): TabletResponse | undefined {
+    const reads = protectedReads(request);
+    const [first, last] = [reads[0], reads.at(-1)];
+    if (first === undefined || last === undefined) return undefined;
+    for (const [name, rank] of foreignLocks(request.transaction, { from: first.from, to: last.to })) {
+      const key = keyOfName(name);
+      if (ranksConflict(rank, rankOf("share")) && reads.some((read) => containsKey(read, key)))
+        return { type: "no", rejection: { type: "changed", key } };
+    }
+    return undefined;
+  }
+
   /** Called when any proposal ends (in-flight/until-applied). True if keys may have become free. */
   proposalEnded(sequence: number, outcome: "committed" | "rejected" | "unknown"): boolean {
     const flushes = this.#flushes;
@@ -138,7 +155,9 @@ export class LeaderRuns {
       const aliveMs = before?.get(transaction) ?? nowMs;
       const isOverdue = nowMs - aliveMs >= this.#ttlMs;
       this.#aliveMs.set(transaction, isOverdue ? nowMs : aliveMs);
-      if (isOverdue) suspicions.push({ transaction, anchor: anchorOf(run), keys: [range.from], isRun: true });
+      if (!isOverdue) continue;
+      const suspicion = { transaction, anchor: anchorOf(run), keys: [range.from], isRun: true };
+      suspicions.push(isPrepared(run) ? { ...suspicion, prepared: isSealed(run) ? "sealed" : "unsealed" } : suspicion);
     }
     return suspicions;
   }

@@ -1,5 +1,5 @@
 /**
- * What the log entries of a large transaction do, on every replica: flush, discard, seal and resolve.
+ * What the log entries of a large transaction do, on every replica: flush, discard, prepare, seal and resolve.
  * Leaves  the check of a flush's rows to `flush-check.ts`, locks in the leader's memory to `leader-runs.ts`, and the
  *         decision to the anchor's record (`tablet/participant.ts`).
  * Source  Gray & Lamport 2006, section 4 (each vote is an entry of a replicated log); ADR 89 and ADR 98.
@@ -23,7 +23,8 @@ import { FORBIDDEN, wrongTablet, YES } from "../tablet/validation.ts";
 import type { Attempt, TransactionId } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
 import { checkFlush, withEdits } from "./flush-check.ts";
-import { anchorOf, encodeRunMeta, isSealed, RUN_ATTEMPT, runOf } from "./run-records.ts";
+import { markPrepared, prepareRun } from "./prepared-runs.ts";
+import { anchorOf, encodeRunMeta, isSealed, RUN_ATTEMPT, readsOf, runOf } from "./run-records.ts";
 import { type Checksums, spanOf } from "./run-rows.ts";
 
 const DONE: TabletResult = { type: "done" };
@@ -50,8 +51,15 @@ export function* applyRunCommand(command: RunCommand, context: RunContext): Step
     case "seal-run":
       if (rejectedAttempt(state, transaction) === RUN_ATTEMPT) return FORBIDDEN;
       reject(state, transaction, command.attempt);
-      if (run !== undefined) state.setRunMeta(transaction, encodeRunMeta({ anchor: anchorOf(run), isSealed: true }));
+      if (run !== undefined)
+        state.setRunMeta(transaction, encodeRunMeta({ anchor: anchorOf(run), isSealed: true, reads: readsOf(run) }));
       return YES;
+    case "prepare-run":
+      if (rejectedAttempt(state, transaction) === RUN_ATTEMPT) return FORBIDDEN;
+      reject(state, transaction, command.attempt);
+      return yield* prepareRun(state, command, context.meter);
+    case "mark-prepared":
+      return markPrepared(state, command);
     case "resolve-run": {
       reject(state, transaction, RUN_ATTEMPT);
       if (run === undefined) return DONE;

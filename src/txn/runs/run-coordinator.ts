@@ -7,19 +7,25 @@
  *     every read that did not wait for the run, and no reader can force a retry.
  * run-commit/decide-then-resolve. Runs are committed only by a decision that is durable at the anchor. The gateway
  *     deletes them without one only as long as it has not asked for COMMITTED, because recovery never does.
+ * run-commit/prepare-then-mark. PREPARE TRANSACTION has the same steps, with `prepare-run` in place of the seal and the
+ *     record PREPARED in place of the decision. The record is written only when every run is prepared, and after the
+ *     locks that were under a lease are known to have reached their runs while it lasted.
  *
  * Without run-commit/timestamp-after-seals: T takes 100, and a reader at 110 finds the run unsealed and reads a=old.
  * T seals and commits a=new at 100, below that read.
  */
 import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
+import { intersectRanges, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { CommitWork } from "../gateway/commit-work.ts";
 import type { CoordinatorEffect, CoordinatorEvent, CoordinatorOptions } from "../gateway/coordinator.ts";
+import { ReadSet } from "../gateway/read-set.ts";
 import { RetriedRequest } from "../retried-request.ts";
-import type { Decision, TabletResponse } from "../tablet-protocol.ts";
-import type { TransactionOutcome } from "../transaction-service.ts";
+import type { Decision, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
+import type { Preparation, TransactionOutcome } from "../transaction-service.ts";
 import type { FlushedRuns } from "./flushed-runs.ts";
-import { hullOf, type RequestContext, RetriedSpanRequest } from "./retried-span-request.ts";
+import { protectedReads } from "./prepared-runs.ts";
+import { hullOf, type RequestContext, RetriedSpanRequest, rangesByTablet } from "./retried-span-request.ts";
 import { RUN_ATTEMPT } from "./run-records.ts";
 
 type Phase =
@@ -39,16 +45,23 @@ export class RunCoordinator {
   readonly #work: CommitWork;
   readonly #runs: FlushedRuns;
   readonly #context: RequestContext & { readonly options: CoordinatorOptions };
+  readonly #preparation: Preparation | undefined;
   #phase: Phase = { type: "idle" };
   #deadlineMs = 0;
   #isReported = false;
 
   /** `work` has no writes. Its reads are validated. */
-  constructor(work: CommitWork, runs: FlushedRuns, context: RequestContext & { readonly options: CoordinatorOptions }) {
+  constructor(
+    work: CommitWork,
+    runs: FlushedRuns,
+    context: RequestContext & { readonly options: CoordinatorOptions },
+    preparation?: Preparation,
+  ) {
     assert(work.writes.length === 0 && runs.isSettled, "all writes are in runs before the commit");
     this.#work = work;
     this.#runs = runs;
     this.#context = context;
+    this.#preparation = preparation;
   }
 
   get phase(): Phase["type"] {
@@ -59,7 +72,7 @@ export class RunCoordinator {
     switch (event.type) {
       case "start":
         this.#deadlineMs = event.nowMs + this.#context.options.commitMs;
-        return this.#seal();
+        return this.#preparation === undefined ? this.#seal() : this.#prepareRuns(this.#preparation);
       case "timestamp":
         return this.#phase.type === "timing" ? this.#validate(event.at, event.nowMs) : NOTHING;
       case "response":
@@ -82,6 +95,36 @@ export class RunCoordinator {
     return call.send(spans);
   }
 
+  #prepareRuns({ protects }: Preparation): readonly CoordinatorEffect[] {
+    const { transaction, reads: all, snapshot } = this.#work;
+    const [runs, anchor] = [this.#runs, this.#anchor];
+    // flushed-runs/spans-first: a tablet that was only read gets a run too.
+    for (const ranges of rangesByTablet(protectedReads({ reads: all, protects }), this.#context.routing))
+      runs.willSend(hullOf(ranges));
+    const call = new RetriedSpanRequest((ranges) => {
+      const range = hullOf(ranges);
+      const reads = all.flatMap((read) => intersectRanges(read, range) ?? []);
+      return { type: "prepare-run", transaction, range, attempt: runs.attempt, anchor, snapshot, reads, protects };
+    }, this.#context);
+    this.#phase = { type: "sealing", call };
+    const spans = new ReadSet(Number.POSITIVE_INFINITY);
+    for (const range of [...runs.spans, ...all]) spans.add(range);
+    return call.send(spans.spans());
+  }
+
+  /** run-commit/prepare-then-mark */
+  #mark({ description }: Preparation): readonly CoordinatorEffect[] {
+    const record = { type: "prepared", spans: this.#runs.spans, description } as const;
+    const { transaction } = this.#work;
+    return this.#sendToAnchor({ type: "mark-prepared", transaction, range: singleKeyRange(this.#anchor), record });
+  }
+
+  get #anchor(): Uint8Array {
+    const { anchor } = this.#runs;
+    assert(anchor !== undefined, "a transaction with runs has an anchor");
+    return anchor;
+  }
+
   #requestTimestamp(): readonly CoordinatorEffect[] {
     this.#phase = { type: "timing" };
     return [{ type: "timestamp" }];
@@ -95,6 +138,7 @@ export class RunCoordinator {
       this.#phase = { type: "pausing", untilMs: nowMs + this.#context.options.retryMs };
       return NOTHING;
     }
+    if (this.#preparation !== undefined) return this.#mark(this.#preparation);
     if (all.length === 0) return this.#decide(at);
     const call = new RetriedSpanRequest((reads) => {
       const work = { writes: [], locks: [], absent: [], reads, snapshot };
@@ -105,12 +149,13 @@ export class RunCoordinator {
   }
 
   #decide(at: Timestamp): readonly CoordinatorEffect[] {
-    const { anchor } = this.#runs;
-    assert(anchor !== undefined, "a transaction with runs has an anchor");
     const { transaction } = this.#work;
     const decision: Decision = { type: "committed", attempt: RUN_ATTEMPT, at };
-    const request = { type: "decide", transaction, anchor, decision, ifAttempt: undefined } as const;
-    const call = new RetriedRequest({ key: anchor, request }, this.#context.ids, this.#context.options);
+    return this.#sendToAnchor({ type: "decide", transaction, anchor: this.#anchor, decision, ifAttempt: undefined });
+  }
+
+  #sendToAnchor(request: TabletRequest): readonly CoordinatorEffect[] {
+    const call = new RetriedRequest({ key: this.#anchor, request }, this.#context.ids, this.#context.options);
     this.#phase = { type: "deciding", call };
     return [call.send()];
   }
@@ -128,6 +173,10 @@ export class RunCoordinator {
     const final =
       phase.type === "deciding" && phase.call.has(id) ? phase.call.onResponse(id, response, nowMs) : undefined;
     if (final === undefined) return NOTHING;
+    if (final.type === "state" && final.state.type === "aborted")
+      return this.#end(ABORTED, { type: "retry", why: "forbidden" });
+    // The record is PREPARED, or another client has already committed the transaction.
+    if (final.type === "state") return this.#end(undefined, { type: "committed", at: this.#work.snapshot });
     // The record was garbage collected, so no run is left, and an earlier delivery may have committed.
     if (final.type !== "decided") return this.#end(undefined, { type: "unknown" });
     const { decision } = final;

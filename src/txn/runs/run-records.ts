@@ -7,13 +7,15 @@
  * run/sealed-blocks-reads. A write in a sealed run counts as an intent for every timestamp after its transaction's
  *     start. Before the seal it is invisible: the commit timestamp is taken later, so it is above these reads.
  */
-import { ByteReader, ByteWriter } from "../../base/bytes.ts";
+import { ByteReader, ByteWriter, compareBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { containsKey, type KeyRange, rangesOverlap, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { ProvisionalRun, RunReader } from "../../keyspace/runs/provisional-run.ts";
+import { combineRanks, rankOf, type StrengthRank } from "../lock-strength.ts";
 import type { RunHolder } from "../tablet/lock-table.ts";
 import type { Attempt, TransactionId } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
+import { putRanges, readRanges } from "../wire-parts.ts";
 import { lastWrite, rankAt } from "./run-rows.ts";
 
 /** The attempt in the decision about a large transaction. A rejection of it covers all flushes. */
@@ -22,23 +24,62 @@ export const RUN_ATTEMPT: Attempt = 2 ** 40;
 export interface RunMeta {
   readonly anchor: Uint8Array;
   readonly isSealed: boolean;
+  /** Set once the run is prepared: the ranges that it holds with the strength `share`. Ascending and disjoint. */
+  readonly reads?: readonly KeyRange[] | undefined;
 }
+
+const SEALED = 1;
+const PREPARED = 2;
+const SHARE = rankOf("share");
 
 /** A sealed run with this many locked keys in a range counts as writing there, so that the lookup is bounded. */
 const LOCKED_KEYS_MAX = 64;
 
-export const encodeRunMeta = ({ anchor, isSealed }: RunMeta): Uint8Array =>
-  new ByteWriter(anchor.length + 4).u8(Number(isSealed)).bytes(anchor).finish();
+export function encodeRunMeta({ anchor, isSealed, reads }: RunMeta): Uint8Array {
+  const out = new ByteWriter(anchor.length + 4);
+  out.u8((isSealed ? SEALED : 0) | (reads === undefined ? 0 : PREPARED)).bytes(anchor);
+  if (reads !== undefined) putRanges(out, reads);
+  return out.finish();
+}
 
-export const isSealed = ({ meta }: ProvisionalRun): boolean => meta[0] === 1;
+export const isSealed = ({ meta }: ProvisionalRun): boolean => ((meta[0] ?? 0) & SEALED) !== 0;
+export const isPrepared = ({ meta }: ProvisionalRun): boolean => ((meta[0] ?? 0) & PREPARED) !== 0;
 export const anchorOf = ({ meta }: ProvisionalRun): Uint8Array => new ByteReader(meta, 1).bytes();
 export const ownerOf = ({ owner }: ProvisionalRun): TransactionId => owner as TransactionId; // only these own runs
 
 export const runOf = (state: RunReader, transaction: TransactionId | undefined): ProvisionalRun | undefined =>
   state.runs.find(({ owner }) => owner === transaction);
 
-/** The start of the oldest transaction with a run. Runs are ordered by their owners, and ids by age. */
-export function oldestRunOf({ runs: [oldest] }: RunReader): Timestamp | undefined {
+const decodedReads = new WeakMap<Uint8Array, readonly KeyRange[]>();
+
+/** `RunMeta.reads` */
+export function readsOf(run: ProvisionalRun): readonly KeyRange[] | undefined {
+  if (!isPrepared(run)) return undefined;
+  let reads = decodedReads.get(run.meta);
+  if (reads === undefined) {
+    const input = new ByteReader(run.meta, 1);
+    input.bytes(); // the anchor
+    decodedReads.set(run.meta, (reads = readRanges(input)));
+  }
+  return reads;
+}
+
+/** prepared/holds-reads: the rank with which the run holds the key because its transaction has read it, or -1. */
+export function readRank(run: ProvisionalRun, key: Uint8Array): StrengthRank {
+  const reads = readsOf(run);
+  for (let low = 0, high = reads?.length ?? 0; low < high; ) {
+    const middle = (low + high) >>> 1;
+    const range = reads?.[middle] as KeyRange; // below the length
+    if (containsKey(range, key)) return SHARE;
+    if (compareBytes(key, range.from) < 0) high = middle;
+    else low = middle + 1;
+  }
+  return -1;
+}
+
+/** The start of the oldest transaction whose run holds back the horizon. Runs are ordered by owner, and ids by age. */
+export function oldestRunOf({ runs }: RunReader): Timestamp | undefined {
+  const oldest = runs.find((run) => !isPrepared(run) || isSealed(run)); // prepared/horizon-passes
   return oldest && startOf(ownerOf(oldest));
 }
 
@@ -48,7 +89,7 @@ export function runHolders(state: RunReader, key: Uint8Array, except?: Transacti
   for (const run of state.runs) {
     if (run.owner === except || !containsKey(run.span, key)) continue;
     const cursor = state.runCursor(run.owner, singleKeyRange(key));
-    const rank = cursor.isValid ? rankAt(cursor) : -1;
+    const rank = combineRanks(cursor.isValid ? rankAt(cursor) : -1, readRank(run, key));
     if (rank >= 0) holders.push({ transaction: ownerOf(run), rank });
   }
   return holders;

@@ -17,7 +17,8 @@
  * participant/deterministic. The result of an entry depends only on state, command and term. Applying a command again
  *     changes nothing.
  * participant/horizon-below. The horizon stays below every intent: once it is decided, its timestamp must still be
- *     readable. It does not pass the start of a transaction with a run, which continues to read and flush.
+ *     readable. It does not pass the start of a transaction with a run, which continues to read and flush,
+ *     unless it is prepared (prepared/horizon-passes).
  * participant/local-resolve. The decision about a staged transaction also resolves the intents in its own tablet, so
  *     requests that wait for them wait for one entry less. Intents in other tablets need a `resolve`.
  *
@@ -125,6 +126,8 @@ export class Participant {
       case "flush":
       case "discard":
       case "seal-run":
+      case "prepare-run":
+      case "mark-prepared":
       case "resolve-run":
         return yield* applyRunCommand(command, { state: this.#state, kernels: this.#kernels, term, meter });
       case "clear-range":
@@ -182,6 +185,8 @@ export class Participant {
     const state = this.#state;
     if (!containsKey(state.range, anchor)) return this.#wrongTablet();
     const before = recordOf(state, transaction)?.state;
+    if (before?.type === "prepared")
+      return ifAttempt === RUN_ATTEMPT ? this.#decided(transaction, anchor, decision) : UNDECIDED; // prepared/stays
     // participant/final-decision
     if (before !== undefined && before.type !== "staging") return { type: "decided", decision: before };
     if (before === undefined) {
@@ -286,7 +291,7 @@ export class Participant {
     }
     const oldestRun = oldestRunOf(this.#state);
     if (oldestRun === undefined) return { type: "collected", range, settled };
-    return { type: "collected", range, settled, oldestRun }; // no run began before the horizon
+    return { type: "collected", range, settled, oldestRun }; // such a run keeps the horizon below its commit
   }
 
   #splitAt({ at, child, epoch, meta }: Extract<TabletCommand, { readonly type: "split" }>): TabletResult {

@@ -4,6 +4,7 @@
  * Source  Saltzer, Reed & Clark 1984 (end-to-end arguments).
  */
 import { compareBytes } from "../../base/bytes.ts";
+import { containsRange } from "../../keyspace/key-range.ts";
 import type { TabletRequest, TabletWork } from "../tablet-protocol.ts";
 import { startOf } from "../transaction-id.ts";
 import { hasLongBound, type TxnLimits } from "../txn-limits.ts";
@@ -25,6 +26,8 @@ export function requestError(request: TabletRequest, limits: TxnLimits): string 
       if (hasLongBound(request.range, keyBytesMax)) return LONG_KEY;
       return isPositive(request.limit) ? undefined : LIMIT;
     case "clear-range":
+    case "find-prepared":
+    case "mark-prepared":
       return hasLongBound(request.range, keyBytesMax) ? LONG_KEY : undefined;
     case "scan-ranges": {
       const { scans, rowsMax } = request;
@@ -64,6 +67,9 @@ export function requestError(request: TabletRequest, limits: TxnLimits): string 
     case "discard":
     case "seal-run":
       return isAttempt(request.attempt) ? undefined : ATTEMPT;
+    case "prepare-run":
+      if (!request.reads.every((read) => containsRange(request.range, read))) return "a read is outside its range";
+      return isLong(request.anchor) ? LONG_KEY : isAttempt(request.attempt) ? undefined : ATTEMPT;
     case "resolve-run": {
       const { decision, transaction } = request;
       return decision.type === "committed" && decision.at <= startOf(transaction)

@@ -58,6 +58,8 @@ const commandTags = [
   "seal-run",
   "resolve-run",
   "scrub",
+  "prepare-run",
+  "mark-prepared",
 ] as const;
 
 export function encodeCommand(command: TabletCommand<Write>): Uint8Array {
@@ -99,6 +101,8 @@ export function encodeCommand(command: TabletCommand<Write>): Uint8Array {
       break;
     case "discard":
     case "seal-run":
+    case "prepare-run":
+    case "mark-prepared":
     case "resolve-run":
       putRunRequest(out, command);
       break;
@@ -183,6 +187,8 @@ function readCommand(input: ByteReader): TabletCommand {
       return { term: term(input.varint()), busy: readOptional(input), ...readFlush(input) };
     case "discard":
     case "seal-run":
+    case "prepare-run":
+    case "mark-prepared":
     case "resolve-run":
       return readSpanRequest(input, type);
     case "clear-range":

@@ -15,6 +15,7 @@ import type {
   FlushRequest,
   FlushResponse,
   RequestOf,
+  RunRequest,
   TabletResponse,
   TabletWork,
   TransactionId,
@@ -60,7 +61,7 @@ export interface FlushCommand extends FlushRequest {
   readonly busy: Uint8Array | undefined;
 }
 
-export type RunCommand = FlushCommand | RequestOf<"discard" | "seal-run" | "resolve-run">;
+export type RunCommand = FlushCommand | Exclude<RunRequest, FlushRequest>;
 
 /** Identifies a merge of two neighbours: a timestamp taken for it, so later merges have higher ids. */
 export type MergeId = Timestamp;

@@ -47,6 +47,7 @@ import { containsKey, containsKeys, containsRange, singleKeyRange } from "../../
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { keyOfName } from "../key-name.ts";
 import { LeaderRuns } from "../runs/leader-runs.ts";
+import { findPrepared } from "../runs/prepared-runs.ts";
 import { sealedWriter } from "../runs/run-records.ts";
 import { type Checksums, portableChecksums } from "../runs/run-rows.ts";
 import type {
@@ -267,9 +268,15 @@ export class TabletLeader {
         return this.#flush(id, request, nowMs);
       case "discard":
       case "seal-run":
+      case "mark-prepared":
       case "resolve-run":
         if (!containsRange(this.#state.range, request.range)) return this.#respond(id, this.#wrongTablet());
         return this.#propose(id, request, request);
+      case "prepare-run":
+        return this.#prepareRun(id, request);
+      case "find-prepared":
+        if (!containsRange(this.#state.range, request.range)) return this.#respond(id, this.#wrongTablet());
+        return this.#respond(id, { type: "prepared-runs", runs: findPrepared(this.#state, request.range) });
       case "clear-range":
         if (!containsRange(this.#state.range, request.range)) return this.#respond(id, this.#wrongTablet());
         // clear-range/after-horizon
@@ -450,6 +457,13 @@ export class TabletLeader {
     else this.#propose(id, request, { ...request, term: this.#term, busy: verdict.busy });
   }
 
+  #prepareRun(id: number, request: RequestOf<"prepare-run">): void {
+    if (!containsRange(this.#state.range, request.range)) return this.#respond(id, this.#wrongTablet());
+    const rejection = this.#runs.lockedRead(request, (own, span) => this.#locks.heldByOthers(own, span));
+    if (rejection === undefined) this.#propose(id, request, request);
+    else this.#respond(id, rejection);
+  }
+
   // The log
 
   #propose(id: number, request: TabletRequest, command: TabletCommand<Write>): void {
@@ -496,6 +510,8 @@ export class TabletLeader {
         if (result.type === "done") this.#afterSplit();
         return;
       case "flush":
+      case "prepare-run":
+      case "mark-prepared":
       case "forbid":
       case "collect":
       case "scrub":
@@ -584,6 +600,10 @@ export class TabletLeader {
         for (const lost of this.#inFlight.overtaken(sequence)) this.#neverApplied(lost.transaction);
         if (outcome.result.type === "undecided" && request.type === "decide")
           return this.#respond(id, this.#recordResponse(transaction, request.anchor, nowMs));
+        if (outcome.result.type === "undecided" && request.type === "mark-prepared")
+          return this.#respond(id, this.#recordResponse(transaction, request.range.from, nowMs));
+        if (outcome.result.type === "forgotten" && request.type === "mark-prepared")
+          return this.#respond(id, FORBIDDEN);
         // The record is permanently deleted. After `unknown` the caller would retry indefinitely.
         if (outcome.result.type === "forgotten" && request.type === "decide") return this.#respond(id, FORBIDDEN);
         return this.#reject(id, request, responseFor(outcome.result));

@@ -363,12 +363,15 @@ export class TabletServer {
     const isLocking = type === "lock" || type === "locked-read" || type === "try-locks";
     if (type === "lock") this.lockGate.exemptIfLease(request, nowMs);
     if (isLocking && !this.lockGate.admits(request.transaction, nowMs)) return this.#calls.respond(call, GATE_CLOSED);
-    if (isLocking || type === "watch" || type === "flush") this.#tickWithin(LOCK_TICK_MS, nowMs);
+    if (isLocking || type === "watch" || type === "flush" || type === "prepare-run")
+      this.#tickWithin(LOCK_TICK_MS, nowMs);
     if (type === "watch") this.#calls.wait(call); // so that the leader is notified when the caller times out
     // A watch is only a hint, and a proof for each would keep the group from becoming quiescent. A watcher at a deposed
     // leader learns of the change as soon as that leader does.
     if (type === "read" || type === "scan" || type === "scan-ranges" || type === "compute" || type === "validate")
       this.#prove(leader, call);
+    else if (type === "find-prepared" || type === "inquire")
+      this.#prove(leader, call); // prepared/always-found
     else this.#step(leader, { type: "request", id, request, nowMs });
   }
 

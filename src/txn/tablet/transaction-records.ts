@@ -6,9 +6,9 @@
  *         2.2.
  *
  * - `intent`, stored under its key: a write that is prepared and not resolved.
- * - `record`, stored under the transaction's id at its anchor: STAGING, COMMITTED or ABORTED. An ABORTED record may
- *   exist for a transaction that never prepared here: recovery writes it as a tombstone. The tablet's metadata is under
- *   `HEAD_ROW`; merges are in `merge-records.ts`.
+ * - `record`, stored under the transaction's id at its anchor: STAGING, PREPARED, COMMITTED or ABORTED. An ABORTED
+ *   record may exist for a transaction that never prepared here: recovery writes it as a tombstone. The tablet's
+ *   metadata is under `HEAD_ROW`; merges are in `merge-records.ts`.
  * - `rejection`, stored under the transaction's id: attempts up to this one are never prepared here.
  */
 
@@ -17,9 +17,10 @@ import { putTimestamp, TIMESTAMP_BYTES, TIMESTAMP_ZERO, type Timestamp, timestam
 import { containsKey, type KeyRange } from "../../keyspace/key-range.ts";
 import type { TabletSplit } from "../../keyspace/tablet-split.ts";
 import type { MergedRow, TabletState } from "../../keyspace/tablet-state.ts";
+import { RUN_ATTEMPT } from "../runs/run-records.ts";
 import type { Attempt, Decision, RecordState, TransactionId } from "../tablet-protocol.ts";
 import { decodeTransactionId, encodeTransactionId, transactionOfRow, transactionRow } from "../transaction-id.ts";
-import { putKeys } from "../wire-parts.ts";
+import { putKeys, putPrepared, readPrepared } from "../wire-parts.ts";
 import { type StoredValue, strengthOf } from "./stored-value.ts";
 
 export interface Intent {
@@ -90,10 +91,12 @@ export function decodeDecision(input: ByteReader): Decision {
 export const ABORTED: Decision = { type: "aborted" };
 
 const STAGING = 2;
+const PREPARED = 3;
 
 function encodeRecord({ anchor, state }: TransactionRecord): Uint8Array {
   const out = new ByteWriter(32 + anchor.length).bytes(anchor);
-  if (state.type !== "staging") encodeDecision(out, state);
+  if (state.type === "prepared") putPrepared(out.u8(PREPARED), state);
+  else if (state.type !== "staging") encodeDecision(out, state);
   else putKeys(out.u8(STAGING).varint(state.attempt).u53(state.at), state.keys);
   return out.finish();
 }
@@ -101,6 +104,8 @@ function encodeRecord({ anchor, state }: TransactionRecord): Uint8Array {
 function decodeRecord(bytes: Uint8Array): TransactionRecord {
   const input = new ByteReader(bytes);
   const anchor = input.bytes().slice();
+  if (bytes[input.offset] === PREPARED)
+    return { anchor, state: readPrepared(new ByteReader(new Uint8Array(bytes.subarray(input.offset + 1)))) };
   if (bytes[input.offset] !== STAGING) return { anchor, state: decodeDecision(input) };
   input.u8();
   const attempt = input.varint();
@@ -183,18 +188,22 @@ function mergeMetadata(state: TabletState, theirs: TabletMetadata): void {
   setMetadata(state, { ...ours, forgotten, read });
 }
 
-/** Deletes records and rejections of transactions that began before `before`. */
+/** Deletes records and rejections of transactions that began before `before`, except those in `isNeeded`. */
 export function forgetBefore(state: TabletState, before: Timestamp): void {
   const to = new Uint8Array(TIMESTAMP_BYTES);
   putTimestamp(to, 0, before);
   const range: KeyRange = { from: TRANSACTIONS.from, to };
   for (const space of ["record", "rejection"] as const) {
-    for (const [name] of [...state.rows(space, range)]) {
+    for (const [name, bytes] of [...state.rows(space, range)]) {
       if (transactionOfRow(name) === undefined) throw new BytesError("a row that belongs to no transaction");
-      state.setRow(space, name, undefined);
+      if (space === "rejection" || !isNeeded(decodeRecord(bytes), before)) state.setRow(space, name, undefined);
     }
   }
 }
+
+/** prepared/record-outlives-runs */
+const isNeeded = ({ state }: TransactionRecord, before: Timestamp): boolean =>
+  state.type === "prepared" || (state.type === "committed" && state.attempt === RUN_ATTEMPT && state.at >= before);
 
 /**
  * Which half of a split tablet gets a row. A record goes where its anchor is. A rejection goes to both halves, because

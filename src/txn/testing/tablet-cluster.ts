@@ -86,7 +86,7 @@ export class TabletClusterNode {
     this.#sharedEngine = new SharedEngine(parts.engine);
     this.link = new DirectLink(cluster, this);
     this.timestamps = cluster.timestampsOn(ports.clock);
-    this.recoveries = new RecoveryDriver({ link: this.link, clock: ports.clock, observer: ports.observer });
+    this.recoveries = new RecoveryDriver({ ...ports, link: this.link, timestamps: this.timestamps });
   }
 
   /** Sends a request from this node to the leader of the tablet with `key`. */
