@@ -40,6 +40,7 @@ const slow: readonly string[] = [
   "src/backup/format/directory-target.test.ts",
   "src/backup/restore/restore.test.ts",
   "src/sql/restore/sql-restore.test.ts",
+  "src/sql/session/prepared-transactions.test.ts",
   "src/backup/{etcd-file,recovered-node,restored-keyspace,restored-node,saved-files,saved-inodes}.test.ts",
   "src/cli/commands/{completion,fs,keyspace}.test.ts",
   "src/cli/dev/cluster.test.ts",

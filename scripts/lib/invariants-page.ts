@@ -161,6 +161,8 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "node/tablets": ["test/sim/keyspace.test.ts"],
   txn: ["test/sim/txn/seeds.test.ts", "test/sim/txn/failure-matrix.test.ts", "test/sim/txn/traps.test.ts"],
   "txn/tablet/tablet-merge.ts": ["test/sim/txn/merge.test.ts", "test/sim/txn/seeds.test.ts"],
+  "txn/runs/prepared-runs.ts": ["test/sim/prepared-transactions.test.ts"],
+  "txn/runs/finish-prepared.ts": ["test/sim/prepared-transactions.test.ts"],
   database: ["src/database/database.test.ts"],
   "sql/buckets": ["src/server/sql-buckets.test.ts"],
   "sql/utility/copy-files.ts": ["src/server/sql-buckets.test.ts"],

@@ -18,6 +18,7 @@ export interface SettingValues {
   readonly "scrub.mib_per_second": number;
   /** −1: off. */
   readonly "sql.log_min_duration_statement": number;
+  readonly "sql.max_prepared_transactions": number;
 }
 
 export type SettingName = keyof SettingValues;
@@ -58,6 +59,11 @@ export const clusterSettings: { readonly [Name in SettingName]: Setting<SettingV
     min: "0",
     max: "1d",
     description: "SQL statements that run at least this long are logged",
+  }),
+  "sql.max_prepared_transactions": choiceSetting({
+    default: 100,
+    values: [0, 10, 100, 1_000],
+    description: "how many transactions may wait for COMMIT PREPARED; 0 disables PREPARE TRANSACTION",
   }),
 };
 

@@ -61,6 +61,15 @@ test("sql-files/with-commit: a file of several parts appears with its row, and a
   await vi.waitFor(async () => expect(await blobs()).toBe(0), WAIT);
 });
 
+test("sql-prepared/self-contained: PREPARE TRANSACTION rolls back files and saga calls", async () => {
+  const session = await node.connectSql("ada");
+  for (const call of ["put_file('invoices/prepared', 'x')", "start('echo')"])
+    expect(await stateOf(session.query(`begin; select althing.${call}; prepare transaction 'x'`)), call).toBe("0A000");
+  expect((await session.query("table pg_prepared_xacts")).rows).toEqual([]);
+  await session.end();
+  await vi.waitFor(async () => expect(await blobs()).toBe(0), WAIT);
+});
+
 test("savepoints, triggers and exception blocks", async () => {
   await client.sql.exec(`
     create table notes (name text primary key, body text);

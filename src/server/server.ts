@@ -424,6 +424,7 @@ function dataServices(
       analyzeMs: options.node.timings.sqlAnalyzeMs,
       scanThreads: scanThreadsOf(options.node.limits),
       slowStatementMs: () => node.coordination.settings.get("sql.log_min_duration_statement"),
+      preparedMax: () => node.coordination.settings.get("sql.max_prepared_transactions"),
       counts: sqlCounts,
       catalogLeaseCounts,
       pause: () => node.store.lane.pause("a query of SQL"),

@@ -36,6 +36,7 @@ import { objectMutants } from "./objects.ts";
 import { oracleMutants } from "./oracle.ts";
 import { paxosMutants } from "./paxos.ts";
 import { plannerMutants } from "./planner.ts";
+import { preparedTransactionMutants } from "./prepared-transactions.ts";
 import { raftElections } from "./raft-elections.ts";
 import { raftLog } from "./raft-log.ts";
 import { raftMembers } from "./raft-members.ts";
@@ -71,6 +72,7 @@ export const mutants: readonly Mutant[] = [
   ...oracleMutants,
   ...txnMutants,
   ...largeTransactionMutants,
+  ...preparedTransactionMutants,
   ...readMutants,
   ...lockAndBatchMutants,
   ...plannerMutants,

@@ -349,6 +349,11 @@ export const testedFeatures: readonly TestedFeature[] = [
     file: "src/protocols/pg/driver-errors.test.ts",
     title: "reports errors of every phase, timeouts and cancellation",
   },
+  {
+    name: "PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED",
+    file: "test/sim/prepared-transactions.test.ts",
+    title: "lists that grow through prepared transactions",
+  },
   { name: "pipelining, and recovery at Sync", file: connection, title: "takes back what came since the last Sync" },
   {
     name: "passwords (SCRAM-SHA-256)",

@@ -81,6 +81,8 @@ export interface SqlServerOptions {
   readonly analyzeMs?: number;
   /** Returns the current default of `log_min_duration_statement`. Default -1: no statement is logged. */
   readonly slowStatementMs?: () => number;
+  /** Returns the current `max_prepared_transactions`. Default: that of the cluster setting. */
+  readonly preparedMax?: () => number;
   readonly batchSizes?: BatchSizes;
   /** The size of a page of a change log. For tests. */
   readonly changePages?: PageLimits;

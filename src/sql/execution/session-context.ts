@@ -117,8 +117,8 @@ export interface SessionContext {
   readonly isInBlock: boolean;
   /** Returns the open transaction, or starts one for the next statements. */
   begin(isExplicit?: boolean): TransactionBlock;
-  /** Ends the transaction. Rethrows a commit error; the transaction has ended in that case too. */
-  commit(): MaybePromise<"committed" | "rolled-back">;
+  /** Ends the transaction, even if it throws. With `gid`, it is only prepared under that identifier. */
+  commit(gid?: string): MaybePromise<"committed" | "rolled-back">;
   rollBack(): void;
   /** SET TRANSACTION ISOLATION LEVEL or AS OF SYSTEM TIME before the first query. */
   restartBlock(level: IsolationLevel, past?: PastSnapshot): void;
@@ -219,6 +219,8 @@ export interface StatementServices {
   binding(text: string): Promise<Binding>;
   /** Runs DDL in the session's transaction. `work` may be called again. Error positions refer to `statement`. */
   define<T>(statement: ParsedStatement, work: (ddl: DdlContext) => Promise<T>): Promise<T>;
+  /** Makes the session's follower reads include what this node has committed so far. */
+  catchUp(): void;
   /** DISCARD TEMP. */
   discardTemporary(): Promise<void>;
   /** Changes rows in a separate READ COMMITTED transaction. `work` is retried after a conflict. */

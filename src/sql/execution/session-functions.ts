@@ -242,6 +242,9 @@ const all: readonly SessionFunction[] = [
     return signalSession(owner, Number(id), "terminate");
   }),
   define("txid_current()", "int8", ({ block }) => block.startedAt),
+  ...["txid_current_if_assigned()", "pg_current_xact_id_if_assigned()"].map((signature) =>
+    define(signature, "int8", ({ block }) => (block.hasEffects ? block.startedAt : null)),
+  ),
   define("pg_get_serial_sequence(text,text)", "text", ({ environment, catalog }, tableName, columnName) => {
     const table = catalog.tableOf(environment.names.oidOf("regclass", textOf(tableName)) ?? 0);
     if (table === undefined) throw new SqlError("42P01", `relation "${textOf(tableName)}" does not exist`);

@@ -27,7 +27,7 @@ import type { RoleRules, SessionSettings } from "../state/settings.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 
 interface RoleSession {
-  readonly services: Pick<RoleRules, "slowStatementMs"> & { readonly askPeers?: AskPeers | undefined };
+  readonly services: Pick<RoleRules, "slowStatementMs" | "preparedMax"> & { readonly askPeers?: AskPeers | undefined };
   readonly database: SqlDatabase;
   settings: SessionSettings;
   readonly block: TransactionBlock | undefined;
@@ -39,6 +39,7 @@ export class SessionRoles implements RoleRules, RoleClient {
   /** The user who logged in. */
   readonly login: string;
   readonly slowStatementMs: RoleRules["slowStatementMs"];
+  readonly preparedMax: RoleRules["preparedMax"];
   readonly #session: RoleSession;
   readonly #store: SqlRoleStore;
   readonly #implicitUser: string | undefined;
@@ -56,6 +57,7 @@ export class SessionRoles implements RoleRules, RoleClient {
     this.#store = store;
     this.login = login;
     this.slowStatementMs = session.services.slowStatementMs;
+    this.preparedMax = session.services.preparedMax;
     // A guest may choose any name. With that of a role from CREATE ROLE, it is that role.
     const { client = "node" } = session.permissions ?? {};
     const isRole =

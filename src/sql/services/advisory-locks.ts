@@ -259,6 +259,11 @@ export class AdvisoryLocks implements SessionWaits {
     return isExplicit ? runAndEnd(this.#forStatement(), (reader) => this.#verify(reader, false)) : undefined;
   }
 
+  /** Before PREPARE TRANSACTION. It locks no claim, because the prepared transaction would keep that lock. */
+  async verify(): Promise<void> {
+    if (this.#held.size > 0) await runAndEnd(this.#forStatement(), (reader) => this.#verify(reader, false));
+  }
+
   async #verify(transaction: SqlTransaction, locks: boolean): Promise<void> {
     const missing = await missingClaims(transaction, [...this.#held.values()], locks);
     const lost = missing.find((held) => this.#held.get(nameOf(held)) === held);

@@ -233,11 +233,11 @@ export class Session implements SqlSession, SessionContext {
     this.#otherTransaction = transaction;
   }
 
-  commit(): MaybePromise<"committed" | "rolled-back"> {
-    return runCoroutine(this.#commit());
+  commit(gid?: string): MaybePromise<"committed" | "rolled-back"> {
+    return runCoroutine(this.#commit(gid));
   }
 
-  *#commit(): Coroutine<"committed" | "rolled-back"> {
+  *#commit(gid: string | undefined): Coroutine<"committed" | "rolled-back"> {
     const block = this.#block;
     if (block === undefined) {
       this.#closeUnheld();
@@ -248,7 +248,7 @@ export class Session implements SqlSession, SessionContext {
       return "rolled-back";
     }
     try {
-      yield* this.runner.commit(block);
+      yield* this.runner.commit(block, gid);
     } catch (error) {
       this.rollBack();
       throw error;

@@ -60,6 +60,7 @@ import { type Prepared, runOfRows, type StatementRun } from "../state/portal.ts"
 import type { TransactionBlock } from "../state/transaction-block.ts";
 import { type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import { checkAloneInPast } from "../utility/as-of.ts";
+import { prepareTransaction } from "../utility/prepared-transactions.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { BufferedRows } from "./buffered-rows.ts";
@@ -480,9 +481,10 @@ export class StatementRunner implements StatementServices {
     });
   }
 
-  *commit(block: TransactionBlock): Coroutine<void> {
+  *commit(block: TransactionBlock, gid?: string): Coroutine<void> {
     const { services, database } = this.session;
     if (block.hasDeferredWork) yield* awaited(this.constraints.beforeCommit(block));
+    if (gid !== undefined) return yield* awaited(prepareTransaction(this.session, block, gid));
     const actions = runCommitActions(this, block);
     if (actions !== undefined) yield* awaited(actions);
     const { notifications, channels, sagaWrites, files } = block.state;
@@ -519,6 +521,10 @@ export class StatementRunner implements StatementServices {
   async parse(text: string): Promise<readonly ParsedStatement[]> {
     const parsed = await parseText(this.session, text, false);
     return Array.from({ length: parsed.count }, (_, i) => parsed.at(i));
+  }
+
+  catchUp(): void {
+    this.#followerReads.catchUp();
   }
 
   discardTemporary(): Promise<void> {

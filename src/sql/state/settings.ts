@@ -66,6 +66,8 @@ const SLOW_LOG = "log_min_duration_statement";
 const restrictedKeys: readonly string[] = ["session_replication_role", "max_slot_wal_keep_size", SLOW_LOG];
 /** The value of `SLOW_LOG` while it follows the cluster setting, which can change during the session. */
 const FROM_CLUSTER = "";
+/** Always follows its cluster setting. */
+const PREPARED_MAX = "max_prepared_transactions";
 
 const reported = { isReported: true };
 const fixed = { isReadOnly: true };
@@ -152,7 +154,7 @@ const definitions: readonly Definition[] = [
   define("max_connections", integer(1, 262_143), "10000", "Connections of one node, of all protocols.", fixed),
   define("max_identifier_length", integer(0, INT_MAX), "63", "Longer names are truncated.", fixed),
   define("max_index_keys", integer(32, 32), "32", "Columns of an index.", fixed),
-  define("max_prepared_transactions", integer(0, 0), "0", "PREPARE TRANSACTION is not supported.", fixed),
+  define(PREPARED_MAX, integer(0, 1_000), "100", "Prepared transactions of the cluster.", fixed),
   define("max_replication_slots", integer(32, 32), "32", "Replication slots of one database.", fixed),
   define("max_slot_wal_keep_size", integer(1, INT_MAX, "kB"), "1048576", "The size limit of new replication slots."),
   define("password_encryption", text, "scram-sha-256", "Always scram-sha-256."),
@@ -264,6 +266,7 @@ export interface RoleRules {
   readonly defaults?: readonly (readonly [name: string, value: string])[];
   /** The cluster's current default of `log_min_duration_statement`. Default -1. */
   readonly slowStatementMs?: (() => number) | undefined;
+  readonly preparedMax?: (() => number) | undefined;
 }
 
 /** They are assigned only together, and RESET ALL leaves them. */
@@ -352,6 +355,7 @@ export class SessionSettings {
     const cached = this.#cache.get(name);
     if (cached !== undefined) return cached;
     if (keyOf(name) === SLOW_LOG) return String(this.slowStatementMs);
+    if (keyOf(name) === PREPARED_MAX) return String(this.#state.rules.preparedMax?.() ?? this.#find(name));
     const value = this.#find(name);
     if (this.#cache.size < CACHE_MAX) this.#cache.set(name, value);
     return value;

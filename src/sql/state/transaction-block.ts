@@ -91,7 +91,7 @@ const CHANNEL_BYTES = 50;
 /** txn-block/failed-state. Whether a failed transaction accepts the statement. */
 export function endsFailure({ node }: ParsedStatement): boolean {
   const kind = "TransactionStmt" in node ? node.TransactionStmt.kind : undefined;
-  return kind === "TRANS_STMT_COMMIT" || kind === "TRANS_STMT_ROLLBACK" || kind === "TRANS_STMT_ROLLBACK_TO";
+  return /^TRANS_STMT_(COMMIT|ROLLBACK|ROLLBACK_TO|PREPARE)$/.test(kind ?? "");
 }
 
 export class TransactionBlock {
@@ -156,6 +156,19 @@ export class TransactionBlock {
   /** True if there is state other than rows that a rollback would undo: settings, notifications, the catalog. */
   get hasChanged(): boolean {
     return this.state !== this.#first;
+  }
+
+  /** True if it has created, changed or dropped a temporary object. */
+  get hasChangedTemporary(): boolean {
+    const [before, now] = [this.#first.temporary.objects, this.state.temporary.objects];
+    return before.size !== now.size || [...now].some(([oid, object]) => before.get(oid) !== object);
+  }
+
+  /** True if a commit would have an effect outside the session. */
+  get hasEffects(): boolean {
+    const { notifications, sagaWrites, files, draft, roles } = this.state;
+    const hasDeferred = notifications.length > 0 || (sagaWrites ?? files ?? draft ?? roles) !== undefined;
+    return this.transaction.hasWritten || hasDeferred;
   }
 
   countChanges(storage: number, changed: number, grown: number): void {

@@ -51,6 +51,12 @@ export function tableRange(storage: number): KeyRange {
 /** Storage ids count up from 1, and stay below this. */
 const CHUNK_STORAGES = 0x4000_0000;
 
+/** The rows and index entries of all tables. */
+export const ALL_STORAGES: { readonly from: Uint8Array; readonly to: Uint8Array } = {
+  from: storagePrefix(CATALOG_STORAGE + 1),
+  to: storagePrefix(CHUNK_STORAGES),
+};
+
 /** All chunks of the rows in a storage. */
 export const chunkRange = (storage: number): KeyRange => storageRange(CHUNK_STORAGES + storage);
 

@@ -23,6 +23,7 @@ import type {
   PlainRead,
   PlainTransaction,
   PlainWrite,
+  Preparation,
   ReadResponse,
   StepResult,
   TransactionOutcome,
@@ -31,7 +32,7 @@ import type {
 } from "../../txn/transaction-service.ts";
 import type { Budget } from "../budget/budget.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
-import { SqlError } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { type BatchSizes, defaultBatchSizes } from "./batch-sizes.ts";
 import type { HeldLease, LeaseHold } from "./lease-hold.ts";
 import { PrefetchReaders, ScanPrefetcher } from "./scan-prefetcher.ts";
@@ -294,23 +295,39 @@ export class SqlTransaction {
     return this.#notify("committed");
   }
 
-  async #commit(): Promise<void> {
+  /** SERIALIZABLE: the ranges that were read, ascending. */
+  get readRanges(): readonly KeyRange[] {
+    return this.#begun?.readRanges?.() ?? [];
+  }
+
+  /** In place of `commit`, with the same errors. The transaction has locked its name. It stays in doubt here. */
+  prepare(preparation: Preparation): Promise<void> {
+    assert(this.#onEnded === undefined, "nothing in this process waits for the end of a prepared transaction");
+    return this.#commit(preparation);
+  }
+
+  get hasListener(): boolean {
+    return this.#onEnded !== undefined;
+  }
+
+  async #commit(preparation?: Preparation): Promise<void> {
     if (this.#carrier !== undefined) await this.#carrier;
     if (this.#lost !== undefined) throw this.#lost;
     const writes = this.#takeWrites();
     const plain = this.#plain;
+    if (preparation !== undefined && plain.prepare === undefined) throw notSupported("PREPARE TRANSACTION here");
     this.#end();
     this.#isInDoubt = true;
     let outcome: TransactionOutcome;
     try {
-      outcome = await plain.commit(writes);
+      outcome = await ((preparation && plain.prepare?.(writes, preparation)) ?? plain.commit(writes));
     } catch (error) {
       void this.#notify("unknown");
       throwAsSql(error);
     } finally {
       this.#leaseHold?.end();
     }
-    this.#isInDoubt = outcome.type === "unknown";
+    this.#isInDoubt = outcome.type === "unknown" || (outcome.type === "committed" && preparation !== undefined);
     if (this.#onEnded !== undefined)
       await this.#notify(outcome.type === "committed" || outcome.type === "unknown" ? outcome.type : "rolled-back");
     if (outcome.type !== "committed") throw outcomeError(outcome, this.#level === "serializable");

@@ -5,6 +5,7 @@
 import { oidOfRole } from "../../access/role-oids.ts";
 import type { LockReport, SessionReport } from "../contract/activity.ts";
 import { accessTo, askCluster } from "../execution/cluster-activity.ts";
+import { ownerOfPrepared, preparedTransactions } from "../execution/prepared-lookup.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
 import { wallMicros } from "../execution/wall-micros.ts";
 import { hashOf } from "../values/comparison.ts";
@@ -125,6 +126,18 @@ const preparedRows = ({ execution: { owner } }: SystemCall): readonly SystemRow[
       from_sql: sqlText !== undefined,
     }));
 
+/** As in PostgreSQL, the owner is null once its role is dropped. */
+const preparedTransactionRows = async ({ execution: { owner } }: SystemCall): Promise<readonly SystemRow[]> =>
+  (await preparedTransactions(owner))
+    .filter(({ databaseName }) => owner.roles.mayConnectTo(databaseName))
+    .map((prepared) => ({
+      transaction: xidOf(prepared.transaction),
+      gid: prepared.gid,
+      prepared: timestampOf(prepared.preparedAtMs),
+      owner: ownerOfPrepared(owner, prepared),
+      database: prepared.databaseName,
+    }));
+
 const cursorRows = ({ execution: { owner } }: SystemCall): readonly SystemRow[] =>
   Array.from(owner.portals.values(), ({ name, prepared, declared, isHeld }) => ({
     name,
@@ -150,6 +163,7 @@ export const activityPart: SystemPart = {
     pg_stat_ssl: async (call) => (await sessionsOf(call)).filter((it) => isVisible(call.execution, it)).map(sslRow),
     pg_stat_database: databaseRows,
     pg_prepared_statements: preparedRows,
+    pg_prepared_xacts: preparedTransactionRows,
     pg_cursors: cursorRows,
   },
   functions: [

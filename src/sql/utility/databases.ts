@@ -14,6 +14,7 @@ import { changeOwnSubscribers, removeSlot } from "../feed/subscribers.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
 import { copyDatabase } from "./copy-database.ts";
+import { checkNotPrepared } from "./prepared-transactions.ts";
 
 /** How long DROP DATABASE waits for the sessions of clients that are disconnecting. */
 const DISCONNECT_MS = 1_000;
@@ -95,6 +96,7 @@ export async function dropDatabase(
   }
   const authority = authorityIn(session, database);
   if (!authority.managesDatabase) authority.requireOwner(ownedDatabase(database));
+  await checkNotPrepared(session, database); // before FORCE ends a session
   // FORCE is the only option.
   const terminated = options.length > 0 ? await sessionsIn(session, database.oid, 0) : [];
   for (const other of terminated) checkSignal(session, other, "terminate");
@@ -105,6 +107,7 @@ export async function dropDatabase(
       detail: `There ${others === 1 ? "is 1 other session" : `are ${others} other sessions`} using the database.`,
     });
   }
+  await checkNotPrepared(session, database); // a session may have prepared before it ended
   const dropSlots = (change: CatalogChange): void => {
     for (const slot of slotsOf(change.catalog)) removeSlot(change, slot);
   };

@@ -31,6 +31,7 @@ import { createDatabase, dropDatabase } from "./databases.ts";
 import { explainStatement } from "./explain-utility.ts";
 import { lockTables } from "./lock-table.ts";
 import { deallocate, execute, prepare } from "./prepared-statements.ts";
+import { finishPrepared } from "./prepared-transactions.ts";
 import { refreshMaterializedView } from "./refresh.ts";
 
 const done = (tag: string): StatementRun => ({ type: "done", tag });
@@ -159,7 +160,7 @@ function nameOfStatement(node: Node): string {
 // Transactions
 
 function* controlTransaction(session: SessionContext, statement: TransactionStmt): Coroutine<StatementRun> {
-  const { kind, savepoint_name: name = "", chain } = statement;
+  const { kind, savepoint_name: name = "", gid = "", chain } = statement;
   if (chain === true) return yield* awaited(endAndChain(session, kind === "TRANS_STMT_COMMIT"));
   switch (kind) {
     case "TRANS_STMT_BEGIN":
@@ -192,8 +193,13 @@ function* controlTransaction(session: SessionContext, statement: TransactionStmt
       session.advisoryLocks.unpin(session.block?.state.advisoryPins ?? 0);
       session.report(); // settings roll back too
       return done("ROLLBACK");
+    case "TRANS_STMT_PREPARE":
+      if (session.block?.isExplicit !== true) warn(session, "25P01", "there is no transaction in progress");
+      if (!session.isInBlock) return done("ROLLBACK");
+      session.begin();
+      return done((yield* awaited(session.commit(gid))) === "committed" ? "PREPARE TRANSACTION" : "ROLLBACK");
     default:
-      throw notSupported("PREPARE TRANSACTION");
+      return done(yield* awaited(finishPrepared(session, gid, kind === "TRANS_STMT_COMMIT_PREPARED")));
   }
 }
 

@@ -45,7 +45,24 @@ export interface SqlTally {
   definitions: number;
 }
 
-export function sqlLoad({ seed, level, repeatChance }: LoadOptions): Load & { readonly tally: SqlTally } {
+/** Runs `work` in a session, and ends the transaction that it leaves open. */
+export type Ending = <R>(
+  client: Client,
+  work: (session: SqlSession) => Promise<R>,
+) => Promise<{ readonly end: End; readonly value?: R }>;
+
+export const committing: Ending = (client, work) =>
+  inSession(client, async (session) => {
+    const value = await work(session);
+    await rowsOf(session, "commit");
+    return value;
+  });
+
+/** `ddlTimeout`: the `lock_timeout` of DDL. */
+export function sqlLoad(
+  { seed, level, repeatChance }: LoadOptions,
+  { ending = committing, ddlTimeout }: { readonly ending?: Ending; readonly ddlTimeout?: string } = {},
+): Load & { readonly tally: SqlTally } {
   const workload = new TxnWorkload({ seed: seed + 2, keys: 5, maxWritesPerKey: 24, repeatChance });
   const history = new TransactionHistory<AppendOp>();
   const keys = new Set<string>();
@@ -58,7 +75,7 @@ export function sqlLoad({ seed, level, repeatChance }: LoadOptions): Load & { re
   const run = async (client: Client, plan: readonly PlannedOp[]): Promise<End> => {
     const id = history.begin(processes.get(client.number) ?? client.number);
     const ways = plan.map(() => client.random.below(3));
-    const { end, value } = await inSession(client, async (session) => {
+    const { end, value } = await ending(client, async (session) => {
       const done: AppendOp[] = [];
       await rowsOf(session, `begin isolation level ${level.replace("-", " ")}`);
       for (const [i, op] of plan.entries()) {
@@ -69,7 +86,6 @@ export function sqlLoad({ seed, level, repeatChance }: LoadOptions): Load & { re
           done.push({ type: "append", key: op.key, value: op.value });
         }
       }
-      await rowsOf(session, "commit");
       return done;
     });
     const written = plan.flatMap((op): AppendOp[] =>
@@ -98,7 +114,10 @@ export function sqlLoad({ seed, level, repeatChance }: LoadOptions): Load & { re
         return made.end;
       }
       if (client.random.chance(DDL_CHANCE)) {
-        const { end } = await inSession(client, (session) => rowsOf(session, client.random.pick(definitions)));
+        const { end } = await inSession(client, async (session) => {
+          if (ddlTimeout !== undefined) await rowsOf(session, `set lock_timeout = '${ddlTimeout}'`);
+          await rowsOf(session, client.random.pick(definitions));
+        });
         if (end === "committed") tally.definitions++;
         return end;
       }
