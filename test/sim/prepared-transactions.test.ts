@@ -94,7 +94,7 @@ test("prepared/stays, prepared/holds-reads, prepared/horizon-passes: splits, a m
   const faults = [1, 2, 3, 4].map(
     (node) => ({ type: "crash", atMs: 12_000, node, mode: "power", downMs: 1_000 }) as const,
   );
-  await story({ nodes: 4, faults, tuning: { controller }, durationMs: 30_000 }, async (client, until) => {
+  await story({ nodes: 4, faults, tuning: { controller }, durationMs: 26_000 }, async (client, until) => {
     await createTables(client);
     await split(client, storagePrefix(9));
     const work = "select from a where id = 2 for update; update a set v = 1 where id = 1; select from b";
@@ -104,7 +104,7 @@ test("prepared/stays, prepared/holds-reads, prepared/horizon-passes: splits, a m
     await withAdmin(client, async (admin) => {
       await admin.move(await tabletOf(admin, tableRange(2).from), [2, 3, 4].map(nodeId));
     });
-    await until(25_000);
+    await until(20_000);
 
     const [{ transaction } = {}] = await withAdmin(client, (admin) => admin.transactions());
     assert(transaction !== undefined, "the tablets list the transaction");
@@ -135,7 +135,7 @@ test.each([
     (it: TabletRequest, key: Uint8Array) => it.type === "resolve-run" && key[4] === 2,
   ],
 ])("%s", async (_, matches) => {
-  await story({ ...swallowing(matches), durationMs: 25_000 }, async (client) => {
+  await story({ ...swallowing(matches), durationMs: 15_000 }, async (client) => {
     await createTables(client);
     await split(client, storagePrefix(2));
     expect(await sql(client, 1, UPDATE_BOTH)).toBe("");
@@ -146,6 +146,8 @@ test.each([
       await rowsOf(session, "commit prepared 'x'");
     });
     await client.sleep(500);
+    // This read waits for the seals. Its snapshot may be older than the commit.
+    expect(await sql(client, 3, READ_BOTH)).toMatch(/^(0,0|1,1)$/);
     expect(await sql(client, 3, READ_BOTH)).toBe("1,1");
     expect(await sql(client, 3, "select gid from pg_prepared_xacts")).toBe("");
   });
@@ -153,14 +155,14 @@ test.each([
 
 test("prepared/record-outlives-runs: runs whose node died before the record are deleted, however old they are", async () => {
   const faults = [{ type: "crash", atMs: 10_000, node: 2, mode: "process", downMs: 500 }] as const;
-  const options = { ...swallowing(({ type }) => type === "mark-prepared"), faults, durationMs: 30_000 };
+  const options = { ...swallowing(({ type }) => type === "mark-prepared"), faults, durationMs: 22_000 };
   await story(options, async (client) => {
     await createTables(client);
     await split(client, PREPARED_NAMES.from);
     expect(await sql(client, 2, UPDATE_BOTH)).toBe("no response");
-    await client.sleep(3_000);
+    await client.sleep(10_000);
     expect(await sql(client, 1, "commit prepared 'x'")).toBe("42704");
-    expect(await sql(client, 1, `set lock_timeout = '20s'; update b set v = v + 2; ${READ_BOTH}`)).toBe("0,2");
+    expect(await sql(client, 1, waiting(`update b set v = v + 2; ${READ_BOTH}`))).toBe("0,2");
   });
 });
 
