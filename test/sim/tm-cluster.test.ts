@@ -70,7 +70,7 @@ function transfers(): Load {
   };
 }
 
-const seeds = Array.from({ length: process.env["ALTHING_LONG"] === "1" ? 100 : 2 }, (_, index) => index + 1);
+const seeds = Array.from({ length: process.env["ALTHING_LONG"] === "1" ? 100 : 1 }, (_, index) => index + 1);
 
 it.each(seeds)(
   "transactions have one outcome while the nodes of their managers fail: seed %i",

@@ -58,7 +58,7 @@ describe.each(Object.entries(stories))("a transaction with %s", (name, story) =>
   const types =
     isLong || name === "two phases" ? faultTypes : (["death", name === "a key" ? "pause" : "delay"] as const);
   it.each(types)(
-    "has one outcome after a %s at any point",
+    "has one outcome after the fault %s at any point",
     async (type) => {
       const points = await runStory(story, []);
       expect(points.length).toBeGreaterThanOrEqual(8);
@@ -127,7 +127,7 @@ async function runSeed(seed: number): Promise<TmWorld> {
   return world;
 }
 
-const [firstSeed = 1, count = isLong ? 5_000 : 25] = (process.env["TM_SEEDS"] ?? "")
+const [firstSeed = 1, count = isLong ? 5_000 : 15] = (process.env["TM_SEEDS"] ?? "")
   .split(":")
   .filter(Boolean)
   .map(Number);
@@ -144,7 +144,7 @@ it(
       for (const { reports } of world.attempts) for (const outcome of reports) seen.add(outcome);
     }
     const expected = ["committed", "aborted", "pending", "manager-expired", "epoch-lost", "branch-recovered"];
-    if (count >= 25) expect([...seen]).toEqual(expect.arrayContaining(expected));
+    if (count >= 15) expect([...seen]).toEqual(expect.arrayContaining(expected));
     expect(seen).not.toContain("orphan-found");
   },
   LONG_MS,

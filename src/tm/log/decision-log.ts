@@ -34,6 +34,7 @@ import {
   isRequestList,
   isResourceScan,
   isTime,
+  parseRecord,
   REQUESTS_MAX,
   type ResourceScan,
 } from "./records.ts";
@@ -225,8 +226,10 @@ export class DecisionLog {
 
   async #report(id: string, { epoch, name }: ManagerView): Promise<ScanReport[number]> {
     const resources: ResourceScan[] = [];
-    for await (const { record } of this.#rows.records(this.#rows.db, ["report", id, epoch], isResourceScan))
-      resources.push(record);
+    for await (const [, text] of this.#rows.db.scan({ prefix: this.#rows.key("report", id, epoch) })) {
+      const scan = parseRecord(text, isResourceScan);
+      if (scan !== undefined) resources.push(scan);
+    }
     return { epoch, manager: name, resources };
   }
 
