@@ -25,20 +25,14 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { AlthingError } from "./base/errors.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
-import {
-  type Handlers,
-  type ParticipantOptions,
-  responseOf,
-  type ServiceResponse,
-} from "./saga/participant/participant.ts";
+import { serviceHandler, warnOfError } from "./host/service-handler.ts";
+import { type Handlers, type ParticipantOptions, responseOf } from "./saga/participant/participant.ts";
 
 export { RetryLater, SagaAbort } from "./saga/failure.ts";
 export type { Barrier, Passed } from "./saga/participant/barrier.ts";
 export { mysqlBarrier, mysqlBarrierTable } from "./saga/participant/mysql-barrier.ts";
 export type { Handlers, ParticipantOptions, ServiceCall } from "./saga/participant/participant.ts";
 export { pgBarrier, pgBarrierTable } from "./saga/participant/pg-barrier.ts";
-
-const BODY_BYTES_MAX = 1_048_576;
 
 /**
  * Returns a request handler for `node:http`, Express and compatible frameworks. It reads the body itself (at most 1
@@ -50,43 +44,11 @@ export function participant<C = undefined, B = unknown>(
 ): (request: IncomingMessage, response: ServerResponse) => Promise<void> {
   checkKnownOptions("serve sagas", options, ["secret", "body", "barrier", "onError"]);
   checkKnownOptions("serve sagas", handlers, ["action", "compensate"]);
-  const { onError = warn } = options;
+  const { onError = warnOfError } = options;
   // An unset environment variable would otherwise leave the service without authentication.
   if (Object.hasOwn(options, "secret") && (options.secret ?? "") === "") {
     const next = "set it, or leave `secret` out to allow unauthenticated calls";
     throw new AlthingError("REQUEST_INVALID", `Cannot serve sagas: the secret is empty; ${next}`);
   }
-  return async (request, response) => {
-    const answer = await answerTo(request, { ...options, onError }, handlers);
-    response.writeHead(answer.status, answer.headers).end(answer.body);
-  };
-}
-
-async function answerTo<C, B>(
-  request: IncomingMessage,
-  options: ParticipantOptions<C, B>,
-  handlers: Handlers<C, B>,
-): Promise<ServiceResponse> {
-  const pieces: Buffer[] = [];
-  let size = 0;
-  for await (const piece of request as AsyncIterable<Buffer>) {
-    size += piece.length;
-    if (size > BODY_BYTES_MAX) return { status: 413, headers: { connection: "close" }, body: "" };
-    pieces.push(piece);
-  }
-  const { method = "", url = "", headers } = request;
-  // Express strips a router's mount path from `url`.
-  const original: unknown = Reflect.get(request, "originalUrl");
-  const target = typeof original === "string" ? original : url;
-  const texts = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, String(value)]));
-  return await responseOf(
-    { method, target, headers: texts, body: Buffer.concat(pieces) },
-    options,
-    handlers,
-    Date.now(),
-  );
-}
-
-function warn(error: unknown): void {
-  process.emitWarning(error instanceof Error ? error : new Error(String(error)));
+  return serviceHandler((request) => responseOf(request, { ...options, onError }, handlers, Date.now()));
 }
