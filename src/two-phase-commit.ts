@@ -24,8 +24,10 @@ import { internalDatabase } from "./database/database.ts";
 import type { Database } from "./database/database-api.ts";
 import { NodeClock } from "./host/node-clock.ts";
 import { NodeRandom } from "./host/node-random.ts";
+import { NodeOutbound } from "./host/outbound/node-outbound.ts";
 import type { Clock } from "./ports/clock.ts";
 import { type WaitOptions, waitOptionNames, withDeadline } from "./ports/deadline.ts";
+import { type HttpResource, type HttpResourceOptions, ParticipantClient } from "./tm/http/http-resource.ts";
 import { Manager } from "./tm/manager.ts";
 import type { ManagerEvent, TransactionManager } from "./tm/manager-api.ts";
 import { checkSettings, type ManagerSettings, settingNames } from "./tm/manager-settings.ts";
@@ -36,6 +38,8 @@ export { althingResource } from "./client/resources/althing-resource.ts";
 export type { SqlResourceOptions } from "./client/resources/dialect.ts";
 export { type MysqlCallbackPool, type MysqlPool, mysqlResource } from "./client/resources/mysql-resource.ts";
 export { type PostgresPool, postgresResource } from "./client/resources/postgres-resource.ts";
+export type { HttpBranch, HttpResource, HttpResourceOptions } from "./tm/http/http-resource.ts";
+export { BranchRejected, type BranchStatus } from "./tm/http/protocol.ts";
 export type { BranchView, ForgetOptions, InDoubtTransaction, ResolveOptions } from "./tm/log/log-views.ts";
 export type { Decision, HeuristicRecord, ResourceScan, ScannedBranch } from "./tm/log/records.ts";
 export type { ManagerEvent, RunOptions, RunResult, Transaction, TransactionManager } from "./tm/manager-api.ts";
@@ -94,6 +98,13 @@ export async function openTransactionManager<R extends Resources>(
   const clock = new NodeClock({ keepsAlive: true });
   return await withDeadline(clock, ACTION, options, (signal) => open(options, clock, signal));
 }
+
+/**
+ * An HTTP service as a resource; see `docs/guide/http-participants.md`. The URL may have a private address, so it must
+ * come from your configuration. Throws `AlthingError` REQUEST_INVALID for an invalid URL or option.
+ */
+export const httpResource = (url: string, options?: HttpResourceOptions): HttpResource =>
+  new ParticipantClient({ outbound: new NodeOutbound({ allowPrivate: true }), clock: new NodeClock() }, url, options);
 
 async function open<R extends Resources>(
   options: TransactionManagerOptions<R>,

@@ -1,0 +1,105 @@
+/**
+ * The branches of a participant in PostgreSQL, over the npm package `pg`.
+ * Source  PostgreSQL's documentation of INSERT: ON CONFLICT DO UPDATE locks the row, and returns its latest version.
+ */
+import { AlthingError } from "../../base/errors.ts";
+import { checkKnownOptions } from "../../base/known-options.ts";
+import type { BranchStore, StoredBranch } from "./branch-store.ts";
+
+interface Connection {
+  query(text: string, values?: unknown[]): Promise<{ readonly rows: readonly unknown[] }>;
+  release(isBroken?: boolean): void;
+  on?(event: "error", listener: () => void): unknown;
+  off?(event: "error", listener: () => void): unknown;
+}
+
+interface Pool {
+  connect(): Promise<Connection>;
+  readonly query: Connection["query"];
+}
+
+/** The `connect` method of `pg` also has an overload with a callback. */
+type ConnectionOf<P extends Pool> = P["connect"] extends { (): Promise<infer C>; (callback: never): unknown }
+  ? C
+  : Awaited<ReturnType<P["connect"]>>;
+
+const DEFAULT_TABLE = "tx_branch";
+const ENDED = "state in ('read-only', 'committed', 'rolled-back')";
+
+/** The statements that create the table of `postgresStore`. */
+export const postgresStoreTable = (table: string = DEFAULT_TABLE): string => {
+  const name = checked(table).replace(/.*\./, "");
+  return `create table if not exists ${table} (
+  xid text collate "C" primary key, state text not null, at_ms double precision not null, calls text not null
+);
+create index if not exists ${name}_open on ${table} (state, xid) where state in ('active', 'prepared');
+create index if not exists ${name}_ended on ${table} (at_ms) where ${ENDED}`;
+};
+
+/** Stores branches in a table, which `postgresStoreTable()` creates. Each participant needs its own table. */
+export function postgresStore<P extends Pool>(
+  pool: P,
+  options: { readonly table?: string } = {},
+): BranchStore<ConnectionOf<P>> {
+  checkKnownOptions("create a branch store", options, ["table"]);
+  const table = checked(options.table ?? DEFAULT_TABLE);
+  if (typeof pool?.connect !== "function")
+    throw new AlthingError("REQUEST_INVALID", "Cannot create a branch store: pass a pg.Pool");
+  const upsert = `insert into ${table} values ($1, $2, 0, $3) on conflict (xid) do update set xid = excluded.xid
+    returning state, at_ms as "atMs", calls`;
+  const save = `update ${table} set state = $2, at_ms = $3, calls = $4 where xid = $1 returning 1`;
+  return {
+    update: (xid, change) =>
+      inTransaction(pool, async (connection) => {
+        const [row] = (await connection.query(upsert, [xid, "absent", ""])).rows as readonly StoredBranch[];
+        const after = await change(row?.calls === "" ? undefined : row, connection as ConnectionOf<P>);
+        if (after === undefined) return "rollback";
+        // This also fails if a handler has caught the error of a statement, after which COMMIT would roll back.
+        const { rows } = await connection.query(save, [xid, after.state, after.atMs, after.calls]);
+        if (rows.length !== 1) throw new Error("a handler has ended the transaction of its branch");
+        return "commit";
+      }),
+    list: async (state, after, limit) => {
+      const text = `select xid, at_ms as "atMs" from ${table} where state = $1 and xid > $2 order by xid limit $3`;
+      return (await pool.query(text, [state, after, limit])).rows as readonly { xid: string; atMs: number }[];
+    },
+    purge: async (beforeMs, limit) => {
+      const old = `select xid from ${table} where ${ENDED} and at_ms < $1 limit $2`;
+      const text = `delete from ${table} where xid = any(array(${old})) returning 1`;
+      return (await pool.query(text, [beforeMs, limit])).rows.length;
+    },
+    identity: async (proposed) => {
+      const [row] = (await pool.query(upsert, ["identity", "identity", proposed])).rows as readonly StoredBranch[];
+      return row?.calls ?? proposed;
+    },
+  };
+}
+
+async function inTransaction(
+  pool: Pool,
+  work: (connection: Connection) => Promise<"commit" | "rollback">,
+): Promise<void> {
+  const connection = await pool.connect();
+  // A connection that breaks between two statements must not end the process: the next statement fails too.
+  const ignore = (): void => undefined;
+  connection.on?.("error", ignore);
+  let isBroken = false;
+  try {
+    await connection.query("begin");
+    await connection.query(await work(connection));
+  } catch (error) {
+    isBroken = (await connection.query("rollback").catch(ignore)) === undefined;
+    throw error;
+  } finally {
+    connection.off?.("error", ignore);
+    connection.release(isBroken);
+  }
+}
+
+function checked(table: string): string {
+  if (/^[A-Za-z_]\w*(\.[A-Za-z_]\w*)?$/.test(table)) return table;
+  throw new AlthingError(
+    "REQUEST_INVALID",
+    `Cannot use the table ${table}: its name must have only letters, digits and _`,
+  );
+}
