@@ -69,6 +69,7 @@ export type {
   Action,
   Approval,
   ApprovalOptions,
+  AtomicManager,
   Attempt,
   ClusterSqlOptions,
   ForwardContext,

@@ -106,6 +106,15 @@ export interface ClusterSqlOptions<T, I> extends SqlStepOptions<T, I, Sql> {
   readonly isolation?: IsolationOption;
 }
 
+/** The part of a transaction manager (`althing/two-phase-commit`) that `ctx.atomic` uses. `X` is its transaction. */
+export interface AtomicManager<X> {
+  run<T>(
+    work: (tx: X) => T | Promise<T>,
+    options: { readonly key: string; readonly signal: AbortSignal; readonly timeoutMs: number },
+  ): Promise<{ readonly value: T }>;
+  settle(key: string, options: { readonly signal: AbortSignal }): Promise<{ readonly value: unknown } | undefined>;
+}
+
 export interface TxStepOptions<T, I> extends Omit<StepOptions<T, I>, "compensate"> {
   /**
    * Undoes the work. Its writes through `tx` take effect exactly once. It runs only if the work has committed, so
@@ -248,6 +257,17 @@ export interface SagaContext<I = unknown> extends CommonContext {
    */
   sql<T>(name: string, work: (sql: Sql) => T | Promise<T>, options?: ClusterSqlOptions<T, I>): Promise<T>;
   /**
+   * Executes a transaction of a transaction manager exactly once, atomically in all the resources that it uses. `work`
+   * may be retried, and `timeoutMs` is the deadline of each transaction. A participant's rejection, a constraint
+   * violation and an invalid value throw `SagaAbort`. A heuristic outcome parks the run.
+   */
+  atomic<T, X>(
+    name: string,
+    manager: AtomicManager<X>,
+    work: (tx: X) => T | Promise<T>,
+    options?: SqlStepOptions<T, I, X>,
+  ): Promise<T>;
+  /**
    * Calls an HTTP service as a step, and returns the response body. The request has an idempotency key, and is signed
    * if the engine has a secret for its origin. Status 409 throws `SagaAbort`, and other failures are retried;
    * `docs/guide/sagas.md` lists all statuses. `T` is an unchecked assertion by the caller.
@@ -318,6 +338,12 @@ export interface ForwardContext<P = unknown> extends CommonContext {
     name: string,
     work: (sql: Sql) => T | Promise<T>,
     options?: ForwardOptions & Pick<ClusterSqlOptions<T, unknown>, "isolation">,
+  ): Promise<T>;
+  atomic<T, X>(
+    name: string,
+    manager: AtomicManager<X>,
+    work: (tx: X) => T | Promise<T>,
+    options?: ForwardOptions,
   ): Promise<T>;
   http<T>(
     name: string,

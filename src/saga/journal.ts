@@ -256,11 +256,6 @@ export interface Journal {
     path: string,
     work: (tx: DatabaseTransaction<JsonCompatible>) => unknown,
   ): Promise<unknown>;
-  /**
-   * A write-once register of a run, which is deleted with the run. Stores `value` unless the register has one, and
-   * resolves with the stored value. Without `value` it only reads. Fails if the worker was ended.
-   */
-  memo(worker: string, run: string, name: string, value?: string): Promise<string | undefined>;
   /** A transaction on rows that all processes share: for locks and queues. */
   share<T>(work: (rows: SharedRows) => Promise<T>): Promise<T>;
   /** Like `share`, and makes the runs that `work` returns claimable in the same transaction. */

@@ -54,6 +54,7 @@ import { scaleMutants } from "./scale.ts";
 import { sqlMutants } from "./sql.ts";
 import { sqlObjectMutants } from "./sql-objects.ts";
 import { sqlSagaMutants } from "./sql-sagas.ts";
+import { tmHttpMutants } from "./tm-http.ts";
 import { threadMutants } from "./threads.ts";
 import { tlsMutants } from "./tls.ts";
 import { tmMutants } from "./tm.ts";
@@ -88,6 +89,7 @@ export const mutants: readonly Mutant[] = [
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,
   ...sqlSagaMutants,
+  ...tmHttpMutants,
   ...sagaFlowMutants,
   ...sagaApiMutants,
   ...threadMutants,

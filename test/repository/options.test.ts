@@ -17,6 +17,7 @@ import * as participant from "../../src/saga-participant.ts";
 import * as sagaTesting from "../../src/saga-testing.ts";
 import * as sim from "../../src/sim.ts";
 import * as twoPhase from "../../src/two-phase-commit.ts";
+import * as txParticipant from "../../src/two-phase-commit-participant.ts";
 import { functionsWithOptions } from "./lib/public-functions.ts";
 
 const unknown = { noSuchOption: 1 };
@@ -97,6 +98,7 @@ const { coordination } = node;
 const request = [{}, unknown];
 const forward = {
   "step sql": ["a", nothing, unknown],
+  atomic: ["a", {}, nothing, unknown],
   map: [[], nothing, unknown],
   http: ["a", "https://a.example", unknown],
 };
@@ -217,6 +219,13 @@ const probes: Probes = {
     { participant: [unknown, {}], "mysqlBarrier pgBarrier": [{}, unknown] },
     participant,
   ),
+  ...probesOf(
+    "althing/two-phase-commit/participant ",
+    { participant: [unknown, {}], "databaseStore postgresStore": [{}, unknown] },
+    txParticipant,
+  ),
+  ...probesOf("althing/two-phase-commit ", { httpResource: ["https://a.example", unknown] }, twoPhase),
+  ...probesOf("HttpResource.", { status: ["", unknown] }, twoPhase.httpResource("https://a.example")),
   ...probesOf("SagaEngine.", { start: [waiting, null, unknown], list: [unknown], fork: [run.id, unknown] }, engine),
   ...probesOf(
     "Schedules.",

@@ -254,10 +254,6 @@ export class Worker implements RunHost {
     throw new UsageError(`Cannot begin the transaction: this journal is not in an Althing cluster; ${next}`);
   }
 
-  async memo(run: string, name: string, value?: string): Promise<string | undefined> {
-    return await this.#ports.journal.memo(this.id, run, name, value);
-  }
-
   attempting(at: "begin" | "end", timeoutMs: number): void {
     this.#presence.allow(timeoutMs);
     this.#settings.onAttempt?.(at);

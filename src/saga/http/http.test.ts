@@ -160,9 +160,9 @@ it("signature/covers-request, signature/expiry: a signature is right for one req
     "its signature is wrong",
   );
   const weaker = branchSignature.sign(request, "secret", nowMs)["signature-input"]?.replace('"saga-op"', "");
-  expect(branchSignature.fault({ ...own, headers: { ...own.headers, "signature-input": weaker } }, "secret", nowMs)).toContain(
-    "does not cover",
-  );
+  expect(
+    branchSignature.fault({ ...own, headers: { ...own.headers, "signature-input": weaker } }, "secret", nowMs),
+  ).toContain("does not cover");
 });
 
 it("barrier/late-action: an action that comes after its compensation is rejected, and a repeated one has its first response", async () => {

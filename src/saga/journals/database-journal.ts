@@ -496,15 +496,6 @@ export class DatabaseJournal implements Journal {
     });
   }
 
-  async memo(worker: string, run: string, name: string, value?: string): Promise<string | undefined> {
-    return await this.#db.transaction(async (tx) => {
-      checkLive(await tx.get(key("dispatch", "worker", worker)));
-      const before = await getText(tx, key("once", run, name));
-      if (before === undefined && value !== undefined) putText(tx, key("once", run, name), value);
-      return before ?? value;
-    });
-  }
-
   async share<T>(work: (rows: SharedRows) => Promise<T>): Promise<T> {
     return await this.#db.transaction(async (tx) => await work(sharedRows(tx)));
   }

@@ -45,7 +45,6 @@ interface StoredRun {
   readonly inbox: Map<string, InboxMessage>;
   /** By slot. */
   readonly updates: Map<number, StoredUpdate>;
-  readonly memos: Map<string, string>;
   isSignaled: boolean;
   endedMs: number | undefined;
 }
@@ -262,14 +261,6 @@ export class MemoryJournal implements Journal {
     for (const number of old.slice(0, -1)) entries.delete(number); // the last one may contain the checkpoint
   }
 
-  async memo(worker: string, run: string, name: string, value?: string): Promise<string | undefined> {
-    await Promise.resolve();
-    this.#live(worker);
-    const { memos } = this.#run(run);
-    if (value !== undefined && !memos.has(name)) memos.set(name, value);
-    return memos.get(name);
-  }
-
   async purge(beforeMs: number, limit: number): Promise<boolean> {
     await Promise.resolve();
     const old = [...this.#runs.values()].filter(({ endedMs = beforeMs }) => endedMs < beforeMs).slice(0, limit);
@@ -298,7 +289,6 @@ export class MemoryJournal implements Journal {
       entries: new Map(),
       inbox: new Map(),
       updates: new Map(),
-      memos: new Map(),
       isSignaled: false,
       endedMs: undefined,
     });

@@ -82,7 +82,6 @@ class ReplayHost implements RunHost {
 
   mayBegin = (): Promise<never> => new Promise(() => undefined);
   once = (): Promise<never> => this.mayBegin();
-  memo = (): Promise<never> => this.mayBegin();
   readonly children = { child: this.mayBegin, isPending: this.mayBegin, withdraw: this.mayBegin };
 
   attempting(): void {

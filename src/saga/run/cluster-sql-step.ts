@@ -38,7 +38,7 @@ const END = "SELECT althing.end_step($1, $2, $3, $4, $5)";
 /** PostgreSQL's limit for a timeout. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 /** Invalid data, a violated constraint, and RAISE EXCEPTION. The same statement would fail again. */
-const FINAL_STATES = /^(?:2[23][0-9A-Z]{3}|P0001)$/;
+export const FINAL_STATES: RegExp = /^(?:2[23][0-9A-Z]{3}|P0001)$/;
 const TRANSACTION_ENDED = "2D000";
 const CAUSES_MAX = 8;
 

@@ -94,8 +94,6 @@ export interface RunHost {
   /** Resolves when this process certainly owns the run, and lets it begin an attempt. It may never resolve. */
   mayBegin(run: string): Promise<void>;
   once(run: string, path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown>;
-  /** As `Journal.memo`. */
-  memo(run: string, name: string, value?: string): Promise<string | undefined>;
   /** Called when an attempt starts, and when it has ended but is not recorded yet. */
   attempting(at: "begin" | "end", timeoutMs: number): void;
   /** `run` has written a checkpoint, and `next` continues from it. */
@@ -215,6 +213,10 @@ export class LiveRun implements ProgramHost {
 
   get saga(): AnySaga {
     return this.#start.saga;
+  }
+
+  get errors(): AnySaga["errors"] {
+    return this.saga.errors;
   }
 
   get placement(): Placement | undefined {
@@ -439,6 +441,10 @@ export class LiveRun implements ProgramHost {
     return this.#machine.record.chosen(path);
   }
 
+  isDone(path: string): boolean {
+    return this.#machine.record.operations.get(path)?.outcome?.type === "done";
+  }
+
   senderOf(path: string): string | undefined {
     return this.#machine.record.senders.get(path);
   }
@@ -449,10 +455,6 @@ export class LiveRun implements ProgramHost {
 
   async once(path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown> {
     return await this.#host.once(this.run, path, work);
-  }
-
-  async memo(name: string, value?: string): Promise<string | undefined> {
-    return await this.#host.memo(this.run, name, value);
   }
 
   get sqlTarget(): SqlTarget {

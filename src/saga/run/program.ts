@@ -21,6 +21,7 @@ import type {
   Action,
   Approval,
   ApprovalOptions,
+  AtomicManager,
   Attempt,
   Branches,
   BranchResults,
@@ -50,6 +51,7 @@ import { decodePayload } from "../payload.ts";
 import { type AnySaga, checkName } from "../saga.ts";
 import { patchPath } from "./announcement.ts";
 import { approvalOf } from "./approval.ts";
+import { ATOMIC_GRACE_MS, type AtomicHost, atomicStep } from "./atomic-step.ts";
 import { clusterSqlStep, type SqlStepHost } from "./cluster-sql-step.ts";
 import { httpStep } from "./http-step.ts";
 import { type JobSteps, jobFileOf } from "./job-step.ts";
@@ -74,10 +76,9 @@ export interface StepWork {
  */
 export type ConfirmWait = (path: string) => Promise<number | undefined>;
 
-export interface ProgramHost extends TxHost, SqlStepHost {
+export interface ProgramHost extends TxHost, SqlStepHost, AtomicHost {
   /** The seed of this run's random numbers. */
   readonly seed: string;
-  readonly hasPivoted: boolean;
   /** The prefix of all paths: "", or that of the last checkpoint. */
   readonly prefix: string;
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue>;
@@ -195,6 +196,29 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       const { timeoutMs = ATTEMPT_TIMEOUT_MS } = rest;
       const step = clusterSqlStep(this.#host, work, { timeoutMs, compensate, isolation });
       return this.#step(name, step.action, { ...rest, compensate: step.compensate });
+    });
+  }
+
+  atomic<T, X>(
+    name: string,
+    manager: AtomicManager<X>,
+    work: (tx: X) => T | Promise<T>,
+    options: SqlStepOptions<T, I, X> = {},
+  ): Promise<T> {
+    return checked(name, options, stepOptions, () => {
+      const doing = `do the step ${name}`;
+      const { compensate, timeoutMs = ATTEMPT_TIMEOUT_MS, ...rest } = options;
+      if (typeof manager?.run !== "function" || typeof manager.settle !== "function" || typeof work !== "function")
+        throw invalid(doing, "it needs a transaction manager and a function");
+      if (typeof timeoutMs !== "number" || !(timeoutMs > 0)) throw invalid(doing, "timeoutMs must be a number above 0");
+      checkCompensation(name, compensate);
+      const step = atomicStep(this.#host, manager, work, {
+        compensate,
+        timeoutMs,
+        maxAttempts: rest.retry?.maxAttempts,
+      });
+      const settings = { ...rest, timeoutMs: timeoutMs + ATOMIC_GRACE_MS, compensate: step.compensate };
+      return this.#step(name, step.action, settings);
     });
   }
 

@@ -111,7 +111,7 @@ export class RunMachine {
     return this.#ledger.outcomes;
   }
 
-  get record(): Pick<RunRecord, "chosen" | "senders"> {
+  get record(): Pick<RunRecord, "chosen" | "senders" | "operations"> {
     return this.#record;
   }
 

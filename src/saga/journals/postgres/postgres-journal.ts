@@ -273,12 +273,6 @@ export class PostgresJournal implements Journal {
     return await share(this.#link, work);
   }
 
-  async memo(worker: string, run: string, name: string, value?: string): Promise<string | undefined> {
-    const [row] = await this.#link.query(sql.memo, [worker, run, name, value ?? null]);
-    if (row === undefined) throw endedError();
-    return row["value"] === null ? undefined : textOf(row, "value");
-  }
-
   async trim(run: string, before: number): Promise<void> {
     await this.#link.query(sql.trim, [run, before]);
   }

@@ -308,18 +308,6 @@ export const resume: SqlStatement = statement(
 select exists (select from resumed) as is_committed`,
 );
 
-/** A memo is a row of `step` without an instance. The update returns a row that a concurrent statement has inserted. */
-export const memo: SqlStatement = statement(
-  "memo",
-  `with ${fence}, written as (
-  insert into althing_saga.step (run, instance, path, result) select $2::text, '', $3::text, $4::text from fence where $4 is not null
-  on conflict (run, instance, path) do update set result = step.result returning result
-)
-select coalesce(
-  (select result from written), (select result from althing_saga.step where run = $2 and instance = '' and path = $3)
-) as value from fence`,
-);
-
 export const purge: SqlStatement = statement(
   "purge",
   `with old as materialized (
