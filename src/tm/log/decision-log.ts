@@ -26,6 +26,7 @@ import type {
 } from "./log-views.ts";
 import {
   type Decision,
+  type EpochRecord,
   isCount,
   isDecision,
   isDecisionRecord,
@@ -34,12 +35,15 @@ import {
   isRequestList,
   isResourceScan,
   isTime,
+  parseRecord,
   REQUESTS_MAX,
   type ResourceScan,
 } from "./records.ts";
 
 export const IN_DOUBT_MAX = 1_000;
 const NOTE_CHARS_MAX = 1_000;
+/** Limits the size of a response, because a client can write large rows. */
+const EPOCHS_PER_READ = 16;
 const POLL_MS = 100;
 /** `scan` waits this long for a manager that is live. */
 const SCAN_WAIT_MS = 30_000;
@@ -167,7 +171,13 @@ export class DecisionLog {
       // A slow read returns old heartbeats
       this.#tracker.grantGrace(this.#ports.clock.monotonicMs() - startMs > 1_000 ? SESSION_TIMINGS.ttlMs : 0);
       const live = sessions.map((session) => !this.#tracker.isOverdue(session, SESSION_TIMINGS.ttlMs));
-      const epochs = await Promise.all(sessions.map(({ id }) => rows.get(snapshot, ["epoch", id], isEpochRecord)));
+      const epochs: (EpochRecord | undefined)[] = [];
+      while (epochs.length < sessions.length) {
+        const keys = sessions
+          .slice(epochs.length, epochs.length + EPOCHS_PER_READ)
+          .map(({ id }) => rows.key("epoch", id));
+        epochs.push(...(await snapshot.getMany(keys)).map((text) => parseRecord(text, isEpochRecord)));
+      }
       return sessions.flatMap(({ id, beat }, index) => {
         const epoch = epochs[index];
         if (epoch === undefined) return [];
@@ -225,8 +235,10 @@ export class DecisionLog {
 
   async #report(id: string, { epoch, name }: ManagerView): Promise<ScanReport[number]> {
     const resources: ResourceScan[] = [];
-    for await (const { record } of this.#rows.records(this.#rows.db, ["report", id, epoch], isResourceScan))
-      resources.push(record);
+    for await (const [, text] of this.#rows.db.scan({ prefix: this.#rows.key("report", id, epoch) })) {
+      const scan = parseRecord(text, isResourceScan);
+      if (scan !== undefined) resources.push(scan);
+    }
     return { epoch, manager: name, resources };
   }
 
