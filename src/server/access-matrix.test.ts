@@ -149,6 +149,8 @@ const rows: Readonly<Record<string, Row>> = {
     ...each("reader", "tablets nodes transactions transactions/{} tasks console/sql"),
     // These omit what the principal may not read. See `job-saga-access.test.ts`.
     ...each("tenant", "jobs console/jobs console/sagas"),
+    "two-phase-commit/transactions": "tenant",
+    ...under("two-phase-commit/transactions/", each("reader", "{} {}/outcome")),
     "saga-runs": "tenant",
     "saga-runs/{}": ["tenant", undefined, "saga-runs/run"],
     "saga-runs/{}/result": ["tenant", undefined, "saga-runs/run/result?timeoutMs=1"],
@@ -227,6 +229,10 @@ const rows: Readonly<Record<string, Row>> = {
       entries: ["tenant", { run: "run" }],
       updates: ["tenant", { run: "run", query: 0 }],
       ...each("tenant", "list deployed access"),
+    }),
+    ...under("two-phase-commit/", {
+      ...each("writer", "scan transactions/{}/forget"),
+      "transactions/{}/resolve": ["writer", { decision: "abort", reason: "test" }],
     }),
     "saga-runs": ["writer", { saga: "aaa" }],
     "saga-runs/{}/signal": ["writer", { name: "go" }, "saga-runs/run/signal"],

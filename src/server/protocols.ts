@@ -46,6 +46,7 @@ import { scrubRoutes } from "../protocols/api/scrub-routes.ts";
 import { settingRoutes } from "../protocols/api/setting-routes.ts";
 import { snapshotRoutes } from "../protocols/api/snapshot-routes.ts";
 import { TableAccess } from "../protocols/api/table-access.ts";
+import { twoPhaseCommitRoutes } from "../protocols/api/two-phase-commit-routes.ts";
 import { upgradeRoutes } from "../protocols/api/upgrade-routes.ts";
 import { CONSOLE_PATH, ConsoleFiles } from "../protocols/console/console-files.ts";
 import { consoleRoutes } from "../protocols/console/console-routes.ts";
@@ -181,6 +182,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
   const sagas = new SagaAccess(db, access);
   const ageMsMax = port.timings?.snapshotHoldMs ?? defaultTimings.snapshotHoldMs;
   const jobSql = sql && new JobSql({ sql, service, ...shared });
+  const hasKeyspace = (): boolean => keyspace.admin.nodes().some(({ tablets }) => tablets > 0);
   const api = new JsonApi({
     ...{ keyspace, files, jobSlots, tasks, ...shared },
     join: port.join,
@@ -195,6 +197,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
         ...sagaPageRoutes(sagas, ports),
         ...schedulePageRoutes(sagas, ports.clock),
       ],
+      ...twoPhaseCommitRoutes({ db, service, ports, access, hasKeyspace }),
       ...(backups === undefined ? [] : [...backupRoutes(backups, access), restoreRoute(backups, access)]),
       ...(inodes === undefined || files === undefined ? [] : inodeRoutes(inodes, files.guard)),
       ...(services.events === undefined || files === undefined || sql === undefined

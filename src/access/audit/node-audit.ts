@@ -264,7 +264,7 @@ function chainOf({ category, action, outcome, user, details }: AuditEvent): Chai
   if (isAnonymous && /^(?:bucket|object)\./.test(action)) return "failures";
   if (action.startsWith("object.")) return "objects"; // one for each public upload
   if (/^(?:token|key)\.|^user\.password$/.test(action)) return "credentials";
-  if (/^(?:job|saga|snapshot|bucket)\./.test(action)) return "activity";
+  if (/^(?:job|saga|tm|snapshot|bucket)\./.test(action)) return "activity";
   if (category === "permission" || category === "membership") return "changes";
   return category === "admin" ? "actions" : "logins";
 }
