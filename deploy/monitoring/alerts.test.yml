@@ -263,6 +263,73 @@ tests:
       - expr: count by (job) (ALERTS{alertname="AlthingLongTransaction",alertstate="firing"})
         eval_time: 9m
         exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingTransactionInDoubt
+    interval: 1m
+    input_series:
+      - { series: 'althing_tm_oldest_in_doubt_seconds{job="althing-bad",tm_namespace="default"}', values: 40+60x10 }
+      - { series: 'althing_tm_oldest_in_doubt_seconds{job="althing-ok",tm_namespace="default"}', values: 5x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingTransactionInDoubt",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingTransactionInDoubtTooLong
+    interval: 1m
+    input_series:
+      - { series: 'althing_tm_oldest_in_doubt_seconds{job="althing-bad",tm_namespace="default"}', values: 0+60x10 }
+      - { series: 'althing_tm_oldest_in_doubt_seconds{job="althing-ok",tm_namespace="default"}', values: 200x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingTransactionInDoubtTooLong",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingManyTransactionsInDoubt
+    interval: 1m
+    input_series:
+      - { series: 'althing_tm_in_doubt{job="althing-bad",tm_namespace="default",state="committing"}', values: 60x10 }
+      - { series: 'althing_tm_in_doubt{job="althing-ok",tm_namespace="default",state="committing"}', values: 60x10 }
+      - { series: 'althing_tm_in_doubt{job="althing-bad",tm_namespace="default",state="aborting"}', values: 60x10 }
+      - { series: 'althing_tm_in_doubt{job="althing-ok",tm_namespace="default",state="aborting"}', values: 0x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingManyTransactionsInDoubt",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingTransactionManagersDead
+    interval: 1m
+    input_series:
+      - { series: 'althing_tm_managers{job="althing-bad",tm_namespace="default",state="dead"}', values: 1x10 }
+      - { series: 'althing_tm_managers{job="althing-ok",tm_namespace="default",state="dead"}', values: 1x10 }
+      - { series: 'althing_tm_managers{job="althing-bad",tm_namespace="default",state="live"}', values: 0x10 }
+      - { series: 'althing_tm_managers{job="althing-ok",tm_namespace="default",state="live"}', values: 1x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingTransactionManagersDead",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingHeuristicOutcome
+    interval: 1m
+    input_series:
+      - { series: 'althing_tm_heuristic_outcomes{job="althing-bad",tm_namespace="default"}', values: 1x10 }
+      - { series: 'althing_tm_heuristic_outcomes{job="althing-ok",tm_namespace="default"}', values: 0x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingHeuristicOutcome",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingDecisionLogUnreadable
+    interval: 1m
+    input_series:
+      - { series: 'althing_tm_log_unreadable{job="althing-bad",tm_namespace="default"}', values: 1x10 }
+      - { series: 'althing_tm_log_unreadable{job="althing-ok",tm_namespace="default"}', values: 0x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingDecisionLogUnreadable",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
+  - name: AlthingPreparedTransactionOld
+    interval: 1m
+    input_series:
+      - { series: 'althing_sql_oldest_prepared_seconds{job="althing-bad"}', values: 0+60x10 }
+      - { series: 'althing_sql_oldest_prepared_seconds{job="althing-ok"}', values: 200x10 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="AlthingPreparedTransactionOld",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{ labels: '{job="althing-bad"}', value: 1 }]
   - name: AlthingSagaRunsNeedAttention
     interval: 1m
     input_series:

@@ -196,6 +196,56 @@ groups:
         annotations:
           summary: "A transaction on {{ $labels.instance }} has been open for {{ $value | humanizeDuration }}."
           runbook: docs/guide/runbook.md#althinglongtransaction
+      - alert: AlthingTransactionInDoubt
+        expr: max by (job, namespace, tm_namespace) (althing_tm_oldest_in_doubt_seconds) > 30
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A transaction in {{ $labels.tm_namespace }} has been in doubt for {{ $value | humanizeDuration }}."
+          runbook: docs/guide/runbook.md#althingtransactionindoubt
+      - alert: AlthingTransactionInDoubtTooLong
+        expr: max by (job, namespace, tm_namespace) (althing_tm_oldest_in_doubt_seconds) > 300
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A transaction in {{ $labels.tm_namespace }} has held its locks for {{ $value | humanizeDuration }}."
+          runbook: docs/guide/runbook.md#althingtransactionindoubttoolong
+      - alert: AlthingManyTransactionsInDoubt
+        expr: sum by (job, namespace, tm_namespace) (max without (instance, pod) (althing_tm_in_doubt)) > 100
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} transactions in {{ $labels.tm_namespace }} are in doubt."
+          runbook: docs/guide/runbook.md#althingmanytransactionsindoubt
+      - alert: AlthingTransactionManagersDead
+        expr: >-
+          max by (job, namespace, tm_namespace) (althing_tm_managers{state="dead"}) > 0
+          and max by (job, namespace, tm_namespace) (althing_tm_managers{state="live"}) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Every transaction manager of {{ $labels.tm_namespace }} is dead, so nothing finishes their prepared branches."
+          runbook: docs/guide/runbook.md#althingtransactionmanagersdead
+      - alert: AlthingHeuristicOutcome
+        expr: max by (job, namespace, tm_namespace) (althing_tm_heuristic_outcomes) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} transactions in {{ $labels.tm_namespace }} have ended against their decision."
+          runbook: docs/guide/runbook.md#althingheuristicoutcome
+      - alert: AlthingDecisionLogUnreadable
+        expr: max by (job, namespace, tm_namespace) (althing_tm_log_unreadable) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The nodes cannot read the decision log of {{ $labels.tm_namespace }}, so its other alerts cannot fire."
+          runbook: docs/guide/runbook.md#althingdecisionlogunreadable
+      - alert: AlthingPreparedTransactionOld
+        expr: max by (job, namespace) (althing_sql_oldest_prepared_seconds) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A SQL transaction has been prepared for {{ $value | humanizeDuration }}."
+          runbook: docs/guide/runbook.md#althingpreparedtransactionold
       - alert: AlthingSagaRunsNeedAttention
         expr: max by (job, namespace, saga_namespace, status) (althing_saga_runs{status=~"stuck|parked"}) > 0
         for: 15m

@@ -176,7 +176,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/extensions": ["src/sql/extensions/extensions.test.ts"],
   "sql/execution/cluster-activity.ts": ["src/sql/session/activity.test.ts", "test/e2e/sql/sql-activity.test.ts"],
   "protocols/api/cluster-sessions.ts": ["src/cli/commands/session.test.ts", "test/e2e/sql/sql-activity.test.ts"],
-  "server/monitoring/run-census.ts": ["src/server/monitoring/monitoring.test.ts"],
+  "server/monitoring/census.ts": ["src/server/monitoring/monitoring.test.ts"],
   "sql/services/statement-statistics.ts": ["src/sql/session/activity.test.ts"],
   "sql/ddl/domains.ts": ["src/sql/session/domains.test.ts"],
   "sql/ddl/drop-objects.ts": ["src/sql/session/domains.test.ts", "src/sql/session/statements.test.ts"],

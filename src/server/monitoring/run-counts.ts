@@ -1,12 +1,19 @@
-/** One pass over the rows of all saga runs and the newest jobs, for `run-census.ts`. */
+/** One pass over the rows of all saga runs and the newest jobs, for `census.ts`. */
 import type { Database } from "../../database/database.ts";
+import type { JobStatus } from "../../mapreduce/cluster/job-rows.ts";
 import { JobStore } from "../../mapreduce/cluster/job-store.ts";
 import { withEffectiveStatus } from "../../saga/engine/unserved.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import { rowValues, scanned } from "../../saga/journals/journal-rows.ts";
 import { namespaceOf, SAGA_SPACE } from "../../saga/namespace.ts";
 import type { RunStatus } from "../../saga/run/run-events.ts";
-import type { Census } from "./run-census.ts";
+
+export interface RunCounts {
+  readonly sagas: ReadonlyMap<string, Readonly<Record<RunStatus, number>>>;
+  readonly jobs: Readonly<Record<JobStatus, number>>;
+  /** The end of the newest failed job. */
+  readonly jobFailedAtMs: number | undefined;
+}
 
 /** Further namespaces are counted together, under a name that none can have. */
 const NAMESPACES_MAX = 50;
@@ -20,10 +27,7 @@ const noRuns = (): Record<RunStatus, number> => ({
 });
 
 /** Yields after each page. The pages have different snapshots. */
-export async function* countRuns(
-  db: Database,
-  pageRuns: number = PAGE_RUNS,
-): AsyncGenerator<undefined, Omit<Census, "atMs">> {
+export async function* countRuns(db: Database, pageRuns: number = PAGE_RUNS): AsyncGenerator<undefined, RunCounts> {
   const sagas = new Map<string, Record<RunStatus, number>>();
   for await (const namespace of namespaces(db)) {
     const label = sagas.size < NAMESPACES_MAX ? namespace : OTHERS;

@@ -1,9 +1,11 @@
-/** The metrics of sizes, connections, SQL sessions, lock waits, sagas, jobs and the clock. */
+/** The metrics of sizes, connections, SQL sessions, lock waits, sagas, jobs, transactions in doubt and the clock. */
 import type { DiskUsage } from "../../host/directory-usage.ts";
 import type { SampledMetric, SampleLabels } from "../../host/observers/sampled-metrics.ts";
 import type { SessionCounts } from "../../sql/contract/activity.ts";
 import type { WaitCounts } from "../../txn/deadlock.ts";
-import type { Census } from "./run-census.ts";
+import type { Counted } from "./census.ts";
+import { type InDoubtCounts, inDoubtMetrics } from "./in-doubt-metrics.ts";
+import type { RunCounts } from "./run-counts.ts";
 
 /** An undefined field: the node does not know it now, or has no such part. */
 export interface Workload {
@@ -12,7 +14,8 @@ export interface Workload {
   readonly connections?: Readonly<Record<"open" | "max", number>> | undefined;
   readonly sessions?: SessionCounts | undefined;
   readonly waits?: WaitCounts | undefined;
-  readonly census?: Census | undefined;
+  readonly census?: Counted<RunCounts> | undefined;
+  readonly inDoubt?: Counted<InDoubtCounts> | undefined;
   readonly historyMs?: number | undefined;
   readonly clockOffsetMs?: number | undefined;
 }
@@ -59,6 +62,7 @@ export function workloadMetrics(workload: Workload): readonly SampledMetric[] {
     metric("althing_jobs", "The newest jobs of the cluster, by status.", by("status", census?.jobs)),
     metric("althing_job_last_failure_timestamp_seconds", "When a job last failed.", seconds(census?.jobFailedAtMs)),
     metric("althing_census_timestamp_seconds", "When sagas and jobs were last counted.", seconds(census?.atMs)),
+    ...inDoubtMetrics(workload.inDoubt),
     metric("althing_clock_offset_seconds", "How far this clock is ahead of the leader's.", seconds(clockOffsetMs)),
   ];
 }

@@ -5,28 +5,42 @@ import type { AlthingNode } from "../../node/node.ts";
 import type { Keyspace } from "../../node/tablets/keyspace.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { SessionCounts } from "../../sql/contract/activity.ts";
+import { Census } from "./census.ts";
 import { clockOffsets } from "./clock-offset.ts";
-import { RunCensus } from "./run-census.ts";
+import { countInDoubt } from "./in-doubt-metrics.ts";
 import type { Workload } from "./workload-metrics.ts";
 
 export interface WorkloadSources {
   readonly node: AlthingNode;
-  readonly ports: Pick<Ports, "clock" | "observer">;
+  readonly ports: Pick<Ports, "clock" | "random" | "observer">;
   readonly disk: DirectoryUsage | undefined;
   readonly connections: () => number;
   readonly sessions: (() => SessionCounts) | undefined;
 }
 
-/** `scope` owns the background task. */
+/** `scope` owns the background tasks. */
 export function workloadReader(scope: Scope, sources: WorkloadSources): () => Promise<Workload> {
   const { node, ports } = sources;
   const { keyspace, group } = node;
   const offsetTo = keyspace && clockOffsets(keyspace.calls, ports.clock);
-  const census = keyspace && new RunCensus({ ...ports, tasks: node.tasks }, keyspace.database);
+  const taskPorts = { ...ports, tasks: node.tasks };
+  const census =
+    keyspace &&
+    new Census(taskPorts, {
+      ...{ name: "run-census", intervalMs: 30_000 },
+      // Loaded on first use, because most nodes never need the code of sagas.
+      start: async () => (await import("./run-counts.ts")).countRuns(keyspace.database),
+    });
+  // Its own task, because counting many saga runs takes minutes.
+  const inDoubt =
+    keyspace &&
+    new Census(taskPorts, { name: "in-doubt-census", intervalMs: 5_000, start: () => countInDoubt(keyspace, ports) });
   scope.defer(() => census?.task.stop());
+  scope.defer(() => inDoubt?.task.stop());
   return async () => {
     const { leader } = group;
     const [disk, clockOffsetMs] = await Promise.all([sources.disk?.get(), leader && offsetTo?.(leader)]);
+    const isCounter = leader === group.nodeId && keyspace?.tabletCount !== 0; // a read would create the keyspace
     return {
       disk,
       clockOffsetMs,
@@ -35,8 +49,8 @@ export function workloadReader(scope: Scope, sources: WorkloadSources): () => Pr
       connections: { open: sources.connections(), max: node.config.limits.connectionsMax },
       sessions: sources.sessions?.(),
       waits: keyspace?.waitCounts,
-      // A read would create the keyspace.
-      census: census?.latest(leader === group.nodeId && keyspace?.tabletCount !== 0),
+      census: census?.latest(isCounter),
+      inDoubt: inDoubt?.latest(isCounter),
     };
   };
 }
