@@ -42,7 +42,7 @@ const slow: readonly string[] = [
   "src/sql/restore/sql-restore.test.ts",
   "src/sql/session/prepared-transactions.test.ts",
   "src/backup/{etcd-file,recovered-node,restored-keyspace,restored-node,saved-files,saved-inodes}.test.ts",
-  "src/cli/commands/{completion,fs,keyspace}.test.ts",
+  "src/cli/commands/{completion,fs,keyspace,tx-in-doubt}.test.ts",
   "src/cli/dev/cluster.test.ts",
   "src/cli/ring/ring-plan.test.ts",
   "src/cli/simulation/kv-scenario.test.ts",

@@ -27,6 +27,7 @@ const CLUSTER_PATHS = [
   "nodes",
   "tablets",
   "transactions",
+  "two-phase-commit/transactions",
   "sessions",
   "statements",
   "settings",

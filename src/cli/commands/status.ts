@@ -6,6 +6,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { hint } from "../invocation.ts";
 import { confinementAdvice, diagnose, hintFor } from "../status/advice.ts";
+import { inDoubtWarnings } from "../status/in-doubt.ts";
 import { nodeDetails } from "../status/node-details.ts";
 import { queryMembers } from "../status/query-members.ts";
 import { diskColumns, diskRows, queryReplication, replicationSummary } from "../status/replication.ts";
@@ -40,6 +41,8 @@ export async function status(context: CommandContext, options: ClientOptions & {
   const warnings = [...ofTls.filter(({ isProblem }) => !isProblem), ...confinementAdvice(reports, details)];
   if (replication !== undefined) warnings.push(...replicationWarnings(replication, command));
   warnings.push(...upgradeAdvice(details));
+  if (replication !== undefined && replication.tablets.total > 0 && replication.tablets.unavailable === 0)
+    warnings.push(...(await inDoubtWarnings(reports, limits, command)));
   const applied = appliedBy(reports);
   output.record({
     healthy: advice.length === 0,

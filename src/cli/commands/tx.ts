@@ -1,23 +1,29 @@
-/** `althing tx list | why | resolve`: inspects and resolves transactions that block others. */
-import { hasCode } from "../../base/errors.ts";
+/** `althing tx list | why | resolve`: transactions that block others. Those in doubt go to `tx-in-doubt.ts`. */
+import { AlthingError, hasCode } from "../../base/errors.ts";
 import { formatId } from "../../client/etcd/format-id.ts";
+import { preparedAction } from "../../client/health/in-doubt-advice.ts";
+import type { ApiClient } from "../../client/http/api-client.ts";
 import { WINDOW_US } from "../../coordination/timestamps/timestamp-window.ts";
 import { nodeOfProcess } from "../../node/tablets/gateway-process.ts";
 import type { SessionJson } from "../../protocols/api/cluster-sessions.ts";
 import type { TransactionJson, WaitJson } from "../../protocols/api/transaction-json.ts";
+import type { InDoubtJson, PreparedJson } from "../../protocols/api/two-phase-commit-routes.ts";
 import { parseTransactionId, processOf } from "../../txn/transaction-id.ts";
 import { apiClient } from "../api-client.ts";
-import type { ClientOptions, CommandContext } from "../context.ts";
+import type { CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
 import { showKey } from "../keyspace/key-text.ts";
 import { resolveResponse, transactionResponse, transactionsResponse } from "../keyspace/responses.ts";
 import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
+import type { Output } from "../output.ts";
 import { showDuration } from "../parse.ts";
 import { noteSilentNodes, showKeyName, showSession } from "../sessions/session-text.ts";
 import type { Column } from "../table.ts";
 import { printable } from "../text-width.ts";
+import type { TxOptions } from "./tx-in-doubt.ts";
+import * as managed from "./tx-in-doubt.ts";
 
 const columns: readonly Column[] = [
   { title: "TRANSACTION" },
@@ -30,22 +36,53 @@ const columns: readonly Column[] = [
 
 const PRINTED_KEYS_MAX = 3;
 
-export async function list(context: CommandContext, options: ClientOptions): Promise<ExitName> {
+export async function list(context: CommandContext, options: TxOptions): Promise<ExitName> {
+  if (options.inDoubt === true) return await managed.list(context, options);
   const { output } = context;
   const client = await apiClient(context, options);
   const { transactions, silentNodes } = await client.get("transactions", transactionsResponse);
   const unavailable = await unavailableTablets(client, options.endpoints);
-  output.record({ transactions, silentNodes });
   if (unavailable !== undefined) {
     const more = "transactions that wait there are not shown";
     output.note(`${output.noteStyle.bad("!")} ${unavailable.problem}, and ${more}. Next: ${unavailable.next}`);
   }
   const isPartial = noteSilentNodes(output, silentNodes, "transactions that wait there") || unavailable !== undefined;
-  const exit = isPartial ? "unhealthy" : "success";
-  if (transactions.length === 0) {
-    if (!isPartial) output.note("No transaction is waiting or undecided");
-    return exit;
+  // The logs are rows, so reading them would wait for the same tablets.
+  const inDoubt = isPartial ? undefined : await tryInDoubt(context, client, options);
+  output.record({ transactions, silentNodes, inDoubt });
+  if (inDoubt !== undefined) managed.printInDoubt(output, inDoubt, options);
+  else output.note(`Transactions in doubt are not shown. Next: ${hint("tx list --in-doubt")}`);
+  if (transactions.length > 0) printBlocked(output, transactions);
+  else if (inDoubt?.total === 0 && inDoubt.preparedTotal === 0) output.note("No transaction is waiting or undecided");
+  return inDoubt === undefined ? "unhealthy" : "success";
+}
+
+/** Undefined: the decision logs cannot be read now. */
+async function tryInDoubt(
+  { signal }: CommandContext,
+  client: ApiClient,
+  options: TxOptions,
+): Promise<InDoubtJson | undefined> {
+  try {
+    return await managed.readInDoubt(client, options);
+  } catch (error) {
+    if (!(error instanceof AlthingError) || hasCode(error, "REQUEST_INVALID") || signal.aborted) throw error;
+    return undefined;
   }
+}
+
+/** The prepared transactions of SQL, by their ids in the keyspace. */
+async function preparedInSql(context: CommandContext, client: ApiClient): Promise<ReadonlyMap<string, PreparedJson>> {
+  const { prepared = [] } = (await tryInDoubt(context, client, { limit: 1_000 })) ?? {};
+  return new Map(prepared.map((one) => [one.transaction, one]));
+}
+
+function preparedText(prepared: PreparedJson): string {
+  const { transaction, owner, ageMs } = prepared;
+  return printable(`${transaction} was prepared by ${owner} ${showDuration(ageMs)} ago. ${preparedAction(prepared)}`);
+}
+
+function printBlocked(output: Output, transactions: readonly TransactionJson[]): void {
   output.table(
     columns,
     transactions.map((one) => [
@@ -66,7 +103,6 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
     if (awaited !== undefined) output.line(`  waits for ${showKeyName(awaited)}`);
   }
   output.note(`${hint("tx why ID")} shows what a transaction waits for`);
-  return exit;
 }
 
 function keysOf({ keys, keyName }: TransactionJson): string {
@@ -130,45 +166,58 @@ export async function waitChain(first: TransactionJson, lookUp: LookUp): Promise
 
 const STEPS_MAX = 50;
 
-export async function why(context: CommandContext, arg: string, options: ClientOptions): Promise<void> {
+export async function why(context: CommandContext, arg: string, options: TxOptions): Promise<void> {
+  const managedId = managed.managedId(arg);
+  if (managedId !== undefined) return await managed.why(context, managedId, options);
   const { output } = context;
-  const id = idOf(arg);
+  const id = idOf(arg, options);
   const client = await apiClient(context, options);
   const lookUp = (transaction: string): Promise<TransactionJson> =>
     client.get(`transactions/${transaction}`, transactionResponse);
-  const steps = await waitChain(await lookUp(id), async (transaction) => {
+  const lookUpHolder: LookUp = async (transaction) => {
     try {
       return await lookUp(transaction);
     } catch (error) {
       if (hasCode(error, "NOT_FOUND")) return undefined;
       throw error;
     }
-  });
+  };
+  const prepared = await preparedInSql(context, client);
+  const steps = prepared.has(id) ? [firstStep(id)] : await waitChain(await lookUp(id), lookUpHolder);
   const last = steps.filter(({ view, isRepeated }) => !isRepeated && (view?.waitsFor.length ?? 0) === 0);
-  const ends = last.map((step) => ({ transaction: step.transaction, text: endOf(step) }));
+  const ends = last.map((step) => {
+    const inSql = prepared.get(step.transaction);
+    return { transaction: step.transaction, text: inSql === undefined ? endOf(step) : preparedText(inSql) };
+  });
   output.record({
     transaction: id,
     waits: steps.map(({ transaction, depth, key, view, session }) => ({
       transaction,
       depth,
       key,
-      state: view?.state ?? "open",
+      state: prepared.has(transaction) ? "prepared in SQL" : (view?.state ?? "open"),
       session,
     })),
     ends,
   });
   for (const step of steps) {
     const details = step.isRepeated ? [] : linesOf(step.session).map((line) => `| ${line}`);
-    for (const line of [lineOf(step), ...details]) output.line(`${"  ".repeat(step.depth)}${line}`);
+    for (const line of [lineOf(step, prepared.has(step.transaction)), ...details])
+      output.line(`${"  ".repeat(step.depth)}${line}`);
   }
   output.line();
   if (ends.length === 0) output.line("These transactions are deadlocked: the youngest one will be aborted shortly.");
   for (const { text } of ends) output.line(text);
 }
 
-function lineOf({ transaction, depth, key, view, isRepeated }: WaitStep): string {
+function firstStep(transaction: string): WaitStep {
+  return { transaction, depth: 0, view: undefined, session: undefined, key: undefined, isRepeated: false };
+}
+
+function lineOf({ transaction, depth, key, view, isRepeated }: WaitStep, isPreparedInSql: boolean): string {
   const holds = depth === 0 ? "" : `${key ?? ""} is held by `;
   if (isRepeated) return `${holds}${transaction} (above)`;
+  if (isPreparedInSql) return `${holds}${transaction}: prepared in SQL`;
   const state = view === undefined ? "open" : `${view.state}, ${ageOf(view)} old`;
   return `${holds}${transaction}: ${state}, on node ${gatewayOf(transaction)}`;
 }
@@ -197,18 +246,43 @@ function endOf({ transaction, view, session }: WaitStep): string {
   }
 }
 
-export async function resolve(context: CommandContext, arg: string, options: ClientOptions): Promise<void> {
-  const id = idOf(arg);
+export async function resolve(
+  context: CommandContext,
+  arg: string,
+  decision: string | undefined,
+  options: TxOptions,
+): Promise<ExitName> {
+  const managedId = managed.managedId(arg);
+  if (managedId !== undefined) return await managed.resolve(context, managedId, decision, options);
+  const id = idOf(arg, options);
   const client = await apiClient(context, options);
+  const inSql = (await preparedInSql(context, client)).get(id);
+  if (inSql !== undefined) {
+    const reason = "it is prepared in SQL, so the cluster does not know its decision; nothing was changed";
+    throw new CliFailure("conflict", `Cannot resolve the transaction ${id}: ${reason}`, {
+      next: printable(preparedAction(inSql)),
+    });
+  }
+  if ((decision ?? options.reason ?? options.by) !== undefined) {
+    const reason = "the cluster determines its outcome, so it takes no decision, --reason or --by";
+    throw new CliFailure("usage", `Cannot resolve the transaction ${id}: ${reason}`, {
+      next: hint(`tx resolve ${id}`),
+    });
+  }
   const { outcome } = await client.post(`transactions/${id}/resolve`, {}, resolveResponse, { idempotent: true });
   context.output.record({ transaction: id, outcome });
   context.output.line(`${id} ${outcome === "forgotten" ? "has nothing to resolve" : `is ${outcome}`}`);
+  return "success";
 }
 
-function idOf(arg: string): string {
+function idOf(arg: string, { namespace }: TxOptions): string {
   const id = parseTransactionId(arg.toLowerCase());
-  if (id !== undefined) return id;
-  throw new CliFailure("usage", `Cannot find the transaction ${arg.slice(0, 64)}: an id has 32 hexadecimal digits`, {
+  if (id !== undefined && namespace === undefined) return id;
+  const reason =
+    id === undefined
+      ? "an id has 32 hexadecimal digits, or looks like 3fa85f64-00000007c1d2e3f4-000000002a"
+      : "it belongs to the keyspace, which has no --namespace";
+  throw new CliFailure("usage", `Cannot find the transaction ${printable(arg.slice(0, 64))}: ${reason}`, {
     next: hint("tx list"),
   });
 }

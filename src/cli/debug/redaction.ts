@@ -10,7 +10,7 @@ const REMOVED = "(removed)";
 
 /** The forms of `KeyJson`. */
 const KEY_FORMS: ReadonlySet<string> = new Set(["text", "tuple", "base64", "stored"]);
-const PRIVATE_FIELD = /^(?:key|row|sealed)$|secret|password|token|credential|accessKey/i;
+const PRIVATE_FIELD = /^(?:key|row|sealed|gid)$|secret|password|token|credential|accessKey/i;
 
 const URL_CREDENTIALS = /(?<=:\/\/)[^\s/]*(?=@)/g;
 const URL_QUERY = /(?<=\?)[\w%-]+=\S*/g;

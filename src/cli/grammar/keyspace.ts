@@ -1,5 +1,5 @@
 /** The grammar of the transactional keyspace: `db` (its data), `tablet` (its ranges) and `tx` (its transactions). */
-import { type Command, Option } from "commander";
+import { Argument, type Command, Option } from "commander";
 import { valueForms } from "../choices.ts";
 import { hexId, integerIn } from "../parse.ts";
 import { clientCommand, group, oneShot } from "./command.ts";
@@ -39,18 +39,33 @@ export function defineTablet(program: Command): void {
 }
 
 export function defineTx(program: Command): void {
-  const tx = group(program, "tx", "show transactions that block others, and resolve abandoned ones");
-  clientCommand(tx.command("list"))
-    .description("list the transactions that wait for a lock or are undecided, oldest first")
+  const tx = group(program, "tx", "show and resolve transactions that block others or are in doubt");
+  const command = (name: string, namespaces = "default: default"): Command =>
+    clientCommand(tx.command(name)).option("--namespace <name>", `the transaction managers' namespace (${namespaces})`);
+  const byId = (name: string): Command =>
+    command(name).argument("<id>", "the transaction, as `tx list` prints it, or the xid of one of its branches");
+  command("list", "default: all")
+    .description("list the transactions that wait for a lock, are undecided or are in doubt, oldest first")
+    .option("--in-doubt", "only those of transaction managers, with the managers, and those prepared in SQL")
+    .option("--limit <count>", "print at most this many transactions in doubt (default: 100)", integerIn(1, 1_000))
     .action(oneShot(async () => (await import("../commands/tx.ts")).list));
-  clientCommand(tx.command("why"))
-    .description("show the chain of transactions that block this one, and what will release it")
-    .argument("<id>", "32 hexadecimal digits, as `tx list` prints them")
+  byId("why")
+    .description("show what blocks a transaction or has happened to its branches, and the next safe action")
     .action(oneShot(async () => (await import("../commands/tx.ts")).why));
-  clientCommand(tx.command("resolve"))
-    .description("resolve a transaction whose node has failed, without waiting for its timeout")
-    .argument("<id>", "32 hexadecimal digits, as `tx list` prints them")
+  byId("resolve")
+    .description("resolve a transaction whose node has failed, or whose decision the log has lost")
+    .addArgument(new Argument("[decision]", "for a transaction in doubt").choices(["commit", "abort"]))
+    .option("--reason <text>", "the reason for the decision, which is stored with it")
+    .option("--by <person>", "the person who decided, stored in addition to the user")
     .action(oneShot(async () => (await import("../commands/tx.ts")).resolve));
+  byId("forget")
+    .description("delete the record of a heuristic outcome, after its data was repaired")
+    .option("--force", "also give up its unfinished branches, because their resource is gone permanently")
+    .action(oneShot(async () => (await import("../commands/tx-in-doubt.ts")).forget));
+  command("scan")
+    .description("have the live transaction managers find prepared branches in their resources, and finish them")
+    .option("--dry-run", "only report what they would do")
+    .action(oneShot(async () => (await import("../commands/tx-in-doubt.ts")).scan));
 }
 
 export function defineDb(program: Command): void {
