@@ -18,6 +18,7 @@ import { internalDatabase } from "../../../src/database/database.ts";
 import { whenInstalled } from "../../../src/host/postgres/testing/when-installed.ts";
 import { key, pack } from "../../../src/mapreduce/cluster/job-rows.ts";
 import { openEngine, SagaAbort, type SagaEngine, saga } from "../../../src/saga.ts";
+import { openTransactionManager, TransactionHeuristic } from "../../../src/two-phase-commit.ts";
 import { BARE_BROWSER, chromiumPath, openBrowser } from "../lib/browser.ts";
 import { sleep, until } from "../lib/until.ts";
 import { faintTexts, openPage, type PageGlobals, type WatchedPage } from "../lib/watched-page.ts";
@@ -227,6 +228,57 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await api(`${holder}/rollback`, {});
       await waiting;
       await api(`${waiter}/rollback`, {});
+    });
+
+    test("a transaction in doubt is resolved, a heuristic outcome forgotten, and one of SQL is listed", async () => {
+      const prepared = new Set<string>();
+      const ended: string[] = [];
+      const resource = (state: "committed" | "rolled-back") => ({
+        prepare: () => undefined,
+        commit: () => state,
+        rollback: (xid: string) => void (prepared.delete(xid) && ended.push(xid)),
+        recover: () => (state === "committed" ? [...prepared] : []),
+      });
+      const resources = { bank: resource("committed"), broken: resource("rolled-back") };
+      await using tm = await openTransactionManager({ log: client, resources, name: HTML, onEvent: () => undefined });
+      let heuristic = "";
+      await until("a heuristic outcome", 60_000, async () => {
+        const running = tm.run(async (tx) => {
+          heuristic = tx.id;
+          await Promise.all([tx.use("bank"), tx.use("broken")]);
+        });
+        return await running.catch((error: unknown) => error instanceof TransactionHeuristic || undefined);
+      });
+      const orphan = `${heuristic.slice(0, 8)}-7fffffff00000000-0000000001`; // as after a restore
+      prepared.add(`althing-${orphan}-00`);
+      await tm.scan();
+      const sql = new pg.Client(`postgres://althing@${hosts()[0]}/althing`);
+      await sql.connect();
+      await sql.query(`begin; prepare transaction '${HTML}'`);
+
+      const page = await at("data/in-doubt");
+      await page.getByRole("table", { name: "Prepared in SQL" }).getByRole("rowheader", { name: HTML }).waitFor();
+      await sql.query(`rollback prepared '${HTML}'`);
+      await sql.end();
+      await page.getByRole("table", { name: "Managers of default" }).getByRole("rowheader", { name: HTML }).waitFor();
+      await page.getByRole("button", { name: "Dry run default" }).click();
+      await page.getByText("Prepared branches: 1 found, 0 finished.").waitFor();
+      expect(await faintTexts(page)).toEqual([]);
+      const confirm = async (label: string): Promise<void> => {
+        await page.getByRole("button", { name: label }).click();
+        await page.getByRole("button", { name: `Confirm: ${label}` }).click();
+      };
+      await page.getByRole("link", { name: orphan }).click();
+      await page.getByLabel("Reason").fill("no other branch has committed");
+      await confirm(`Abort ${orphan}`);
+      await page.getByText(/decided abort at .*: no other branch has committed/).waitFor();
+      await until("the rollback", 60_000, () => Promise.resolve(ended[0]));
+      await page.getByRole("link", { name: "Transactions in doubt" }).click();
+      await page.getByRole("link", { name: heuristic }).click();
+      await page.getByRole("row", { name: "broken rolled-back" }).waitFor();
+      await confirm(`Forget ${heuristic}`);
+      await page.getByRole("link", { name: "Transactions in doubt" }).click();
+      await page.getByText("No transaction is known to be in doubt.").waitFor();
     });
 
     test("keys are paginated, and the search field jumps to a key", async () => {

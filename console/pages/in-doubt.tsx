@@ -1,0 +1,259 @@
+/** The transactions of transaction managers that are in doubt, their managers, and the prepared transactions of SQL. */
+import type { ComponentChildren, JSX } from "preact";
+import { useState } from "preact/hooks";
+import { inDoubtAdvice, nextSafeAction, preparedAction } from "../../src/client/health/in-doubt-advice.ts";
+import type { InDoubtJson } from "../../src/protocols/api/two-phase-commit-routes.ts";
+import type { ScanResult, TransactionReport } from "../../src/tm/log/operator-reports.ts";
+import { Alert, ConfirmButton, Pager, State } from "../components/basics.tsx";
+import { cluster } from "../data/cluster.ts";
+import { formatDuration, formatTime, plural } from "../data/format.ts";
+import { useAction, usePolling } from "../data/hooks.ts";
+import { useObservable } from "../data/observable.ts";
+import { request } from "../data/request.ts";
+import { hrefOf } from "../data/route.ts";
+
+const POLL_MS = 4_000;
+const PAGE_ROWS = 50;
+/** A node waits up to 30 s for the managers. */
+const SCAN_TIMEOUT_MS = 40_000;
+const PATH = "two-phase-commit/transactions";
+
+/** `rest` is empty, or `NAMESPACE/ID`. */
+export function InDoubt({ rest }: { readonly rest: string }): JSX.Element {
+  const [namespace = "", id = ""] = rest.split("/");
+  return id === "" ? <InDoubtList /> : <Explanation key={rest} namespace={namespace} id={id} />;
+}
+
+function useCommand(): (words: string) => string {
+  const { latest } = useObservable(cluster);
+  return (words) => `${latest?.invocation ?? "althing"} ${words}`;
+}
+
+/** Returns one sentence about the result. */
+async function scan(namespace: string, dryRun: boolean): Promise<string> {
+  const options = { body: { namespace, dryRun }, timeoutMs: SCAN_TIMEOUT_MS };
+  const { managers, resources, branches } = await request<ScanResult>("two-phase-commit/scan", options);
+  if (managers === 0) return "No manager is live, so no resource was scanned.";
+  const finished = branches.filter(({ isFinished }) => isFinished).length;
+  const failed = resources.filter(({ error }) => error !== null).length;
+  const scanned = `Scanned ${plural(resources.length, "resource")} (${failed} unreachable)`;
+  return `${scanned}. Prepared branches: ${branches.length} found, ${finished} finished.`;
+}
+
+interface TableProps {
+  readonly label: string;
+  readonly titles: readonly string[];
+  /** The first cell of a row is its header. */
+  readonly rows: readonly (readonly ComponentChildren[])[];
+}
+
+function Table({ label, titles, rows }: TableProps): JSX.Element | null {
+  if (rows.length === 0) return null;
+  return (
+    <div class="scroll">
+      <table aria-label={label}>
+        <thead>
+          <tr>
+            {titles.map((title) => (
+              <th key={title}>{title}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map(([first, ...cells], row) => (
+            <tr key={row}>
+              <th scope="row">{first}</th>
+              {cells.map((cell, column) => (
+                <td key={column} class="wrap">
+                  {cell}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+function InDoubtList(): JSX.Element {
+  const [offset, setOffset] = useState(0);
+  const polling = { intervalMs: POLL_MS, keepPrevious: true };
+  const { value, error, refresh } = usePolling<InDoubtJson>(`${PATH}?offset=${offset}&limit=${PAGE_ROWS}`, polling);
+  const command = useCommand();
+  const { logs = [], transactions = [], prepared = [], total = 0, preparedTotal = 0 } = value ?? {};
+  return (
+    <section aria-label="In doubt">
+      <h2>Transactions in doubt</h2>
+      {error !== undefined && <Alert>{error}</Alert>}
+      <ul class="problems" aria-live="polite">
+        {(value === undefined ? [] : inDoubtAdvice(value, command)).map(({ problem, next }) => (
+          <li key={problem}>
+            <State tone="bad">{problem}</State>
+            <span class="next">Next: {next}</span>
+          </li>
+        ))}
+      </ul>
+      {value !== undefined && total + preparedTotal === 0 && (
+        <p class="empty">No transaction is known to be in doubt.</p>
+      )}
+      <Table
+        label="Transactions of managers"
+        titles={["Transaction", "Namespace", "State", "Age", "Branches"]}
+        rows={transactions.map(({ transaction, namespace, state, ageMs, branches, branchCount }) => [
+          <a key="id" href={hrefOf("data", `in-doubt/${namespace}/${transaction}`)}>
+            {transaction}
+          </a>,
+          namespace,
+          <State key="state" tone={state === "heuristic" || state === "orphaned" ? "bad" : "warn"}>
+            {state}
+          </State>,
+          formatDuration(ageMs),
+          branches.map((one) => `${one.resource}: ${one.state}`).join(", ") +
+            (branchCount > branches.length ? " …" : ""),
+        ])}
+      />
+      <Table
+        label="Prepared in SQL"
+        titles={["Prepared in SQL", "Database", "Owner", "Age", "Next"]}
+        rows={prepared.map((one) => [one.gid, one.database, one.owner, formatDuration(one.ageMs), preparedAction(one)])}
+      />
+      <Pager
+        text={`Page ${offset / PAGE_ROWS + 1}${value?.isTruncated === true ? " of the oldest" : ""}`}
+        onBack={offset === 0 ? undefined : () => setOffset(offset - PAGE_ROWS)}
+        onNext={offset + PAGE_ROWS < Math.max(total, preparedTotal) ? () => setOffset(offset + PAGE_ROWS) : undefined}
+      />
+      {logs.map((log) => (
+        <Managers key={log.namespace} log={log} onScanned={refresh} />
+      ))}
+    </section>
+  );
+}
+
+interface ManagersProps {
+  readonly log: InDoubtJson["logs"][number];
+  readonly onScanned: () => void;
+}
+
+function Managers({ log, onScanned }: ManagersProps): JSX.Element {
+  const { namespace, managers, unreachable, liveManagers } = log;
+  const { isBusy, error, run } = useAction();
+  const [result, setResult] = useState<string | undefined>(undefined);
+  const button = (label: string, dryRun: boolean): JSX.Element => (
+    <button
+      type="button"
+      class="small"
+      aria-label={`${label} ${namespace}`}
+      disabled={isBusy || liveManagers === 0}
+      onClick={() => run(() => scan(namespace, dryRun).then(setResult).then(onScanned))}
+    >
+      {label}
+    </button>
+  );
+  return (
+    <>
+      <h2>Managers of {namespace}</h2>
+      {(error ?? log.error) !== null && <Alert>{error ?? log.error}</Alert>}
+      {unreachable.map((one) => (
+        <Alert key={one.resource}>
+          {one.resource} has been unreachable for {formatDuration(one.ageMs)}: {one.error}
+        </Alert>
+      ))}
+      {managers.length === 0 && <p class="empty">No manager is running.</p>}
+      <Table
+        label={`Managers of ${namespace}`}
+        titles={["Manager", "State", "Resources"]}
+        rows={managers.map(({ name, isLive, silentMs, resources }) => [
+          name,
+          <State key="state" tone={isLive ? "good" : "bad"}>
+            {isLive ? "live" : `dead for ${formatDuration(silentMs)}`}
+          </State>,
+          resources.join(", "),
+        ])}
+      />
+      <div class="buttons">
+        {button("Scan", false)}
+        {button("Dry run", true)}
+        <span role="status">{result}</span>
+      </div>
+    </>
+  );
+}
+
+function Explanation({ namespace, id }: { readonly namespace: string; readonly id: string }): JSX.Element {
+  const path = `${PATH}/${encodeURIComponent(id)}`;
+  const query = new URLSearchParams({ namespace }).toString();
+  const { value, error, refresh } = usePolling<TransactionReport>(`${path}?${query}`, { intervalMs: POLL_MS });
+  const { isBusy, error: failure, run } = useAction();
+  const [reason, setReason] = useState("");
+  const [result, setResult] = useState<string | undefined>(undefined);
+  const command = useCommand();
+  const resolve = (label: string, decision: string): JSX.Element => {
+    const work = async (): Promise<void> => {
+      await request(`${path}/resolve`, { body: { namespace, decision, reason } });
+      setResult(`The decision is stored. ${await scan(namespace, false)}`);
+    };
+    const isDisabled = isBusy || reason.trim() === "";
+    return (
+      <ConfirmButton
+        label={label}
+        of={id}
+        isDisabled={isDisabled}
+        onConfirm={() => run(() => work().finally(refresh))}
+      />
+    );
+  };
+  const forget = (): void => run(() => request(`${path}/forget`, { body: { namespace } }).then(refresh));
+  return (
+    <section aria-label="Transaction">
+      <h2>
+        <a href={hrefOf("data", "in-doubt")}>Transactions in doubt</a> / {id}
+      </h2>
+      {(failure ?? error) !== undefined && <Alert>{failure ?? error}</Alert>}
+      {value !== undefined && <Facts report={value} next={nextSafeAction(value, command)} />}
+      <div class="buttons">
+        {value?.state === "orphaned" && (
+          <>
+            <input
+              aria-label="Reason"
+              placeholder="Reason"
+              value={reason}
+              onInput={({ currentTarget }) => setReason(currentTarget.value)}
+            />
+            {resolve("Commit", "commit")}
+            {resolve("Abort", "abort")}
+          </>
+        )}
+        {value?.state === "heuristic" && (
+          <ConfirmButton label="Forget" of={id} isDisabled={isBusy} onConfirm={forget} />
+        )}
+        <span role="status">{result}</span>
+      </div>
+    </section>
+  );
+}
+
+function Facts({ report, next }: { readonly report: TransactionReport; readonly next: string }): JSX.Element {
+  const { outcome, why, verdict, heuristic, manager, resolution, branches } = report;
+  return (
+    <>
+      <p>
+        Outcome: <b>{outcome}</b>
+        {heuristic !== null && ` (${heuristic}; the decision is ${verdict})`}. {why}.
+        {manager !== null && ` Its manager ${manager.name} is ${manager.isLive ? "live" : "not running"}.`}
+      </p>
+      {resolution !== null && (
+        <p>
+          {resolution.operator} decided {resolution.decision} at {formatTime(resolution.resolvedAtMs)}:{" "}
+          {resolution.reason}
+        </p>
+      )}
+      <Table
+        label="Branches"
+        titles={["Resource", "State", "Xid", "Last error"]}
+        rows={branches.map(({ resource, state, xid, error }) => [resource, state, xid, error])}
+      />
+      <p>Next: {next}</p>
+    </>
+  );
+}
