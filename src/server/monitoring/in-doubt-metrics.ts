@@ -25,7 +25,7 @@ export async function* countInDoubt(
 type Samples = SampledMetric["samples"];
 
 export function inDoubtMetrics(census: Counted<InDoubtCounts> | undefined): readonly SampledMetric[] {
-  const { logs = [], prepared, atMs } = census ?? {};
+  const { logs = [], prepared } = census ?? {};
   const gauge = (name: string, help: string, samples: Samples): SampledMetric => ({
     name,
     type: "gauge",
@@ -56,7 +56,7 @@ export function inDoubtMetrics(census: Counted<InDoubtCounts> | undefined): read
     gauge("althing_tm_managers", "Transaction managers whose epochs are open.", managers),
     gauge("althing_tm_unreachable_resources", "Resources whose last scan has failed.", unreachable),
     gauge("althing_tm_log_unreadable", "1 if the decision log cannot be read.", unreadable),
-    gauge("althing_tm_census_timestamp_seconds", "When these were counted.", single(atMs && atMs / 1_000)),
+    gauge("althing_tm_census_timestamp_seconds", "When these were counted.", single(census && census.atMs / 1_000)),
     gauge("althing_sql_prepared_transactions", "Rows of pg_prepared_xacts.", single(prepared?.count)),
     gauge("althing_sql_oldest_prepared_seconds", "Age of the oldest of them.", preparedAge),
   ];
