@@ -147,7 +147,7 @@ export class DecisionLog {
       if (heuristic === undefined && decision === undefined && !isLeft)
         throw new AlthingError("NOT_FOUND", `${action}: it has no heuristic outcome and no unfinished branch`);
       if ((decision !== undefined || heuristic === undefined) && !force) {
-        const next = "start a manager with its resources, or use force if a resource is gone for good";
+        const next = "start a manager with its resources, or use force if a resource is gone permanently";
         throw new AlthingError("CONFLICT", `${action}: a branch is unfinished. Nothing was changed; ${next}`);
       }
       tx.delete(rows.key("heuristic", txId));

@@ -70,6 +70,6 @@ export interface ResolveOptions {
 
 /** The options of `forget`. */
 export interface ForgetOptions {
-  /** Also gives up the unconfirmed branches of a transaction, because their resource is gone for good. */
+  /** Also gives up the unconfirmed branches of a transaction, because their resource is gone permanently. */
   readonly force?: boolean | undefined;
 }
