@@ -41,7 +41,7 @@ export interface Operation<C> {
   call(call: BranchCall, db: C): unknown;
   /** A last check before the vote. Throw `BranchRejected` to vote no. */
   prepare?(call: BranchCall, db: C): unknown;
-  /** Makes the reservation final. It cannot refuse: if it throws, it is retried until it succeeds. */
+  /** Makes the reservation final. It cannot reject: if it throws, it is retried until it succeeds. */
   commit?(call: BranchCall, db: C): unknown;
   /** Releases the reservation. If it throws, it is retried until it succeeds. */
   rollback?(call: BranchCall, db: C): unknown;
@@ -145,7 +145,7 @@ export class Branches<C> {
     });
   }
 
-  /** Rolls back a branch whose deadline has passed, unless it was prepared meanwhile (tm-participant/prepared-waits). */
+  /** Rolls back an expired branch, unless it was prepared meanwhile (tm-participant/prepared-waits). */
   async expire(xid: Xid): Promise<void> {
     await this.#update<BranchState>(xid, async (branch, db) =>
       branch?.state === "active" ? await this.#rollBack(xid, branch, db) : ["unknown"],

@@ -155,7 +155,7 @@ function checkOptions<C>(options: ParticipantOptions<C>, operations: Operations<
   }
 }
 
-/** Only a call and a vote can be refused. */
+/** Only a call and a vote can be rejected. */
 function rejected(error: unknown): never {
   if (!(error instanceof BranchRejected)) throw error;
   const details = error.details["details"] as JsonCompatible | undefined;
