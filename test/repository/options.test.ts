@@ -16,6 +16,8 @@ import * as saga from "../../src/saga.ts";
 import * as participant from "../../src/saga-participant.ts";
 import * as sagaTesting from "../../src/saga-testing.ts";
 import * as sim from "../../src/sim.ts";
+import * as twoPhase from "../../src/two-phase-commit.ts";
+import * as txParticipant from "../../src/two-phase-commit-participant.ts";
 import { functionsWithOptions } from "./lib/public-functions.ts";
 
 const unknown = { noSuchOption: 1 };
@@ -36,12 +38,14 @@ const replica = await raft.replicate(member);
 const waiting = saga.saga("waiting", (ctx) => ctx.signal("never"));
 const engine = await saga.openEngine(node, { sagas: [waiting] });
 const run = await engine.start(waiting, null);
+const manager = await twoPhase.openTransactionManager({ log: node, resources: {} });
 await node.files.createBucket("handles");
 const handle = await node.files.open("handles/a", "w+");
 
 afterAll(async () => {
   await handle.close();
   await engine.close();
+  await manager.close();
   await replica.close();
   await node.close();
   rmSync(directory, { recursive: true });
@@ -94,6 +98,7 @@ const { coordination } = node;
 const request = [{}, unknown];
 const forward = {
   "step sql": ["a", nothing, unknown],
+  atomic: ["a", {}, nothing, unknown],
   map: [[], nothing, unknown],
   http: ["a", "https://a.example", unknown],
 };
@@ -214,6 +219,13 @@ const probes: Probes = {
     { participant: [unknown, {}], "mysqlBarrier pgBarrier": [{}, unknown] },
     participant,
   ),
+  ...probesOf(
+    "althing/two-phase-commit/participant ",
+    { participant: [unknown, {}], "databaseStore postgresStore": [{}, unknown] },
+    txParticipant,
+  ),
+  ...probesOf("althing/two-phase-commit ", { httpResource: ["https://a.example", unknown] }, twoPhase),
+  ...probesOf("HttpResource.", { status: ["", unknown] }, twoPhase.httpResource("https://a.example")),
   ...probesOf("SagaEngine.", { start: [waiting, null, unknown], list: [unknown], fork: [run.id, unknown] }, engine),
   ...probesOf(
     "Schedules.",
@@ -233,6 +245,17 @@ const probes: Probes = {
       "result retry resume state status stream entries timeline": [unknown],
     },
     run,
+  ),
+  ...probesOf("althing/two-phase-commit ", { openTransactionManager: [{ resources: {}, ...unknown }] }, twoPhase),
+  ...probesOf(
+    "TransactionManager.",
+    {
+      run: [nothing, unknown],
+      "outcome settle forget": ["a", unknown],
+      "inDoubt scan": [unknown],
+      resolve: ["a", "abort", unknown],
+    },
+    manager,
   ),
   ...probesOf("CommonContext.", { "approve signal": ["a", unknown] }, inSaga),
   ...probesOf(
@@ -278,6 +301,7 @@ const exempt: Readonly<Record<string, string>> = {
   "althing EtcdError": "the cause of an error",
   "althing SqlError": "the fields of an error",
   "althing/saga SagaAbort": "the code and cause of an error",
+  "althing/two-phase-commit TransactionAborted": "the resource and cause of an error",
   "SqlError.with": "the fields of an error",
   "Format.open": "the engine calls it",
   "Slice.eachWord": "the parameter is a function",

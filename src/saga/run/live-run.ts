@@ -215,6 +215,10 @@ export class LiveRun implements ProgramHost {
     return this.#start.saga;
   }
 
+  get errors(): AnySaga["errors"] {
+    return this.saga.errors;
+  }
+
   get placement(): Placement | undefined {
     return this.#start.placement;
   }
@@ -435,6 +439,10 @@ export class LiveRun implements ProgramHost {
 
   chosen(path: string): string | undefined {
     return this.#machine.record.chosen(path);
+  }
+
+  isDone(path: string): boolean {
+    return this.#machine.record.operations.get(path)?.outcome?.type === "done";
   }
 
   senderOf(path: string): string | undefined {
