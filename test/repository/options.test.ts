@@ -303,6 +303,11 @@ const exempt: Readonly<Record<string, string>> = {
   "althing/saga SagaAbort": "the code and cause of an error",
   "althing/two-phase-commit TransactionAborted": "the resource and cause of an error",
   "SqlError.with": "the fields of an error",
+  ...Object.fromEntries(
+    "begin commit commitOnePhase identify isReadOnly prepare prune recover rollback"
+      .split(" ")
+      .map((name) => [`Resource.${name}`, "the manager calls it"]),
+  ),
   "Format.open": "the engine calls it",
   "Slice.eachWord": "the parameter is a function",
 };

@@ -164,7 +164,10 @@ describe.each(journalKinds)("with the journal in %s", (kind) => {
     };
     const orderOf = (manager: AtomicManager<Tx>, work: (tx: Tx) => Promise<string>) =>
       saga("order", (ctx) =>
-        ctx.atomic("buy", manager, work, { compensate: (tx, { output }) => write(tx, `undo ${output}`) }),
+        ctx.atomic("buy", manager, work, {
+          compensate: (tx, { output }) => write(tx, `undo ${output}`),
+          retry: { maxAttempts: 2 },
+        }),
       );
     const late = orderOf(suspended, async (tx) => {
       entered.resolve();
@@ -186,15 +189,21 @@ describe.each(journalKinds)("with the journal in %s", (kind) => {
     expectLines(resources, ["second"]);
   });
 
-  it.each(["succeeds", "aborts"])("a zombie that commits while its successor %s provides the result", async (how) => {
-    const { rig, resources, takeOver } = await withZombie(async (tx, wake) => {
-      await wake();
-      if (how === "aborts") throw new SagaAbort("the account is empty");
-      return await write(tx, "second");
-    });
-    expect(await rig.until((await takeOver()).result())).toBe("zombie");
-    expectLines(resources, ["zombie"]);
-  });
+  it.each(["succeeds", "aborts", "fails"])(
+    "a zombie that commits while its successor %s provides the result",
+    async (how) => {
+      let calls = 0;
+      const { rig, resources, takeOver } = await withZombie(async (tx, wake) => {
+        if (how === "fails" && ++calls === 1) throw new Error("not the last attempt");
+        await wake();
+        if (how === "fails") throw new Error("the last attempt");
+        if (how === "aborts") throw new SagaAbort("the account is empty");
+        return await write(tx, "second");
+      });
+      expect(await rig.until((await takeOver()).result())).toBe("zombie");
+      expectLines(resources, ["zombie"]);
+    },
+  );
 
   it("saga-atomic/final-failure: a zombie does not commit after the step has failed", async () => {
     const { rig, resources, wake, takeOver } = await withZombie(() => Promise.reject(new SagaAbort("no")));
