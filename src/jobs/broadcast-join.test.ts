@@ -57,6 +57,15 @@ test.each(["inner", "left"] as const)("broadcastJoin() of type %s", async (type)
   expect(sorted((await run(joined, { inline: true, input: linesOf(lefts) })).text)).toEqual(nestedLoops(type));
 });
 
+test("join() preserves the bigint fields that Parquet has beyond 2^53", async () => {
+  type Big = { readonly id: bigint; readonly name: string };
+  const big = { left: jsonl<Big>(), right: jsonl<Big>(), leftKey: ({ id }: Big) => id, rightKey: ({ id }: Big) => id };
+  const joined = join({ ...big, select: (left, right, emit) => emit(left.id + right.id, right.name) });
+  const rows = [2n ** 60n, 2n ** 60n + 1n].map((id) => ({ id, name: "i7" }));
+  const { records } = await run(joined, { inline: true, inputs: [rows, rows.slice(1)] });
+  expect(records).toEqual([[2n ** 61n + 2n, "i7"]]);
+});
+
 test("a join rejects what it cannot do", async () => {
   const select = (_left: unknown, _right: unknown, emit: (key: string) => void): void => emit("");
   const options = { ...sides, rightKey: () => "", select };

@@ -126,14 +126,17 @@ export const f64: KeyCodec<number> = {
   },
 };
 
-/** JSON values, which may also contain NaN, Infinity and Uint8Array. Not for keys: its bytes have no useful order. */
+/** JSON values, also with NaN, Infinity, bigint and Uint8Array. Not for keys: its bytes have no useful order. */
 export function json<T = unknown>(): Codec<T> {
   return jsonCodec as Codec<T>; // `T` is an unchecked assertion by the caller
 }
 
 /** Matches the output of `JSON.stringify` for a non-finite number, a Map, Set or Promise, a Uint8Array and a Buffer. */
 const MAYBE_LOSSY = /null|\{\}|\{"0":|"Buffer"/;
-/** Begins JSON whose strings start with a type: `s` string, `n` number, `b` bytes. `["a", NaN]` is `!["sa","nNaN"]`. */
+/**
+ * Begins JSON whose strings start with a type: `s` string, `n` number, `i` bigint, `b` bytes. `["a", NaN]` is
+ * `!["sa","nNaN"]`.
+ */
 const TYPED = "!";
 
 const isNonFinite = (value: unknown): boolean => typeof value === "number" && !Number.isFinite(value);
@@ -169,6 +172,7 @@ function rejectLossy(_name: string, value: unknown): unknown {
 function toTyped(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
   const original = this[name]; // before `toJSON`
   if (original instanceof Uint8Array) return `b${toBase64(original)}`;
+  if (typeof original === "bigint") return `i${original}`;
   if (typeof value === "string") return `s${value}`;
   return isNonFinite(value) ? `n${String(value)}` : rejectLossy(name, value);
 }
@@ -176,13 +180,20 @@ function toTyped(this: Readonly<Record<string, unknown>>, name: string, value: u
 function fromTyped(_name: string, value: unknown): unknown {
   if (typeof value !== "string") return value;
   const data = value.slice(1);
-  return value.startsWith("s") ? data : value.startsWith("n") ? Number(data) : fromBase64(data);
+  if (value.startsWith("s")) return data;
+  return value.startsWith("n") ? Number(data) : value.startsWith("i") ? BigInt(data) : fromBase64(data);
 }
 
 /** The string that `json()` stores. Throws TypeError for what has no JSON, and for a Map, Set or Promise. */
 export function losslessJson(value: unknown): string {
-  const text = stringify(value);
-  return MAYBE_LOSSY.test(text) && isLossy(value) ? TYPED + JSON.stringify(value, toTyped) : text;
+  try {
+    const text = stringify(value);
+    if (!MAYBE_LOSSY.test(text) || !isLossy(value)) return text;
+  } catch (error) {
+    // JSON has no bigint. Any other error of an object occurs again below.
+    if (typeof value !== "object" && typeof value !== "bigint") throw error;
+  }
+  return TYPED + JSON.stringify(value, toTyped);
 }
 
 const jsonCodec: Codec<unknown> = {
