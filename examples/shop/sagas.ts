@@ -45,7 +45,7 @@ export const restock = saga(
       (tx) => tx`
         with delivery as (
           select item, sum(quantity) as quantity
-          from read_csv(${`s3://${file.path}`}) as line(item text, quantity int)
+          from read_csv(${`s3://${file.path}`}, glob => false) as line(item text, quantity int)
           group by item
         )
         update products set stock = stock + delivery.quantity from delivery where products.item = delivery.item`,

@@ -311,3 +311,12 @@ test("a directory needs a trailing slash, and COPY does not read its CSV files a
   expect((await sql.query("copy names from 's3://lake/names/' (format csv, header)")).rowCount).toBe(1);
   expect((await sql.query("copy names from 's3://lake/names/' (format text)")).rowCount).toBe(2);
 });
+
+test("with glob => false, a star in a path is an ordinary character", async () => {
+  await put("stars/a.csv", "n\n1\n");
+  await put("stars/*.csv", "m\n2\n");
+  for (const list of ["", "as t(m int)"])
+    expect(await rowsOf(`select m from read_csv('s3://lake/stars/*.csv', glob => false) ${list}`)).toEqual(["(2)"]);
+  expect((await failure("select * from read_csv('s3://lake/stars/*.csv')")).message).toContain("only one of");
+  expect((await failure("select * from read_csv('s3://lake/stars/a*', glob => false)")).code).toBe("58P01");
+});

@@ -48,13 +48,14 @@ export class SessionBuckets implements SqlBuckets {
     if (deny !== undefined) throw deny();
   }
 
+  async stat(path: string): Promise<BucketFile> {
+    await this.#check(["s3:GetObject", path]);
+    const { size, etag } = await this.#files.call("stat", { path });
+    return { path, size, etag };
+  }
+
   async *find(pattern: string): AsyncGenerator<readonly BucketFile[], void, undefined> {
     const stars = pattern.split("*").length - 1;
-    if (stars === 0 && !pattern.endsWith("/")) {
-      await this.#check(["s3:GetObject", pattern]);
-      const { path, size, etag } = await this.#files.call("stat", { path: pattern });
-      return yield [{ path, size, etag }];
-    }
     if (stars > STARS_MAX)
       throw new AlthingError("REQUEST_INVALID", `Cannot list ${pattern}: a pattern has at most ${STARS_MAX} stars`);
     const folder = stars === 0 ? pattern : fixedPart(pattern);

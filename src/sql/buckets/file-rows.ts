@@ -26,6 +26,8 @@ export interface ReadOptions extends CsvOptions {
   readonly format: FileFormat;
   /** The column `filename` has the path of each row's file. */
   readonly hasFilename?: boolean | undefined;
+  /** False: the path names one file, and is no pattern. Default true. */
+  readonly isGlob?: boolean | undefined;
   /** Set for COPY. A field that the file lacks gets `missing`. With `isStrict`, each of its columns needs a field. */
   readonly load?: FileRead["load"];
 }
@@ -53,7 +55,7 @@ export async function* fileRows(
         ? new CsvFiles(context, options)
         : { read: (read: FileRead) => jsonBatches(context, read) };
   try {
-    for (const file of await filesAt(context, url)) {
+    for (const file of await filesAt(context, url, options.isGlob)) {
       const fixed = fixedValues(context, file, options, fields);
       const read = { file, fields, isNeeded, load: options.load, isFixed: fixed.map((value) => value !== undefined) };
       const hasFixed = read.isFixed.includes(true);

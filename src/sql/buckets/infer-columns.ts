@@ -31,7 +31,7 @@ export async function inferColumns(
   options: ReadOptions & { readonly isAllText?: boolean | undefined },
 ): Promise<InferredColumns> {
   try {
-    const files = await filesAt(context, url);
+    const files = await filesAt(context, url, options.isGlob);
     for (const file of files) {
       const infer = { csv: csvColumns, json: jsonColumns, parquet: parquetColumns }[options.format];
       const found = await infer(context, file, options);

@@ -15,8 +15,10 @@ export interface BucketFile {
 /** Each call checks the client's permissions. Calls fail with `AlthingError`, as those of `FileService` do. */
 export interface SqlBuckets {
   readonly compression: Compression;
-  /** A file, the files below `folder/`, or those that match a pattern, in name order. A batch may be empty. */
+  /** The files below `folder/`, or those that match a pattern, in name order. A batch may be empty. */
   find(pattern: string): AsyncIterable<readonly BucketFile[]>;
+  /** The file with exactly this path. */
+  stat(path: string): Promise<BucketFile>;
   /** The bytes `[from, to)`. Fails with CHECK_FAILED if the file has changed. */
   read(file: BucketFile, from: number, to: number): Promise<Uint8Array>;
   /** The whole file, decompressed if its name says so. Each chunk is valid until the next one. */
@@ -60,28 +62,35 @@ export function pathOf(url: string): string {
   });
 }
 
-/** At least one. Fails with 58P01, 42501 or 54000. */
-export async function filesAt({ buckets, pause }: FileContext, url: string): Promise<readonly BucketFile[]> {
+/** At least one. `isGlob` false: the path names one file, even with `*`. Fails with 58P01, 42501 or 54000. */
+export async function filesAt(
+  { buckets, pause }: FileContext,
+  url: string,
+  isGlob = true,
+): Promise<readonly BucketFile[]> {
+  if (!isGlob || !/\*|\/$/.test(url)) return [await fileAt(buckets, url)];
   const files: BucketFile[] = [];
-  try {
-    for await (const batch of buckets.find(pathOf(url))) {
-      if (files.push(...batch) > FILES_MAX)
-        throw new SqlError("54000", `"${url}" matches more than ${FILES_MAX} files`, {
-          hint: "Use a narrower pattern.",
-        });
-      await pause();
-    }
-  } catch (error) {
-    if (!isCoreError(error) || error.code !== "NOT_FOUND" || /\*|\/$/.test(url)) throw error;
-    throw new SqlError("58P01", `no file matches "${url}"`, {
-      detail: `${error.message}.`,
-      hint: "To read a directory, end its path with a slash.",
-    });
+  for await (const batch of buckets.find(pathOf(url))) {
+    if (files.push(...batch) > FILES_MAX)
+      throw new SqlError("54000", `"${url}" matches more than ${FILES_MAX} files`, { hint: "Use a narrower pattern." });
+    await pause();
   }
   if (files.length > 0) return files;
   throw new SqlError("58P01", `no file matches "${url}"`, {
     hint: "* matches within one name, and ** across directories. Names that begin with _ or a period are omitted.",
   });
+}
+
+async function fileAt(buckets: SqlBuckets, url: string): Promise<BucketFile> {
+  try {
+    return await buckets.stat(pathOf(url));
+  } catch (error) {
+    if (!isCoreError(error) || error.code !== "NOT_FOUND") throw error;
+    throw new SqlError("58P01", `no file matches "${url}"`, {
+      detail: `${error.message}.`,
+      hint: "To read a directory, end its path with a slash.",
+    });
+  }
 }
 
 const states: Readonly<Record<string, string>> = {

@@ -39,7 +39,7 @@ export function fileOptionsOf({
   format,
   node,
 }: FileCall): ReadOptions & { readonly isAllText?: boolean | undefined } {
-  const known = format === "csv" ? ["filename", "header", "delim", "all_varchar"] : ["filename"];
+  const known = ["filename", "glob", ...(format === "csv" ? ["header", "delim", "all_varchar"] : [])];
   const invalid = (problem: string): SqlError =>
     new SqlError("22023", `${name}: ${problem}`, {
       hint: `Its arguments are a path, and optionally ${known.join(", ")}.`,
@@ -63,7 +63,14 @@ export function fileOptionsOf({
   // oxlint-disable-next-line no-control-regex -- Hive separates fields with U+0001
   if (delimiter !== undefined && !/^[\t\x01-\x09 !#-~]$/.test(delimiter))
     throw invalid("the delimiter must be one ASCII character, and not a quote or a line break");
-  return { format, delimiter, header: flag("header"), hasFilename: flag("filename"), isAllText: flag("all_varchar") };
+  return {
+    format,
+    delimiter,
+    header: flag("header"),
+    hasFilename: flag("filename"),
+    isGlob: flag("glob"),
+    isAllText: flag("all_varchar"),
+  };
 }
 
 function optionOf(arg: Node): readonly [name: string | undefined, value: Node | undefined] {
