@@ -7,7 +7,7 @@ import { type DuckDBConnection, DuckDBInstance } from "@duckdb/node-api";
 import type pg from "pg";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { defaultLimits } from "../config/limits.ts";
-import { fileOf } from "../formats/testing/parquet-files.ts";
+import { fileOf, opened } from "../formats/testing/parquet-files.ts";
 import { SecuredNode } from "./testing/secured-node.ts";
 
 const SLOW = 180_000;
@@ -319,4 +319,42 @@ test("with glob => false, a star in a path is an ordinary character", async () =
     expect(await rowsOf(`select m from read_csv('s3://lake/stars/*.csv', glob => false) ${list}`)).toEqual(["(2)"]);
   expect((await failure("select * from read_csv('s3://lake/stars/*.csv')")).message).toContain("only one of");
   expect((await failure("select * from read_csv('s3://lake/stars/a*', glob => false)")).code).toBe("58P01");
+});
+
+test("parquet/safe-skipping read_parquet() skips the row groups that its conditions exclude, and no others", async () => {
+  const file = join(directory, "sorted.parquet");
+  await duck.run(`copy (select i::int as n, i as big, (i / 100)::decimal(9,2) as d, 'é' || (10000 + i) as s,
+      (8000 + i)::text as digits, date '2000-01-01' + i::int as day, if(i = 5, 'NaN', i::text)::double as f,
+      timestamptz '2026-01-01 00:00Z' + to_seconds(i) as moment, make_timestamp_ns(i * 1000 + 600) as nanos
+    from range(6144) r(i)) to '${file}' (row_group_size 2048)`);
+  const bytes = await readFile(file);
+  await put("skip/intact.parquet", bytes);
+  const [, second, third] = (await opened(bytes)).rowGroups;
+  await put("skip/damaged.parquet", bytes.fill(0xff, second?.offset, third?.offset));
+  const count = (from: string, where: string): string => `select count(*) from ${from} where ${where}`;
+  const [intact = "", damaged = ""] = ["intact", "damaged"].map((it) => `read_parquet('s3://lake/skip/${it}.parquet')`);
+  const expectSame = async (from: string, where: string, unskipped = from): Promise<void> => {
+    const expected = await rowsOf(count(`(select * from ${unskipped} offset 0) t`, where));
+    expect(expected, where).not.toEqual(["(0)"]);
+    expect(await rowsOf(count(from, where)), where).toEqual(expected);
+  };
+
+  expect((await failure(count(damaged, "n <= 2048"))).code).toBe("22P04");
+  for (const where of [
+    ...["n < 2048", "4095 < big", "n = 4096::int8", "big between 7 and 2047", "d >= 40.96", "s <= 'é12047'"],
+    ...["day < '2001-01-01'", "moment = '2026-01-01 01:00:07+01'", "n > 5000 and f <> 0"],
+  ])
+    await expectSame(damaged, where, intact);
+  expect((await sql.query(count(damaged, "n = $1"), [9])).rows).toEqual([{ count: "1" }]);
+
+  for (const where of [
+    ...["f > 7000", "nanos = '1970-01-01 00:00:00.002048'", "n < 1 or n > 3000", `s collate "und-x-icu" < 'f'`],
+    ...["moment < 'infinity'", "d < 'NaN'", "n > 2047.5", "n >= big"],
+  ])
+    await expectSame(intact, where);
+  await expectSame(`${intact} as t(digits int)`, "digits > 9999");
+  await expectSame(`${intact} as t(digits numeric)`, "digits > 9999");
+  await expectSame(`${intact} as t(d numeric(9,0))`, "d = 41");
+  await put("skip/n=-1/a.parquet", await readFile(file));
+  await expectSame("read_parquet('s3://lake/skip/n=-1/')", "n = -1");
 });

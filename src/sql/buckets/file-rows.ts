@@ -28,6 +28,7 @@ export interface ReadOptions extends CsvOptions {
   readonly hasFilename?: boolean | undefined;
   /** False: the path names one file, and is no pattern. Default true. */
   readonly isGlob?: boolean | undefined;
+  readonly comparisons?: FileRead["comparisons"];
   /** Set for COPY. A field that the file lacks gets `missing`. With `isStrict`, each of its columns needs a field. */
   readonly load?: FileRead["load"];
 }
@@ -57,10 +58,11 @@ export async function* fileRows(
   try {
     for (const file of await filesAt(context, url, options.isGlob)) {
       const fixed = fixedValues(context, file, options, fields);
-      const read = { file, fields, isNeeded, load: options.load, isFixed: fixed.map((value) => value !== undefined) };
+      const { load, comparisons } = options;
+      const read = { file, fields, isNeeded, load, comparisons, isFixed: fixed.map((value) => value !== undefined) };
       const hasFixed = read.isFixed.includes(true);
       // COPY loads what the file has: a table may have been exported to a directory that is named after a column.
-      const isKept = (value: SqlValue): boolean => options.load !== undefined && value !== options.load.missing;
+      const isKept = (value: SqlValue): boolean => load !== undefined && value !== load.missing;
       const complete = (row: SqlRow): SqlRow =>
         row.map((value, i) => (fixed[i] === undefined || isKept(value) ? value : fixed[i]));
       for await (const batch of reader.read(read)) {

@@ -1,13 +1,16 @@
-/** Parquet files as rows. Only the needed columns are read. */
-import { checkSameColumns } from "../../formats/columns.ts";
-import type { ParquetFile } from "../../formats/parquet/parquet.ts";
+/** Parquet files as rows. Only the needed columns are read, and only the row groups that may have matching rows. */
+import { checkSameColumns, type Column } from "../../formats/columns.ts";
+import type { Condition, ParquetFile } from "../../formats/parquet/parquet.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { extraColumn } from "./json-lines.ts";
-import { sqlConverter } from "./parquet-values.ts";
+import { parquetConditions, sqlConverter } from "./parquet-values.ts";
 import { type FileBatch, type FileRead, indexOfName, located, missingColumn } from "./record-pump.ts";
 import { type BucketFile, type FileContext, urlOf } from "./sql-buckets.ts";
 
 const BATCH_ROWS = 512;
+/** The row groups whose statistics are checked in one step. */
+const SKIPPED_GROUPS = 64;
+const COMPARISONS_MAX = 32;
 
 /** The memory of one open file (bucket-sql/bounded-steps). */
 export class ParquetMemory {
@@ -55,7 +58,12 @@ export class ParquetFiles {
       const footerBytes = memory.heldBytes;
       const sources = this.#sourcesOf(read, parquet);
       const names = [...new Set(sources.map(({ name }) => name))];
+      const conditions = this.#conditionsOf(read, sources);
       for (const [group, { firstRow }] of parquet.rowGroups.entries()) {
+        if (!parquet.mayMatch(group, conditions)) {
+          if (group % SKIPPED_GROUPS === SKIPPED_GROUPS - 1) await this.#context.pause();
+          continue;
+        }
         let first = firstRow;
         for await (const { rowCount, columns } of parquet.read(group, names)) {
           const filled = sources.map((source) => ({ ...source, values: columns[names.indexOf(source.name)] ?? [] }));
@@ -87,7 +95,15 @@ export class ParquetFiles {
       if (column === undefined && load?.isStrict === true) return [];
       if (column === undefined) throw missingColumn(path, field.name, names);
       if (isNeeded[position] !== true) return [];
-      return { name: column.name, position, convert: sqlConverter(column.type, field, this.#context.environment) };
+      return { ...column, position, convert: sqlConverter(column.type, field, this.#context.environment) };
+    });
+  }
+
+  #conditionsOf({ fields, comparisons = [] }: FileRead, sources: readonly Source[]): readonly Condition[] {
+    return comparisons.slice(0, COMPARISONS_MAX).flatMap((comparison) => {
+      const column = sources.find(({ position }) => position === comparison.position);
+      const field = fields[comparison.position];
+      return column && field ? parquetConditions(column, field, comparison, this.#context.environment) : [];
     });
   }
 
@@ -121,8 +137,7 @@ export class ParquetFiles {
 const VALUE_WORK = 200;
 
 /** A column of the file, and the position of its field. */
-interface Source {
-  readonly name: string;
+interface Source extends Column {
   readonly position: number;
   readonly convert: (value: unknown) => SqlValue;
 }

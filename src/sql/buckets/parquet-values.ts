@@ -1,6 +1,7 @@
 /** Converts between the types and values of SQL and those of `formats/columns.ts`. */
 import { hexOf } from "../../base/bytes.ts";
-import type { ColumnType } from "../../formats/columns.ts";
+import { type Column, type ColumnType, typeName } from "../../formats/columns.ts";
+import type { Condition } from "../../formats/parquet/parquet.ts";
 import { LONG_WORK } from "../budget/budget.ts";
 import { valueOfJson } from "../functions/json-records.ts";
 import { SqlError } from "../sql-error.ts";
@@ -10,7 +11,7 @@ import { precisionAndScale } from "../values/numeric-text.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlArray, SqlValue } from "../values/sql-value.ts";
-import { type FileField, withoutNul } from "./record-pump.ts";
+import { type FieldComparison, type FileField, withoutNul } from "./record-pump.ts";
 
 const sqlNames = {
   ...{ boolean: "bool", int32: "int4", int64: "int8", float: "float4", double: "float8", string: "text" },
@@ -134,4 +135,42 @@ function textTypeOf(name: string, typmod: number): ColumnType {
   return precision <= PRECISION_MAX && scale >= 0 && scale <= precision
     ? { type: "decimal", precision, scale }
     : { type: "string" };
+}
+
+/** Not floats: statistics omit NaN, which SQL sorts after all numbers. */
+const ORDERED_TYPES = /^(?:int[248]|numeric|text|bool|uuid|date|timestamp|timestamptz)$/;
+/** About 4,500 years in microseconds. The infinities are beyond it. */
+const FINITE_MICROS = 2n ** 57n;
+
+const familyOf = ({ schema, name }: SqlType): string | undefined =>
+  schema === "pg_catalog" && ORDERED_TYPES.test(name) ? name.replace(/\d$/, "") : undefined;
+
+/**
+ * Conditions on a column of a file that every row meets for which the comparison is true (parquet/safe-skipping). There
+ * are none if the conversion to the field changes values or their order, as from the string "10" to an integer.
+ */
+export function parquetConditions(
+  column: Column,
+  field: FileField,
+  { operator, type, value }: FieldComparison,
+  environment: SqlEnvironment,
+): readonly Condition[] {
+  const family = familyOf(field.type);
+  const stored = parquetColumn(field.type, field.typmod, environment);
+  const isUnchanged =
+    family === "int"
+      ? column.type.type.startsWith("int")
+      : typeName(stored.type) === typeName(column.type) &&
+        (family === "numeric" ? stored.type.type === "decimal" : field.typmod < 0);
+  if (value === null || family === undefined || family !== familyOf(type) || !isUnchanged) return [];
+  const condition = (sign: Condition["operator"], bound: SqlValue): Condition => ({
+    column: column.name,
+    operator: sign,
+    value: stored.convert(bound) as Condition["value"], // for these types, a primitive
+  });
+  if (!family.startsWith("timestamp")) return [condition(operator, value)];
+  // The file may have nanoseconds, which are rounded to the microsecond before or after.
+  if (typeof value !== "bigint" || value > FINITE_MICROS || value < -FINITE_MICROS) return [];
+  const [lower, upper] = [condition(">", value - 1n), condition("<", value + 1n)];
+  return operator === "=" ? [lower, upper] : [operator.startsWith(">") ? lower : upper];
 }

@@ -1,4 +1,5 @@
 /** Feeds the bytes of a text file to one of the readers of `formats/`, and charges the incomplete record. */
+import type { Operator } from "../../formats/conditions.ts";
 import type { Range, RecordReader, RecordSink } from "../../formats/text/record-reader.ts";
 import type { Budget } from "../budget/budget.ts";
 import { SqlError } from "../sql-error.ts";
@@ -14,6 +15,15 @@ export interface FileField {
   readonly typmod: number;
 }
 
+/** `fields[position] operator value`. A reader may omit the rows for which it is not true. */
+export interface FieldComparison {
+  readonly position: number;
+  readonly operator: Operator;
+  /** The type of `value`. */
+  readonly type: SqlType;
+  readonly value: SqlValue;
+}
+
 /** How one file is read. The lists have an entry for each field. */
 export interface FileRead {
   readonly file: BucketFile;
@@ -21,6 +31,7 @@ export interface FileRead {
   readonly isNeeded: readonly boolean[];
   /** The field's value comes from the path of the file. For COPY, only if the file has none. */
   readonly isFixed: readonly boolean[];
+  readonly comparisons?: readonly FieldComparison[] | undefined;
   readonly load?: { readonly missing: SqlValue; readonly isStrict: boolean } | undefined;
 }
 

@@ -116,11 +116,11 @@ export function fileScan(binding: Binding, scope: NameScope, range: RangeFunctio
     args: [path],
     variables,
     columns: fields,
-    async *batches({ buckets, environment, check = () => undefined }, [url], isNeeded) {
+    async *batches({ buckets, environment, check = () => undefined }, [url], isNeeded, comparisons) {
       if (buckets === undefined) throw notSupported(`${name} outside a session`);
       if (typeof url !== "string") return;
       const context = fileContext(buckets(), environment, check);
-      for await (const { rows } of fileRows(context, url, options, fields, isNeeded)) yield rows;
+      for await (const { rows } of fileRows(context, url, { ...options, comparisons }, fields, isNeeded)) yield rows;
     },
   };
   const input: QueryNode = {

@@ -13,6 +13,7 @@
 
 import type { KeyRange } from "../../../keyspace/key-range.ts";
 import type { RowLockStrength } from "../../../txn/tablet-protocol.ts";
+import type { FieldComparison } from "../../buckets/record-pump.ts";
 import type { Table } from "../../catalog/relation.ts";
 import type { ResolvedFunction } from "../../functions/function-resolution.ts";
 import type { RangeLimit } from "../../functions/range-limits.ts";
@@ -197,6 +198,7 @@ export interface SetFunction {
     execution: Execution,
     args: readonly SqlValue[],
     isNeeded: readonly boolean[],
+    comparisons: readonly FieldComparison[],
   ) => AsyncIterable<readonly (readonly SqlValue[])[]>;
   readonly args: readonly Expression[];
   readonly variables: readonly Variable[];

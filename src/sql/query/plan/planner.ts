@@ -36,6 +36,7 @@ import { shownStatistics } from "./barriers.ts";
 import { Cardinality } from "./cardinality.ts";
 import { planCorrelatedAggregate, planCorrelatedScan } from "./decorrelate.ts";
 import { selectivityOf } from "./estimate.ts";
+import { columnComparisons } from "./file-conditions.ts";
 import { planAggregate, planWindow } from "./group-plans.ts";
 import { hasCorrelatedSubquery } from "./join-graph.ts";
 import { hasNoEffects, planJoin } from "./join-plans.ts";
@@ -204,14 +205,15 @@ export class Planner implements Planning {
         planTable(this, scan, conjunctsOf(condition), properties),
       );
     }
-    const input = this.plan(node.input, {
+    const properties = {
       needed: withColumns(needed, [node.condition]),
       frame,
       order,
       rowGoal: rowGoal === undefined ? undefined : rowGoal / this.selectivityOf(node.condition),
       goalFactor: required.goalFactor,
-    });
-    const { operator, isOrdered } = input;
+    };
+    const { operator, isOrdered } =
+      scan.type === "functions" ? this.#functionScan(scan, properties, node.condition) : this.plan(scan, properties);
     const mayReadAhead = isAsync(node.condition) && takesAllRows(required, isOrdered) && hasNoEffects(node.input);
     return { operator: this.filtered(operator, node.condition, frame, mayReadAhead), isOrdered };
   }
@@ -229,7 +231,7 @@ export class Planner implements Planning {
     return plain(values(variables, computes, info, hasEffects));
   }
 
-  #functionScan(node: QueryNode & { readonly type: "functions" }, { needed, frame }: RequiredProperties): Planned {
+  #functionScan(node: QueryNode & { readonly type: "functions" }, { needed, frame }: RequiredProperties, condition?: Expression): Planned {
     const layout = this.layoutOf({ variables: [] }, frame);
     // As in PostgreSQL, a lateral reference in ROWS FROM repeats only the call that has it.
     const isConstant = node.functions.map(({ args }) =>
@@ -246,7 +248,11 @@ export class Planner implements Planning {
     const name = node.functions.map(({ call }) => call.name).join(", ");
     const title = `Function Scan on ${name}${node.alias === "" || node.alias === name ? "" : ` ${node.alias}`}`;
     const info = this.describe(title, [], this.cardinality.rowsOf(node), 1);
-    if (sets[0]?.set.batches !== undefined) return plain(batchScan(sets[0], needed, info));
+    if (sets[0]?.set.batches !== undefined) {
+      const found = columnComparisons(sets[0].set.variables, conjunctsOf(condition));
+      const comparisons = found.map((one) => ({ ...one, type: one.value.dataType, value: compile(one.value, layout) }));
+      return plain(batchScan(sets[0], needed, comparisons, info));
+    }
     return plain(functionScan(sets, variablesOf(node), node.ordinality !== undefined, info));
   }
 

@@ -1,8 +1,9 @@
 /** Set-returning functions in FROM and in the select list. */
+import type { FieldComparison } from "../../buckets/record-pump.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlRecord, SqlValue } from "../../values/sql-value.ts";
 import type { SetFunction, Variable } from "../bound/bound-tree.ts";
-import type { AsyncCompute } from "./compute.ts";
+import type { AsyncCompute, Compute } from "./compute.ts";
 import {
   type Batch,
   batchesOf,
@@ -95,13 +96,14 @@ export function functionScan(
 }
 
 /** Scans the only function of a FROM item, if it has `batches`. */
-export function batchScan({ set, args }: CompiledSet, needed: ReadonlySet<number>, info: OperatorInfo): Operator {
+export function batchScan({ set, args }: CompiledSet, needed: ReadonlySet<number>, comparisons: readonly (Omit<FieldComparison, "value"> & { readonly value: Compute })[], info: OperatorInfo): Operator {
   const { variables } = set;
   const isNeeded = variables.map(({ id }) => needed.has(id));
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
     const values: SqlValue[] = [];
     for (const arg of args) values.push(await arg([], runtime));
-    for await (const batch of set.batches?.(runtime.execution, values, isNeeded) ?? []) {
+    const known = comparisons.map((one) => ({ ...one, value: one.value([], runtime) }));
+    for await (const batch of set.batches?.(runtime.execution, values, isNeeded, known) ?? []) {
       await runtime.spend(batch.length);
       yield batch;
     }
