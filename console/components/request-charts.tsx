@@ -14,6 +14,7 @@ const serviceNames: Readonly<Record<(typeof services)[number], string>> = {
   database: "db",
   files: "files",
   sql: "SQL",
+  sagas: "sagas",
 };
 
 interface RequestChartsProps {

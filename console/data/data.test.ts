@@ -9,7 +9,7 @@ import { percentileOf, summaryOf, timeSeriesOf } from "./timeline.ts";
 describe("timeSeriesOf()", () => {
   const row = (second: number, etcd: number, errors: number, ms: number, count: number): [number, number[]] => {
     const buckets = [...new Array<number>(bucketOf(ms)).fill(0), count];
-    return [second, [second, etcd, 0, 0, 0, errors, ...buckets]];
+    return [second, [second, etcd, 0, 0, 0, 0, errors, ...buckets]];
   };
 
   test("sums the histograms of all nodes before computing percentiles", () => {

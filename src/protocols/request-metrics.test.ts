@@ -18,8 +18,8 @@ test("after() has requests, errors and latencies of the seconds that are over, a
   wait(1_000);
   const slow = new Array<number>(bucketOf(10)).fill(0);
   expect(traffic.after(0)).toEqual([
-    [5_000, 1, 0, 1, 0, 1, ...slow, 2],
-    [5_003, 0, 1, 0, 0, 0, 1],
+    [5_000, 1, 0, 1, 0, 0, 1, ...slow, 2],
+    [5_003, 0, 1, 0, 0, 0, 0, 1],
   ]);
   expect(traffic.after(5_000)).toHaveLength(1);
   expect(traffic.lastSecond).toBe(5_003);
@@ -33,7 +33,7 @@ test("request-metrics/fixed-memory: a row that is used again forgets its old sec
   wait(1_000 * TRAFFIC_SECONDS);
   traffic.end("etcd", traffic.begin(), false);
   wait(1_000);
-  expect(traffic.after(0)).toEqual([[7_000 + TRAFFIC_SECONDS, 1, 0, 0, 0, 0, 1]]);
+  expect(traffic.after(0)).toEqual([[7_000 + TRAFFIC_SECONDS, 1, 0, 0, 0, 0, 0, 1]]);
 });
 
 test("request-metrics/additive: each class ends at the square root of two times the end of the one before", () => {

@@ -12,7 +12,7 @@
  * of the nodes' p99 would be 500 ms. The sum of their counts correctly has 99 of 100 requests at 1 ms.
  */
 
-export const services = ["etcd", "database", "files", "sql"] as const;
+export const services = ["etcd", "database", "files", "sql", "sagas"] as const;
 /** Which part of the port a request was for. */
 export type Service = (typeof services)[number];
 

@@ -40,6 +40,7 @@ import { JobSql, LOAD_PATH, ROWS_PATH } from "../protocols/api/job-sql.ts";
 import { replicationRoutes, STOP_PROBE_PATH, serveStopProbe } from "../protocols/api/replication-routes.ts";
 import { serveRunCopy } from "../protocols/api/run-copy.ts";
 import { RunRoutes } from "../protocols/api/run-routes.ts";
+import type { RunWaiters } from "../protocols/api/run-waiters.ts";
 import { SagaAccess } from "../protocols/api/saga-access.ts";
 import { sagaRoutes } from "../protocols/api/saga-routes.ts";
 import { scrubRoutes } from "../protocols/api/scrub-routes.ts";
@@ -84,6 +85,7 @@ export interface DataServices {
   readonly objects: ObjectStore;
   readonly inodes: NodeInodes;
   readonly events: NodeEvents;
+  readonly runWaiters: RunWaiters;
   /** The intermediate output of jobs, for the tasks that run on this node. */
   readonly runs: Pick<JobRuns, "read">;
   /** etcd's keys, for the console. */
@@ -191,7 +193,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),
       ...[
         ...sagaRoutes(sagas),
-        ...new RunRoutes(sagas, ports).routes(),
+        ...new RunRoutes(sagas, ports, services.runWaiters).routes(),
         ...sagaPageRoutes(sagas, ports),
         ...schedulePageRoutes(sagas, ports.clock),
       ],

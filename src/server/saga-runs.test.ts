@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { type Client, connect } from "../client.ts";
 import { whenInstalled } from "../host/postgres/testing/when-installed.ts";
-import { Waiters } from "../protocols/api/run-routes.ts";
+import { RunWaiters } from "../protocols/api/run-waiters.ts";
 import { openEngine, SagaAbort, type SagaEngine, saga } from "../saga.ts";
 import { type Account, SecuredNode } from "./testing/secured-node.ts";
 
@@ -163,11 +163,12 @@ test.each([
 });
 
 test("run-routes/bounded-waiters: one user cannot take all places", () => {
-  const waiters = new Waiters({ node: 3, user: 2 });
+  const waiters = new RunWaiters({ node: 3, user: 2 });
   const [leave] = ["a", "a"].map((user) => waiters.enter({ user }));
   expect(() => waiters.enter({ user: "a" })).toThrow("2 of them for this user");
   waiters.enter({ user: "b" });
   expect(() => waiters.enter({ user: "c" })).toThrow("serves 3 waiting requests");
+  expect(waiters).toMatchObject({ count: 3, rejected: 2 });
   leave?.();
   waiters.enter({ user: "a" });
 });

@@ -42,6 +42,7 @@ import type { TaskPorts } from "../ports/background-task.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
 import { isLoopback, parseAddress } from "../protocols/address.ts";
+import { RunWaiters } from "../protocols/api/run-waiters.ts";
 import { SessionBuckets } from "../protocols/api/session-buckets.ts";
 import type { DevControl } from "../protocols/console/dev-control.ts";
 import type { NodeReportOptions } from "../protocols/console/node-report.ts";
@@ -310,7 +311,8 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   metrics.addSource(() => etcdMetrics(etcdStats(node, events, server.bytes), calls));
   metrics.addSource(() => requestMetrics(traffic));
   const sessions = data && (() => data.sql.sessionCounts());
-  const workload = workloadReader(scope, { node, ports, disk, sessions, connections: () => server.connections });
+  const connections = (): number => server.connections;
+  const workload = workloadReader(scope, { node, ports, disk, sessions, connections, runWaiters: data?.runWaiters });
   metrics.addSource(async () => workloadMetrics(await workload()));
   metrics.addSource(() => certificateMetrics(certificates.report()));
   metrics.addSource(() => versionMetrics(node.version));
@@ -445,6 +447,7 @@ function dataServices(
     keyspace,
     changeLogs,
     events: scope.own(openEvents({ node, ports, sql, outbound, bodyOf: eventMessage })),
+    runWaiters: new RunWaiters(),
     auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),
     settings: node.coordination.settings,
     replication,

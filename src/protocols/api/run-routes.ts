@@ -6,10 +6,8 @@
  * run-routes/checked-while-waiting. Each read of a waiting request checks the permission again.
  */
 import * as v from "valibot";
-import type { Principal } from "../../access/principal.ts";
 import { backoffMs } from "../../base/backoff.ts";
 import { hexOf } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { admissionOf } from "../../saga/admission/start-options.ts";
@@ -24,6 +22,7 @@ import { EventStream, type ServerEvent } from "./event-stream.ts";
 import { fields, integer, integerText, parseRequest, text } from "./fields.ts";
 import type { ApiCall, ApiRoute } from "./route.ts";
 import { payloadOf, plainJson, plainOf, runJson, runQueryOf } from "./run-json.ts";
+import { RunWaiters } from "./run-waiters.ts";
 import type { PermittedRuns, SagaAccess } from "./saga-access.ts";
 
 type RunPorts = Pick<Ports, "clock" | "random">;
@@ -64,42 +63,15 @@ export function runHandles({ clock, random }: RunPorts): (journal: PermittedRuns
     });
 }
 
-/** run-routes/bounded-waiters */
-export class Waiters {
-  readonly #limits: { readonly node: number; readonly user: number };
-  readonly #byUser = new Map<string, number>();
-  #count = 0;
-
-  constructor(limits: { readonly node: number; readonly user: number } = { node: 1_000, user: 500 }) {
-    this.#limits = limits;
-  }
-
-  /** Returns the function that leaves. Fails with GROUP_OVERLOADED. */
-  enter({ user }: Pick<Principal, "user">): () => void {
-    const own = this.#byUser.get(user) ?? 0;
-    if (own >= this.#limits.user || this.#count >= this.#limits.node) {
-      const reason = `this node serves ${this.#count} waiting requests, ${own} of them for this user`;
-      throw new AlthingError("GROUP_OVERLOADED", `Cannot wait for the run: ${reason}; retry, or use another node`);
-    }
-    const change = (by: number): void => {
-      const count = (this.#byUser.get(user) ?? 0) + by;
-      this.#count += by;
-      if (count === 0) this.#byUser.delete(user);
-      else this.#byUser.set(user, count);
-    };
-    change(1);
-    return () => change(-1);
-  }
-}
-
 export class RunRoutes {
   readonly #sagas: SagaAccess;
   readonly #ports: RunPorts;
   readonly #handle: ReturnType<typeof runHandles>;
-  readonly #waiters = new Waiters();
+  readonly #waiters: RunWaiters;
 
-  constructor(sagas: SagaAccess, ports: RunPorts) {
+  constructor(sagas: SagaAccess, ports: RunPorts, waiters: RunWaiters = new RunWaiters()) {
     this.#sagas = sagas;
+    this.#waiters = waiters;
     this.#ports = ports;
     this.#handle = runHandles(ports);
   }

@@ -269,6 +269,7 @@ function serviceOf(path: string): Service | undefined {
   if (path.startsWith("/v3"))
     return /^\/v3\w*\/(watch|lock|election|lease\/keepalive|maintenance)/.test(path) ? undefined : "etcd";
   if (path.startsWith(`${API_PREFIX}files/`)) return "files";
+  if (path.startsWith(`${API_PREFIX}saga-runs`)) return "sagas";
   return path === `${API_PREFIX}calls` || path.startsWith(`${API_PREFIX}transactions/`) ? "database" : undefined;
 }
 

@@ -12,6 +12,7 @@ import { runInProcess } from "../../cli/testing/run-in-process.ts";
 import { MetricsObserver } from "../../host/observers/metrics-observer.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
+import { writeSchedule } from "../../saga/schedules/schedule-rows.ts";
 import { SecuredNode } from "../testing/secured-node.ts";
 import { countRuns } from "./run-counts.ts";
 
@@ -57,17 +58,49 @@ describe("the metrics", () => {
       const header = { id: `run-${i}`, saga: "trip", version: 1, input: undefined, seed: "1", createdMs: 0 };
       await new DatabaseJournal(db, undefined, namespace).create(header);
     }
+    const flow = new DatabaseJournal(db, undefined, "flow");
+    const starts = [{ queue: "mail" }, { queue: "mail", startMs: 10 ** 14 }, { key: "é" }, { key: "é" }];
+    for (const [i, start] of starts.entries())
+      await flow.create({ id: `run-${i}`, saga: "trip", version: 1, input: undefined, seed: "1", createdMs: 0, ...start });
+    await flow.share((rows) => {
+      const common = { cron: "* * * * *", timeZone: "UTC", saga: "trip", version: 1, overlap: "skip" } as const;
+      const schedule = { ...common, catchupWindowMs: 0, isPaused: true, isDeclared: false, missed: 2 };
+      for (const id of ["a", "b"]) writeSchedule(rows, id, undefined, { ...schedule, id });
+      return Promise.resolve();
+    });
     expect(node.server.node.tasks.list().find(({ name }) => name === "run-census")?.steps).toBe(0);
     await expectSamples({
       'althing_saga_runs{saga_namespace="default",status="parked"}': 3,
       'althing_saga_runs{saga_namespace="shop",status="parked"}': 1,
       'althing_saga_runs{saga_namespace="shop-2",status="parked"}': 1,
+      'althing_saga_delayed_runs{saga_namespace="flow"}': 1,
+      'althing_saga_queue_waiting_runs{saga_namespace="flow",queue="mail"}': 1,
+      'althing_saga_queue_waiting_runs{saga_namespace="flow",queue="(none)"}': 1,
+      'althing_saga_queue_longest_wait_seconds{saga_namespace="flow",queue="mail"}': between(10 ** 9, 10 ** 10),
+      'althing_saga_missed_starts{saga_namespace="flow"}': 4,
       'althing_jobs{status="running"}': 0,
     });
-    const counting = countRuns(db, 1);
+    await flow.admit(() => Promise.resolve({ begun: ["run-0"] }));
+    await flow.join("worker");
+    await flow.poll("worker", [{ saga: "trip", version: 1 }], 10);
+    const status = { status: "running", data: undefined, note: undefined } as const;
+    const change = { id: "run-0", from: 0, entries: "", received: [], status, endedMs: undefined, releases: true };
+    await flow.write("worker", [{ ...change, eviction: { wakeMs: 10 ** 14, seen: [] } }]);
+    const counting = countRuns(db, { wallMs: Date.now }, 1);
     let step = await counting.next();
     while (step.done !== true) step = await counting.next();
     expect(step.value.sagas.get("default")?.parked).toBe(3);
+    expect(step.value.flows.get("flow")).toMatchObject({ delayed: 1, evicted: 1, missedStarts: 4 });
+    expect(step.value.flows.get("flow")?.queues.get("mail")).toEqual({ waiting: 0, active: 1, longestWaitMs: 0 });
+  });
+
+  test("count the calls of the sagas' HTTP API, and the requests that wait", async () => {
+    const stop = new AbortController();
+    await node.fetch(node.root, "saga-runs/run-1/events?namespace=flow", { signal: stop.signal });
+    await (await node.fetch(node.root, "saga-runs/run-1?namespace=flow")).json();
+    await expectSamples({ althing_saga_http_waiters: 1, 'althing_request_seconds_count{service="sagas"}': 1 });
+    stop.abort();
+    await expectSamples({ althing_saga_http_waiters: 0, althing_saga_http_rejections_total: 0 });
   });
 
   test("and the status have the size of tables and files (directory-usage/bounded-cost)", async () => {

@@ -10,10 +10,26 @@ import type { JobStatus } from "../../mapreduce/cluster/job-rows.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import type { RunStatus } from "../../saga/run/run-events.ts";
 
+export interface QueueCounts {
+  waiting: number;
+  active: number;
+  longestWaitMs: number;
+}
+
+/** The flow control of one namespace. */
+export interface FlowCounts {
+  delayed: number;
+  evicted: number;
+  /** The sum over its schedules. */
+  missedStarts: number;
+  readonly queues: Map<string, QueueCounts>;
+}
+
 export interface Census {
   /** When the count ended, in ms since 1970. */
   readonly atMs: number;
   readonly sagas: ReadonlyMap<string, Readonly<Record<RunStatus, number>>>;
+  readonly flows: ReadonlyMap<string, FlowCounts>;
   readonly jobs: Readonly<Record<JobStatus, number>>;
   /** The end of the newest failed job. */
   readonly jobFailedAtMs: number | undefined;
@@ -52,7 +68,7 @@ export class RunCensus {
   async #step(): Promise<StepResult> {
     const { clock } = this.#ports;
     // Loaded on first use, because most nodes never need the code of sagas.
-    const counting = this.#counting ?? (await import("./run-counts.ts")).countRuns(this.#db);
+    const counting = this.#counting ?? (await import("./run-counts.ts")).countRuns(this.#db, clock);
     this.#counting = undefined; // after a failure the task starts a new count
     const fromMs = clock.monotonicMs();
     const next = await counting.next();

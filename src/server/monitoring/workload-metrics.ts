@@ -3,7 +3,7 @@ import type { DiskUsage } from "../../host/directory-usage.ts";
 import type { SampledMetric, SampleLabels } from "../../host/observers/sampled-metrics.ts";
 import type { SessionCounts } from "../../sql/contract/activity.ts";
 import type { WaitCounts } from "../../txn/deadlock.ts";
-import type { Census } from "./run-census.ts";
+import type { Census, FlowCounts, QueueCounts } from "./run-census.ts";
 
 /** An undefined field: the node does not know it now, or has no such part. */
 export interface Workload {
@@ -13,6 +13,8 @@ export interface Workload {
   readonly sessions?: SessionCounts | undefined;
   readonly waits?: WaitCounts | undefined;
   readonly census?: Census | undefined;
+  /** Requests to the sagas' HTTP API that wait for a run. */
+  readonly runWaiters?: Readonly<Record<"count" | "rejected", number>> | undefined;
   readonly historyMs?: number | undefined;
   readonly clockOffsetMs?: number | undefined;
 }
@@ -29,7 +31,7 @@ function metric(name: string, help: string, samples: Samples): SampledMetric {
 }
 
 export function workloadMetrics(workload: Workload): readonly SampledMetric[] {
-  const { disk, tablets, connections, sessions, waits, census, historyMs, clockOffsetMs } = workload;
+  const { disk, tablets, connections, sessions, waits, census, runWaiters, historyMs, clockOffsetMs } = workload;
   const sagaRuns = [...(census?.sagas ?? [])].flatMap(([namespace, runs]) =>
     by("status", runs, { saga_namespace: namespace }),
   );
@@ -56,9 +58,29 @@ export function workloadMetrics(workload: Workload): readonly SampledMetric[] {
     metric("althing_lock_wait_seconds_total", "Time spent in these waits.", seconds(waits?.waitedMs)),
     metric("althing_lock_deadlocks_total", "Transactions aborted to end a deadlock.", single(waits?.deadlocks)),
     metric("althing_saga_runs", "Retained saga runs of the cluster, by namespace and status.", sagaRuns),
+    ...flowMetrics([...(census?.flows ?? [])]),
+    metric("althing_saga_http_waiters", "HTTP requests that wait for a run, or follow it.", single(runWaiters?.count)),
+    metric("althing_saga_http_rejections_total", "Such requests above the limits.", single(runWaiters?.rejected)),
     metric("althing_jobs", "The newest jobs of the cluster, by status.", by("status", census?.jobs)),
     metric("althing_job_last_failure_timestamp_seconds", "When a job last failed.", seconds(census?.jobFailedAtMs)),
     metric("althing_census_timestamp_seconds", "When sagas and jobs were last counted.", seconds(census?.atMs)),
     metric("althing_clock_offset_seconds", "How far this clock is ahead of the leader's.", seconds(clockOffsetMs)),
+  ];
+}
+
+function flowMetrics(flows: readonly (readonly [namespace: string, FlowCounts])[]): readonly SampledMetric[] {
+  const byNamespace = (name: "delayed" | "evicted" | "missedStarts"): Samples =>
+    flows.map(([namespace, flow]) => ({ labels: { saga_namespace: namespace }, value: flow[name] }));
+  const byQueue = (name: keyof QueueCounts, unit = 1): Samples =>
+    flows.flatMap(([namespace, { queues }]) =>
+      [...queues].map(([queue, all]) => ({ labels: { saga_namespace: namespace, queue }, value: all[name] / unit })),
+    );
+  return [
+    metric("althing_saga_delayed_runs", "Runs that wait for their start time.", byNamespace("delayed")),
+    metric("althing_saga_evicted_runs", "Waiting runs that no worker has in memory.", byNamespace("evicted")),
+    metric("althing_saga_queue_waiting_runs", "Runs that wait for their queue or key.", byQueue("waiting")),
+    metric("althing_saga_queue_active_runs", "Runs that hold a slot of their queue.", byQueue("active")),
+    metric("althing_saga_queue_longest_wait_seconds", "The longest wait so far.", byQueue("longestWaitMs", 1_000)),
+    metric("althing_saga_missed_starts", "Occurrences of schedules that started no run.", byNamespace("missedStarts")),
   ];
 }

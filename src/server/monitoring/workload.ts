@@ -15,6 +15,7 @@ export interface WorkloadSources {
   readonly disk: DirectoryUsage | undefined;
   readonly connections: () => number;
   readonly sessions: (() => SessionCounts) | undefined;
+  readonly runWaiters: Workload["runWaiters"];
 }
 
 /** `scope` owns the background task. */
@@ -34,6 +35,7 @@ export function workloadReader(scope: Scope, sources: WorkloadSources): () => Pr
       tablets: keyspace && tabletsOf(keyspace),
       connections: { open: sources.connections(), max: node.config.limits.connectionsMax },
       sessions: sources.sessions?.(),
+      runWaiters: sources.runWaiters,
       waits: keyspace?.waitCounts,
       // A read would create the keyspace.
       census: census?.latest(leader === group.nodeId && keyspace?.tabletCount !== 0),
