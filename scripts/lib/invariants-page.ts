@@ -167,6 +167,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "sql/query/plan/split-query.ts": ["src/jobs/sql-jobs.test.ts"],
   "sql/session/job-session.ts": ["src/jobs/sql-jobs.test.ts"],
   "protocols/api/job-sql.ts": ["src/jobs/sql-jobs.test.ts"],
+  "protocols/api/subscription-access.ts": ["src/server/events.test.ts"],
   "protocols/api/session-buckets.ts": ["src/server/sql-buckets.test.ts"],
   "mapreduce/output-sink.ts": ["test/sim/job-sinks.test.ts"],
   "jobs/s3-sink.ts": ["src/jobs/s3-storage.test.ts"],

@@ -159,6 +159,31 @@ describe("on", () => {
     expect(listed).toMatchObject({ subscriptions: [{ name: "bob/one", user: "bob" }] });
     expect((await cli(bob, "delete", "default/sizes")).stderr).toContain("work on its namespace");
   });
+
+  test("event-access/current-owner: a revocation stops the delivery, and loses no event", async () => {
+    const { files, sql } = client;
+    await files.createBucket("lent");
+    const grants = ["work saga:lent/*", "connect,read,ddl database:althing", "read,list bucket:lent"];
+    const cleo = await node.addUser("cleo", ...grants);
+    await sql.exec("create table lent (id int); grant select, trigger on lent to cleo");
+    const seen: unknown[] = [];
+    const sagas = [recorder("rows", { on: { table: "lent" } }, seen), recorder("files", { on: { bucket: "lent" } }, seen)];
+    await engineOf(sagas, cleo, "lent");
+    await sql.exec("alter table lent enable row level security");
+    await node.revoke(cleo, "read bucket:lent");
+    await sql`insert into lent values (1)`;
+    await files.write("lent/a", "text");
+    await vi.waitFor(async () => {
+      const { stdout } = await cli(ada, "list");
+      expect(stdout).toMatch(/^lent\/rows: .* cleo has lost a permission .*row-level security/m);
+      expect(stdout).toMatch(/^lent\/files: .* cleo has lost a permission .*read on the bucket lent/m);
+    }, WAIT);
+    expect(seen).toEqual([]);
+    await sql.exec("alter table lent disable row level security");
+    await vi.waitFor(() => expect(seen).toMatchObject([{ type: "insert" }]), WAIT);
+    await engineOf(sagas, ada, "lent");
+    await vi.waitFor(() => expect(seen).toMatchObject([{ type: "insert" }, { key: "a" }]), WAIT);
+  });
 });
 
 test("webhook/at-least-once, event-dispatch/isolated: notifications are retried, and a silent webhook delays no other", async () => {

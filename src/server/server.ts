@@ -33,7 +33,7 @@ import { ChildStatementParser } from "../host/statement-parser.ts";
 import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
 import { rangesOverlap } from "../keyspace/key-range.ts";
 import { ClusterAudit } from "../node/cluster-audit.ts";
-import { type NodeEvents, openEvents } from "../node/events/node-events.ts";
+import { type NodeEvents, type NodeEventsOptions, openEvents } from "../node/events/node-events.ts";
 import { MasterKeyRotation } from "../node/master-key-rotation.ts";
 import { AlthingNode } from "../node/node.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
@@ -443,10 +443,14 @@ function dataServices(
   const isResponsible = (): boolean => node.group.leader === self && keyspace.tabletCount !== 0;
   const changeLogs = new ChangeLogUpkeep({ ...ports, tasks: node.tasks }, keyspace.service, isResponsible);
   scope.defer(() => changeLogs.task.stop());
+  const checkOwner: NodeEventsOptions["checkOwner"] = async (subscription) => {
+    const parts = { access: node.access, objects: files.objects, sql };
+    await (await import("../protocols/api/subscription-access.ts")).checkOwner(parts, subscription);
+  };
   return {
     keyspace,
     changeLogs,
-    events: scope.own(openEvents({ node, ports, sql, outbound, bodyOf: eventMessage })),
+    events: scope.own(openEvents({ node, ports, sql, outbound, bodyOf: eventMessage, checkOwner })),
     runWaiters: new RunWaiters(),
     auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),
     settings: node.coordination.settings,

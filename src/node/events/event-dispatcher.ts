@@ -7,10 +7,11 @@
  */
 import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
 import type { Directory } from "../../coordination/directory.ts";
+import type { LogPage } from "../../database/changes/change-logs.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { sleep } from "../../ports/clock.ts";
 import { EventRuns, type EventRunsOptions } from "./event-runs.ts";
-import type { Subscription } from "./subscription-rows.ts";
+import type { SagaSubscription, Subscription } from "./subscription-rows.ts";
 import { CHANGED_ENTRY, type Subscriptions } from "./subscriptions.ts";
 import { callWebhook, type WebhookCallsOptions } from "./webhook-calls.ts";
 
@@ -19,6 +20,8 @@ export interface EventDispatcherOptions
     Pick<WebhookCallsOptions, "outbound" | "bodyOf"> {
   readonly ports: EventRunsOptions["ports"] & TaskPorts & Pick<WebhookCallsOptions, "clock">;
   readonly subscriptions: Subscriptions;
+  /** Fails if the subscription's user has lost a permission (event-access/current-owner). */
+  readonly checkOwner: (subscription: SagaSubscription) => Promise<void>;
   readonly directory: Pick<Directory, "get" | "onChange">;
   /** While it is false there are no subscriptions, and a read would create the keyspace. */
   readonly hasKeyspace: () => boolean;
@@ -36,6 +39,8 @@ interface Delivery {
   /** As in the subscription's row. */
   failure: string | undefined;
   isDrained: boolean;
+  /** The monotonic time from which the next delivery checks the owner's permissions. */
+  recheckMs: number;
   readonly task: BackgroundTask;
 }
 
@@ -43,6 +48,8 @@ interface Delivery {
 const SCAN_MS = 60_000;
 /** After a crash, at most this many events are sent to a webhook again. */
 const PAGE_ENTRIES = 200;
+/** A check may open a SQL session, so a busy subscription does not make one for each page. */
+const RECHECK_MS = 2_000;
 
 export class EventDispatcher {
   readonly counts: DeliveryCounts = { saga: { delivered: 0, failures: 0 }, webhook: { delivered: 0, failures: 0 } };
@@ -125,7 +132,7 @@ export class EventDispatcher {
     const { clock, observer } = this.#options.ports;
     const step = (signal: AbortSignal): Promise<StepResult> => this.#step(delivery, signal);
     const task = new BackgroundTask({ clock, observer }, { name: `event-dispatch ${subscription.name}`, step });
-    const delivery: Delivery = { subscription, failure: subscription.failure, isDrained: false, task };
+    const delivery: Delivery = { subscription, failure: subscription.failure, isDrained: false, recheckMs: 0, task };
     this.#deliveries.set(subscription.log, delivery);
     return delivery;
   }
@@ -136,7 +143,7 @@ export class EventDispatcher {
     try {
       const page = await logs.read(log, { entriesMax: PAGE_ENTRIES });
       delivery.isDrained = page.entries.length === 0;
-      if (!delivery.isDrained) await this.#deliver(delivery.subscription, page, signal);
+      if (!delivery.isDrained) await this.#deliver(delivery, page, signal);
       await this.#setFailure(delivery, undefined);
       if (delivery.isDrained) await logs.wait(log, page, signal);
       return "busy";
@@ -152,8 +159,9 @@ export class EventDispatcher {
     }
   }
 
-  async #deliver(subscription: Subscription, page: Parameters<EventRuns["start"]>[1], signal: AbortSignal) {
-    const { ports, subscriptions } = this.#options;
+  async #deliver(delivery: Delivery, page: LogPage, signal: AbortSignal): Promise<void> {
+    const { subscription } = delivery;
+    const { ports, subscriptions, checkOwner } = this.#options;
     const { clock } = ports;
     if (subscription.type === "webhook") {
       const calls = { ...this.#options, clock, webhook: (name: string) => subscriptions.webhook(name) };
@@ -161,6 +169,10 @@ export class EventDispatcher {
       return;
     }
     const beganMs = clock.monotonicMs();
+    if (beganMs >= delivery.recheckMs) {
+      await checkOwner(subscription);
+      delivery.recheckMs = beganMs + RECHECK_MS;
+    }
     const started = await this.#runs.start(subscription, page);
     this.counts.saga.delivered += started;
     const earlyMs = beganMs + (1_000 * started) / subscription.source.maxRunsPerSecond - clock.monotonicMs();

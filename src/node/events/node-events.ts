@@ -8,7 +8,7 @@ import { EventDispatcher, type EventDispatcherOptions } from "./event-dispatcher
 import { Subscriptions } from "./subscriptions.ts";
 import { tableLogs } from "./table-logs.ts";
 
-export interface NodeEventsOptions extends Pick<EventDispatcherOptions, "outbound" | "bodyOf"> {
+export interface NodeEventsOptions extends Pick<EventDispatcherOptions, "outbound" | "bodyOf" | "checkOwner"> {
   readonly node: AlthingNode;
   readonly ports: Pick<Ports, "clock" | "random" | "observer">;
   readonly sql: Pick<SqlServer, "open">;

@@ -15,7 +15,7 @@ interface Common {
   readonly name: string;
   /** Its change log. A subscription that is removed and created again has another one. */
   readonly log: string;
-  /** Who has created it. Empty: an embedded node's application, or a guest. */
+  /** Who has last declared it. Empty: an embedded node's application, the administrator's token, or a guest. */
   readonly user: string;
   /** Why its events are not delivered at the moment. */
   readonly failure?: string | undefined;
@@ -28,6 +28,8 @@ export interface SagaSubscription extends Common {
   /** The version of the saga that has declared `source`. */
   readonly version: number;
   readonly source: ResolvedSource;
+  /** The connection from which `user` has declared it, for the conditions of a bucket's policy. */
+  readonly client?: { readonly address: string; readonly isSecure: boolean } | undefined;
   /** False while a table's subscription is being created. */
   readonly isAttached: boolean;
 }

@@ -61,6 +61,7 @@ const SUBSCRIPTIONS_MAX = 1_000;
 const OF_BUCKET_MAX = 100;
 const WEBHOOKS_MAX = 1_000;
 
+type Owner = Pick<SagaSubscription, "user" | "client">;
 type Transaction = DatabaseTransaction<Subscription | undefined>;
 
 export class Subscriptions {
@@ -92,9 +93,9 @@ export class Subscriptions {
   }
 
   /** Idempotent. `tables` has the caller's permissions. Fails with NOT_FOUND, CONFLICT, and as `tables` does. */
-  async subscribe(request: SubscribeRequest, user = "", tables: TableLogs = this.#options.tables): Promise<Subscribed> {
+  async subscribe(request: SubscribeRequest, owner: Owner = { user: "" }, tables: TableLogs = this.#options.tables): Promise<Subscribed> {
     const { source } = request;
-    let row = await this.#change((tx) => this.#declare(tx, request, user));
+    let row = await this.#change((tx) => this.#declare(tx, request, owner));
     if ("table" in source) {
       const { name, log } = row;
       await tables.attach(source.database, source.table, log).catch(async (error: unknown) => {
@@ -104,7 +105,7 @@ export class Subscriptions {
         if (isFinal) await this.#change((tx) => this.#dropIf(tx, name, isUnused));
         throw error;
       });
-      row = await this.#change((tx) => this.#declare(tx, request, user, log)).catch(async (error: unknown) => {
+      row = await this.#change((tx) => this.#declare(tx, request, owner, log)).catch(async (error: unknown) => {
         if (hasCode(error, "CONFLICT")) await this.#options.tables.detach(source.database, log); // it was removed
         throw error;
       });
@@ -113,7 +114,7 @@ export class Subscriptions {
   }
 
   /** subscription/stable-log. A table's declaration takes effect once the caller has `attached` its log. */
-  async #declare(tx: Transaction, request: SubscribeRequest, user: string, attached?: string) {
+  async #declare(tx: Transaction, request: SubscribeRequest, { user, client }: Owner, attached?: string) {
     const { namespace, saga, version, source } = request;
     const name = `${namespace}/${saga}`;
     const found = await tx.get(subscriptionKey(name));
@@ -128,7 +129,7 @@ export class Subscriptions {
     const isAttached = "bucket" in source || attached !== undefined;
     if (old !== undefined && (!isAttached || (old.isAttached && old.version > version))) return old;
     const log = old?.log ?? (await this.#newLog(tx, name));
-    const row: SagaSubscription = { name, log, user, ...old, type: "saga", ...request, isAttached };
+    const row: SagaSubscription = { name, log, ...old, user, client, type: "saga", ...request, isAttached };
     if (JSON.stringify(row) === JSON.stringify(old)) return row;
     tx.put(subscriptionKey(name), row);
     if ("table" in source) return row;

@@ -39,6 +39,13 @@ export function tableLogs(sql: Server, client: TableClient = NODE): TableLogs {
   };
 }
 
+/** Fails with ACCESS_DENIED unless the client could attach the log now. */
+export function authorizeTableLog(sql: Server, client: TableClient, database: string, log: string): Promise<void> {
+  return inSession(sql, client, database, (it) => it.subscriptions.authorize(log)).catch((error: unknown) => {
+    if (!hasState(error, "3D000")) throw translated("subscribe to the table", error); // else it was dropped
+  });
+}
+
 /** Fails with NOT_FOUND, ACCESS_DENIED, and with CONFLICT while the slot has a consumer. */
 export function dropSlot(sql: Server, client: TableClient, database: string, slot: string): Promise<void> {
   return inSession(sql, client, database, (it) => it.replication.dropSlot(slot, false)).catch((error: unknown) => {

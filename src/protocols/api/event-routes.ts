@@ -1,9 +1,8 @@
 /**
  * Subscriptions, replication slots and webhooks in the JSON API. Changes are POST requests with names in the body,
  * because names contain slashes.
+ * Leaves  the permissions for subscribing to `subscription-access.ts`.
  *
- * event-access/subscribe. A subscription copies data into the runs of a namespace. So it needs `work` there, and the
- *     permissions to read what it reports.
  * event-access/webhooks. Only an administrator chooses, or sees, a URL that nodes call.
  */
 import * as v from "valibot";
@@ -12,17 +11,17 @@ import { hasCode } from "../../base/errors.ts";
 import type { LogStatus } from "../../database/changes/change-logs.ts";
 import { bucketOf, type Subscription, unknownSubscription } from "../../node/events/subscription-rows.ts";
 import type { SubscriptionStatus, Subscriptions } from "../../node/events/subscriptions.ts";
-import { dropSlot, type TableClient, tableLogs } from "../../node/events/table-logs.ts";
+import { dropSlot, tableLogs } from "../../node/events/table-logs.ts";
 import { type EventSource, resolvedSource } from "../../saga/event-source.ts";
 import { checkNamespace } from "../../saga/namespace.ts";
 import { checkName } from "../../saga/saga.ts";
 import type { SqlServer } from "../../sql/contract/sql-session.ts";
 import { type HttpAccess, MONITOR, OPERATE, type Requirement } from "../http/http-access.ts";
-import { SessionPermissions } from "../pg/sql-permissions.ts";
 import { fields, integer, none, parseRequest, text } from "./fields.ts";
 import type { FileGuard } from "./file-guard.ts";
 import type { ApiCall, ApiRoute } from "./route.ts";
 import { allowsNamespace } from "./saga-access.ts";
+import { checkSubscriber, sqlClientOf } from "./subscription-access.ts";
 
 export interface EventRoutesOptions {
   readonly subscriptions: Subscriptions;
@@ -103,26 +102,12 @@ async function subscribe({ subscriptions, access, guard, sql }: EventRoutesOptio
   const { namespace, saga } = request;
   checkNamespace(namespace);
   checkName("subscribe", saga, "the name of its saga");
-  const action = `subscribe the saga ${saga}`;
-  const source = resolvedSource(action, request.source as EventSource); // which validates it
-  const sagas = { type: "saga", name: `${namespace}/*` } as const;
-  await access.whenCurrent(principal, access.allow(principal, "work", sagas));
-  access.require(principal, "work", sagas, action);
-  if ("bucket" in source) {
-    const path = `${source.bucket}/${source.prefix}`;
-    await guard.check(call.request, principal, [
-      ["s3:ListBucket", path],
-      ["s3:GetObject", path, { isPrefix: true }],
-    ]);
-  }
-  const user = isUser(principal) ? principal.user : "";
-  return await subscriptions.subscribe({ ...request, source }, user, tableLogs(sql, sqlClientOf(access, call)));
+  const source = resolvedSource(`subscribe the saga ${saga}`, request.source as EventSource); // which validates it
+  const client = guard.clientOf(call.request);
+  await checkSubscriber({ access, objects: guard.objects, sql }, principal, client, { ...request, source });
+  const owner = isUser(principal) ? { user: principal.user, client } : undefined;
+  return await subscriptions.subscribe({ ...request, source }, owner, tableLogs(sql, sqlClientOf(access, principal)));
 }
-
-const sqlClientOf = (access: EventRoutesOptions["access"], { principal }: ApiCall): TableClient => ({
-  user: isUser(principal) ? principal.user : "althing",
-  permissionsOf: (database) => new SessionPermissions(access, principal, database),
-});
 
 /** Whether the caller has the permission on the subscription's namespace, or manages its bucket. */
 async function isOwn(
@@ -161,7 +146,7 @@ async function remove(options: EventRoutesOptions, call: ApiCall): Promise<strin
   const { name } = parseRequest(nameFields, call.input, "remove the subscription");
   const [, database, slot] = SLOT_NAME.exec(name) ?? [];
   if (database !== undefined && slot !== undefined) {
-    await dropSlot(options.sql, sqlClientOf(access, call), database, slot); // feed/replication-role
+    await dropSlot(options.sql, sqlClientOf(access, principal), database, slot); // feed/replication-role
     return name;
   }
   const found = await subscriptions.get(name);

@@ -20,6 +20,7 @@ import { securityOf } from "../connection-security.ts";
 import type { HttpAccess, Requirement } from "../http/http-access.ts";
 import { type Access, isAllowed, isBucketVisible, type Listing, type RequestContext } from "../s3/permission.ts";
 import { s3CallerOf } from "../s3/s3-request.ts";
+import type { HttpClient } from "../trusted-proxies.ts";
 
 /** An action of `access/policy/actions.ts` on a path. */
 export type FileAccess = readonly [
@@ -157,12 +158,17 @@ export class FileGuard {
     return hasAllFiles(this.#http.access, principal);
   }
 
+  /** The client behind any trusted proxies. */
+  clientOf(request: IncomingMessage): HttpClient {
+    const { remoteAddress = "", isEncrypted } = securityOf(request.socket);
+    return this.#http.proxies.clientOf(remoteAddress, request.headers, isEncrypted);
+  }
+
   #denialOf(request: IncomingMessage, principal: Principal, accesses: readonly FileAccess[]): Promise<Denial> {
     const sender = (): Sender => {
-      const { remoteAddress = "", isEncrypted } = securityOf(request.socket);
       const { referer, "user-agent": agent } = request.headers;
       return {
-        ...this.#http.proxies.clientOf(remoteAddress, request.headers, isEncrypted),
+        ...this.clientOf(request),
         // Other `x-amz-` headers have no effect here, so they must not satisfy a condition.
         headers: {
           referer,

@@ -105,19 +105,13 @@ export const subjectToPolicies = (table: string): SqlError =>
 
 /** Implements `TableSubscriptions.subscribe`. */
 export async function subscribeTable(session: SessionContext, name: string, log: string): Promise<TableName> {
-  const { roles, database, services } = session;
-  roles.requireClass("read", database.name);
-  roles.requireClass("ddl", database.name);
-  const current = await services.store.current(database.oid);
+  const current = await catalogForSubscriber(session);
   const oid = oidOfName("regclass", name, session.environment);
   const checked = (catalog: Catalog): Table => {
     const table = catalog.relationOf(oid);
     if (table?.kind !== "table" || isTemporary(table) || table.materialized !== undefined)
       throw new SqlError("42809", `${name} is not a permanent table`);
-    const { authority } = roles;
-    authority.requireUsage(catalog, tableNameOf(catalog, table).schema);
-    for (const privilege of ["r", "t"] as const) authority.require(table, privilege);
-    for (const each of [table, ...descendantsOf(catalog, table)]) checkNoPolicies(authority, catalog, each);
+    checkPrivileges(session.roles.authority, catalog, table);
     return table;
   };
   const isKnown = (catalog: Catalog): boolean =>
@@ -131,6 +125,25 @@ export async function subscribeTable(session: SessionContext, name: string, log:
     addSubscriber(change, { name: log, log, table: oid });
     return found;
   });
+}
+
+/** Implements `TableSubscriptions.authorize`. */
+export async function authorizeSubscriber(session: SessionContext, log: string): Promise<void> {
+  const catalog = await catalogForSubscriber(session);
+  const table = catalog.tableOf(subscribersOf(catalog).find((it) => it.log === log)?.table ?? 0);
+  if (table !== undefined) checkPrivileges(session.roles.authority, catalog, table);
+}
+
+async function catalogForSubscriber({ roles, database, services }: SessionContext): Promise<Catalog> {
+  roles.requireClass("read", database.name);
+  roles.requireClass("ddl", database.name);
+  return await services.store.current(database.oid);
+}
+
+function checkPrivileges(authority: Authority, catalog: Catalog, table: Table): void {
+  authority.requireUsage(catalog, tableNameOf(catalog, table).schema);
+  for (const privilege of ["r", "t"] as const) authority.require(table, privilege);
+  for (const each of [table, ...descendantsOf(catalog, table)]) checkNoPolicies(authority, catalog, each);
 }
 
 /** Implements `TableSubscriptions.unsubscribe`. */

@@ -6,7 +6,7 @@ import type { SessionContext } from "../execution/session-context.ts";
 import { endLsn } from "../feed/lsn.ts";
 import { slotsOfSession } from "../feed/session-slots.ts";
 import { SlotStream } from "../feed/slot-stream.ts";
-import { subscribeTable, unsubscribeTables } from "../feed/subscribers.ts";
+import { authorizeSubscriber, subscribeTable, unsubscribeTables } from "../feed/subscribers.ts";
 import { checkSnapshotSettable, enterSnapshot } from "../utility/as-of.ts";
 
 /** Runs `work` as a call of the client. */
@@ -14,6 +14,7 @@ type Call = <T>(work: () => Promise<T>) => Promise<T>;
 
 export const subscriptionsOf = (session: SessionContext, call: Call): TableSubscriptions => ({
   subscribe: (table, log) => call(() => subscribeTable(session, table, log)),
+  authorize: (log) => call(() => authorizeSubscriber(session, log)),
   unsubscribe: (log) => call(() => unsubscribeTables(session, log)),
 });
 

@@ -1,0 +1,70 @@
+/**
+ * The permissions of a saga's subscription.
+ * Leaves  the privileges on a table to SQL (`sql/feed/subscribers.ts`).
+ *
+ * event-access/subscribe. A subscription copies data into the runs of a namespace. So it needs `work` there, and the
+ *     permissions to read what it reports.
+ * event-access/current-owner. Events are delivered only while the user who has last declared the subscription has these
+ *     permissions. The user's credentials do not matter, so replacing a token interrupts nothing.
+ */
+import type { Authorizer } from "../../access/authorizer.ts";
+import { isUser, type Principal } from "../../access/principal.ts";
+import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
+import type { ObjectStore } from "../../fs/objects/object-store.ts";
+import type { SagaSubscription } from "../../node/events/subscription-rows.ts";
+import { authorizeTableLog, type TableClient } from "../../node/events/table-logs.ts";
+import type { SubscribeRequest } from "../../saga/event-source.ts";
+import type { SqlServer } from "../../sql/contract/sql-session.ts";
+import { SessionPermissions } from "../pg/sql-permissions.ts";
+import type { HttpClient } from "../trusted-proxies.ts";
+import { fileDenial } from "./file-guard.ts";
+
+export interface SubscriptionAccess {
+  readonly access: Authorizer;
+  readonly objects: Pick<ObjectStore, "bucket" | "get">;
+  readonly sql: Pick<SqlServer, "open">;
+}
+
+export const sqlClientOf = (access: Authorizer, principal: Principal): TableClient => ({
+  user: isUser(principal) ? principal.user : "althing",
+  permissionsOf: (database) => new SessionPermissions(access, principal, database),
+});
+
+/** event-access/subscribe, except for the table. `client`: for the conditions of a bucket's policy. */
+export async function checkSubscriber(
+  { access, objects }: SubscriptionAccess,
+  principal: Principal,
+  client: HttpClient,
+  { namespace, saga, source }: SubscribeRequest,
+): Promise<void> {
+  const sagas = { type: "saga", name: `${namespace}/*` } as const;
+  await access.whenCurrent(principal, access.allow(principal, "work", sagas));
+  access.require(principal, "work", sagas, `subscribe the saga ${saga}`);
+  if (!("bucket" in source)) return;
+  const path = `${source.bucket}/${source.prefix}`;
+  const deny = await fileDenial(access, objects, principal, () => ({ ...client, headers: {} }), [
+    ["s3:ListBucket", path],
+    ["s3:GetObject", path, { isPrefix: true }],
+  ]);
+  if (deny !== undefined) throw deny();
+}
+
+/** event-access/current-owner. Fails with ACCESS_DENIED, and with the errors of reads. */
+export async function checkOwner(parts: SubscriptionAccess, subscription: SagaSubscription): Promise<void> {
+  const { access, sql } = parts;
+  const { user, client = { address: "", isSecure: false }, source, log } = subscription;
+  if (user === "") return;
+  const owner = access.principalOf(user);
+  if (access.isAdministrator(owner)) return;
+  const denial = (why: string, cause?: unknown): AlthingError => {
+    const next = "they are retained; restore the permissions, or open the engine as another user";
+    return new AlthingError("ACCESS_DENIED", `Cannot deliver the events: the user ${user} ${why}; ${next}`, { cause });
+  };
+  if (!isUser(owner)) throw denial("was deleted");
+  try {
+    await checkSubscriber(parts, owner, client, subscription);
+    if ("table" in source) await authorizeTableLog(sql, sqlClientOf(access, owner), source.database, log);
+  } catch (error) {
+    throw hasCode(error, "ACCESS_DENIED") ? denial(`has lost a permission (${messageOf(error)})`, error) : error;
+  }
+}
