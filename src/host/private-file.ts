@@ -1,10 +1,14 @@
 /** Small files with certificates, private keys, tokens and passwords. */
-import { closeSync, fstatSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, fstatSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, type Stats, writeFileSync } from "node:fs";
 import { AlthingError } from "../base/errors.ts";
 import { hasErrno, systemErrorText } from "./system-error.ts";
 
 export const PRIVATE_MODE = 0o600;
 const OTHERS = 0o007;
+
+/** Whether users other than the file's owner and group have access to it. Windows has no such modes. */
+export const isOpenToOthers = ({ mode }: Pick<Stats, "mode">): boolean =>
+  process.platform !== "win32" && (mode & OTHERS) !== 0;
 
 /** CONFIG_INVALID for a file. `what` names its content, as in "private key". */
 export function fileError(what: string, file: string, reason: string, next: string, cause?: unknown): AlthingError {
@@ -22,7 +26,7 @@ function read(what: string, file: string, isPrivate: boolean): string {
   let descriptor: number | undefined;
   try {
     descriptor = openSync(file, "r");
-    if (isPrivate && process.platform !== "win32" && (fstatSync(descriptor).mode & OTHERS) !== 0)
+    if (isPrivate && isOpenToOthers(fstatSync(descriptor)))
       throw fileError(what, file, "the file is accessible to other users", `chmod 600 ${file}`);
     return readFileSync(descriptor, "utf8");
   } catch (error) {

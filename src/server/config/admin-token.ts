@@ -4,14 +4,14 @@
  */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { readFile, rename, rm, stat, writeFile } from "node:fs/promises";
+import { readFile, stat } from "node:fs/promises";
 import { TOKEN_PREFIX } from "../../access/token-signer.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { isOpenToOthers, PRIVATE_MODE, replaceFile } from "../../host/private-file.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
 
 export const ADMIN_TOKEN_FILE = "admin.token";
 
-const OTHERS = 0o007;
 const CREATE_HINT = "create one with: (umask 077; openssl rand -hex 32 > FILE)";
 
 /** Creates the file with a random token unless it exists, and reads it. Fails with CONFIG_INVALID. */
@@ -19,9 +19,7 @@ export async function openAdminToken(file: string): Promise<string> {
   if (existsSync(file)) return await readAdminToken(file);
   const token = TOKEN_PREFIX + randomBytes(32).toString("base64url");
   try {
-    await rm(`${file}.new`, { force: true }); // an existing file would keep its mode
-    await writeFile(`${file}.new`, `${token}\n`, { mode: 0o600, flag: "wx", flush: true });
-    await rename(`${file}.new`, file);
+    replaceFile(file, `${token}\n`, PRIVATE_MODE);
     return token;
   } catch (error) {
     throw hasErrno(error) ? tokenError(file, systemErrorText(error), "check the directory", error) : error;
@@ -31,7 +29,7 @@ export async function openAdminToken(file: string): Promise<string> {
 /** Fails with CONFIG_INVALID. */
 export async function readAdminToken(file: string): Promise<string> {
   try {
-    if (process.platform !== "win32" && ((await stat(file)).mode & OTHERS) !== 0)
+    if (isOpenToOthers(await stat(file)))
       throw tokenError(file, "the file is accessible to other users", `chmod 600 ${file}`);
     const token = (await readFile(file, "utf8")).trim();
     if (/^[\w.~+/=-]{32,256}$/.test(token)) return token;

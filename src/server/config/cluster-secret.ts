@@ -3,9 +3,9 @@ import { readFile, stat } from "node:fs/promises";
 import { BytesError } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { fromHex, SECRET_BYTES } from "../../group/peers/cluster-key.ts";
+import { isOpenToOthers } from "../../host/private-file.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
 
-const OTHERS = 0o007;
 const NEXT = "use the file `identity` from a data directory of the old cluster";
 
 export async function readClusterSecret(file: string): Promise<Uint8Array> {
@@ -15,7 +15,7 @@ export async function readClusterSecret(file: string): Promise<Uint8Array> {
       cause,
     });
   try {
-    if (process.platform !== "win32" && ((await stat(file)).mode & OTHERS) !== 0) {
+    if (isOpenToOthers(await stat(file))) {
       throw secretError("the file is accessible to other users", `chmod 600 ${file}`);
     }
     const text = (await readFile(file, "utf8")).trim();

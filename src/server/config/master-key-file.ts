@@ -8,9 +8,9 @@ import { readFile, realpath, stat } from "node:fs/promises";
 import path from "node:path";
 import { AlthingError } from "../../base/errors.ts";
 import type { MasterKeys } from "../../fs/encryption/keyring.ts";
+import { isOpenToOthers } from "../../host/private-file.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
 
-const OTHERS = 0o007;
 
 const keyFileError = (file: string, reason: string, next: string, cause?: unknown): AlthingError =>
   new AlthingError("CONFIG_INVALID", `Cannot use the master key file ${file}: ${reason}`, { details: { next }, cause });
@@ -26,7 +26,7 @@ export function keyOnLine(file: string, line: string, index: number): Uint8Array
 /** Fails with CONFIG_INVALID. */
 export async function readMasterKeyLines(file: string): Promise<readonly string[]> {
   try {
-    if (process.platform !== "win32" && ((await stat(file)).mode & OTHERS) !== 0)
+    if (isOpenToOthers(await stat(file)))
       throw keyFileError(file, "it is accessible to other users", `chmod 600 ${file}`);
     return (await readFile(file, "utf8")).trimEnd().split("\n");
   } catch (error) {
