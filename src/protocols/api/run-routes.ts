@@ -15,6 +15,7 @@ import { Run } from "../../saga/engine/run-handle.ts";
 import { isTransient, RUN_POLL_BACKOFF, updatePages } from "../../saga/engine/run-stream.ts";
 import { LATEST_VERSION, type RunHeader } from "../../saga/journal.ts";
 import { hasEnded, unknownRunError } from "../../saga/journals/journal-rules.ts";
+import { increasingClock, newRunId } from "../../saga/run-ids.ts";
 import { checkName } from "../../saga/saga.ts";
 import { isId } from "../../saga/stored-data.ts";
 import { isTraceparent } from "../../saga/tracing.ts";
@@ -31,8 +32,6 @@ const WAIT_MS = 30_000;
 const WAIT_MS_MAX = 300_000;
 /** The id of the last event of a stream. */
 const END = "end";
-/** Inboxes are ordered by time, and the wall clock has only millisecond resolution. */
-const SENT_APART_MS = 2 ** -10;
 
 const namespace = v.exactOptional(text);
 const json = v.exactOptional(v.unknown());
@@ -53,13 +52,13 @@ const eventsFields = fields({ namespace, after: v.exactOptional(integerText(0)) 
 
 /** Returns a function that creates the handle of a run on a node. Such a handle cannot wait for the result. */
 export function runHandles({ clock, random }: RunPorts): (journal: PermittedRuns, id: string) => Run {
-  let sentMs = 0;
+  const sentMs = increasingClock(clock);
   return (journal, id) =>
     new Run(id, {
       ...{ journal, clock, currentRun: () => undefined, changed: () => undefined },
       ended: () => Promise.reject(new Error("a node does not wait through a handle")),
       newId: () => hexOf(random.bytes(12)),
-      sentMs: () => (sentMs = Math.max(clock.wallMs(), sentMs + SENT_APART_MS)),
+      sentMs,
     });
 }
 
@@ -94,8 +93,7 @@ export class RunRoutes {
     const { clock, random } = this.#ports;
     const given = parseRequest(startFields, input, "start a run");
     const createdMs = clock.wallMs();
-    const newId = (): string => Math.floor(createdMs).toString(16).padStart(11, "0") + hexOf(random.bytes(8));
-    const { saga, id = newId(), version = LATEST_VERSION } = given;
+    const { saga, id = newRunId(random, createdMs), version = LATEST_VERSION } = given;
     checkName("start a run", id, "its id");
     checkName("start a run", saga, "the name of its saga");
     const { traceparent } = request.headers;

@@ -35,6 +35,7 @@ import { isCorrupt, readRuns } from "../../saga/journals/run-rows.ts";
 import { headerIn, type JournalTransaction, resumeIn, sendIn, startIn } from "../../saga/journals/run-writes.ts";
 import { DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
 import { decodePayload, encodePayload, isSamePayload } from "../../saga/payload.ts";
+import { increasingClock, newRunId } from "../../saga/run-ids.ts";
 import { checkName } from "../../saga/saga.ts";
 import { ID_BYTES_MAX, isId, optional } from "../../saga/stored-data.ts";
 import { isTraceparent } from "../../saga/tracing.ts";
@@ -46,8 +47,6 @@ import { SqlRunViews } from "./sql-run-views.ts";
 
 /** The approximate memory of a deferred write, without its payload. */
 const WRITE_BYTES = 1_500;
-/** Queues and inboxes are ordered by time, and the wall clock has only millisecond resolution. */
-const APART_MS = 2 ** -10;
 /** A record is the JSON string of a payload, in which each character may be escaped. */
 const RECORD_CHARS_MAX = 2 * PAYLOAD_CHARS_MAX + 2;
 
@@ -64,12 +63,13 @@ export class NodeSqlSagas implements sql.SqlSagas {
   readonly #sagas: SagaAccess;
   readonly #access: Authorizer;
   readonly #ports: SqlSagaPorts;
-  #lastMs = 0;
+  readonly #now: () => number;
 
   constructor(db: Database, access: Authorizer, ports: SqlSagaPorts) {
     this.#sagas = new SagaAccess(db, access);
     this.#access = access;
     this.#ports = ports;
+    this.#now = increasingClock(ports.clock);
   }
 
   async start(call: sql.SagaCall, request: sql.StartRequest): Promise<string> {
@@ -102,7 +102,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
   #headerOf({ principal, origin }: sql.SagaCall, request: sql.StartRequest): RunHeader {
     const { saga, version, input, isEncoded, traceparent } = request;
     const createdMs = this.#now();
-    const id = request.id ?? Math.floor(createdMs).toString(16).padStart(11, "0") + this.#randomId(8);
+    const id = request.id ?? newRunId(this.#ports.random, createdMs);
     checkName("start a run", saga, "the name of its saga");
     const doing = `start the saga ${saga}`;
     checkName(doing, id, "the id of its run");
@@ -200,12 +200,6 @@ export class NodeSqlSagas implements sql.SqlSagas {
   #permitted({ principal = NODE, role }: sql.SagaClient, namespace: string): [PermittedRuns, ...PermittedRuns[]] {
     const own = this.#sagas.runsOf(principal, namespace);
     return role === undefined ? [own] : [own, this.#sagas.runsOf(this.#access.principalOf(role), namespace)];
-  }
-
-  /** The wall time, strictly increasing. */
-  #now(): number {
-    this.#lastMs = Math.max(this.#ports.clock.wallMs(), this.#lastMs + APART_MS);
-    return this.#lastMs;
   }
 
   #randomId(bytes: number): string {

@@ -17,6 +17,7 @@ import { failureOfProgram, invalid } from "../failure.ts";
 import { type RunHeader, type RunView, SEED_MARK } from "../journal.ts";
 import { encodePayload, isSamePayload } from "../payload.ts";
 import type { RunServices } from "../run/run-services.ts";
+import { increasingClock, newRunId } from "../run-ids.ts";
 import { type AnySaga, checkedInput, checkName } from "../saga.ts";
 import { Scheduler } from "../schedules/scheduler.ts";
 import { Schedules } from "../schedules/schedules.ts";
@@ -36,8 +37,6 @@ import { Worker } from "./worker.ts";
 
 /** How long an engine waits for its journal when it opens. */
 const JOIN_TIMEOUT_MS = 60_000;
-/** Inboxes are ordered by time, and the wall clock has only millisecond resolution. */
-const SENT_APART_MS = 2 ** -10;
 
 interface StartAs {
   readonly id: string;
@@ -69,7 +68,6 @@ export class SagaEngine implements api.SagaEngine {
   /** The last start of each key that is in flight. */
   readonly #keyStarts = new Map<string, Promise<unknown>>();
   #worker: Worker | undefined;
-  #sentMs = 0;
   #closing: Promise<void> | undefined;
   #isClosed = false;
 
@@ -107,10 +105,7 @@ export class SagaEngine implements api.SagaEngine {
       checkOpen: () => {
         if (this.#isClosed) throw closedError();
       },
-      sentMs: () => {
-        this.#sentMs = Math.max(ports.clock.wallMs(), this.#sentMs + SENT_APART_MS);
-        return this.#sentMs;
-      },
+      sentMs: increasingClock(ports.clock),
     };
     this.#children = new Children(ports, this.#access, (saga, input, id) => this.#start(saga, input, id), emit);
   }
@@ -159,10 +154,8 @@ export class SagaEngine implements api.SagaEngine {
     });
   }
 
-  /** Ids start with the time: adjacent rows are read and written faster, and listings start with the oldest run. */
   #newRunId(): string {
-    const { clock, random } = this.#ports;
-    return Math.floor(clock.wallMs()).toString(16).padStart(11, "0") + hexOf(random.bytes(8));
+    return newRunId(this.#ports.random, this.#ports.clock.wallMs());
   }
 
   async #start<I, O>(saga: Saga<I, O>, input: I, as: StartAs): Promise<Run<O>> {
