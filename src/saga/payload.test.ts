@@ -60,6 +60,7 @@ it("the rows of a query keep their count, at any depth", () => {
 
 it("isSamePayload() ignores the order of properties, and nothing else", () => {
   const isSame = (a: unknown, b: unknown): boolean => isSamePayload(encodePayload(a), encodePayload(b));
+  expect(isSamePayload("{corrupt", "{}")).toBe(false);
   expect(isSame({ ä: 1, b: [{ c: 1n, d: 2 }] }, { b: [{ d: 2, c: 1n }], ä: 1 })).toBe(true);
   expect([isSame([1, 2], [2, 1]), isSame(new Date(1), new Date(2)), isSame(null, undefined)]).not.toContain(true);
 });

@@ -46,14 +46,18 @@ export function plainPayload(text: JsonValue): unknown {
   return text.includes(QUOTED_TAG) ? JSON.parse(text, (_, value) => untagged(value)) : JSON.parse(text);
 }
 
-/** Whether two payloads are equal, apart from the order of properties. */
+/** Whether two payloads are equal, apart from the order of properties. A corrupt one equals no other. */
 export function isSamePayload(a: JsonValue, b: JsonValue): boolean {
   if (a === b || a === undefined || b === undefined) return a === b;
   const sorted = (_: string, value: unknown): unknown =>
     isObject(value) && !Array.isArray(value)
       ? Object.fromEntries(Object.entries(value).sort(([x], [y]) => (x < y ? -1 : 1)))
       : value;
-  return JSON.stringify(JSON.parse(a, sorted)) === JSON.stringify(JSON.parse(b, sorted));
+  try {
+    return JSON.stringify(JSON.parse(a, sorted)) === JSON.stringify(JSON.parse(b, sorted));
+  } catch {
+    return false;
+  }
 }
 
 /** The fast path. Undefined: the value needs tags, or cannot be stored. */

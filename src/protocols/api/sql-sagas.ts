@@ -80,7 +80,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
     for (const runs of permitted) await runs.requireStart(header);
     const other = request.id === undefined ? undefined : await reserved(call, namespace, id);
     if (other !== undefined) {
-      if (other.saga === saga && isSameInput(other.input, header.input)) return id;
+      if (other.saga === saga && isSamePayload(other.input, header.input)) return id;
       const what = other.saga === saga ? "with another input" : "of another saga";
       const reason = `the id ${id} belongs to a run ${what}; nothing was started; use another id`;
       throw new AlthingError("CONFLICT", `Cannot start the saga ${saga}: ${reason}`);
@@ -246,15 +246,6 @@ function payloadOf(doing: string, json: string | undefined, isEncoded: boolean):
   }
   if (text !== undefined && text.length > PAYLOAD_CHARS_MAX) throw tooLarge(doing, text);
   return text;
-}
-
-/** A stored input may be corrupt. */
-function isSameInput(stored: JsonValue, given: JsonValue): boolean {
-  try {
-    return isSamePayload(stored, given);
-  } catch {
-    return false;
-  }
 }
 
 const endedEarly = (path: string, statement: string): SqlError =>
