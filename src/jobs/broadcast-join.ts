@@ -1,6 +1,6 @@
 /** A map-side join: every task loads the right input, one small file, into a hash table. Nothing is shuffled. */
 import { AlthingError } from "../base/errors.ts";
-import { RECORD_BYTES_MAX } from "../formats/text/record-reader.ts";
+import { RECORD_BYTES_MAX, WHOLE_FILE } from "../formats/text/record-reader.ts";
 import { sourceOfBytes } from "../mapreduce/formats/format.ts";
 import { type Input, type Job, job } from "../mapreduce/job.ts";
 import { isCompressed } from "../mapreduce/job-storage.ts";
@@ -53,12 +53,11 @@ async function tableOf<R>(
   };
   const { buffer, byteOffset, length } = await readFile(local);
   const bytes = new Uint8Array(buffer, byteOffset, length);
-  const whole = { start: 0, end: Number.POSITIVE_INFINITY };
   if (format.columnar !== undefined) {
-    for await (const _ of format.columnar.scan(sourceOfBytes(path, bytes), whole, sink, { row: 0 }));
+    for await (const _ of format.columnar.scan(sourceOfBytes(path, bytes), WHOLE_FILE, sink, { row: 0 }));
     return table;
   }
-  const reader = format.open(whole, sink, { path, head: new Uint8Array(0), recordBytesMax: RECORD_BYTES_MAX });
+  const reader = format.open(WHOLE_FILE, sink, { path, head: new Uint8Array(0), recordBytesMax: RECORD_BYTES_MAX });
   for (let at = 0; at < length; at += PAGE_BYTES) reader.push(bytes.subarray(at, at + PAGE_BYTES));
   reader.end();
   return table;

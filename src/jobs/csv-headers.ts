@@ -2,7 +2,7 @@
 import type { Column, FileColumns } from "../formats/columns.ts";
 import { FormatError } from "../formats/format-error.ts";
 import { partitionValues } from "../formats/hive.ts";
-import { RECORD_BYTES_MAX } from "../formats/text/record-reader.ts";
+import { RECORD_BYTES_MAX, WHOLE_FILE } from "../formats/text/record-reader.ts";
 import type { Format } from "../mapreduce/formats/format.ts";
 import type { JobStorage, StoredFile } from "../mapreduce/job-storage.ts";
 import { pagesOf } from "./input-pages.ts";
@@ -19,7 +19,7 @@ export async function headerOf(
   const records: object[] = [];
   const sink = { record: (record: unknown) => void records.push(record as object), bad: () => undefined };
   const options = { path: file.path, head: new Uint8Array(0), recordBytesMax: RECORD_BYTES_MAX };
-  const reader = format.open({ start: 0, end: Number.POSITIVE_INFINITY }, sink, options);
+  const reader = format.open(WHOLE_FILE, sink, options);
   for await (const page of pagesOf(storage, file, 0)) {
     for (let at = 0; at < page.length && records.length === 0; at += SLICE_BYTES)
       reader.push(page.subarray(at, at + SLICE_BYTES));

@@ -12,6 +12,7 @@ import { existsSync, readSync, writeSync } from "node:fs";
 import { crc32 } from "node:zlib";
 import { utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
+import { WHOLE_FILE } from "../formats/text/record-reader.ts";
 import { errnoOf } from "../host/disk-error.ts";
 import { f64, prefixEnd, str } from "../mapreduce/codecs.ts";
 import { Arena, ArenaCursor } from "../mapreduce/engine/arena.ts";
@@ -105,7 +106,7 @@ async function map(job: AnyJob, given: string | undefined): Promise<Counters> {
   const bad = { append: (line: Uint8Array) => writeAll(2, line) };
   const task = new MapTask(job, host, destination, bad, identity, defaultEngineOptions);
   const read = async (): Promise<void> => {
-    const reader = task.open({ input, path, start: 0, end: Number.POSITIVE_INFINITY }, new Uint8Array(0));
+    const reader = task.open({ input, path, ...WHOLE_FILE }, new Uint8Array(0));
     const page = new Uint8Array(PAGE_BYTES);
     for (let length = readSome(page); length > 0; length = readSome(page)) {
       reader.push(page.subarray(0, length));

@@ -14,7 +14,7 @@ import { createInterface } from "node:readline";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError, messageOf } from "../base/errors.ts";
 import { LineBlocks } from "../formats/text/line-blocks.ts";
-import { RECORD_BYTES_MAX } from "../formats/text/record-reader.ts";
+import { RECORD_BYTES_MAX, WHOLE_FILE } from "../formats/text/record-reader.ts";
 import { errnoOf } from "../host/disk-error.ts";
 import { Arena } from "../mapreduce/engine/arena.ts";
 import { type EngineOptions, MapOutput } from "../mapreduce/engine/map-output.ts";
@@ -69,7 +69,7 @@ class Program {
       child.kill("SIGKILL");
     };
     const reader = byteLines().format.open(
-      { start: 0, end: Number.POSITIVE_INFINITY },
+      WHOLE_FILE,
       { record: onLine, bad: (reason) => fail(reason) },
       { path: command, recordBytesMax: RECORD_BYTES_MAX, head: new Uint8Array(0) },
     );

@@ -10,7 +10,7 @@ import { fieldOf, jsonOf } from "../client/http/response-error.ts";
 import { HttpTransport } from "../client/http/transport.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import { LineReader } from "../formats/text/line-reader.ts";
-import { RECORD_BYTES_MAX } from "../formats/text/record-reader.ts";
+import { RECORD_BYTES_MAX, WHOLE_FILE } from "../formats/text/record-reader.ts";
 import type { StoredFile } from "../mapreduce/job-storage.ts";
 import type { OutputSink, StagedOutput, TableMode } from "../mapreduce/output-sink.ts";
 import { apiOf, type NodeEndpoints } from "./cluster/job-client.ts";
@@ -133,7 +133,7 @@ async function positionOf(
       found.push(`${place}${column === undefined ? "" : `, column ${column}`}: ${line.slice(0, 200)}`);
     };
     const sink = { record, bad: (_: string, raw: string) => record(raw) };
-    const reader = new LineReader({ start: 0, end: Number.POSITIVE_INFINITY }, RECORD_BYTES_MAX, sink);
+    const reader = new LineReader(WHOLE_FILE, RECORD_BYTES_MAX, sink);
     for await (const chunk of storage.read(file, 0)) reader.push(new Uint8Array(chunk));
     reader.end();
     if (found.length >= (wanted === undefined ? 2 : 1)) break;

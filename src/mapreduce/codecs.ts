@@ -143,6 +143,9 @@ const isNonFinite = (value: unknown): boolean => typeof value === "number" && !N
 const isOpaque = (value: unknown): value is object =>
   value instanceof Map || value instanceof Set || value instanceof Promise;
 
+export const isPlainObject = (value: unknown): value is object =>
+  typeof value === "object" && value !== null && [Object.prototype, null].includes(Reflect.getPrototypeOf(value));
+
 function stringify(value: unknown): string {
   const text = JSON.stringify(value) as string | undefined;
   if (text === undefined) throw new TypeError(`Cannot write a ${typeof value} as JSON`);

@@ -6,6 +6,7 @@
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { CRC32_POLYNOMIAL, crc32With } from "../base/crc.ts";
 import { runToEnd } from "../base/slices.ts";
+import { WHOLE_FILE } from "../formats/text/record-reader.ts";
 import { Arena } from "./engine/arena.ts";
 import { KeySample } from "./engine/key-sample.ts";
 import { defaultEngineOptions, type EngineOptions } from "./engine/map-output.ts";
@@ -153,7 +154,7 @@ class InlineRun {
     for (const [index, input] of [...inputs.entries()].slice(first)) {
       if (typeof input === "string" || input instanceof Uint8Array) {
         const bytes = typeof input === "string" ? utf8(input) : input;
-        const split = { input: index, path: "input", start: 0, end: Number.POSITIVE_INFINITY };
+        const split = { input: index, path: "input", ...WHOLE_FILE };
         const columnar = this.#job.input[index]?.format.columnar;
         if (columnar !== undefined) {
           const batches = task.scan(split, columnar, sourceOfBytes(split.path, bytes));

@@ -6,7 +6,7 @@
  *     emit("a", { total: 3 })         the first column, and the column `total`
  */
 import { hexOf } from "../base/bytes.ts";
-import { jsonText } from "./codecs.ts";
+import { isPlainObject, jsonText } from "./codecs.ts";
 import type { OutputFormat } from "./outputs.ts";
 import { Slice } from "./slice.ts";
 
@@ -56,12 +56,6 @@ export function tableRows(columns: readonly string[]): OutputFormat {
       out.append(line, 0, line.length);
     },
   };
-}
-
-function isPlainObject(value: unknown): value is object {
-  if (typeof value !== "object" || value === null) return false;
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === Object.prototype || prototype === null;
 }
 
 /** Converts what JSON lacks to the text that SQL's input functions accept. */

@@ -9,7 +9,7 @@
 import { FormatError } from "../format-error.ts";
 import { type RecordMaker, recordOfFields } from "../record-maker.ts";
 import { LineReader } from "./line-reader.ts";
-import type { Range, RecordReader, RecordSink } from "./record-reader.ts";
+import { type Range, type RecordReader, type RecordSink, WHOLE_FILE } from "./record-reader.ts";
 import type { Encoding } from "./transcode.ts";
 
 /** The header row must end within this many bytes. */
@@ -78,7 +78,7 @@ export class CsvReader implements RecordReader {
   /** Reads the same header row as the first split does. */
   #readNames(head: Uint8Array, path: string): void {
     const discard = { record: () => undefined, bad: () => undefined };
-    const first = new CsvReader({ start: 0, end: Number.POSITIVE_INFINITY }, discard, this.#options);
+    const first = new CsvReader(WHOLE_FILE, discard, this.#options);
     first.push(head);
     if (head.length < CSV_HEAD_BYTES)
       first.end(); // it is the whole file

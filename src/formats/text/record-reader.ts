@@ -6,6 +6,8 @@ export interface Range {
   readonly end: number;
 }
 
+export const WHOLE_FILE: Range = { start: 0, end: Number.POSITIVE_INFINITY };
+
 export interface RecordSink<R> {
   record(record: R): void;
   /** Reports bytes that are not a valid record. */

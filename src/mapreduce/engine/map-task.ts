@@ -11,6 +11,7 @@ import { type Columnar, TABLE_RECORD_BYTES_MAX } from "../formats/format.ts";
 import { isAsync } from "../is-async.ts";
 import type { AnyJob, MapContext, TaskContext } from "../job.ts";
 import { copyOf, Slice } from "../slice.ts";
+import { isSqlPath } from "../sql-locations.ts";
 import { AsyncMap } from "./async-map.ts";
 import { type EngineOptions, MapOutput } from "./map-output.ts";
 import { NamedOutputs, type OutputOptions } from "./named-outputs.ts";
@@ -117,7 +118,7 @@ export class MapTask {
     const format = this.#job.input[input]?.format;
     if (format === undefined)
       throw new AlthingError("REQUEST_INVALID", `Cannot read ${path}: the job has no input ${input}`);
-    const { recordBytesMax = /^(table|query):/.test(path) ? TABLE_RECORD_BYTES_MAX : RECORD_BYTES_MAX } = this.#options;
+    const { recordBytesMax = isSqlPath(path) ? TABLE_RECORD_BYTES_MAX : RECORD_BYTES_MAX } = this.#options;
     const sink = this.#sink(input, path, () => reader.offset);
     const reader: RecordReader = format.open(split, sink, { path, head, recordBytesMax });
     return reader;

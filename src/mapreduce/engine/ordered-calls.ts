@@ -6,6 +6,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { isPlainObject } from "../codecs.ts";
 import type { AnyJob, TaskContext } from "../job.ts";
 import { Slice } from "../slice.ts";
 
@@ -116,7 +117,6 @@ export function snapshotOf(value: unknown): unknown {
   if (value instanceof Slice) return new Slice(new Uint8Array(value.bytes.subarray(value.from, value.to)));
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value); // a Buffer's `slice` does not copy
   if (Array.isArray(value)) return value.map(snapshotOf);
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== null && prototype !== Object.prototype) return value;
+  if (!isPlainObject(value)) return value;
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, snapshotOf(field)]));
 }

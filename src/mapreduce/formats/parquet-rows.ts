@@ -2,7 +2,7 @@
 import type { Column } from "../../formats/columns.ts";
 import type { ParquetWriterOptions } from "../../formats/parquet/parquet.ts";
 import { parquetWriter } from "../../formats/parquet/parquet-writer.ts";
-import { jsonText } from "../codecs.ts";
+import { isPlainObject, jsonText } from "../codecs.ts";
 import type { FileEncoder } from "../outputs.ts";
 import { Slice } from "../slice.ts";
 
@@ -19,20 +19,16 @@ export function parquetEncoder(options: ParquetWriterOptions): FileEncoder {
 
 const isAbsent = (value: unknown): boolean => value === null || value === undefined;
 
-const isRecord = (value: unknown): value is object =>
-  typeof value === "object" &&
-  value !== null &&
-  [Object.prototype, null].includes(Object.getPrototypeOf(value) as null);
 
 /** The key fills the first columns. The value fills the rest: an array by position, and an object by name. */
 function rowOf(columns: readonly Column[], key: unknown, value: unknown): readonly unknown[] {
-  if (isRecord(key) && value === undefined) return rowOf(columns, undefined, key);
+  if (isPlainObject(key) && value === undefined) return rowOf(columns, undefined, key);
   const first: readonly unknown[] = Array.isArray(key) ? key : isAbsent(key) ? [] : [key];
   const rest = columns.slice(first.length);
   const only = rest.length === 1 ? rest[0]?.type.type : undefined;
   if (Array.isArray(value) && only !== "list" && only !== "json") return [...first, ...(value as readonly unknown[])];
   const isWhole = first.length > 0 && (only === "struct" || only === "map" || only === "json");
-  if (!isRecord(value) || isWhole) return rest.length === 0 && isAbsent(value) ? first : [...first, value];
+  if (!isPlainObject(value) || isWhole) return rest.length === 0 && isAbsent(value) ? first : [...first, value];
   const given = new Map<string, unknown>(Object.entries(value));
   const row = [...first];
   for (const { name } of rest) {

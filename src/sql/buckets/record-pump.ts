@@ -1,6 +1,6 @@
 /** Feeds the bytes of a text file to one of the readers of `formats/`, and charges the incomplete record. */
 import type { Operator } from "../../formats/conditions.ts";
-import type { Range, RecordReader, RecordSink } from "../../formats/text/record-reader.ts";
+import { type Range, type RecordReader, type RecordSink, WHOLE_FILE } from "../../formats/text/record-reader.ts";
 import type { Budget } from "../budget/budget.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -68,7 +68,7 @@ export class RecordPump<R> {
   constructor(options: PumpOptions<R>) {
     this.#options = options;
     this.#reader = options.open(
-      { start: 0, end: Number.POSITIVE_INFINITY },
+      WHOLE_FILE,
       {
         record: (record) => {
           this.#records.push(record);
