@@ -39,7 +39,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
     ]),
   );
   for (const { name, state, failure } of subscriptions) {
-    if (state === "overflowed") output.line(`${name}: its events were discarded; remove it, and subscribe again`);
+    if (state === "overflowed") output.line(`${name}: its events were discarded; delete it, and subscribe again`);
     else if (failure !== null) output.line(`${name}: ${failure}`);
   }
 }

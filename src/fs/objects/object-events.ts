@@ -114,9 +114,9 @@ export class ObjectEvents {
   ): Promise<void> {
     const overlaps = ({ prefix }: BucketSubscriber): boolean =>
       [from, to].some((folder) => folder.startsWith(prefix) || prefix.startsWith(folder));
-    const told = bucket.subscribers?.filter(overlaps).length ?? 0;
-    if (from === to || told === 0) return;
-    const filesMax = Math.floor(this.#renamedMax / told);
+    const subscriberCount = bucket.subscribers?.filter(overlaps).length ?? 0;
+    if (from === to || subscriberCount === 0) return;
+    const filesMax = Math.floor(this.#renamedMax / subscriberCount);
     const { files } = await listTree(names, work.rows, bucket.id, { prefix: to, limit: filesMax + 1 });
     if (files.length > filesMax) {
       const why = `the bucket has subscribers, and one rename can report ${filesMax} files to them`;

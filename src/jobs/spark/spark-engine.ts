@@ -27,10 +27,10 @@ import { hashOf } from "../shipped-program.ts";
 import type { ClusterAccess } from "../storages.ts";
 import { runtimeFiles } from "./runtime-files.ts";
 import { type DoneReport, type DriverReport, PROGRAM_FILE, type SparkJob } from "./spark-messages.ts";
-import { cancelled, SparkSubmit, type SubmitOptions } from "./spark-submit.ts";
+import { cancelled, SparkSubmit, type SparkSubmitOptions } from "./spark-submit.ts";
 
 export interface SparkOptions
-  extends Pick<SubmitOptions, "directory" | "maxAttempts" | "signal">,
+  extends Pick<SparkSubmitOptions, "directory" | "maxAttempts" | "signal">,
     Pick<RunJobOptions, "master" | "sparkConf" | "onEvent"> {
   readonly stages: readonly StageDescription[];
   readonly packed: PackedProgram;

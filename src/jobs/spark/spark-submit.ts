@@ -14,7 +14,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { driverProgram, REASON_PATTERN } from "./spark-driver.ts";
 import type { DriverCommand, DriverReport } from "./spark-messages.ts";
 
-export interface SubmitOptions {
+export interface SparkSubmitOptions {
   readonly name: string;
   readonly master: string;
   readonly conf: Readonly<Record<string, string>>;
@@ -35,7 +35,7 @@ export const cancelled = (): AlthingError =>
   new AlthingError("ABORTED", "Cannot finish the job: it was cancelled; there is no output");
 
 export class SparkSubmit {
-  readonly #options: SubmitOptions;
+  readonly #options: SparkSubmitOptions;
   readonly #server = createServer();
   readonly #failure = Promise.withResolvers<never>();
   readonly #connected = Promise.withResolvers<Socket>();
@@ -47,7 +47,7 @@ export class SparkSubmit {
   #isStarted = false;
   #hasWarned = false;
 
-  constructor(options: SubmitOptions) {
+  constructor(options: SparkSubmitOptions) {
     this.#options = options;
     this.#failure.promise.catch(() => undefined); // the next call fails with it
   }

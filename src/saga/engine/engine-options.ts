@@ -47,8 +47,9 @@ export type SagaEvent =
   | { readonly type: "worker-lost"; readonly worker: string }
   /** The heartbeat thread has failed. A step that blocks the event loop now loses its run after three seconds. */
   | { readonly type: "heartbeat-thread-failed"; readonly error: unknown }
-  /** A row of the journal cannot be read, and was skipped. Corrupt entries and signals park their run instead. */
+  /** The backlog of the saga's subscription was discarded, so no event starts it any more. */
   | { readonly type: "subscription-overflowed"; readonly saga: string; readonly reason: string }
+  /** A row of the journal cannot be read, and was skipped. Corrupt entries and signals park their run instead. */
   | { readonly type: "journal-corrupt"; readonly message: string }
   | { readonly type: "journal-failed"; readonly operation: string; readonly error: unknown };
 
