@@ -83,6 +83,7 @@ describe("the metrics", () => {
     await flow.admit(() => Promise.resolve({ begun: ["run-0"] }));
     await flow.join("worker");
     await flow.poll("worker", [{ saga: "trip", version: 1 }], 10);
+    await flow.claim("worker", ["run-0"]);
     const status = { status: "running", data: undefined, note: undefined } as const;
     const change = { id: "run-0", from: 0, entries: "", received: [], status, endedMs: undefined, releases: true };
     await flow.write("worker", [{ ...change, eviction: { wakeMs: 10 ** 14, seen: [] } }]);

@@ -442,6 +442,24 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await expect.poll(() => page.getByRole("rowheader").allInnerTexts()).toEqual(["order-1"]);
     });
 
+    test("a subscription is listed, and removed", async () => {
+      const post = async (path: string, body: object): Promise<void> => {
+        const init = { method: "POST", headers: { authorization: `Bearer ${token}` }, body: JSON.stringify(body) };
+        await until(path, 30_000, async () => (await fetch(`http://${hosts()[0]}/_althing/v1/${path}`, init)).ok || undefined);
+      };
+      await client.files.createBucket("watched");
+      await post("events/subscribe", { namespace: "default", saga: "thumbnail", version: 1, source: { bucket: "watched", prefix: HTML } });
+      const page = await at("sagas");
+      const table = page.getByRole("region", { name: "Subscriptions" });
+      await table.getByRole("rowheader", { name: "default/thumbnail" }).waitFor();
+      const cells = await table.getByRole("cell").allInnerTexts();
+      expect(cells.slice(0, 3)).toEqual([`files watched/${HTML}*`, "saga thumbnail", "active"]);
+      await table.getByRole("button", { name: "Remove" }).click();
+      await table.getByRole("button", { name: "Confirm: Remove" }).click();
+      await table.waitFor({ state: "detached" });
+      await client.files.removeBucket("watched"); // fails while it has a subscription
+    });
+
     test("a schedule is created, changed, paused and deleted", async () => {
       const page = await at("sagas");
       await page.getByRole("link", { name: "Schedules" }).click();

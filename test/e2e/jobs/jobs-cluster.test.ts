@@ -8,7 +8,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { jsonLines, runCli, startCli } from "../../../src/cli/testing/run-cli.ts";
 import { openHttpFiles } from "../../../src/client/http-files.ts";
 import { connect } from "../../../src/client.ts";
@@ -18,6 +18,7 @@ import { runJobFile } from "../../../src/jobs/run-job.ts";
 import { JobStore } from "../../../src/mapreduce/cluster/job-store.ts";
 import { althingSpec } from "../lib/althing-spec.ts";
 import { Cluster } from "../lib/cluster.ts";
+import { isLong } from "../lib/faults/needs.ts";
 import { freePorts } from "../lib/free-ports.ts";
 
 const example = fileURLToPath(new URL("../../../examples/word-count.ts", import.meta.url));
@@ -195,3 +196,37 @@ it("ends an iteration when its counter stays at zero, locally and on the nodes",
     expect(await files.text(`${output}/part-00000.jsonl`)).toBe('{"key":"é...","value":1}\n');
   }
 });
+
+if (isLong) {
+  it("table-load/one-transaction appends each row once although the node that loads them is killed", async () => {
+    const patient = { timeout: 120_000, interval: 200 };
+    for (const { process } of cluster.nodes) if (!process.running) process.start();
+    await cluster.ready();
+    await using client = await connect(cluster.endpoints);
+    // The trigger holds the load open after its rows, until the test inserts a row into `gate`.
+    await client.sql.exec(`create table counts (word text, n int); create table gate ();
+      create function wait() returns trigger language plpgsql as $$ begin
+        if not exists (select from counts) then return null; end if;
+        perform pg_advisory_xact_lock_shared(1);
+        while not exists (select from gate) loop perform pg_sleep(0.2); end loop;
+        return null;
+      end $$;
+      create trigger wait after insert on counts execute function wait()`);
+    await files.write("books/words.txt", Array.from({ length: 3_000 }, (_, i) => `w${i} w${i}\n`).join(""));
+    const options = { input: "books/words.txt", output: "table:counts", mode: "append", where: "nodes" } as const;
+    const { job = "" } = await runJobFile(example, { ...options, endpoints: cluster.endpoints, detach: true });
+
+    const loaders = () => client.sql<{ node: number }>`select pid / 1048576 as node from pg_locks where locktype = 'advisory'`;
+    await expect.poll(loaders, patient).toHaveLength(1);
+    const [{ node } = expect.unreachable()] = await loaders();
+    await cluster.node(node).process.kill();
+
+    const totals = () => client.sql`select count(*) as rows, count(distinct word) as words, sum(n) from counts`;
+    await expect.poll(totals, patient).toMatchObject([{ rows: 0 }]);
+    await vi.waitFor(() => client.sql.exec("insert into gate default values"), patient);
+    const status = async (): Promise<unknown> =>
+      jsonLines((await runCli(["job", "show", job, "--json", ...endpoints()])).stdout)[0]?.["status"];
+    await expect.poll(status, { ...patient, interval: 1_000 }).toBe("done");
+    expect(await totals()).toMatchObject([{ rows: 3_000, words: 3_000, sum: 6_000 }]);
+  });
+}

@@ -5,8 +5,10 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLI, runCli } from "../../../src/cli/testing/run-cli.ts";
+import { connect } from "../../../src/client.ts";
 import { openHttpFiles } from "../../../src/client/http-files.ts";
 import type { Files } from "../../../src/fs/files/files.ts";
+import { type FileEvent, openEngine, saga } from "../../../src/saga.ts";
 import { althingSpec } from "../lib/althing-spec.ts";
 import { Cluster } from "../lib/cluster.ts";
 import { ClusterCertificates } from "../lib/cluster-certificates.ts";
@@ -66,6 +68,26 @@ describeWithNeeds("althing mount", needs, () => {
     );
     expect(await files.text("data/uploaded/ü.txt")).toBe("hello world\n");
   });
+
+  if (isLong) {
+    it("starts one run of a subscribed saga when the last writer closes a file", async () => {
+      const seen: string[] = [];
+      const on = { bucket: "data", prefix: "inbox/" };
+      const record = saga("record", { on }, async (ctx, { type, cause, key, size }: FileEvent) => {
+        await ctx.step("record", () => void seen.push(`${type} ${cause} ${key} ${size}`));
+      });
+      await using client = await connect(cluster.endpoints);
+      await using _ = await openEngine(client, { sagas: [record] });
+      await a.sh(`mkdir inbox; exec 3> inbox/ü.txt 4>> inbox/ü.txt
+        printf one >&3; sync inbox/ü.txt; exec 3>&-
+        printf two >&4; exec 4>&-`);
+      await expect.poll(() => seen, { timeout: 60_000 }).not.toEqual([]);
+      await b.sh("cat inbox/ü.txt; rm inbox/ü.txt");
+      // The runs of one file are ordered, so an event for a write or a read would come before the deletion.
+      await expect.poll(() => seen.at(-1), { timeout: 60_000 }).toMatch(/^deleted/);
+      expect(seen).toEqual(["created close inbox/ü.txt 6", "deleted delete inbox/ü.txt 6"]);
+    });
+  }
 
   it("shows at open what another mount has closed, even with the same size and time", async () => {
     const script = `for i in 1 2 3; do
