@@ -11,8 +11,8 @@ import { invalid } from "./failure.ts";
 export type TableEventType = "insert" | "update" | "delete" | "truncate";
 export type FileEventType = "created" | "deleted" | "modified" | "version-deleted";
 
-export const tableEventTypes: readonly TableEventType[] = ["insert", "update", "delete", "truncate"];
-export const fileEventTypes: readonly FileEventType[] = ["created", "deleted", "modified", "version-deleted"];
+const tableEventTypes: readonly TableEventType[] = ["insert", "update", "delete", "truncate"];
+const fileEventTypes: readonly FileEventType[] = ["created", "deleted", "modified", "version-deleted"];
 
 export interface EventLimits {
   /** The longest chain of runs in which each has caused the next one's event. Default 16. */

@@ -77,7 +77,7 @@ export interface LogStatus {
   readonly acknowledged: LogPosition;
 }
 
-export const LOG_BYTES_DEFAULT: number = 1024 * 1024 * 1024;
+const LOG_BYTES_DEFAULT: number = 1024 * 1024 * 1024;
 /** The delay before the next read if the cluster cannot watch a log. */
 const RETRY_MS = 200;
 

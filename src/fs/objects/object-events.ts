@@ -39,7 +39,7 @@ export interface ObjectEvent {
 }
 
 /** object-event/every-path. One transaction writes their events, so the subscribers share this number. */
-export const RENAMED_FILES_MAX = 10_000;
+const RENAMED_FILES_MAX = 10_000;
 
 /** Throws SyntaxError. */
 export const decodeObjectEvent = (bytes: Uint8Array): ObjectEvent => JSON.parse(fromUtf8(bytes)) as ObjectEvent;

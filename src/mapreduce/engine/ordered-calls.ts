@@ -13,7 +13,7 @@ import { Slice } from "../slice.ts";
 /** Resolves with a function that applies the call's result. */
 export type Call = () => Promise<() => void>;
 
-export const DEFAULT_CONCURRENCY = 16;
+const DEFAULT_CONCURRENCY = 16;
 /** job-async/bounded: the calls that have started and are not applied, as a multiple of the concurrency. */
 export const WINDOW_FACTOR = 8;
 

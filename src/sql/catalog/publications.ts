@@ -60,7 +60,7 @@ export const isCopied = ({ kind }: CatalogObject): boolean => kind !== "subscrib
 export const isPublishable = (table: Table): boolean =>
   !isTemporary(table) && table.isUnlogged !== true && table.materialized === undefined;
 
-export function membershipOf(catalog: Catalog, publication: Publication, table: Table): Membership | undefined {
+function membershipOf(catalog: Catalog, publication: Publication, table: Table): Membership | undefined {
   const { isAllTables, isViaRoot, members } = publication;
   const memberOf = (oid: Oid): PublicationMember | undefined => members.find(({ target }) => target === oid);
   const isImplied = (it: Table): boolean => isPublishable(it) && (isAllTables || memberOf(it.schema) !== undefined);
