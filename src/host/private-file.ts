@@ -1,5 +1,15 @@
 /** Small files with certificates, private keys, tokens and passwords. */
-import { closeSync, fstatSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, type Stats, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  fstatSync,
+  fsyncSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  type Stats,
+  writeFileSync,
+} from "node:fs";
 import { AlthingError } from "../base/errors.ts";
 import { hasErrno, systemErrorText } from "./system-error.ts";
 

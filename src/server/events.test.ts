@@ -167,7 +167,10 @@ describe("on", () => {
     const cleo = await node.addUser("cleo", ...grants);
     await sql.exec("create table lent (id int); grant select, trigger on lent to cleo");
     const seen: unknown[] = [];
-    const sagas = [recorder("rows", { on: { table: "lent" } }, seen), recorder("files", { on: { bucket: "lent" } }, seen)];
+    const sagas = [
+      recorder("rows", { on: { table: "lent" } }, seen),
+      recorder("files", { on: { bucket: "lent" } }, seen),
+    ];
     await engineOf(sagas, cleo, "lent");
     await sql.exec("alter table lent enable row level security");
     await node.revoke(cleo, "read bucket:lent");

@@ -19,7 +19,6 @@ export function parquetEncoder(options: ParquetWriterOptions): FileEncoder {
 
 const isAbsent = (value: unknown): boolean => value === null || value === undefined;
 
-
 /** The key fills the first columns. The value fills the rest: an array by position, and an object by name. */
 function rowOf(columns: readonly Column[], key: unknown, value: unknown): readonly unknown[] {
   if (isPlainObject(key) && value === undefined) return rowOf(columns, undefined, key);

@@ -93,7 +93,11 @@ export class Subscriptions {
   }
 
   /** Idempotent. `tables` has the caller's permissions. Fails with NOT_FOUND, CONFLICT, and as `tables` does. */
-  async subscribe(request: SubscribeRequest, owner: Owner = { user: "" }, tables: TableLogs = this.#options.tables): Promise<Subscribed> {
+  async subscribe(
+    request: SubscribeRequest,
+    owner: Owner = { user: "" },
+    tables: TableLogs = this.#options.tables,
+  ): Promise<Subscribed> {
     const { source } = request;
     let row = await this.#change((tx) => this.#declare(tx, request, owner));
     if ("table" in source) {

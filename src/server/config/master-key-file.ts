@@ -11,7 +11,6 @@ import type { MasterKeys } from "../../fs/encryption/keyring.ts";
 import { isOpenToOthers } from "../../host/private-file.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
 
-
 const keyFileError = (file: string, reason: string, next: string, cause?: unknown): AlthingError =>
   new AlthingError("CONFIG_INVALID", `Cannot use the master key file ${file}: ${reason}`, { details: { next }, cause });
 

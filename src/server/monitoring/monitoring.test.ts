@@ -61,7 +61,15 @@ describe("the metrics", () => {
     const flow = new DatabaseJournal(db, undefined, "flow");
     const starts = [{ queue: "mail" }, { queue: "mail", startMs: 10 ** 14 }, { key: "é" }, { key: "é" }];
     for (const [i, start] of starts.entries())
-      await flow.create({ id: `run-${i}`, saga: "trip", version: 1, input: undefined, seed: "1", createdMs: 0, ...start });
+      await flow.create({
+        id: `run-${i}`,
+        saga: "trip",
+        version: 1,
+        input: undefined,
+        seed: "1",
+        createdMs: 0,
+        ...start,
+      });
     await flow.share((rows) => {
       const common = { cron: "* * * * *", timeZone: "UTC", saga: "trip", version: 1, overlap: "skip" } as const;
       const schedule = { ...common, catchupWindowMs: 0, isPaused: true, isDeclared: false, missed: 2 };

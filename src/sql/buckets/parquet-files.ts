@@ -1,5 +1,5 @@
 /** Parquet files as rows. Only the needed columns are read, and only the row groups that may have matching rows. */
-import { checkSameColumns, type Column } from "../../formats/columns.ts";
+import { type Column, checkSameColumns } from "../../formats/columns.ts";
 import type { Condition, ParquetFile } from "../../formats/parquet/parquet.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { extraColumn } from "./json-lines.ts";

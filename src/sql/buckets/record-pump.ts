@@ -67,18 +67,15 @@ export class RecordPump<R> {
 
   constructor(options: PumpOptions<R>) {
     this.#options = options;
-    this.#reader = options.open(
-      WHOLE_FILE,
-      {
-        record: (record) => {
-          this.#records.push(record);
-          this.count++;
-        },
-        bad: (reason) => {
-          throw malformed(reason, options.whereOf(this.count + 1));
-        },
+    this.#reader = options.open(WHOLE_FILE, {
+      record: (record) => {
+        this.#records.push(record);
+        this.count++;
       },
-    );
+      bad: (reason) => {
+        throw malformed(reason, options.whereOf(this.count + 1));
+      },
+    });
   }
 
   /** Returns the records that these bytes complete. Undefined: the file has ended. */

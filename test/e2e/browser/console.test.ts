@@ -445,10 +445,19 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
     test("a subscription is listed, and removed", async () => {
       const post = async (path: string, body: object): Promise<void> => {
         const init = { method: "POST", headers: { authorization: `Bearer ${token}` }, body: JSON.stringify(body) };
-        await until(path, 30_000, async () => (await fetch(`http://${hosts()[0]}/_althing/v1/${path}`, init)).ok || undefined);
+        await until(
+          path,
+          30_000,
+          async () => (await fetch(`http://${hosts()[0]}/_althing/v1/${path}`, init)).ok || undefined,
+        );
       };
       await client.files.createBucket("watched");
-      await post("events/subscribe", { namespace: "default", saga: "thumbnail", version: 1, source: { bucket: "watched", prefix: HTML } });
+      await post("events/subscribe", {
+        namespace: "default",
+        saga: "thumbnail",
+        version: 1,
+        source: { bucket: "watched", prefix: HTML },
+      });
       const page = await at("sagas");
       const table = page.getByRole("region", { name: "Subscriptions" });
       await table.getByRole("rowheader", { name: "default/thumbnail" }).waitFor();

@@ -216,7 +216,8 @@ if (isLong) {
     const options = { input: "books/words.txt", output: "table:counts", mode: "append", where: "nodes" } as const;
     const { job = "" } = await runJobFile(example, { ...options, endpoints: cluster.endpoints, detach: true });
 
-    const loaders = () => client.sql<{ node: number }>`select pid / 1048576 as node from pg_locks where locktype = 'advisory'`;
+    const loaders = () =>
+      client.sql<{ node: number }>`select pid / 1048576 as node from pg_locks where locktype = 'advisory'`;
     await expect.poll(loaders, patient).toHaveLength(1);
     const [{ node } = expect.unreachable()] = await loaders();
     await cluster.node(node).process.kill();

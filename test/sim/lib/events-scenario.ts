@@ -206,7 +206,14 @@ async function start(ports: Ports, id: number, seed: number, sagas: readonly Any
     },
   };
   const checkOwner = (): Promise<void> => Promise.resolve();
-  const events = openEvents({ node, ports, sql, outbound, checkOwner, bodyOf: (_, event, at) => `${at.id}\n${fileLine(event)}` });
+  const events = openEvents({
+    node,
+    ports,
+    sql,
+    outbound,
+    checkOwner,
+    bodyOf: (_, event, at) => `${at.id}\n${fileLine(event)}`,
+  });
   const settings = { sagas, maxRuns: 100, retentionMs: 3_600_000, onEvent: () => undefined };
   const engine = new SagaEngine({ journal: new DatabaseJournal(database), clock, random }, settings);
   engine.open().catch((error: unknown) => assert(error instanceof AlthingError, "the node was closed", { error }));

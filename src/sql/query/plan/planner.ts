@@ -231,7 +231,11 @@ export class Planner implements Planning {
     return plain(values(variables, computes, info, hasEffects));
   }
 
-  #functionScan(node: QueryNode & { readonly type: "functions" }, { needed, frame }: RequiredProperties, condition?: Expression): Planned {
+  #functionScan(
+    node: QueryNode & { readonly type: "functions" },
+    { needed, frame }: RequiredProperties,
+    condition?: Expression,
+  ): Planned {
     const layout = this.layoutOf({ variables: [] }, frame);
     // As in PostgreSQL, a lateral reference in ROWS FROM repeats only the call that has it.
     const isConstant = node.functions.map(({ args }) =>

@@ -96,7 +96,12 @@ export function functionScan(
 }
 
 /** Scans the only function of a FROM item, if it has `batches`. */
-export function batchScan({ set, args }: CompiledSet, needed: ReadonlySet<number>, comparisons: readonly (Omit<FieldComparison, "value"> & { readonly value: Compute })[], info: OperatorInfo): Operator {
+export function batchScan(
+  { set, args }: CompiledSet,
+  needed: ReadonlySet<number>,
+  comparisons: readonly (Omit<FieldComparison, "value"> & { readonly value: Compute })[],
+  info: OperatorInfo,
+): Operator {
   const { variables } = set;
   const isNeeded = variables.map(({ id }) => needed.has(id));
   async function* run(runtime: Runtime): AsyncGenerator<Batch, void> {
