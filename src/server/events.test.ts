@@ -11,6 +11,7 @@ import { ChangeLogs } from "../database/changes/change-logs.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { CHANGED_ENTRY, Subscriptions } from "../node/events/subscriptions.ts";
+import { checkOwner } from "../protocols/api/subscription-access.ts";
 import type { AnySaga } from "../saga/saga.ts";
 import { type FileEvent, openEngine, saga, type TableEvent } from "../saga.ts";
 import { type Account, SecuredNode } from "./testing/secured-node.ts";
@@ -165,14 +166,14 @@ describe("on", () => {
     await files.createBucket("lent");
     const grants = ["work saga:lent/*", "connect,read,ddl database:althing", "read,list bucket:lent"];
     const cleo = await node.addUser("cleo", ...grants);
-    await sql.exec("create table lent (id int); grant select, trigger on lent to cleo");
+    await sql`create table lent (id int)`;
     const seen: unknown[] = [];
     const sagas = [
       recorder("rows", { on: { table: "lent" } }, seen),
       recorder("files", { on: { bucket: "lent" } }, seen),
     ];
     await engineOf(sagas, cleo, "lent");
-    await sql.exec("alter table lent enable row level security");
+    await sql.exec("alter table lent enable row level security, force row level security");
     await node.revoke(cleo, "read bucket:lent");
     await sql`insert into lent values (1)`;
     await files.write("lent/a", "text");
@@ -186,6 +187,12 @@ describe("on", () => {
     await vi.waitFor(() => expect(seen).toMatchObject([{ type: "insert" }]), WAIT);
     await engineOf(sagas, ada, "lent");
     await vi.waitFor(() => expect(seen).toMatchObject([{ type: "insert" }, { key: "a" }]), WAIT);
+
+    const { access, files: { objects } = expect.unreachable() } = node.server.node;
+    const row = await node.server.events?.subscriptions.get("lent/files");
+    if (row?.type !== "saga") return expect.unreachable();
+    const parts = { access, objects, sql: { open: expect.unreachable } };
+    await expect(checkOwner(parts, { ...row, user: "gone" })).rejects.toThrow("the user gone was deleted");
   });
 });
 
