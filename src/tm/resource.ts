@@ -66,7 +66,7 @@ export interface Resource<Client = unknown> {
    * to find out whether a single writer remains. False is always safe, so avoid a round trip.
    */
   isReadOnly?(xid: Xid, options: CallOptions): MaybePromise<boolean>;
-  /** Makes the branch durable, so that it can still commit after a crash. No result means `prepared`. Throw to vote no. */
+  /** Makes the branch durable, so that it can commit after a crash. No result means `prepared`. Throw to vote no. */
   prepare(xid: Xid, options: CallOptions): MaybePromise<Vote | undefined> | MaybePromise<void>;
   /**
    * Commits a prepared branch. If it is no longer prepared, returns how it has ended. No result means `committed`.
@@ -82,9 +82,14 @@ export interface Resource<Client = unknown> {
   recover(options: CallOptions): MaybePromise<Iterable<string | PreparedBranch>>;
   /**
    * Commits a branch that is not prepared. This requires a witness: in any process, `rollback` must afterwards return
-   * `committed-one-phase`, and once `rollback` has returned `rolled-back`, this call must fail.
+   * `committed-one-phase`, and once `rollback` has returned `rolled-back`, this call must fail. It requires `identify`.
    */
   commitOnePhase?(xid: Xid, options: CallOptions): MaybePromise<void>;
+  /**
+   * Frees what this process holds for a branch, such as a connection, because its end is delayed or left to other
+   * managers. A prepared branch must stay prepared. `commit` or `rollback` may still follow.
+   */
+  detach?(xid: Xid): void;
   /** Deletes the witnesses in a range. The manager no longer asks about these branches. */
   prune?(range: XidRange, options: CallOptions): MaybePromise<void>;
 }

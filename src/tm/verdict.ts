@@ -2,14 +2,15 @@
  * What the rows of the log say about one transaction. Pure.
  * Source  Mohan, Lindsay & Obermarck 1986, section 3 (presumed abort).
  *
- * tm/no-guess (I6). Abort is presumed only where a commit decision would be in the log: the epoch is sealed, so no
+ * tm/no-guess. (I6) Abort is presumed only where a commit decision would be in the log: the epoch is sealed, so no
  *     decision can be added; it was sealed in this log, not cut off by a restore; and the sequence number is not below
  *     the horizon, up to which rows were collected.
  */
 import type { Decision, DecisionRecord, EpochRecord, HeuristicRecord, Resolution } from "./log/records.ts";
 
 /**
- * - `committed`: its changes are applied, or will be. `aborted`: it has changed nothing, and never will.
+ * - `committed`: its changes are applied, or will be.
+ * - `aborted`: it has changed nothing, and never will. That includes a read-only transaction whose manager has died.
  * - `pending`: its manager has not recorded an outcome, and may still decide. Ask again.
  * - `heuristic`: a resource has ended its branch against the decision.
  * - `forgotten`: it is older than the retention. `unknown`: the log cannot tell, for example after a restore.
@@ -38,9 +39,10 @@ export interface Facts {
   readonly isForeign: boolean;
   /** A row exists, but is invalid. */
   readonly isCorrupt: boolean;
-  /** The log has issued the epoch's counter value. */
-  readonly isIssued: boolean;
+  /** This epoch or a later one was deleted by the retention. */
+  readonly isCollected: boolean;
   readonly hasSession: boolean;
+  readonly isSealed: boolean;
   readonly epoch: EpochRecord | undefined;
   readonly decision: DecisionRecord | undefined;
   readonly ended: Decision | undefined;
@@ -60,10 +62,10 @@ export function judge(facts: Facts): Judgment {
   if (facts.ended !== undefined) return { verdict: facts.ended, basis: "ended" };
   if (facts.resolution !== undefined) return { verdict: facts.resolution.decision, basis: "resolved" };
   if (facts.isCorrupt) return { verdict: "unknown", basis: "corrupt" };
-  if (epoch === undefined) return { verdict: "unknown", basis: facts.isIssued ? "forgotten" : "restored" };
+  if (epoch === undefined) return { verdict: "unknown", basis: facts.isCollected ? "forgotten" : "restored" };
   if (facts.sequence < epoch.horizon) return { verdict: "unknown", basis: "forgotten" };
   if (facts.hasSession) return { verdict: "wait", basis: "undecided" };
-  if (epoch.state !== "sealed") return { verdict: "unknown", basis: "restored" };
+  if (!facts.isSealed) return { verdict: "unknown", basis: "restored" };
   return { verdict: "abort", basis: "presumed" };
 }
 

@@ -36,6 +36,7 @@ import { objectMutants } from "./objects.ts";
 import { oracleMutants } from "./oracle.ts";
 import { paxosMutants } from "./paxos.ts";
 import { plannerMutants } from "./planner.ts";
+import { preparedTransactionMutants } from "./prepared-transactions.ts";
 import { raftElections } from "./raft-elections.ts";
 import { raftLog } from "./raft-log.ts";
 import { raftMembers } from "./raft-members.ts";
@@ -53,8 +54,10 @@ import { scaleMutants } from "./scale.ts";
 import { sqlMutants } from "./sql.ts";
 import { sqlObjectMutants } from "./sql-objects.ts";
 import { sqlSagaMutants } from "./sql-sagas.ts";
+import { tmHttpMutants } from "./tm-http.ts";
 import { threadMutants } from "./threads.ts";
 import { tlsMutants } from "./tls.ts";
+import { tmMutants } from "./tm.ts";
 import { txnMutants } from "./txn.ts";
 import { unitMutants } from "./unit.ts";
 import { upgradeMutants } from "./upgrades.ts";
@@ -71,6 +74,7 @@ export const mutants: readonly Mutant[] = [
   ...oracleMutants,
   ...txnMutants,
   ...largeTransactionMutants,
+  ...preparedTransactionMutants,
   ...readMutants,
   ...lockAndBatchMutants,
   ...plannerMutants,
@@ -85,6 +89,7 @@ export const mutants: readonly Mutant[] = [
   ...sagaJournalMutants,
   ...sagaBoundaryMutants,
   ...sqlSagaMutants,
+  ...tmHttpMutants,
   ...sagaFlowMutants,
   ...sagaApiMutants,
   ...threadMutants,
@@ -102,6 +107,7 @@ export const mutants: readonly Mutant[] = [
   ...replicationMutants,
   ...formatMutants,
   ...mapreduceMutants,
+  ...tmMutants,
   ...jobSqlMutants,
   ...auditMutants,
   ...availabilityMutants,

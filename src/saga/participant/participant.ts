@@ -53,7 +53,8 @@ export async function responseOf<C, B>(
   handlers: Handlers<C, B>,
   nowMs: number,
 ): Promise<ServiceResponse> {
-  const fault = secret === undefined ? undefined : branchSignature.fault(request, secret, nowMs); // saga-service/signed-only
+  // saga-service/signed-only
+  const fault = secret === undefined ? undefined : branchSignature.fault(request, secret, nowMs);
   if (fault !== undefined) return failed(401, fault);
   const sent = callOf(request);
   if (typeof sent === "string") return failed(400, sent);

@@ -1,5 +1,6 @@
-/** One pass over the rows of all saga runs and the newest jobs, for `run-census.ts`. */
+/** One pass over the rows of all saga runs and the newest jobs, for `census.ts`. */
 import type { Database } from "../../database/database.ts";
+import type { JobStatus } from "../../mapreduce/cluster/job-rows.ts";
 import { JobStore } from "../../mapreduce/cluster/job-store.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { withEffectiveStatus } from "../../saga/engine/unserved.ts";
@@ -10,7 +11,29 @@ import { hasEnded, isSuspended } from "../../saga/journals/journal-rules.ts";
 import { namespaceOf, SAGA_SPACE } from "../../saga/namespace.ts";
 import type { RunStatus } from "../../saga/run/run-events.ts";
 import { SCHEDULES, scheduleIn } from "../../saga/schedules/schedule-rows.ts";
-import type { Census, FlowCounts, QueueCounts } from "./run-census.ts";
+
+export interface QueueCounts {
+  waiting: number;
+  active: number;
+  longestWaitMs: number;
+}
+
+/** The flow control of one namespace. */
+export interface FlowCounts {
+  delayed: number;
+  evicted: number;
+  /** The sum over its schedules. */
+  missedStarts: number;
+  readonly queues: Map<string, QueueCounts>;
+}
+
+export interface RunCounts {
+  readonly sagas: ReadonlyMap<string, Readonly<Record<RunStatus, number>>>;
+  readonly flows: ReadonlyMap<string, FlowCounts>;
+  readonly jobs: Readonly<Record<JobStatus, number>>;
+  /** The end of the newest failed job. */
+  readonly jobFailedAtMs: number | undefined;
+}
 
 /** Further namespaces and queues are counted together, under a name that none can have. */
 const NAMESPACES_MAX = 50;
@@ -31,7 +54,7 @@ export async function* countRuns(
   db: Database,
   clock: Pick<Clock, "wallMs">,
   pageRuns: number = PAGE_RUNS,
-): AsyncGenerator<undefined, Omit<Census, "atMs">> {
+): AsyncGenerator<undefined, RunCounts> {
   const sagas = new Map<string, Record<RunStatus, number>>();
   const flows = new Map<string, FlowCounts>();
   let queueCount = 0;
