@@ -56,18 +56,13 @@ test("tm/restore-cuts-epochs: a cluster that was restored from a backup does not
   state.isDown = true;
   const { txId } = await first.run((tx) => tx.use("ledger"), { ack: "decided", timeoutMs: 60_000 });
   for (const open of [first, client, old]) await open.close();
-  const restore = await runInProcess([
-    "restore",
-    "cluster",
-    join(directory, "backup"),
-    "--dir",
-    join(directory, "new"),
-  ]);
+  const flags = ["--dir", join(directory, "new"), "--nodes", "1", "--cluster", "althing"];
+  const restore = await runInProcess(["restore", "cluster", join(directory, "backup"), ...flags]);
   expect(restore.code, restore.stderr).toBe(0);
   state.isDown = false;
   const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
   onTestFinished(() => warn.mockRestore());
-  await using second = await openTransactionManager({ dir: join(directory, "new"), resources });
+  await using second = await openTransactionManager({ dir: join(directory, "new", "node-1"), resources });
   expect(await second.scan()).toMatchObject([{ branches: [{ verdict: "unknown", basis: "restored" }] }]);
   expect(warn).toHaveBeenCalledWith(expect.stringContaining(txId), "AlthingTransaction");
   await second.resolve(txId, "commit", { operator: "anna", reason: "the order was confirmed" });

@@ -74,7 +74,7 @@ describe("the failure matrix", () => {
 
   it("5: the coordinator dies before it records the end", async () => {
     const { world, call, ends } = await after([{ at: "before log ended", type: "death" }]);
-    await expect(call.result).resolves.toMatchObject({ replayed: false });
+    await expect(world.until(call.result)).resolves.toMatchObject({ replayed: false });
     expect(await world.keys("decision")).toHaveLength(1);
     await ends("committed", 5_000);
   });
@@ -113,14 +113,18 @@ describe("the failure matrix", () => {
   });
 
   it("7: a participant dies before its vote", async () => {
-    const { call, ends } = await after([{ at: "before prepare b", type: "outage", forMs: 2_000 }]);
-    await expect(call.result).rejects.toMatchObject({ code: "TXN_RETRY", reason: "prepare-failed", resource: "b" });
+    const { world, call, ends } = await after([{ at: "before prepare b", type: "outage", forMs: 2_000 }]);
+    await expect(world.until(call.result)).rejects.toMatchObject({
+      code: "TXN_RETRY",
+      reason: "prepare-failed",
+      resource: "b",
+    });
     await ends("aborted", 1_000);
   });
 
   it("8: a participant dies after its prepare, before the reply", async () => {
     const { world, call, ends } = await after([{ at: "after prepare b", type: "outage", forMs: 2_000 }]);
-    await expect(call.result).rejects.toMatchObject({ reason: "prepare-failed" });
+    await expect(world.until(call.result)).rejects.toMatchObject({ reason: "prepare-failed" });
     expect(world.b.prepared).toHaveLength(1);
     await ends("aborted", 13_000);
   });
@@ -181,7 +185,7 @@ describe("the failure matrix", () => {
   it("12: a manager that survives the outage of the log commits, and is not expired", async () => {
     const { world, call, ends } = await after([{ at: "before log decision", type: "outage", forMs: 10_000 }]);
     await ends("committed", 17_000);
-    await expect(call.result).resolves.toMatchObject({ replayed: false });
+    await expect(world.until(call.result)).resolves.toMatchObject({ replayed: false });
     expect(world.events.map(({ type }) => type)).not.toContain("manager-expired");
   });
 
