@@ -167,7 +167,8 @@ test("when every manager is dead, the commands and metrics say so, and nothing i
   expect(listed).toMatchObject({ code: 3, stderr: containing("every transaction manager of the namespace default") });
   expect(listed.stdout).toMatch(/^shop +default +dead for .* billing, lager-þ$/m);
   expect(listed.stdout).toMatch(new RegExp(`^${committing} +decided .* billing: committed, lager-þ: prepared$`, "m"));
-  expect((await run("status")).stderr).toContain("Warning: every transaction manager of the namespace decided");
+  const warning = "Warning: every transaction manager of the namespace decided";
+  await eventually(async () => expect((await run("status")).stderr).toContain(warning));
   expect(await json(`tx why ${id}`)).toMatchObject({ outcome: "pending", next: containing("Start a manager") });
   expect(await run("tx scan")).toMatchObject({ code: 3, stderr: containing("has no live manager") });
   expect(await run(`tx resolve ${id} commit --reason hurry`)).toMatchObject({ code: 5 });
@@ -207,8 +208,8 @@ test("a heuristic outcome stays until it is forgotten, and a manager whose clock
   expect(why).toContain(`tx forget ${id} --namespace heuristic`);
   expect(await run(`tx why ${id}`)).toMatchObject({ code: 4, stderr: containing("another namespace") });
   await manager.close();
-  expect(await run("tx ls")).toMatchObject({
-    code: 0,
+  expect(await run("tx ls --in-doubt")).toMatchObject({
+    code: 3,
     stdout: containing(id),
     stderr: containing("1 heuristic outcome"),
   });
@@ -227,7 +228,8 @@ test("a prepared transaction of SQL is listed, named as a blocker, and left to S
   expect(prepared).toMatchObject([{ gid: "o'þ", database: "althing", owner: "ann" }]);
   const id = prepared[0]?.transaction;
   const advice = "COMMIT PREPARED 'o''þ' or ROLLBACK PREPARED 'o''þ' in the database althing";
-  expect((await run("tx ls")).stdout).toMatch(new RegExp(`^${id} +althing .* ann +o'þ$`, "m"));
+  const row = new RegExp(`^${id} +althing .* ann +o'þ$`, "m");
+  await eventually(async () => expect((await run("tx ls")).stdout).toMatch(row));
   expect((await run(`tx why ${id}`)).stdout).toContain(advice);
   expect(await run(`tx resolve ${id}`)).toMatchObject({ code: 5, stderr: containing(advice) });
   const blocked = other.query("insert into seat values (1)");
