@@ -16,6 +16,7 @@ export interface WorkloadSources {
   readonly disk: DirectoryUsage | undefined;
   readonly connections: () => number;
   readonly sessions: (() => SessionCounts) | undefined;
+  readonly runWaiters: Workload["runWaiters"];
 }
 
 /** `scope` owns the background tasks. */
@@ -29,7 +30,7 @@ export function workloadReader(scope: Scope, sources: WorkloadSources): () => Pr
     new Census(taskPorts, {
       ...{ name: "run-census", intervalMs: 30_000 },
       // Loaded on first use, because most nodes never need the code of sagas.
-      start: async () => (await import("./run-counts.ts")).countRuns(keyspace.database),
+      start: async () => (await import("./run-counts.ts")).countRuns(keyspace.database, ports.clock),
     });
   // Its own task, because counting many saga runs takes minutes.
   const inDoubt =
@@ -48,6 +49,7 @@ export function workloadReader(scope: Scope, sources: WorkloadSources): () => Pr
       tablets: keyspace && tabletsOf(keyspace),
       connections: { open: sources.connections(), max: node.config.limits.connectionsMax },
       sessions: sources.sessions?.(),
+      runWaiters: sources.runWaiters,
       waits: keyspace?.waitCounts,
       census: census?.latest(isCounter),
       inDoubt: inDoubt?.latest(isCounter),
