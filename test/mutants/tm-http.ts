@@ -23,7 +23,7 @@ export const tmHttpMutants: readonly Mutant[] = [
     "a transaction that has not committed is compensated, and commits afterwards",
   ),
   mutant(
-    ["participant-forgets-an-early-rollback", "tm-participant/no-late-work", "src/tm/http/conformance.test.ts"],
+    ["participant-forgets-an-early-rollback", "tm-participant/no-late-work", "src/tm/http/participant.test.ts"],
     [branches, 'undefined) return ["rolled-back", this.#stored("rolled-back")];', 'undefined) return ["rolled-back"];'],
     "a call that arrives after its rollback reserves something",
   ),

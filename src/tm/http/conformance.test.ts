@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { Pool, type PoolClient } from "pg";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
@@ -192,13 +193,14 @@ whenInstalled(spawnSync("python3", ["-c", "import sqlite3"]).status === 0, "Pyth
         stdio: ["ignore", "pipe", "ignore"],
       });
       const exited = once(child, "exit");
-      let url = "";
-      while (!url.endsWith("\n")) url += String((await once(child.stdout, "data"))[0]);
+      const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+      const url = String((await lines.next()).value ?? "");
+      expect(url, "the participant has exited").not.toBe("");
       const kill = async (): Promise<void> => {
         child.kill("SIGKILL");
         await exited;
       };
-      return { url: url.trim(), [Symbol.asyncDispose]: kill };
+      return { url, [Symbol.asyncDispose]: kill };
     });
   });
 });

@@ -68,6 +68,13 @@ it("tm-participant/prepared-waits: an active branch expires, and a prepared one 
   expect(await db.get("chair")).toEqual({ free: 8, sold: 1 });
 });
 
+it("tm-participant/no-late-work: a call that its rollback has overtaken reserves nothing", async () => {
+  const { db, branches, call } = open();
+  const xid = newXid();
+  await branches.rollback(xid);
+  expect([(await call(xid)).status, await db.get("chair")]).toEqual([410, undefined]);
+});
+
 it("a sweep passes a branch whose handler fails, also beyond its first page", async () => {
   const broken = { call: () => 1, rollback: () => Promise.reject(new Error("broken")) };
   const { world, store, call, statesAfter } = open({ broken });
