@@ -155,12 +155,12 @@ test.each([
 
 test("prepared/record-outlives-runs: runs whose node died before the record are deleted, however old they are", async () => {
   const faults = [{ type: "crash", atMs: 10_000, node: 2, mode: "process", downMs: 500 }] as const;
-  const options = { ...swallowing(({ type }) => type === "mark-prepared"), faults, durationMs: 22_000 };
+  const options = { ...swallowing(({ type }) => type === "mark-prepared"), faults, durationMs: 28_000 };
   await story(options, async (client) => {
     await createTables(client);
     await split(client, PREPARED_NAMES.from);
     expect(await sql(client, 2, UPDATE_BOTH)).toBe("no response");
-    await client.sleep(10_000);
+    await client.sleep(15_000); // an election, and the timeouts of the run and of its gateway
     expect(await sql(client, 1, "commit prepared 'x'")).toBe("42704");
     expect(await sql(client, 1, waiting(`update b set v = v + 2; ${READ_BOTH}`))).toBe("0,2");
   });
