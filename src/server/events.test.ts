@@ -11,6 +11,7 @@ import { ChangeLogs } from "../database/changes/change-logs.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import { CHANGED_ENTRY, Subscriptions } from "../node/events/subscriptions.ts";
+import { checkOwner } from "../protocols/api/subscription-access.ts";
 import type { AnySaga } from "../saga/saga.ts";
 import { type FileEvent, openEngine, saga, type TableEvent } from "../saga.ts";
 import { type Account, SecuredNode } from "./testing/secured-node.ts";
@@ -158,6 +159,40 @@ describe("on", () => {
     const listed = JSON.parse((await cli(bob, "list", "--json")).stdout) as unknown;
     expect(listed).toMatchObject({ subscriptions: [{ name: "bob/one", user: "bob" }] });
     expect((await cli(bob, "delete", "default/sizes")).stderr).toContain("work on its namespace");
+  });
+
+  test("event-access/current-owner: a revocation stops the delivery, and loses no event", async () => {
+    const { files, sql } = client;
+    await files.createBucket("lent");
+    const grants = ["work saga:lent/*", "connect,read,ddl database:althing", "read,list bucket:lent"];
+    const cleo = await node.addUser("cleo", ...grants);
+    await sql`create table lent (id int)`;
+    const seen: unknown[] = [];
+    const sagas = [
+      recorder("rows", { on: { table: "lent" } }, seen),
+      recorder("files", { on: { bucket: "lent" } }, seen),
+    ];
+    await engineOf(sagas, cleo, "lent");
+    await sql.exec("alter table lent enable row level security, force row level security");
+    await node.revoke(cleo, "read bucket:lent");
+    await sql`insert into lent values (1)`;
+    await files.write("lent/a", "text");
+    await vi.waitFor(async () => {
+      const { stdout } = await cli(ada, "list");
+      expect(stdout).toMatch(/^lent\/rows: .* cleo has lost a permission .*row-level security/m);
+      expect(stdout).toMatch(/^lent\/files: .* cleo has lost a permission .*read on the bucket lent/m);
+    }, WAIT);
+    expect(seen).toEqual([]);
+    await sql.exec("alter table lent disable row level security");
+    await vi.waitFor(() => expect(seen).toMatchObject([{ type: "insert" }]), WAIT);
+    await engineOf(sagas, ada, "lent");
+    await vi.waitFor(() => expect(seen).toMatchObject([{ type: "insert" }, { key: "a" }]), WAIT);
+
+    const { access, files: { objects } = expect.unreachable() } = node.server.node;
+    const row = await node.server.events?.subscriptions.get("lent/files");
+    if (row?.type !== "saga") return expect.unreachable();
+    const parts = { access, objects, sql: { open: expect.unreachable } };
+    await expect(checkOwner(parts, { ...row, user: "gone" })).rejects.toThrow("the user gone was deleted");
   });
 });
 

@@ -40,12 +40,14 @@ import { JobSql, LOAD_PATH, ROWS_PATH } from "../protocols/api/job-sql.ts";
 import { replicationRoutes, STOP_PROBE_PATH, serveStopProbe } from "../protocols/api/replication-routes.ts";
 import { serveRunCopy } from "../protocols/api/run-copy.ts";
 import { RunRoutes } from "../protocols/api/run-routes.ts";
+import type { RunWaiters } from "../protocols/api/run-waiters.ts";
 import { SagaAccess } from "../protocols/api/saga-access.ts";
 import { sagaRoutes } from "../protocols/api/saga-routes.ts";
 import { scrubRoutes } from "../protocols/api/scrub-routes.ts";
 import { settingRoutes } from "../protocols/api/setting-routes.ts";
 import { snapshotRoutes } from "../protocols/api/snapshot-routes.ts";
 import { TableAccess } from "../protocols/api/table-access.ts";
+import { twoPhaseCommitRoutes } from "../protocols/api/two-phase-commit-routes.ts";
 import { upgradeRoutes } from "../protocols/api/upgrade-routes.ts";
 import { CONSOLE_PATH, ConsoleFiles } from "../protocols/console/console-files.ts";
 import { consoleRoutes } from "../protocols/console/console-routes.ts";
@@ -84,6 +86,7 @@ export interface DataServices {
   readonly objects: ObjectStore;
   readonly inodes: NodeInodes;
   readonly events: NodeEvents;
+  readonly runWaiters: RunWaiters;
   /** The intermediate output of jobs, for the tasks that run on this node. */
   readonly runs: Pick<JobRuns, "read">;
   /** etcd's keys, for the console. */
@@ -181,6 +184,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
   const sagas = new SagaAccess(db, access);
   const ageMsMax = port.timings?.snapshotHoldMs ?? defaultTimings.snapshotHoldMs;
   const jobSql = sql && new JobSql({ sql, service, ...shared });
+  const hasKeyspace = (): boolean => keyspace.admin.nodes().some(({ tablets }) => tablets > 0);
   const api = new JsonApi({
     ...{ keyspace, files, jobSlots, tasks, ...shared },
     join: port.join,
@@ -191,10 +195,11 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
       ...snapshotRoutes({ keyspace, db, access, tables, ageMsMax }),
       ...[
         ...sagaRoutes(sagas),
-        ...new RunRoutes(sagas, ports).routes(),
+        ...new RunRoutes(sagas, ports, services.runWaiters).routes(),
         ...sagaPageRoutes(sagas, ports),
         ...schedulePageRoutes(sagas, ports.clock),
       ],
+      ...twoPhaseCommitRoutes({ db, service, ports, access, hasKeyspace }),
       ...(backups === undefined ? [] : [...backupRoutes(backups, access), restoreRoute(backups, access)]),
       ...(inodes === undefined || files === undefined ? [] : inodeRoutes(inodes, files.guard)),
       ...(services.events === undefined || files === undefined || sql === undefined

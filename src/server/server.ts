@@ -33,7 +33,7 @@ import { ChildStatementParser } from "../host/statement-parser.ts";
 import type { CertificateFiles, NodeCertificates } from "../host/tls/node-certificates.ts";
 import { rangesOverlap } from "../keyspace/key-range.ts";
 import { ClusterAudit } from "../node/cluster-audit.ts";
-import { type NodeEvents, openEvents } from "../node/events/node-events.ts";
+import { type NodeEvents, type NodeEventsOptions, openEvents } from "../node/events/node-events.ts";
 import { MasterKeyRotation } from "../node/master-key-rotation.ts";
 import { AlthingNode } from "../node/node.ts";
 import type { Keyspace } from "../node/tablets/keyspace.ts";
@@ -42,6 +42,7 @@ import type { TaskPorts } from "../ports/background-task.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
 import { isLoopback, parseAddress } from "../protocols/address.ts";
+import { RunWaiters } from "../protocols/api/run-waiters.ts";
 import { SessionBuckets } from "../protocols/api/session-buckets.ts";
 import type { DevControl } from "../protocols/console/dev-control.ts";
 import type { NodeReportOptions } from "../protocols/console/node-report.ts";
@@ -310,7 +311,8 @@ export async function openServer(options: ServerOptions): Promise<Server> {
   metrics.addSource(() => etcdMetrics(etcdStats(node, events, server.bytes), calls));
   metrics.addSource(() => requestMetrics(traffic));
   const sessions = data && (() => data.sql.sessionCounts());
-  const workload = workloadReader(scope, { node, ports, disk, sessions, connections: () => server.connections });
+  const connections = (): number => server.connections;
+  const workload = workloadReader(scope, { node, ports, disk, sessions, connections, runWaiters: data?.runWaiters });
   metrics.addSource(async () => workloadMetrics(await workload()));
   metrics.addSource(() => certificateMetrics(certificates.report()));
   metrics.addSource(() => versionMetrics(node.version));
@@ -442,10 +444,15 @@ function dataServices(
   const isResponsible = (): boolean => node.group.leader === self && keyspace.tabletCount !== 0;
   const changeLogs = new ChangeLogUpkeep({ ...ports, tasks: node.tasks }, keyspace.service, isResponsible);
   scope.defer(() => changeLogs.task.stop());
+  const checkOwner: NodeEventsOptions["checkOwner"] = async (subscription) => {
+    const parts = { access: node.access, objects: files.objects, sql };
+    await (await import("../protocols/api/subscription-access.ts")).checkOwner(parts, subscription);
+  };
   return {
     keyspace,
     changeLogs,
-    events: scope.own(openEvents({ node, ports, sql, outbound, bodyOf: eventMessage })),
+    events: scope.own(openEvents({ node, ports, sql, outbound, bodyOf: eventMessage, checkOwner })),
+    runWaiters: new RunWaiters(),
     auditLogs: new ClusterAudit({ audit: node.audit, calls: keyspace.calls, nodes }),
     settings: node.coordination.settings,
     replication,

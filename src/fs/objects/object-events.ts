@@ -39,7 +39,7 @@ export interface ObjectEvent {
 }
 
 /** object-event/every-path. One transaction writes their events, so the subscribers share this number. */
-export const RENAMED_FILES_MAX = 10_000;
+const RENAMED_FILES_MAX = 10_000;
 
 /** Throws SyntaxError. */
 export const decodeObjectEvent = (bytes: Uint8Array): ObjectEvent => JSON.parse(fromUtf8(bytes)) as ObjectEvent;
@@ -114,9 +114,9 @@ export class ObjectEvents {
   ): Promise<void> {
     const overlaps = ({ prefix }: BucketSubscriber): boolean =>
       [from, to].some((folder) => folder.startsWith(prefix) || prefix.startsWith(folder));
-    const told = bucket.subscribers?.filter(overlaps).length ?? 0;
-    if (from === to || told === 0) return;
-    const filesMax = Math.floor(this.#renamedMax / told);
+    const subscriberCount = bucket.subscribers?.filter(overlaps).length ?? 0;
+    if (from === to || subscriberCount === 0) return;
+    const filesMax = Math.floor(this.#renamedMax / subscriberCount);
     const { files } = await listTree(names, work.rows, bucket.id, { prefix: to, limit: filesMax + 1 });
     if (files.length > filesMax) {
       const why = `the bucket has subscribers, and one rename can report ${filesMax} files to them`;

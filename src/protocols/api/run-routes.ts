@@ -6,10 +6,8 @@
  * run-routes/checked-while-waiting. Each read of a waiting request checks the permission again.
  */
 import * as v from "valibot";
-import type { Principal } from "../../access/principal.ts";
 import { backoffMs } from "../../base/backoff.ts";
 import { hexOf } from "../../base/bytes.ts";
-import { AlthingError } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Ports } from "../../ports/ports.ts";
 import { admissionOf } from "../../saga/admission/start-options.ts";
@@ -17,6 +15,7 @@ import { Run } from "../../saga/engine/run-handle.ts";
 import { isTransient, RUN_POLL_BACKOFF, updatePages } from "../../saga/engine/run-stream.ts";
 import { LATEST_VERSION, type RunHeader } from "../../saga/journal.ts";
 import { hasEnded, unknownRunError } from "../../saga/journals/journal-rules.ts";
+import { increasingClock, newRunId } from "../../saga/run-ids.ts";
 import { checkName } from "../../saga/saga.ts";
 import { isId } from "../../saga/stored-data.ts";
 import { isTraceparent } from "../../saga/tracing.ts";
@@ -24,6 +23,7 @@ import { EventStream, type ServerEvent } from "./event-stream.ts";
 import { fields, integer, integerText, parseRequest, text } from "./fields.ts";
 import type { ApiCall, ApiRoute } from "./route.ts";
 import { payloadOf, plainJson, plainOf, runJson, runQueryOf } from "./run-json.ts";
+import { RunWaiters } from "./run-waiters.ts";
 import type { PermittedRuns, SagaAccess } from "./saga-access.ts";
 
 type RunPorts = Pick<Ports, "clock" | "random">;
@@ -32,8 +32,6 @@ const WAIT_MS = 30_000;
 const WAIT_MS_MAX = 300_000;
 /** The id of the last event of a stream. */
 const END = "end";
-/** Inboxes are ordered by time, and the wall clock has only millisecond resolution. */
-const SENT_APART_MS = 2 ** -10;
 
 const namespace = v.exactOptional(text);
 const json = v.exactOptional(v.unknown());
@@ -54,52 +52,25 @@ const eventsFields = fields({ namespace, after: v.exactOptional(integerText(0)) 
 
 /** Returns a function that creates the handle of a run on a node. Such a handle cannot wait for the result. */
 export function runHandles({ clock, random }: RunPorts): (journal: PermittedRuns, id: string) => Run {
-  let sentMs = 0;
+  const sentMs = increasingClock(clock);
   return (journal, id) =>
     new Run(id, {
       ...{ journal, clock, currentRun: () => undefined, changed: () => undefined },
       ended: () => Promise.reject(new Error("a node does not wait through a handle")),
       newId: () => hexOf(random.bytes(12)),
-      sentMs: () => (sentMs = Math.max(clock.wallMs(), sentMs + SENT_APART_MS)),
+      sentMs,
     });
-}
-
-/** run-routes/bounded-waiters */
-export class Waiters {
-  readonly #limits: { readonly node: number; readonly user: number };
-  readonly #byUser = new Map<string, number>();
-  #count = 0;
-
-  constructor(limits: { readonly node: number; readonly user: number } = { node: 1_000, user: 500 }) {
-    this.#limits = limits;
-  }
-
-  /** Returns the function that leaves. Fails with GROUP_OVERLOADED. */
-  enter({ user }: Pick<Principal, "user">): () => void {
-    const own = this.#byUser.get(user) ?? 0;
-    if (own >= this.#limits.user || this.#count >= this.#limits.node) {
-      const reason = `this node serves ${this.#count} waiting requests, ${own} of them for this user`;
-      throw new AlthingError("GROUP_OVERLOADED", `Cannot wait for the run: ${reason}; retry, or use another node`);
-    }
-    const change = (by: number): void => {
-      const count = (this.#byUser.get(user) ?? 0) + by;
-      this.#count += by;
-      if (count === 0) this.#byUser.delete(user);
-      else this.#byUser.set(user, count);
-    };
-    change(1);
-    return () => change(-1);
-  }
 }
 
 export class RunRoutes {
   readonly #sagas: SagaAccess;
   readonly #ports: RunPorts;
   readonly #handle: ReturnType<typeof runHandles>;
-  readonly #waiters = new Waiters();
+  readonly #waiters: RunWaiters;
 
-  constructor(sagas: SagaAccess, ports: RunPorts) {
+  constructor(sagas: SagaAccess, ports: RunPorts, waiters: RunWaiters = new RunWaiters()) {
     this.#sagas = sagas;
+    this.#waiters = waiters;
     this.#ports = ports;
     this.#handle = runHandles(ports);
   }
@@ -122,8 +93,7 @@ export class RunRoutes {
     const { clock, random } = this.#ports;
     const given = parseRequest(startFields, input, "start a run");
     const createdMs = clock.wallMs();
-    const newId = (): string => Math.floor(createdMs).toString(16).padStart(11, "0") + hexOf(random.bytes(8));
-    const { saga, id = newId(), version = LATEST_VERSION } = given;
+    const { saga, id = newRunId(random, createdMs), version = LATEST_VERSION } = given;
     checkName("start a run", id, "its id");
     checkName("start a run", saga, "the name of its saga");
     const { traceparent } = request.headers;
