@@ -62,7 +62,9 @@ async function tabletOf(admin: KeyspaceAdmin, key: Uint8Array): Promise<Paramete
 const split = (client: Client, at: Uint8Array): Promise<unknown> =>
   withAdmin(client, async (admin) => await admin.split(await tabletOf(admin, at), at));
 
-/** The tables a, b and c have the storages 1, 2 and 3. */
+/** The storages of the tables a, b and c. Each CREATE TABLE takes two ids. */
+const [A, B, C] = [2, 4, 6];
+
 async function createTables(client: Client): Promise<void> {
   const statements = ["a", "b", "c"].map((name) => `create table ${name} (id int primary key, v int)`);
   const rows = "insert into a values (1, 0), (2, 0); insert into b values (1, 0); insert into c values (1, 0)";
@@ -99,10 +101,10 @@ test("prepared/stays, prepared/holds-reads, prepared/horizon-passes: splits, a m
     await split(client, storagePrefix(9));
     const work = "select from a where id = 2 for update; update a set v = 1 where id = 1; select from b";
     expect(await sql(client, 2, `begin isolation level serializable; ${work}; prepare transaction 'x'`)).toBe(";");
-    await withAdmin(client, async (admin) => await admin.merge(await tabletOf(admin, storagePrefix(1))));
-    for (const at of [storagePrefix(1), tableRange(2).from, storagePrefix(3)]) await split(client, at);
+    await withAdmin(client, async (admin) => await admin.merge(await tabletOf(admin, storagePrefix(A))));
+    for (const at of [storagePrefix(A), tableRange(B).from, storagePrefix(C)]) await split(client, at);
     await withAdmin(client, async (admin) => {
-      await admin.move(await tabletOf(admin, tableRange(2).from), [2, 3, 4].map(nodeId));
+      await admin.move(await tabletOf(admin, tableRange(B).from), [2, 3, 4].map(nodeId));
     });
     await until(20_000);
 
@@ -132,12 +134,12 @@ test.each([
   ],
   [
     "prepared/record-outlives-runs: the node dies before the last run is resolved",
-    (it: TabletRequest, key: Uint8Array) => it.type === "resolve-run" && key[4] === 2,
+    (it: TabletRequest, key: Uint8Array) => it.type === "resolve-run" && key[4] === B,
   ],
 ])("%s", async (_, matches) => {
   await story({ ...swallowing(matches), durationMs: 15_000 }, async (client) => {
     await createTables(client);
-    await split(client, storagePrefix(2));
+    await split(client, storagePrefix(B));
     expect(await sql(client, 1, UPDATE_BOTH)).toBe("");
     await client.sleep(6_000); // until records of its age are garbage
     void client.call(2, async ({ sql: server }) => {
