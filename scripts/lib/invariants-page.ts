@@ -165,6 +165,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "txn/runs/prepared-runs.ts": ["test/sim/prepared-transactions.test.ts"],
   "txn/runs/finish-prepared.ts": ["test/sim/prepared-transactions.test.ts"],
   database: ["src/database/database.test.ts"],
+  "sql/utility/prepared-transactions.ts": ["src/sql/session/prepared-transactions.test.ts"],
   "sql/buckets": ["src/server/sql-buckets.test.ts"],
   "sql/utility/copy-files.ts": ["src/server/sql-buckets.test.ts"],
   "sql/query/plan/split-query.ts": ["src/jobs/sql-jobs.test.ts"],

@@ -8,6 +8,7 @@ import { assert } from "../../src/base/assert.ts";
 import { nodeId } from "../../src/base/ids.ts";
 import { containsKey } from "../../src/keyspace/key-range.ts";
 import type { KeyspaceAdmin } from "../../src/node/tablets/keyspace-admin.ts";
+import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
 import { SqlError } from "../../src/sql/sql-error.ts";
@@ -17,11 +18,12 @@ import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import type { TabletLink } from "../../src/txn/tablet-link.ts";
 import type { TabletRequest } from "../../src/txn/tablet-protocol.ts";
 import { startOf } from "../../src/txn/transaction-id.ts";
-import type { Client } from "./lib/keyspace-loads.ts";
-import { type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { preparedLoad } from "./lib/prepared-load.ts";
 import { story } from "./lib/read-stories.ts";
 import { inSession, rowsOf } from "./lib/sql-load.ts";
+
+type Client = SimClient<KeyspaceNode>;
 
 const firstSeed = Number(process.env["ALTHING_SQL_SEED"] ?? 1);
 const count = Number(process.env["ALTHING_SQL_SEEDS"] ?? (isLong ? 60 : 2));
@@ -36,7 +38,8 @@ async function sql(client: Client, node: number, text: string): Promise<string> 
     client,
     async (session) => {
       try {
-        return (await rowsOf(session, text)).join(";");
+        const rows = (await rowsOf(session, text)) as readonly (readonly (string | number)[])[]; // text and int
+        return rows.map((row) => row.join()).join(";");
       } catch (error) {
         assert(error instanceof SqlError, "SQL fails with a code", { error });
         return error.sqlState;
