@@ -71,7 +71,7 @@ export interface TransactionManagerOptions<R extends Resources = Resources> exte
    */
   readonly log?: { readonly db: Database } | undefined;
   /**
-   * The data directory of that embedded node. It must survive restarts: without it, nobody knows the outcome of the
+   * The data directory of that embedded node. It must survive restarts: only it has the outcome of the
    * branches that a crash has left prepared. Default `althing-tm` in the working directory.
    */
   readonly dir?: string | undefined;

@@ -8,7 +8,7 @@
  *     no commit decision exists or can be written. A branch that ends otherwise is recorded as heuristic.
  * tm/all-prepared. (I2) Commit is decided only when every branch has voted prepared or read-only.
  * tm/final-decision. (I3) Once the decision or a one-phase commit was sent, nothing aborts the transaction but a
- *     definite refusal. A deadline only ends the caller's wait.
+ *     definite rejection. A deadline only ends the caller's wait.
  * tm/late-read-only. No branch is asked to vote before the work has ended in all of them. A read-only branch releases
  *     its locks with its vote, and an earlier release would break two-phase locking.
  */

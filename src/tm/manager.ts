@@ -59,6 +59,7 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
   readonly #release: ManagerPorts["release"];
   readonly #running = new Map<string, RunningTransaction>();
   #epoch: Epoch;
+  #calls = 0;
   #closing: Promise<void> | undefined;
 
   /** Fails with CONFIG_INVALID, and as a transaction does. A resource that is unreachable does not fail it. */
@@ -141,6 +142,7 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
       if (signal?.aborted === true) throw new TransactionAborted(undefined, "signal", { cause: signal.reason });
       throw new TransactionAborted(undefined, this.#closing === undefined ? "log-unavailable" : "closed", { cause });
     };
+    this.#calls++;
     try {
       const earlier = key === undefined ? key : await deadline.race(readKey(rows, rows.db, key)).catch(unavailable);
       if (earlier !== undefined) return await this.#replay(earlier, ack, deadline);
@@ -153,6 +155,7 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
       const winner = await deadline.race(readKey(rows, rows.db, key ?? "")).catch(unavailable);
       return await this.#replay(winner ?? {}, ack, deadline);
     } finally {
+      this.#calls--;
       deadline.close();
     }
   }
@@ -253,6 +256,7 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
     const onOrphan = (resource: ManagedResource): void => this.#recovery.scanSoon(resource);
     const running = new RunningTransaction(this.#context, {
       ...call,
+      concurrency: this.#calls,
       txId,
       epoch,
       resources: this.#resources,

@@ -28,9 +28,10 @@ export async function inquire(
     if (!onePhase) return "rolled-back";
     const managed = resources.find((resource) => resource.id === id); // tm/same-database
     if (managed === undefined) return undefined;
-    const state = await managed
-      .finish("rollback", formatXid(txId, branch))
-      .catch((error: unknown) => void managed.failed("rollback", error));
+    const state = await managed.finish("rollback", formatXid(txId, branch)).catch((error: unknown) => {
+      managed.failed("rollback", error);
+      return undefined;
+    });
     if (state === undefined || state === "rolled-back" || state === "committed-one-phase") return state;
     const branches = [{ branch, resource: managed.name, state }];
     await recordEnds(context, { txId, decision: "abort", branches, isComplete: false });

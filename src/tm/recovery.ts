@@ -19,7 +19,7 @@ import type { ManagerContext } from "./manager-settings.ts";
 import { ResourceScanner } from "./resource-scanner.ts";
 
 const POLL_MS = 300;
-/** A poll that takes longer suggests an outage of the log, during which nobody could send heartbeats. */
+/** A poll that takes longer suggests an outage of the log, during which no manager could send heartbeats. */
 const SLOW_POLL_MS = 1_000;
 const GRACE_MS = 2_000;
 /** The delay of a second scan after a takeover or a failed rollback, for a prepare that was still in flight. */
@@ -118,7 +118,7 @@ export class Recovery {
       const epoch = this.#host.epoch().id;
       await rows.db.transaction(async (tx) => {
         const requests = await rows.get(tx, ["requests"], isRequestList);
-        if (requests?.some((request) => request.id === id) !== true) return; // nobody would delete the report
+        if (requests?.some((request) => request.id === id) !== true) return; // the report would never be deleted
         rows.put(tx, ["report", id, epoch], scans.length);
         for (const [index, scan] of scans.entries()) rows.put(tx, ["report", id, epoch, index], scan);
       });

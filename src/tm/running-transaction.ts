@@ -35,6 +35,8 @@ export interface TransactionPlan {
   readonly ack: "decided" | "applied";
   /** On the monotonic clock. The manager calls `interrupt` then. */
   readonly deadlineMs: number;
+  /** The number of calls of `run` in progress, including this one. */
+  readonly concurrency: number;
   /** A rollback has failed, so the resource needs a scan. */
   readonly onOrphan: (resource: ManagedResource) => void;
 }
@@ -50,6 +52,7 @@ export class RunningTransaction {
   readonly #reply = new Deferred<Reply>();
   readonly #ended = new Deferred<void>();
   readonly #clients = new Map<string, Promise<unknown>>();
+  readonly #startMs: number;
   #isWorking = true;
   #isFinished = false;
   #value: unknown;
@@ -65,6 +68,7 @@ export class RunningTransaction {
   constructor(context: ManagerContext, plan: TransactionPlan) {
     this.#context = context;
     this.#plan = plan;
+    this.#startMs = context.clock.monotonicMs();
   }
 
   get epoch(): Epoch {
@@ -208,9 +212,10 @@ export class RunningTransaction {
   async #prepare(managed: ManagedResource): Promise<void> {
     const { branch, name } = managed;
     const { signal } = this.#aborted;
-    const vote = await managed
-      .prepare(this.#xid(branch), { signal })
-      .catch((cause: unknown) => void this.abort("prepare-failed", { resource: name, cause }));
+    const vote = await managed.prepare(this.#xid(branch), { signal }).catch((cause: unknown) => {
+      this.abort("prepare-failed", { resource: name, cause });
+      return undefined;
+    });
     if (vote === "prepared" && signal.aborted)
       await this.#rollback(managed); // the first one may have overtaken it
     else if (vote !== undefined) this.#step({ type: "voted", branch, vote });
@@ -240,13 +245,13 @@ export class RunningTransaction {
   }
 
   async #decide(numbers: readonly number[]): Promise<Decision | "unknown"> {
-    const { txId, epoch } = this.#plan;
+    const { txId, epoch, concurrency } = this.#plan;
     const branches = numbers.map((branch) => {
       const { name, id } = this.#resource(branch);
       return { branch, resource: name, resourceId: id };
     });
     const record = { decidedAtMs: Math.round(this.#context.clock.wallMs()), branches };
-    const result = await epoch.writer.decide({ txId, record, claim: this.#claim });
+    const result = await epoch.writer.decide({ txId, record, claim: this.#claim, startMs: this.#startMs, concurrency });
     if (result.type === "commit") this.#logged = numbers;
     if (result.type === "commit" || result.type === "unknown") return result.type;
     const source = "cause" in result ? { cause: result.cause } : {};

@@ -6,7 +6,15 @@
  *     decision can be added; it was sealed in this log, not cut off by a restore; and the sequence number is not below
  *     the horizon, up to which rows were collected.
  */
-import type { Decision, DecisionRecord, EpochRecord, HeuristicRecord, Resolution } from "./log/records.ts";
+import type {
+  Basis,
+  Decision,
+  DecisionRecord,
+  EpochRecord,
+  HeuristicRecord,
+  Resolution,
+  Verdict,
+} from "./log/records.ts";
 
 /**
  * - `committed`: its changes are applied, or will be.
@@ -16,21 +24,6 @@ import type { Decision, DecisionRecord, EpochRecord, HeuristicRecord, Resolution
  * - `forgotten`: it is older than the retention. `unknown`: the log cannot tell, for example after a restore.
  */
 export type Outcome = "committed" | "aborted" | "pending" | "heuristic" | "forgotten" | "unknown";
-
-/** What a prepared branch must do. `wait`: its manager may still decide. `unknown`: an operator must decide. */
-export type Verdict = Decision | "wait" | "unknown";
-
-/** The reason for a verdict. */
-export type Basis =
-  | "decided"
-  | "ended"
-  | "resolved"
-  | "presumed"
-  | "undecided"
-  | "forgotten"
-  | "restored"
-  | "corrupt"
-  | "foreign";
 
 /** The rows about one transaction, from one snapshot. */
 export interface Facts {

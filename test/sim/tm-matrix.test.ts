@@ -281,7 +281,7 @@ describe("tm/no-guess", () => {
     const world = new TmWorld();
     const [old, member] = [await world.start(undefined, MINUTE), await world.start(undefined, MINUTE)];
     const count = ROWS_PER_STEP + 10;
-    const calls = Array.from({ length: count }, (_, at) => world.transfer(old, at % 2 ? { writes: ["a"] } : {}));
+    const calls = Array.from({ length: count }, (_, at) => world.transfer(old, at % 2 === 1 ? { writes: ["a"] } : {}));
     const keyed = world.transfer(member, { key: "k" });
     await world.until(Promise.all([...calls, keyed].map(({ result }) => result)));
     await world.until(old.tm.close());

@@ -39,7 +39,9 @@ export async function recordEnds(context: ManagerContext, report: BranchReport):
       } else rows.put(tx, ["decision", txId], { ...facts.decision, branches });
     }
     if (!branches.some(({ state }) => contradicts(decision, state))) return facts.heuristic;
-    const ended = branches.flatMap(({ branch, resource, state }) => (state ? [{ branch, resource, state }] : []));
+    const ended = branches.flatMap(({ branch, resource, state }) =>
+      state === undefined ? [] : [{ branch, resource, state }],
+    );
     const isWhole = facts.decision !== undefined || report.isComplete || facts.heuristic?.isComplete === true;
     const foundAtMs = facts.heuristic?.foundAtMs ?? clock.wallMs();
     const heuristic = { decision, foundAtMs, branches: ended, isComplete: isWhole && ended.length === branches.length };

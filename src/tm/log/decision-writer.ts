@@ -1,6 +1,8 @@
 /**
  * Writes the decisions of one epoch with group commit: one write is in flight, and the next takes all that have
  * arrived meanwhile. The ends of transactions are not forced. They join the next write, or wait for `END_DELAY_MS`.
+ * A write costs far more CPU time than a decision in it. So with many concurrent transactions a decision waits for
+ * those of half of them, but for at most `LINGER_MS_MAX`, and half of the time that its transaction has taken so far.
  * Source  DeWitt et al. 1984, section 5.2 (group commit).
  *
  * tm/uncertain-write. (I3, I6) After a write with an unknown outcome, no failure aborts its transactions: the write may
@@ -20,6 +22,7 @@ import type { Decision, DecisionRecord } from "./records.ts";
 
 export const SESSION_ROW = "{}";
 const END_DELAY_MS = 200;
+const LINGER_MS_MAX = 10;
 export const DECISIONS_PER_WRITE = 128;
 const ENDS_PER_WRITE = 512;
 
@@ -27,6 +30,9 @@ export interface Proposal {
   readonly txId: string;
   readonly record: DecisionRecord;
   readonly claim: KeyClaim | undefined;
+  /** When the transaction began, and how many calls of `run` were in progress then. */
+  readonly startMs: number;
+  readonly concurrency: number;
 }
 
 /** All but `commit` and `unknown` mean that the decision is not in the log, and never will be. */
@@ -35,6 +41,7 @@ export type WriteResult =
   | { readonly type: "log-unavailable"; readonly cause: unknown };
 
 interface Pending extends Proposal {
+  readonly dueMs: number;
   readonly resolve: (result: WriteResult) => void;
 }
 
@@ -54,7 +61,7 @@ export class DecisionWriter {
   readonly #ends: End[] = [];
   #isWriting = false;
   #isEager = false;
-  #timer: Timer | undefined;
+  #wake: { readonly dueMs: number; readonly timer: Timer } | undefined;
 
   constructor(context: ManagerContext, epoch: string, onFenced: () => void) {
     this.#context = context;
@@ -70,8 +77,10 @@ export class DecisionWriter {
   /** Logs a commit decision. Never rejects. */
   decide(proposal: Proposal): Promise<WriteResult> {
     return new Promise((resolve) => {
-      this.#decisions.push({ ...proposal, resolve });
-      this.#start();
+      const nowMs = this.#context.clock.monotonicMs();
+      const dueMs = nowMs + Math.min(LINGER_MS_MAX, (nowMs - proposal.startMs) / 2);
+      this.#decisions.push({ ...proposal, dueMs, resolve });
+      this.#schedule();
     });
   }
 
@@ -83,23 +92,30 @@ export class DecisionWriter {
     });
   }
 
-  /** From now on ends are written without delay. */
+  /** From now on nothing is delayed. */
   hurry(): void {
     this.#isEager = true;
     this.#schedule();
   }
 
   #schedule(): void {
-    const ends = this.#ends.length;
-    if (this.#decisions.length > 0 || ends >= ENDS_PER_WRITE || (ends > 0 && this.#isEager)) this.#start();
-    else if (ends > 0 && !this.#isWriting) this.#timer ??= this.#context.clock.timer(END_DELAY_MS, () => this.#start());
+    const { clock } = this.#context;
+    const [first] = this.#decisions;
+    if (this.#isWriting || (first === undefined && this.#ends.length === 0)) return;
+    const nowMs = clock.monotonicMs();
+    const dueMs = first?.dueMs ?? nowMs + END_DELAY_MS;
+    const wanted = first === undefined ? 1 : Math.min(DECISIONS_PER_WRITE, Math.floor(first.concurrency / 2));
+    const isFull = this.#decisions.length >= wanted || this.#ends.length >= ENDS_PER_WRITE;
+    if (isFull || this.#isEager || dueMs <= nowMs) return this.#start();
+    if (this.#wake !== undefined && this.#wake.dueMs <= dueMs) return;
+    this.#wake?.timer.cancel();
+    this.#wake = { dueMs, timer: clock.timer(dueMs - nowMs, () => this.#start()) };
   }
 
   #start(): void {
-    if (this.#isWriting) return;
     this.#isWriting = true;
-    this.#timer?.cancel();
-    this.#timer = undefined;
+    this.#wake?.timer.cancel();
+    this.#wake = undefined;
     this.#context.clock.afterIteration(() => void this.#writeBatch());
   }
 
@@ -115,7 +131,7 @@ export class DecisionWriter {
         if (error instanceof AssertionError) throw error;
         if (isFenceError(error)) return await this.#fenced(decisions, isUncertain);
         isUncertain ||= !(error instanceof AlthingError) || error.retry === "unsafe";
-        // Decisions that have not been sent are refused too, so that their locks are released during an outage
+        // Decisions that have not been sent are rejected too, so that their locks are released during an outage
         const unsent = [...(isUncertain ? [] : decisions.splice(0)), ...this.#decisions.splice(0)];
         for (const one of unsent) one.resolve({ type: "log-unavailable", cause: error });
         throw error;

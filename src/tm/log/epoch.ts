@@ -8,7 +8,7 @@
  *
  *     A prepares both branches, and is suspended
  *     B sees no heartbeat for 3 s, seals A's epoch, finds no decision, and rolls both back
- *     A resumes. Its decision is refused, it reports the abort, and it opens a new epoch
+ *     A resumes. Its decision is rejected, it reports the abort, and it opens a new epoch
  */
 import { hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";

@@ -1,6 +1,6 @@
 /** What `DecisionLog` returns and accepts. All of it is plain JSON data. */
-import type { Basis, HeuristicKind, Outcome, Verdict } from "../verdict.ts";
-import type { EndState, HeuristicRecord, Resolution, ResourceRecord, ResourceScan } from "./records.ts";
+import type { HeuristicKind, Outcome } from "../verdict.ts";
+import type { Basis, EndState, HeuristicRecord, Resolution, ResourceRecord, ResourceScan, Verdict } from "./records.ts";
 
 /** A branch that the log knows about. */
 export interface BranchView {

@@ -1,7 +1,7 @@
 /** What `LogInspector` returns, and the JSON API sends. Ages compare the node's clock with that of a manager. */
-import type { Basis, HeuristicKind, Outcome, Verdict } from "../verdict.ts";
+import type { HeuristicKind, Outcome } from "../verdict.ts";
 import type { BranchView, InDoubtTransaction } from "./log-views.ts";
-import type { Resolution } from "./records.ts";
+import type { Basis, Resolution, Verdict } from "./records.ts";
 
 export type InDoubtState = InDoubtTransaction["state"];
 

@@ -2,13 +2,27 @@
  * The records of the decision log, stored as JSON, and their validation: any client of the namespace can write them.
  * `log-rows.ts` lists their keys. Times that end in `AtMs` are wall-clock times, for display only.
  */
-import type { Basis, Verdict } from "../verdict.ts";
 import { BRANCHES_MAX, parseTxId, parseXid } from "../xid.ts";
 
 /** The two ways to end a transaction. */
 export type Decision = "commit" | "abort";
 /** How a prepared branch has ended. */
 export type EndState = "committed" | "rolled-back" | "mixed" | "unknown";
+
+/** What a prepared branch must do. `wait`: its manager may still decide. `unknown`: an operator must decide. */
+export type Verdict = Decision | "wait" | "unknown";
+
+/** The reason for a verdict. */
+export type Basis =
+  | "decided"
+  | "ended"
+  | "resolved"
+  | "presumed"
+  | "undecided"
+  | "forgotten"
+  | "restored"
+  | "corrupt"
+  | "foreign";
 
 export interface LogRecord {
   readonly id: string;

@@ -103,8 +103,8 @@ export class TmWorld {
     const ports = { clock: process.clock, random: new SimRandom(this.prng.fork()) };
     const connect = (name: string, database: ModelDatabase): Resource<ModelClient> =>
       database.connect(process, (method, call) => this.#send(process, database, `${method} ${name}`, call));
-    const connected = Object.entries(databases).map(([name, database]) => [name, connect(name, database)]);
-    const resources = { ...Object.fromEntries(connected), ...settings.resources };
+    const connected = Object.entries(databases).map(([name, database]) => [name, connect(name, database)] as const);
+    const resources = { ...Object.fromEntries(connected), ...(settings.resources as object | undefined) };
     const onEvent = (event: ManagerEvent): void => void this.events.push(event);
     const db = openDatabase(this.#serviceOf(process), ports);
     return { process, tm: await Manager.open({ ...ports, db }, { ...settings, resources, onEvent }) };
@@ -323,7 +323,7 @@ function ignoreRefusal(error: unknown): void {
 
 /** The most significant type of row that a write stores. */
 function labelOf(writes: readonly PlainWrite[]): string {
-  const types = writes.filter(({ value }) => value !== undefined).map(({ key }) => String(decodeTuple(key)[1]));
+  const types = writes.filter(({ value }) => value !== undefined).map(({ key }) => decodeTuple(key)[1] as string);
   return (
     ["heuristic", "decision", "ended", "sealed", "log"].find((type) => types.includes(type)) ?? types[0] ?? "delete"
   );
