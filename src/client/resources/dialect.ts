@@ -13,7 +13,7 @@ export interface SqlResourceOptions {
   readonly isolation?: IsolationOption | undefined;
   /**
    * The longest wait for one lock. No database can see a deadlock that spans databases, so this timeout ends it.
-   * Default 10 s. MariaDB and MySQL round it up to seconds.
+   * Default 5 s. MariaDB and MySQL round it up to seconds.
    */
   readonly lockTimeoutMs?: number | undefined;
   /** A lowercase table name, optionally with its schema. It is created if it is missing. Default `althing_witness`. */
@@ -29,7 +29,7 @@ export interface Settings {
 
 export function settingsOf(options: SqlResourceOptions = {}): Settings {
   checkKnownOptions("create the resource", options, ["isolation", "lockTimeoutMs", "witnessTable"]);
-  const { isolation, lockTimeoutMs = 10_000, witnessTable = "althing_witness" } = options;
+  const { isolation, lockTimeoutMs = 5_000, witnessTable = "althing_witness" } = options;
   if (typeof lockTimeoutMs !== "number" || !(lockTimeoutMs >= 1))
     throw invalidArgument("lockTimeoutMs must be a number of at least 1");
   if (typeof witnessTable !== "string" || !/^(?:[a-z_][a-z\d_]{0,62}\.)?[a-z_][a-z\d_]{0,57}$/.test(witnessTable))

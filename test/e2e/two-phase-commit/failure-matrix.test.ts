@@ -1,7 +1,7 @@
 /**
  * The failure matrix of two-phase commit on a real PostgreSQL and a real MariaDB. Each test deposits 1 in an account of
  * both, injects one fault at one point, and checks that both have the same outcome, and that no lock and no prepared
- * branch remains. The numbers are the rows of the matrix in `docs/internals/transaction-manager.md`. Most cases run only
+ * branch remains. The simulation of the manager uses the same row numbers. Most cases run only
  * with ALTHING_LONG=1.
  */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
