@@ -116,7 +116,8 @@ export interface Dialect {
 export const inRange = ({ from, to }: XidRange): string =>
   `xid >= ${literal(from)} AND xid < ${literal(to)} AND xid <> ${IDENTITY}`;
 
-export const PRUNE_ROWS = 2_000;
+/** MariaDB turns a list of 1,000 values into a join, which scans and locks other rows. */
+export const PRUNE_ROWS = 500;
 
 /** A property of a driver's error. */
 export const fieldOf = (error: unknown, name: "code" | "errno"): unknown =>

@@ -90,7 +90,7 @@ function eachDatabase(name: BankName): void {
   test("prune() deletes a range of several batches, beside a prepared branch", async () => {
     await using resource = await direct(banks[name].url, { witnessTable: "pruned" });
     const [before, from] = [newXid(), newXid()];
-    const xids = [before, from, ...Array.from({ length: 4_500 }, newXid)];
+    const xids = [before, from, ...Array.from({ length: 1_200 }, newXid)];
     await resource.query(`insert into pruned (xid, state) values ${xids.map((xid) => `('${xid}', 'done')`).join()}`);
     const { xid: to } = await depositIn(resource);
     await resource.prepare(to, call);
