@@ -13,6 +13,7 @@ import { openTransactionManager, postgresResource } from "../src/two-phase-commi
 import { atExit } from "../test/e2e/lib/at-exit.ts";
 import { type Plan, startCoordinator } from "../test/e2e/lib/two-phase/coordinator.ts";
 import { isInMemory } from "./lib/hardware.ts";
+import { cpuMsOf } from "./lib/saga-systems.ts";
 import { median, percentile } from "./lib/stats.ts";
 
 const ACCOUNTS_PER_CLIENT = 100;
@@ -23,6 +24,8 @@ interface Options {
   readonly rounds: number;
   readonly seconds: number;
   readonly kills: number;
+  /** The process ids of the servers. */
+  readonly servers: readonly number[];
 }
 
 /** Deposits 1 in this account of both databases. */
@@ -39,7 +42,7 @@ export async function benchTm(args: readonly string[]): Promise<void> {
       dir: { type: "string", default: tmpdir() },
     },
   });
-  const count = (name: keyof Options): number => {
+  const count = (name: "clients" | "rounds" | "seconds" | "kills"): number => {
     const value = Number(values[name]);
     if (Number.isSafeInteger(value) && value >= 1) return value;
     throw new Error(`Cannot measure: --${name} is a whole number of at least 1`);
@@ -53,7 +56,7 @@ export async function benchTm(args: readonly string[]): Promise<void> {
   const first = await PostgresServer.start({ isSynced: true, directory, settings });
   const second = await PostgresServer.start({ isSynced: true, directory, settings });
   try {
-    await measure({ first: first.url, second: second.url }, join(directory, "log"), options);
+    await measure({ first: first.url, second: second.url }, join(directory, "log"), { ...options, servers: [first.pid, second.pid] });
   } finally {
     await Promise.all([first.close(), second.close()]);
   }
@@ -112,12 +115,13 @@ async function bare(pools: readonly pg.Pool[], account: number, isOneMessage: bo
 }
 
 /** The loads alternate, so that they see the same machine. The first round is a warm-up. Returns the deposits. */
-async function compareLoads({ clients, rounds, seconds }: Options, loads: Record<string, Load>): Promise<number> {
-  const results = Object.entries(loads).map(([name, load]) => ({ name, load, rates: [] as number[], ms: [] as number[] }));
+async function compareLoads({ clients, rounds, seconds, servers }: Options, loads: Record<string, Load>): Promise<number> {
+  const results = Object.entries(loads).map(([name, load]) => ({ name, load, rates: [] as number[], ms: [] as number[], cpuMs: [] as number[] }));
+  const usedMs = (): number => cpuMsOf(servers) + (process.cpuUsage().user + process.cpuUsage().system) / 1_000;
   let deposits = 0;
   for (let round = 0; round <= rounds; round++) {
-    for (const { name, load, rates, ms } of results) {
-      const [beganMs, before] = [performance.now(), deposits];
+    for (const { name, load, rates, ms, cpuMs } of results) {
+      const [usedBeforeMs, beganMs, before] = [usedMs(), performance.now(), deposits];
       const repeat = async (client: number): Promise<void> => {
         for (let i = 0; performance.now() < beganMs + 1_000 * seconds; i++, deposits++) {
           const sentMs = performance.now();
@@ -128,16 +132,18 @@ async function compareLoads({ clients, rounds, seconds }: Options, loads: Record
       await Promise.all(Array.from({ length: clients }, (_, client) => repeat(client)));
       const rate = (1_000 * (deposits - before)) / (performance.now() - beganMs);
       process.stderr.write(`round ${round}, ${name}: ${Math.round(rate)}/s\n`);
-      if (round > 0) rates.push(rate);
+      if (round === 0) continue;
+      rates.push(rate);
+      cpuMs.push((usedMs() - usedBeforeMs) / (deposits - before));
     }
   }
   const own = median(results.at(-1)?.rates ?? []);
-  const lines = results.map(({ name, rates, ms }) => {
+  const lines = results.map(({ name, rates, ms, cpuMs }) => {
     const latencies = [0.5, 0.99].map((share) => `${percentile(ms, share).toFixed(1)} ms`);
-    return [name, Math.round(median(rates)), ...latencies, (own / median(rates)).toFixed(2)];
+    return [name, Math.round(median(rates)), ...latencies, `${median(cpuMs).toFixed(2)} ms`, (own / median(rates)).toFixed(2)];
   });
-  const header = [`${clients} clients`, "transactions/s", "p50", "p99", "tm.run ÷ this"];
-  const table = [header, ["---", "--:", "--:", "--:", "--:"], ...lines];
+  const header = [`${clients} clients`, "transactions/s", "p50", "p99", "CPU", "tm.run ÷ this"];
+  const table = [header, ["---", "--:", "--:", "--:", "--:", "--:"], ...lines];
   process.stdout.write(table.map((cells) => `| ${cells.join(" | ")} |\n`).join(""));
   return deposits;
 }

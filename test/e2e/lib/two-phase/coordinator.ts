@@ -8,6 +8,7 @@ import { writeSync } from "node:fs";
 import { connect } from "../../../../src/client.ts";
 import { openTransactionManager, TransactionAborted } from "../../../../src/two-phase-commit.ts";
 import { atExit } from "../at-exit.ts";
+import { until } from "../until.ts";
 import { deposit, intercepted, link } from "./banks.ts";
 
 /** The method at which the process stops, and how many branches have completed it by then. */
@@ -77,7 +78,8 @@ async function run({ log, databases, account, point, signal, timeoutMs }: Plan):
   const resources = Object.fromEntries(
     Object.entries(databases).map(([name, url]) => [name, intercepted(link(url).resource, step, around)]),
   );
-  const tm = await openTransactionManager({ resources, log: await connect(log), onEvent: () => undefined });
+  const client = await until("the node", 120_000, () => connect(log).catch(() => undefined));
+  const tm = await openTransactionManager({ resources, log: client, onEvent: () => undefined });
   try {
     await tm.run(
       async (tx) => {
