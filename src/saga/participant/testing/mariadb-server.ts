@@ -53,6 +53,9 @@ export async function startMariadb(database = "saga"): Promise<MariadbServer> {
     rmSync(directory, { recursive: true, force: true });
   };
   atExit(stop);
+  // A server that has created its files cannot recover from a kill before its first checkpoint.
+  child = spawn(program, [...settings, ...log, "--bootstrap"], { stdio: "ignore" });
+  await once(child, "exit");
   await start();
   return {
     url: `mysql://root@127.0.0.1:${port}/${database}`,
