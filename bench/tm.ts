@@ -47,7 +47,12 @@ export async function benchTm(args: readonly string[]): Promise<void> {
     if (Number.isSafeInteger(value) && value >= 1) return value;
     throw new Error(`Cannot measure: --${name} is a whole number of at least 1`);
   };
-  const options = { clients: count("clients"), rounds: count("rounds"), seconds: count("seconds"), kills: count("kills") };
+  const options = {
+    clients: count("clients"),
+    rounds: count("rounds"),
+    seconds: count("seconds"),
+    kills: count("kills"),
+  };
   if (isInMemory(values.dir)) throw new Error(`Cannot measure in ${values.dir}: fsync costs nothing in memory`);
   const directory = mkdtempSync(join(resolve(values.dir), "althing-bench-"));
   chmodSync(directory, 0o755); // PostgreSQL runs as another user
@@ -56,7 +61,10 @@ export async function benchTm(args: readonly string[]): Promise<void> {
   const first = await PostgresServer.start({ isSynced: true, directory, settings });
   const second = await PostgresServer.start({ isSynced: true, directory, settings });
   try {
-    await measure({ first: first.url, second: second.url }, join(directory, "log"), { ...options, servers: [first.pid, second.pid] });
+    await measure({ first: first.url, second: second.url }, join(directory, "log"), {
+      ...options,
+      servers: [first.pid, second.pid],
+    });
   } finally {
     await Promise.all([first.close(), second.close()]);
   }
@@ -115,8 +123,17 @@ async function bare(pools: readonly pg.Pool[], account: number, isOneMessage: bo
 }
 
 /** The loads alternate, so that they see the same machine. The first round is a warm-up. Returns the deposits. */
-async function compareLoads({ clients, rounds, seconds, servers }: Options, loads: Record<string, Load>): Promise<number> {
-  const results = Object.entries(loads).map(([name, load]) => ({ name, load, rates: [] as number[], ms: [] as number[], cpuMs: [] as number[] }));
+async function compareLoads(
+  { clients, rounds, seconds, servers }: Options,
+  loads: Record<string, Load>,
+): Promise<number> {
+  const results = Object.entries(loads).map(([name, load]) => ({
+    name,
+    load,
+    rates: [] as number[],
+    ms: [] as number[],
+    cpuMs: [] as number[],
+  }));
   const usedMs = (): number => cpuMsOf(servers) + (process.cpuUsage().user + process.cpuUsage().system) / 1_000;
   let deposits = 0;
   for (let round = 0; round <= rounds; round++) {
@@ -140,7 +157,13 @@ async function compareLoads({ clients, rounds, seconds, servers }: Options, load
   const own = median(results.at(-1)?.rates ?? []);
   const lines = results.map(({ name, rates, ms, cpuMs }) => {
     const latencies = [0.5, 0.99].map((share) => `${percentile(ms, share).toFixed(1)} ms`);
-    return [name, Math.round(median(rates)), ...latencies, `${median(cpuMs).toFixed(2)} ms`, (own / median(rates)).toFixed(2)];
+    return [
+      name,
+      Math.round(median(rates)),
+      ...latencies,
+      `${median(cpuMs).toFixed(2)} ms`,
+      (own / median(rates)).toFixed(2),
+    ];
   });
   const header = [`${clients} clients`, "transactions/s", "p50", "p99", "CPU", "tm.run ÷ this"];
   const table = [header, ["---", "--:", "--:", "--:", "--:", "--:"], ...lines];
@@ -154,7 +177,10 @@ async function releaseMs(pools: readonly pg.Pool[], plan: Pick<Plan, "log" | "da
   const killedMs = performance.now();
   const lock = "select from accounts where id = 0 for update";
   for (const pool of pools) {
-    const isLocked = await pool.query(`${lock} nowait`).then(() => false, () => true);
+    const isLocked = await pool.query(`${lock} nowait`).then(
+      () => false,
+      () => true,
+    );
     if (!isLocked) throw new Error("Cannot measure: the coordinator has left no lock");
   }
   await Promise.all(pools.map((pool) => pool.query(lock)));

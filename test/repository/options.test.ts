@@ -238,7 +238,11 @@ const probes: Probes = {
     run,
   ),
   ...probesOf("althing/two-phase-commit ", { openTransactionManager: [{ resources: {}, ...unknown }] }, twoPhase),
-  ...probesOf("althing/two-phase-commit ", { "althingResource mysqlResource postgresResource": [{}, unknown] }, twoPhase),
+  ...probesOf(
+    "althing/two-phase-commit ",
+    { "althingResource mysqlResource postgresResource": [{}, unknown] },
+    twoPhase,
+  ),
   ...probesOf(
     "TransactionManager.",
     {

@@ -15,6 +15,9 @@ test.each([
   expect(problemOf(variables)).toContain(text);
 });
 
-test.each([{}, { wsrep_on: "OFF", read_only: "OFF" }, { version: "8.4.3" }])("unsafeSetting() accepts %j", (variables) => {
-  expect(problemOf(variables)).toBeUndefined();
-});
+test.each([{}, { wsrep_on: "OFF", read_only: "OFF" }, { version: "8.4.3" }])(
+  "unsafeSetting() accepts %j",
+  (variables) => {
+    expect(problemOf(variables)).toBeUndefined();
+  },
+);

@@ -59,7 +59,8 @@ export function unsafeSetting(variables: ReadonlyMap<string, string>): string | 
     return "with binlog_storage_engine = innodb, a replica that is promoted lacks the prepared branches; unset it";
   if (variables.get("legacy_xa_rollback_at_disconnect") === "ON")
     return "legacy_xa_rollback_at_disconnect rolls back prepared branches; set it to OFF";
-  if ((variables.get("read_only") ?? "OFF") !== "OFF") return "the server is read-only; connect the pool to the primary";
+  if ((variables.get("read_only") ?? "OFF") !== "OFF")
+    return "the server is read-only; connect the pool to the primary";
   return undefined;
 }
 

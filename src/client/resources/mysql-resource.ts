@@ -51,7 +51,10 @@ type WrappingPool = MysqlPool<{ readonly connection: CoreConnection }>;
  */
 export function mysqlResource<Client>(pool: MysqlPool<Client>, options?: SqlResourceOptions): Resource<Client>;
 export function mysqlResource<Client>(pool: MysqlCallbackPool<Client>, options?: SqlResourceOptions): Resource<Client>;
-export function mysqlResource(pool: MysqlPool<unknown> | MysqlCallbackPool<unknown>, options?: SqlResourceOptions): Resource {
+export function mysqlResource(
+  pool: MysqlPool<unknown> | MysqlCallbackPool<unknown>,
+  options?: SqlResourceOptions,
+): Resource {
   const settings = settingsOf(options);
   if (typeof pool?.getConnection !== "function")
     throw invalidArgument("mysqlResource needs a pool of mysql2, not a connection or a URL");
@@ -96,12 +99,16 @@ class MysqlConnection implements Connection {
 
   guarded(guard: BranchGuard): unknown {
     const core = this.#core;
-    const forbidden = (name: string): Method => (...args) =>
-      refuse(guard.refusal() ?? guard.rejectControl(`connection.${name}()`), args);
+    const forbidden =
+      (name: string): Method =>
+      (...args) =>
+        refuse(guard.refusal() ?? guard.rejectControl(`connection.${name}()`), args);
     const overrides: Readonly<Record<PropertyKey, Method>> = {
       query: guardedMethod(guard, (...args) => core.query(...args)),
       execute: guardedMethod(guard, (...args) => core.execute(...args)),
-      prepare: guardedMethod(guard, (options, callback) => core.prepare(options, withGuardedStatement(guard, callback))),
+      prepare: guardedMethod(guard, (options, callback) =>
+        core.prepare(options, withGuardedStatement(guard, callback)),
+      ),
       reset: forbidden("reset"),
       changeUser: forbidden("changeUser"),
       end: forbidden("end"),

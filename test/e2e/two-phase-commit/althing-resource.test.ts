@@ -4,14 +4,23 @@ import { afterAll, expect, test } from "vitest";
 import { start } from "../../../src/althing.ts";
 import { connect } from "../../../src/client.ts";
 import { formatXid } from "../../../src/tm/xid.ts";
-import { althingResource, openTransactionManager, postgresResource, type Resource } from "../../../src/two-phase-commit.ts";
+import {
+  althingResource,
+  openTransactionManager,
+  postgresResource,
+  type Resource,
+} from "../../../src/two-phase-commit.ts";
 import { until } from "../lib/until.ts";
 
 const node = await start({ memory: true });
 const client = await until("the node", 120_000, () => connect(node.address).catch(() => undefined));
 const pool = new pg.Pool({ connectionString: `postgres://althing@${node.address}/althing` });
 await node.sql.exec("create table notes (name text primary key)");
-const resources = { embedded: althingResource(node.sql), remote: althingResource(client.sql), pool: postgresResource(pool) };
+const resources = {
+  embedded: althingResource(node.sql),
+  remote: althingResource(client.sql),
+  pool: postgresResource(pool),
+};
 const tm = await openTransactionManager({ resources, log: node });
 
 afterAll(async () => {

@@ -53,7 +53,9 @@ async function expectOutcome(tm: Manager, txId: string, account: number, outcome
     outcome: await tm.outcome(txId),
   });
   const balances = used.map(() => (outcome === "committed" ? 1 : 0));
-  await expect.poll(state, { timeout: LIMIT_MS, interval: 100 }).toEqual({ prepared: [], balances, inDoubt: [], outcome });
+  await expect
+    .poll(state, { timeout: LIMIT_MS, interval: 100 })
+    .toEqual({ prepared: [], balances, inDoubt: [], outcome });
 }
 
 const coordinatorCases: readonly (readonly [row: number, point: Point, outcome: Outcome])[] = [
@@ -96,7 +98,7 @@ const faults = {
     await bank.start();
   },
   terminated: (bank: Bank) => bank.terminate(),
-  paused: async (bank: Bank) => bank.pause(),
+  paused: (bank: Bank) => bank.pause(),
 } as const;
 
 const alwaysRun: readonly string[] = [
@@ -164,7 +166,8 @@ async function failDatabase(name: BankName, fault: keyof typeof faults, { step, 
   bank.resume();
   if (outcome === "aborted") expect(ended).toBeInstanceOf(TransactionAborted);
   else if (fault !== "paused") expect(ended).toMatchObject({ txId, replayed: false });
-  else expect(ended).toEqual(expect.objectContaining({ name: TransactionInDoubt.name, isCommitted: step === "commit" }));
+  else
+    expect(ended).toEqual(expect.objectContaining({ name: TransactionInDoubt.name, isCommitted: step === "commit" }));
   await expectOutcome(tm, txId, account, outcome, used);
 }
 

@@ -208,35 +208,41 @@ function postgresOnly(): void {
     expect(level).toMatchObject({ rows: [{ transaction_isolation: "repeatable read" }] });
     await (await resource.begin(writer, call)).query("select pay()");
     expect(await resource.isReadOnly(writer, call)).toBe(false);
-    expect([await resource.prepare(reader, call), await resource.prepare(writer, call)]).toEqual(["read-only", "prepared"]);
+    expect([await resource.prepare(reader, call), await resource.prepare(writer, call)]).toEqual([
+      "read-only",
+      "prepared",
+    ]);
     await resource.commit(writer, call);
     expect(await banks.postgres.balance(account)).toBe(1);
   });
 
-  test.each(["prepare", "commitOnePhase"] as const)("resource/checked-tag: %s() after a failed statement", async (step) => {
-    await using resource = await direct(banks.postgres.url);
-    const { xid, account, client } = await depositIn(resource);
-    await client.query("select 1 / 0").catch(() => undefined);
-    await expect(resource[step](xid, call)).rejects.toThrow("one of its statements has failed");
-    expect(await resource.rollback(xid, call)).toBe("rolled-back");
+  test.each(["prepare", "commitOnePhase"] as const)(
+    "resource/checked-tag: %s() after a failed statement",
+    async (step) => {
+      await using resource = await direct(banks.postgres.url);
+      const { xid, account, client } = await depositIn(resource);
+      await client.query("select 1 / 0").catch(() => undefined);
+      await expect(resource[step](xid, call)).rejects.toThrow("one of its statements has failed");
+      expect(await resource.rollback(xid, call)).toBe("rolled-back");
 
-    // Without the witness's INSERT, which fails first, the server reports success with the tag ROLLBACK.
-    const pool = new pg.Pool({ connectionString: banks.postgres.url });
-    pool.on("connect", (raw) => {
-      const query = raw.query.bind(raw);
-      const withoutWitness = (config: pg.QueryConfig) =>
-        query({ ...config, text: config.text.replace(/^INSERT.*?; (?=PREPARE|COMMIT)/, "") });
-      Object.assign(raw, { query: withoutWitness });
-    });
-    const bare = postgresResource(pool) as Required<Resource<pg.PoolClient>>;
-    await bare.identify(call);
-    const second = await bare.begin(xid, call);
-    await second.query({ text: deposit(account) });
-    await second.query({ text: "select 1 / 0" }).catch(() => undefined);
-    await expect(bare[step](xid, call)).rejects.toThrow('the command tag "ROLLBACK"');
-    await bare.rollback(xid, call);
-    await pool.end();
-  });
+      // Without the witness's INSERT, which fails first, the server reports success with the tag ROLLBACK.
+      const pool = new pg.Pool({ connectionString: banks.postgres.url });
+      pool.on("connect", (raw) => {
+        const query = raw.query.bind(raw);
+        const withoutWitness = (config: pg.QueryConfig) =>
+          query({ ...config, text: config.text.replace(/^INSERT.*?; (?=PREPARE|COMMIT)/, "") });
+        Object.assign(raw, { query: withoutWitness });
+      });
+      const bare = postgresResource(pool) as Required<Resource<pg.PoolClient>>;
+      await bare.identify(call);
+      const second = await bare.begin(xid, call);
+      await second.query({ text: deposit(account) });
+      await second.query({ text: "select 1 / 0" }).catch(() => undefined);
+      await expect(bare[step](xid, call)).rejects.toThrow('the command tag "ROLLBACK"');
+      await bare.rollback(xid, call);
+      await pool.end();
+    },
+  );
 
   test("a COMMIT that is hidden from the check of the text is a heuristic outcome", async () => {
     await using resource = await direct(banks.postgres.url);
@@ -315,7 +321,11 @@ async function withEveryClientApi(): Promise<void> {
   });
   const [first, second] = [banks.newAccount(), banks.newAccount()];
   const add = (db: Kysely<Schema>, id: number) =>
-    db.updateTable("accounts").set((it) => ({ balance: it("balance", "+", 1) })).where("id", "=", id).execute();
+    db
+      .updateTable("accounts")
+      .set((it) => ({ balance: it("balance", "+", 1) }))
+      .where("id", "=", id)
+      .execute();
   const transfer = (fails: boolean) =>
     tm.run(async (tx) => {
       const client = await tx.use("postgres");
@@ -338,7 +348,10 @@ async function withEveryClientApi(): Promise<void> {
       const core = await tx.use("callbacks");
       expectTypeOf(core).toEqualTypeOf<CallbackConnection>();
       const getConnection = (done: (error: unknown, it: CallbackConnection) => void) => done(null, core);
-      await add(new Kysely<Schema>({ dialect: new MysqlDialect({ pool: { getConnection, end: () => undefined } }) }), second);
+      await add(
+        new Kysely<Schema>({ dialect: new MysqlDialect({ pool: { getConnection, end: () => undefined } }) }),
+        second,
+      );
       if (fails) throw new Error("no");
       return { statement, connection, client };
     });

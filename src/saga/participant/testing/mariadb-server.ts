@@ -1,7 +1,8 @@
 /** A private MariaDB server for tests, on a free port and with a temporary data directory. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { createConnection } from "mysql2/promise";
@@ -20,7 +21,8 @@ export interface MariadbServer {
   start(): Promise<void>;
   /** `kill -9`. The data stays. */
   kill(): Promise<void>;
-  pause(): void;
+  /** Resolves when every thread has stopped. */
+  pause(): Promise<void>;
   resume(): void;
   /** Ends the server, and removes its data. */
   stop(): void;
@@ -63,7 +65,18 @@ export async function startMariadb(database = "saga"): Promise<MariadbServer> {
     kill: async () => {
       if (child.kill("SIGKILL")) await once(child, "exit");
     },
-    pause: () => void child.kill("SIGSTOP"),
+    pause: async () => {
+      child.kill("SIGSTOP");
+      const tasks = `/proc/${child.pid}/task`;
+      const isStopped = (task: string): Promise<boolean> =>
+        readFile(join(tasks, task, "stat"), "utf8").then(
+          (stat) => stat.includes(") T "),
+          () => false,
+        );
+      const allStopped = async (): Promise<boolean> =>
+        (await Promise.all(readdirSync(tasks).map(isStopped))).every(Boolean);
+      await until("the pause of MariaDB", 60_000, async () => (await allStopped()) || undefined);
+    },
     resume: () => void child.kill("SIGCONT"),
     stop,
   };

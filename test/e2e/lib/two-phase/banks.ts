@@ -4,7 +4,12 @@ import mysql from "mysql2/promise";
 import pg from "pg";
 import { PostgresServer, postgresBinDirectory } from "../../../../src/host/postgres/testing/postgres-server.ts";
 import { hasMariadb, startMariadb } from "../../../../src/saga/participant/testing/mariadb-server.ts";
-import { mysqlResource, postgresResource, type Resource, type SqlResourceOptions } from "../../../../src/two-phase-commit.ts";
+import {
+  mysqlResource,
+  postgresResource,
+  type Resource,
+  type SqlResourceOptions,
+} from "../../../../src/two-phase-commit.ts";
 import type { Need } from "../faults/machine.ts";
 
 export const bankNeeds: readonly Need[] = [
@@ -71,7 +76,7 @@ export interface Bank {
   terminate(): Promise<void>;
   kill(): Promise<void>;
   start(): Promise<void>;
-  pause(): void;
+  pause(): Promise<void>;
   resume(): void;
 }
 
@@ -98,7 +103,7 @@ export async function startBanks(): Promise<Banks> {
     },
     kill: () => postgresServer.kill(),
     start: () => postgresServer.start(),
-    pause: () => postgresServer.pause(),
+    pause: async () => postgresServer.pause(),
     resume: () => postgresServer.resume(),
   };
   const mariadb: Bank = {
