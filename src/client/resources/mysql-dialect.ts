@@ -200,13 +200,16 @@ export class MysqlDialect implements Dialect {
     );
   }
 
-  /** A range delete would also lock the row after the range, which may belong to a prepared branch. */
+  /** A range delete also locks the next row, which may belong to a prepared branch. So the last row is deleted by key. */
   async prune(connection: Connection, range: XidRange): Promise<boolean> {
     await setTimeouts(connection, OWN_TIMEOUTS);
-    const { rows } = await connection.run(`SELECT xid FROM ${this.#table} WHERE ${inRange(range)} LIMIT ${PRUNE_ROWS}`);
-    const xids = rows.map(([xid]) => literal(xid ?? "")).join(", ");
-    const remove = `DELETE w FROM ${this.#table} AS w FORCE INDEX (PRIMARY) WHERE xid IN (${xids})`;
-    await connection.run(...(rows.length === 0 ? [] : [remove]), "COMMIT"); // the pool may have autocommit off
+    const { rows } = await connection.run(
+      `SELECT xid FROM ${this.#table} WHERE ${inRange(range)} ORDER BY xid LIMIT ${PRUNE_ROWS}`,
+    );
+    const last = rows.at(-1)?.[0] ?? undefined;
+    const conditions = last === undefined ? [] : [inRange({ from: range.from, to: last }), `xid = ${literal(last)}`];
+    const deletes = conditions.map((condition) => `DELETE FROM ${this.#table} WHERE ${condition}`);
+    await connection.run(...deletes, "COMMIT"); // the pool may have autocommit off
     return rows.length === PRUNE_ROWS;
   }
 }

@@ -90,7 +90,7 @@ function eachDatabase(name: BankName): void {
   test("prune() deletes a range of several batches, beside a prepared branch", async () => {
     await using resource = await direct(banks[name].url, { witnessTable: "pruned" });
     const [before, from] = [newXid(), newXid()];
-    const xids = [before, from, ...Array.from({ length: 1_200 }, newXid)];
+    const xids = [before, from, ...Array.from({ length: 2_200 }, newXid)];
     await resource.query(`insert into pruned (xid, state) values ${xids.map((xid) => `('${xid}', 'done')`).join()}`);
     const { xid: to } = await depositIn(resource);
     await resource.prepare(to, call);
@@ -192,9 +192,9 @@ function eachDatabase(name: BankName): void {
     await expectBalance(other, account, 0);
   });
 
-  test("a missing database fails the opening of the manager", async () => {
+  test("a missing database is a configuration error", async () => {
     await using missing = link(banks[name].url.replace(/\w+$/, "missing"));
-    await expect(open({ missing: missing.resource })).rejects.toMatchObject({ code: "CONFIG_INVALID" });
+    await expect(missing.resource.identify?.(call)).rejects.toMatchObject({ code: "CONFIG_INVALID" });
   });
 }
 
@@ -276,7 +276,7 @@ function postgresOnly(): void {
     postgresServer.settings = { ...postgresServer.settings, max_prepared_transactions: 0 };
     await postgresServer.start();
     const next = /max_prepared_transactions.*set it to at least max_connections, and restart/;
-    await expect(open({ earlier: link(banks.postgres.url).resource })).rejects.toThrow(next);
+    await expect(earlier.identify(call)).rejects.toThrow(next);
     const { xid, account } = await depositIn(earlier);
     await expect(earlier.prepare(xid, call)).rejects.toThrow(next);
     expect(await earlier.rollback(xid, call)).toBe("rolled-back");
@@ -288,7 +288,7 @@ function mariadbOnly(): void {
   test("row 14: a read-only server is rejected", async () => {
     await using replica = link(banks.mariadb.url);
     await banks.mariadb.query("set global read_only = on");
-    const error: unknown = await open({ replica: replica.resource }).catch((thrown: unknown) => thrown);
+    const error: unknown = await Promise.resolve(replica.resource.identify?.(call)).catch((thrown: unknown) => thrown);
     await banks.mariadb.query("set global read_only = off");
     expect(error).toMatchObject({ code: "CONFIG_INVALID", message: expect.stringContaining("to the primary") });
   });
