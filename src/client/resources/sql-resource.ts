@@ -267,7 +267,7 @@ function release(connection: Connection): void {
 
 function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const onAbort = (): void => reject(signal.reason);
+    const onAbort = (): void => reject(signal.reason as unknown);
     if (signal.aborted) onAbort();
     signal.addEventListener("abort", onAbort);
     void work.then(resolve, reject).then(() => signal.removeEventListener("abort", onAbort));
