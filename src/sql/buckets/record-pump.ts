@@ -1,5 +1,6 @@
 /** Feeds the bytes of a text file to one of the readers of `formats/`, and charges the incomplete record. */
-import type { Range, RecordReader, RecordSink } from "../../formats/text/record-reader.ts";
+import type { Operator } from "../../formats/conditions.ts";
+import { type Range, type RecordReader, type RecordSink, WHOLE_FILE } from "../../formats/text/record-reader.ts";
 import type { Budget } from "../budget/budget.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
@@ -14,6 +15,15 @@ export interface FileField {
   readonly typmod: number;
 }
 
+/** `fields[position] operator value`. A reader may omit the rows for which it is not true. */
+export interface FieldComparison {
+  readonly position: number;
+  readonly operator: Operator;
+  /** The type of `value`. */
+  readonly type: SqlType;
+  readonly value: SqlValue;
+}
+
 /** How one file is read. The lists have an entry for each field. */
 export interface FileRead {
   readonly file: BucketFile;
@@ -21,6 +31,7 @@ export interface FileRead {
   readonly isNeeded: readonly boolean[];
   /** The field's value comes from the path of the file. For COPY, only if the file has none. */
   readonly isFixed: readonly boolean[];
+  readonly comparisons?: readonly FieldComparison[] | undefined;
   readonly load?: { readonly missing: SqlValue; readonly isStrict: boolean } | undefined;
 }
 
@@ -56,18 +67,15 @@ export class RecordPump<R> {
 
   constructor(options: PumpOptions<R>) {
     this.#options = options;
-    this.#reader = options.open(
-      { start: 0, end: Number.POSITIVE_INFINITY },
-      {
-        record: (record) => {
-          this.#records.push(record);
-          this.count++;
-        },
-        bad: (reason) => {
-          throw malformed(reason, options.whereOf(this.count + 1));
-        },
+    this.#reader = options.open(WHOLE_FILE, {
+      record: (record) => {
+        this.#records.push(record);
+        this.count++;
       },
-    );
+      bad: (reason) => {
+        throw malformed(reason, options.whereOf(this.count + 1));
+      },
+    });
   }
 
   /** Returns the records that these bytes complete. Undefined: the file has ended. */
