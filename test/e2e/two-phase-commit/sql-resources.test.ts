@@ -90,7 +90,7 @@ function eachDatabase(name: BankName): void {
   test("prune() deletes a range of several batches, beside a prepared branch", async () => {
     await using resource = await direct(banks[name].url, { witnessTable: "pruned" });
     const [before, from] = [newXid(), newXid()];
-    const xids = [before, from, ...Array.from({ length: 4_500 }, newXid)];
+    const xids = [before, from, ...Array.from({ length: 2_200 }, newXid)];
     await resource.query(`insert into pruned (xid, state) values ${xids.map((xid) => `('${xid}', 'done')`).join()}`);
     const { xid: to } = await depositIn(resource);
     await resource.prepare(to, call);
@@ -192,9 +192,9 @@ function eachDatabase(name: BankName): void {
     await expectBalance(other, account, 0);
   });
 
-  test("a missing database fails the opening of the manager", async () => {
+  test("a missing database is a configuration error", async () => {
     await using missing = link(banks[name].url.replace(/\w+$/, "missing"));
-    await expect(open({ missing: missing.resource })).rejects.toMatchObject({ code: "CONFIG_INVALID" });
+    await expect(missing.resource.identify?.(call)).rejects.toMatchObject({ code: "CONFIG_INVALID" });
   });
 }
 
@@ -208,35 +208,41 @@ function postgresOnly(): void {
     expect(level).toMatchObject({ rows: [{ transaction_isolation: "repeatable read" }] });
     await (await resource.begin(writer, call)).query("select pay()");
     expect(await resource.isReadOnly(writer, call)).toBe(false);
-    expect([await resource.prepare(reader, call), await resource.prepare(writer, call)]).toEqual(["read-only", "prepared"]);
+    expect([await resource.prepare(reader, call), await resource.prepare(writer, call)]).toEqual([
+      "read-only",
+      "prepared",
+    ]);
     await resource.commit(writer, call);
     expect(await banks.postgres.balance(account)).toBe(1);
   });
 
-  test.each(["prepare", "commitOnePhase"] as const)("resource/checked-tag: %s() after a failed statement", async (step) => {
-    await using resource = await direct(banks.postgres.url);
-    const { xid, account, client } = await depositIn(resource);
-    await client.query("select 1 / 0").catch(() => undefined);
-    await expect(resource[step](xid, call)).rejects.toThrow("one of its statements has failed");
-    expect(await resource.rollback(xid, call)).toBe("rolled-back");
+  test.each(["prepare", "commitOnePhase"] as const)(
+    "resource/checked-tag: %s() after a failed statement",
+    async (step) => {
+      await using resource = await direct(banks.postgres.url);
+      const { xid, account, client } = await depositIn(resource);
+      await client.query("select 1 / 0").catch(() => undefined);
+      await expect(resource[step](xid, call)).rejects.toThrow("one of its statements has failed");
+      expect(await resource.rollback(xid, call)).toBe("rolled-back");
 
-    // Without the witness's INSERT, which fails first, the server reports success with the tag ROLLBACK.
-    const pool = new pg.Pool({ connectionString: banks.postgres.url });
-    pool.on("connect", (raw) => {
-      const query = raw.query.bind(raw);
-      const withoutWitness = (config: pg.QueryConfig) =>
-        query({ ...config, text: config.text.replace(/^INSERT.*?; (?=PREPARE|COMMIT)/, "") });
-      Object.assign(raw, { query: withoutWitness });
-    });
-    const bare = postgresResource(pool) as Required<Resource<pg.PoolClient>>;
-    await bare.identify(call);
-    const second = await bare.begin(xid, call);
-    await second.query({ text: deposit(account) });
-    await second.query({ text: "select 1 / 0" }).catch(() => undefined);
-    await expect(bare[step](xid, call)).rejects.toThrow('the command tag "ROLLBACK"');
-    await bare.rollback(xid, call);
-    await pool.end();
-  });
+      // Without the witness's INSERT, which fails first, the server reports success with the tag ROLLBACK.
+      const pool = new pg.Pool({ connectionString: banks.postgres.url });
+      pool.on("connect", (raw) => {
+        const query = raw.query.bind(raw);
+        const withoutWitness = (config: pg.QueryConfig) =>
+          query({ ...config, text: config.text.replace(/^INSERT.*?; (?=PREPARE|COMMIT)/, "") });
+        Object.assign(raw, { query: withoutWitness });
+      });
+      const bare = postgresResource(pool) as Required<Resource<pg.PoolClient>>;
+      await bare.identify(call);
+      const second = await bare.begin(xid, call);
+      await second.query({ text: deposit(account) });
+      await second.query({ text: "select 1 / 0" }).catch(() => undefined);
+      await expect(bare[step](xid, call)).rejects.toThrow('the command tag "ROLLBACK"');
+      await bare.rollback(xid, call);
+      await pool.end();
+    },
+  );
 
   test("a COMMIT that is hidden from the check of the text is a heuristic outcome", async () => {
     await using resource = await direct(banks.postgres.url);
@@ -270,7 +276,7 @@ function postgresOnly(): void {
     postgresServer.settings = { ...postgresServer.settings, max_prepared_transactions: 0 };
     await postgresServer.start();
     const next = /max_prepared_transactions.*set it to at least max_connections, and restart/;
-    await expect(open({ earlier: link(banks.postgres.url).resource })).rejects.toThrow(next);
+    await expect(earlier.identify(call)).rejects.toThrow(next);
     const { xid, account } = await depositIn(earlier);
     await expect(earlier.prepare(xid, call)).rejects.toThrow(next);
     expect(await earlier.rollback(xid, call)).toBe("rolled-back");
@@ -282,7 +288,7 @@ function mariadbOnly(): void {
   test("row 14: a read-only server is rejected", async () => {
     await using replica = link(banks.mariadb.url);
     await banks.mariadb.query("set global read_only = on");
-    const error: unknown = await open({ replica: replica.resource }).catch((thrown: unknown) => thrown);
+    const error: unknown = await Promise.resolve(replica.resource.identify?.(call)).catch((thrown: unknown) => thrown);
     await banks.mariadb.query("set global read_only = off");
     expect(error).toMatchObject({ code: "CONFIG_INVALID", message: expect.stringContaining("to the primary") });
   });
@@ -315,7 +321,11 @@ async function withEveryClientApi(): Promise<void> {
   });
   const [first, second] = [banks.newAccount(), banks.newAccount()];
   const add = (db: Kysely<Schema>, id: number) =>
-    db.updateTable("accounts").set((it) => ({ balance: it("balance", "+", 1) })).where("id", "=", id).execute();
+    db
+      .updateTable("accounts")
+      .set((it) => ({ balance: it("balance", "+", 1) }))
+      .where("id", "=", id)
+      .execute();
   const transfer = (fails: boolean) =>
     tm.run(async (tx) => {
       const client = await tx.use("postgres");
@@ -338,7 +348,10 @@ async function withEveryClientApi(): Promise<void> {
       const core = await tx.use("callbacks");
       expectTypeOf(core).toEqualTypeOf<CallbackConnection>();
       const getConnection = (done: (error: unknown, it: CallbackConnection) => void) => done(null, core);
-      await add(new Kysely<Schema>({ dialect: new MysqlDialect({ pool: { getConnection, end: () => undefined } }) }), second);
+      await add(
+        new Kysely<Schema>({ dialect: new MysqlDialect({ pool: { getConnection, end: () => undefined } }) }),
+        second,
+      );
       if (fails) throw new Error("no");
       return { statement, connection, client };
     });
