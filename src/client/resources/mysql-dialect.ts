@@ -68,7 +68,7 @@ export class MysqlDialect implements Dialect {
   readonly #settings: Settings;
   /** With its database, because a branch may run USE. */
   #table = "";
-  /** The branch qualifier. XA RECOVER covers the whole server, and only our own branches have a witness in our table. */
+  /** The branch qualifier. XA RECOVER covers the whole server, but each witness table has its own branches. */
   #qualifier = "";
 
   constructor(settings: Settings) {
@@ -200,7 +200,7 @@ export class MysqlDialect implements Dialect {
     );
   }
 
-  /** A range delete also locks the next row, which may belong to a prepared branch. So the last row is deleted by key. */
+  /** A range delete also locks the next row, which may be a prepared branch's. So the last row is deleted by key. */
   async prune(connection: Connection, range: XidRange): Promise<boolean> {
     await setTimeouts(connection, OWN_TIMEOUTS);
     const { rows } = await connection.run(

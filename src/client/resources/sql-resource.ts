@@ -204,7 +204,7 @@ export class SqlResource<Client> implements Resource<Client> {
     connection.destroy();
     if (serverId === undefined) return;
     const terminate = (other: Connection): Promise<void> => this.#dialect.terminate(other, serverId);
-    this.#borrow(AbortSignal.timeout(TERMINATE_MS), terminate).catch(() => undefined); // the statement ends by itself
+    this.#borrow(AbortSignal.timeout(TERMINATE_MS), terminate).catch(() => undefined); // the statement then runs to its end
   }
 
   /** resource/witness-decides */
@@ -254,7 +254,7 @@ export class SqlResource<Client> implements Resource<Client> {
 
 const ended = (): AlthingError => new AlthingError("CONFLICT", "Cannot use the branch: it has been rolled back");
 
-/** resource/clean-release. The outcome is known, so nobody waits for the cleanup. */
+/** resource/clean-release. The outcome is known, so the caller does not wait for the cleanup. */
 function release(connection: Connection): void {
   if (connection.cleanup.length === 0) connection.release();
   else {

@@ -4,6 +4,7 @@
  * branch remains. The simulation of the manager uses the same row numbers. Most cases run only
  * with ALTHING_LONG=1.
  */
+import { isDeepStrictEqual } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { start } from "../../../src/althing.ts";
 import {
@@ -53,9 +54,10 @@ async function expectOutcome(tm: Manager, txId: string, account: number, outcome
     outcome: await tm.outcome(txId),
   });
   const balances = used.map(() => (outcome === "committed" ? 1 : 0));
-  await expect
-    .poll(state, { timeout: LIMIT_MS, interval: 100 })
-    .toEqual({ prepared: [], balances, inDoubt: [], outcome });
+  const expected = { prepared: [], balances, inDoubt: [], outcome };
+  // `expect.poll` does not work in concurrent tests.
+  const isReached = async () => isDeepStrictEqual(await state().catch(() => undefined), expected) || undefined;
+  await until("the outcome", LIMIT_MS, isReached, 100).catch(async () => expect(await state()).toEqual(expected));
 }
 
 const coordinatorCases: readonly (readonly [row: number, point: Point, outcome: Outcome])[] = [
