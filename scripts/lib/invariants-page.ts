@@ -58,6 +58,10 @@ const seeds = "test/sim/group-seeds.test.ts";
  */
 export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "node/replication": ["test/sim/repair.test.ts"],
+  "client/resources": [
+    "test/e2e/two-phase-commit/sql-resources.test.ts",
+    "test/e2e/two-phase-commit/failure-matrix.test.ts",
+  ],
   "consensus/raft": [safety, "test/paper/raft.test.ts", "test/scenario/scenario.test.ts", seeds],
   "consensus/raft raft/one-vote-per-term": [
     safety,
