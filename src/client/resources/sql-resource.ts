@@ -204,7 +204,7 @@ export class SqlResource<Client> implements Resource<Client> {
     connection.destroy();
     if (serverId === undefined) return;
     const terminate = (other: Connection): Promise<void> => this.#dialect.terminate(other, serverId);
-    this.#borrow(AbortSignal.timeout(TERMINATE_MS), terminate).catch(() => undefined); // the statement then runs to its end
+    this.#borrow(AbortSignal.timeout(TERMINATE_MS), terminate).catch(() => undefined); // best effort
   }
 
   /** resource/witness-decides */
