@@ -58,6 +58,10 @@ const seeds = "test/sim/group-seeds.test.ts";
  */
 export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "node/replication": ["test/sim/repair.test.ts"],
+  "client/resources": [
+    "test/e2e/two-phase-commit/sql-resources.test.ts",
+    "test/e2e/two-phase-commit/failure-matrix.test.ts",
+  ],
   "consensus/raft": [safety, "test/paper/raft.test.ts", "test/scenario/scenario.test.ts", seeds],
   "consensus/raft raft/one-vote-per-term": [
     safety,
@@ -165,6 +169,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "txn/runs/prepared-runs.ts": ["test/sim/prepared-transactions.test.ts"],
   "txn/runs/finish-prepared.ts": ["test/sim/prepared-transactions.test.ts"],
   database: ["src/database/database.test.ts"],
+  "sql/utility/prepared-transactions.ts": ["src/sql/session/prepared-transactions.test.ts"],
   "sql/buckets": ["src/server/sql-buckets.test.ts"],
   "sql/utility/copy-files.ts": ["src/server/sql-buckets.test.ts"],
   "sql/query/plan/split-query.ts": ["src/jobs/sql-jobs.test.ts"],

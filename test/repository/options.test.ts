@@ -248,6 +248,11 @@ const probes: Probes = {
   ),
   ...probesOf("althing/two-phase-commit ", { openTransactionManager: [{ resources: {}, ...unknown }] }, twoPhase),
   ...probesOf(
+    "althing/two-phase-commit ",
+    { "althingResource mysqlResource postgresResource": [{}, unknown] },
+    twoPhase,
+  ),
+  ...probesOf(
     "TransactionManager.",
     {
       run: [nothing, unknown],

@@ -8,6 +8,7 @@ import { assert } from "../../src/base/assert.ts";
 import { nodeId } from "../../src/base/ids.ts";
 import { containsKey } from "../../src/keyspace/key-range.ts";
 import type { KeyspaceAdmin } from "../../src/node/tablets/keyspace-admin.ts";
+import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
 import { SqlError } from "../../src/sql/sql-error.ts";
@@ -17,11 +18,12 @@ import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import type { TabletLink } from "../../src/txn/tablet-link.ts";
 import type { TabletRequest } from "../../src/txn/tablet-protocol.ts";
 import { startOf } from "../../src/txn/transaction-id.ts";
-import type { Client } from "./lib/keyspace-loads.ts";
-import { type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { preparedLoad } from "./lib/prepared-load.ts";
 import { story } from "./lib/read-stories.ts";
 import { inSession, rowsOf } from "./lib/sql-load.ts";
+
+type Client = SimClient<KeyspaceNode>;
 
 const firstSeed = Number(process.env["ALTHING_SQL_SEED"] ?? 1);
 const count = Number(process.env["ALTHING_SQL_SEEDS"] ?? (isLong ? 60 : 2));
@@ -36,7 +38,8 @@ async function sql(client: Client, node: number, text: string): Promise<string> 
     client,
     async (session) => {
       try {
-        return (await rowsOf(session, text)).join(";");
+        const rows = (await rowsOf(session, text)) as readonly (readonly (string | number)[])[]; // text and int
+        return rows.map((row) => row.join()).join(";");
       } catch (error) {
         assert(error instanceof SqlError, "SQL fails with a code", { error });
         return error.sqlState;
@@ -62,7 +65,9 @@ async function tabletOf(admin: KeyspaceAdmin, key: Uint8Array): Promise<Paramete
 const split = (client: Client, at: Uint8Array): Promise<unknown> =>
   withAdmin(client, async (admin) => await admin.split(await tabletOf(admin, at), at));
 
-/** The tables a, b and c have the storages 1, 2 and 3. */
+/** The storages of the tables a, b and c. Each CREATE TABLE takes two ids. */
+const [A, B, C] = [2, 4, 6];
+
 async function createTables(client: Client): Promise<void> {
   const statements = ["a", "b", "c"].map((name) => `create table ${name} (id int primary key, v int)`);
   const rows = "insert into a values (1, 0), (2, 0); insert into b values (1, 0); insert into c values (1, 0)";
@@ -99,10 +104,10 @@ test("prepared/stays, prepared/holds-reads, prepared/horizon-passes: splits, a m
     await split(client, storagePrefix(9));
     const work = "select from a where id = 2 for update; update a set v = 1 where id = 1; select from b";
     expect(await sql(client, 2, `begin isolation level serializable; ${work}; prepare transaction 'x'`)).toBe(";");
-    await withAdmin(client, async (admin) => await admin.merge(await tabletOf(admin, storagePrefix(1))));
-    for (const at of [storagePrefix(1), tableRange(2).from, storagePrefix(3)]) await split(client, at);
+    await withAdmin(client, async (admin) => await admin.merge(await tabletOf(admin, storagePrefix(A))));
+    for (const at of [storagePrefix(A), tableRange(B).from, storagePrefix(C)]) await split(client, at);
     await withAdmin(client, async (admin) => {
-      await admin.move(await tabletOf(admin, tableRange(2).from), [2, 3, 4].map(nodeId));
+      await admin.move(await tabletOf(admin, tableRange(B).from), [2, 3, 4].map(nodeId));
     });
     await until(20_000);
 
@@ -132,12 +137,12 @@ test.each([
   ],
   [
     "prepared/record-outlives-runs: the node dies before the last run is resolved",
-    (it: TabletRequest, key: Uint8Array) => it.type === "resolve-run" && key[4] === 2,
+    (it: TabletRequest, key: Uint8Array) => it.type === "resolve-run" && key[4] === B,
   ],
 ])("%s", async (_, matches) => {
   await story({ ...swallowing(matches), durationMs: 15_000 }, async (client) => {
     await createTables(client);
-    await split(client, storagePrefix(2));
+    await split(client, storagePrefix(B));
     expect(await sql(client, 1, UPDATE_BOTH)).toBe("");
     await client.sleep(6_000); // until records of its age are garbage
     void client.call(2, async ({ sql: server }) => {
@@ -155,12 +160,12 @@ test.each([
 
 test("prepared/record-outlives-runs: runs whose node died before the record are deleted, however old they are", async () => {
   const faults = [{ type: "crash", atMs: 10_000, node: 2, mode: "process", downMs: 500 }] as const;
-  const options = { ...swallowing(({ type }) => type === "mark-prepared"), faults, durationMs: 22_000 };
+  const options = { ...swallowing(({ type }) => type === "mark-prepared"), faults, durationMs: 28_000 };
   await story(options, async (client) => {
     await createTables(client);
     await split(client, PREPARED_NAMES.from);
     expect(await sql(client, 2, UPDATE_BOTH)).toBe("no response");
-    await client.sleep(10_000);
+    await client.sleep(15_000); // an election, and the timeouts of the run and of its gateway
     expect(await sql(client, 1, "commit prepared 'x'")).toBe("42704");
     expect(await sql(client, 1, waiting(`update b set v = v + 2; ${READ_BOTH}`))).toBe("0,2");
   });

@@ -204,7 +204,7 @@ export class SqlResource<Client> implements Resource<Client> {
     connection.destroy();
     if (serverId === undefined) return;
     const terminate = (other: Connection): Promise<void> => this.#dialect.terminate(other, serverId);
-    this.#borrow(AbortSignal.timeout(TERMINATE_MS), terminate).catch(() => undefined); // the statement ends by itself
+    this.#borrow(AbortSignal.timeout(TERMINATE_MS), terminate).catch(() => undefined); // best effort
   }
 
   /** resource/witness-decides */
@@ -254,7 +254,7 @@ export class SqlResource<Client> implements Resource<Client> {
 
 const ended = (): AlthingError => new AlthingError("CONFLICT", "Cannot use the branch: it has been rolled back");
 
-/** resource/clean-release. The outcome is known, so nobody waits for the cleanup. */
+/** resource/clean-release. The outcome is known, so the caller does not wait for the cleanup. */
 function release(connection: Connection): void {
   if (connection.cleanup.length === 0) connection.release();
   else {
@@ -267,7 +267,7 @@ function release(connection: Connection): void {
 
 function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const onAbort = (): void => reject(signal.reason);
+    const onAbort = (): void => reject(signal.reason as unknown);
     if (signal.aborted) onAbort();
     signal.addEventListener("abort", onAbort);
     void work.then(resolve, reject).then(() => signal.removeEventListener("abort", onAbort));
