@@ -2,10 +2,16 @@
 import { describe, expect, it } from "vitest";
 import { Deferred } from "../../base/deferred.ts";
 import { internalDatabase } from "../../database/database.ts";
+import { sleep } from "../../ports/clock.ts";
 import { crashEverywhere, memoryDatabase, rehearse } from "../../saga-testing.ts";
 import { Manager } from "../../tm/manager.ts";
 import type { Transaction } from "../../tm/manager-api.ts";
-import { BranchRejected, openTransactionManager } from "../../two-phase-commit.ts";
+import {
+  BranchRejected,
+  openTransactionManager,
+  TransactionAborted,
+  TransactionInDoubt,
+} from "../../two-phase-commit.ts";
 import type { AtomicManager, SagaContext } from "../context.ts";
 import { SagaAbort } from "../failure.ts";
 import { saga } from "../saga.ts";
@@ -131,6 +137,28 @@ it.each([
   const run = await rig.until((await rig.engine([order])).start(order, undefined));
   await rig.failureOf(run.result());
   expect([(await run.status()).status, calls]).toEqual([status, attempts]);
+});
+
+it("saga-atomic/final-failure: the last attempt does not fail by its timeout while the log is silent", async () => {
+  const { rig, resources, tm } = await open("memory");
+  let calls = 0;
+  // The first call commits, but cannot learn that. The next two reach their deadlines without reading the key.
+  const partitioned: AtomicManager<Tx> = {
+    run: async (work, options) => {
+      const call = ++calls;
+      if (call > 3) return await tm.run(work, options);
+      if (call === 1) throw new TransactionInDoubt((await tm.run(work, options)).txId, false);
+      await sleep(rig.clock, options.timeoutMs);
+      throw new TransactionAborted(undefined, "log-unavailable");
+    },
+    settle: (key) => tm.settle(key),
+  };
+  const order = saga("order", (ctx) =>
+    ctx.atomic("buy", partitioned, (tx) => write(tx, "a"), { timeoutMs: 31_000, retry: { maxAttempts: 1 } }),
+  );
+  const run = await rig.until((await rig.engine([order])).start(order, undefined));
+  expect(await rig.until(run.result())).toBe("a");
+  expectLines(resources, ["a"]);
 });
 
 it.each<readonly [string, (ctx: SagaContext, tm: AtomicManager<Tx>) => Promise<unknown>]>([

@@ -6,7 +6,8 @@
  * saga-atomic/one-key. All attempts of a step, in any process, use one key. So the work commits at most once, and an
  *     attempt that follows a crash gets the result of the one that has committed.
  * saga-atomic/final-failure. A failure that ends the step is first committed under the key. So no earlier attempt can
- *     commit afterwards, and if one has committed meanwhile, the step succeeds with its result.
+ *     commit afterwards, and if one has committed meanwhile, the step succeeds with its result. An attempt that is
+ *     given up after its grace period has stored nothing, so it is never the last one.
  * saga-atomic/undo-committed. A compensation runs only if the work has committed. If the journal does not know, the key
  *     is settled, which prevents a later commit.
  *

@@ -647,7 +647,8 @@ export class LiveRun implements ProgramHost {
         controller.abort(new AlthingError("TIMEOUT", `Cannot continue the attempt: ${message}`));
         this.#timedOut = [...this.lingering(), running];
         const activeUntilMs = this.#host.clock.monotonicMs() + LINGER_MS;
-        end({ type: "threw", path, failure: { type: "transient", message } }, activeUntilMs);
+        const delay = isAction && !work.countsTimeouts ? { afterMs: 0 } : {};
+        end({ type: "threw", path, failure: { type: "transient", message, ...delay } }, activeUntilMs);
       });
       const attempt = {
         key,

@@ -67,6 +67,8 @@ export interface StepWork {
   readonly timeoutMs: number;
   /** The action only waits for a child, a job or a lock. */
   readonly isWait: boolean;
+  /** False: an attempt that times out is repeated, and does not count as a failure (saga-atomic/final-failure). */
+  readonly countsTimeouts: boolean;
   readonly confirm: ConfirmWait | undefined;
 }
 
@@ -218,7 +220,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
         maxAttempts: rest.retry?.maxAttempts,
       });
       const settings = { ...rest, timeoutMs: timeoutMs + ATOMIC_GRACE_MS, compensate: step.compensate };
-      return this.#step(name, step.action, settings);
+      return this.#step(name, step.action, settings, "atomic");
     });
   }
 
@@ -459,6 +461,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
           compensate === undefined ? undefined : (attempt, undo) => compensate(attempt, undo as Undo<T, I>, path),
         timeoutMs,
         isWait: role === "child" || role === "job" || role === "lock",
+        countsTimeouts: role !== "atomic",
         confirm,
       };
       return decodePayload<T>(await this.#host.call(path, call, work));

@@ -28,7 +28,7 @@ export interface StatusChange {
   readonly attributes?: Attributes | undefined;
 }
 
-export type StepRole = "plain" | "pivot" | "child" | "job" | "lock";
+export type StepRole = "plain" | "pivot" | "child" | "job" | "lock" | "atomic";
 
 export type Call =
   | { readonly type: "step"; readonly owes: boolean; readonly role: StepRole; readonly retry: RetryRule }
