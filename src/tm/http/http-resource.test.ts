@@ -79,6 +79,27 @@ it("tm-http/known-calls: prepare waits for calls, and fails after one whose outc
   await expect(vote).rejects.toThrow("Cannot call b");
 });
 
+it("tm-http/known-calls: a rejection that the application has not received fails the prepare", async () => {
+  await using server = await listen((request, response) =>
+    (request.url?.endsWith("/calls/1") === true ? reply(409, '{"reason":"sold out"}') : reply(200, fine))(response),
+  );
+  const client = clientOf(server.url);
+  const [forgotten, late, caught] = [newXid(), newXid(), newXid()];
+  const branch = client.begin(forgotten, unhurried);
+  void branch.call("a");
+  await branch.call("b");
+  await expect(client.prepare(forgotten, unhurried)).rejects.toThrow("sold out");
+
+  const ignore = (): void => undefined;
+  void client.begin(late, unhurried).call("a").catch(ignore);
+  await expect(client.prepare(late, unhurried)).rejects.toThrow("sold out");
+
+  const other = client.begin(caught, unhurried);
+  await other.call("a").catch(ignore);
+  void other.call("b");
+  expect(await client.prepare(caught, unhurried)).toBe("prepared");
+});
+
 it("sends a request again if its connection breaks, with its headers", async () => {
   const seen: unknown[] = [];
   await using server = await listen((request, response) =>

@@ -5,7 +5,8 @@
  * tm-http/explicit-response. Only status 200 with the expected field counts as a vote or a state. Anything else, such
  *     as a redirect or the page of a proxy, is an error: a missing vote, or a second phase that is retried.
  * tm-http/known-calls. A branch is prepared only if the outcome of each of its calls is known, even if the application
- *     has caught the error of one, or has not awaited it.
+ *     has caught the error of one, or has not awaited it. A rejection permits the prepare only if the application has
+ *     received it before its function ended. Otherwise a missing `await` would commit a payment without its seat.
  */
 import { constantDelay } from "../../base/backoff.ts";
 import { utf8 } from "../../base/bytes.ts";
@@ -42,8 +43,9 @@ export interface HttpResourceOptions {
 /** What `tx.use` returns for an HTTP participant. */
 export interface HttpBranch {
   /**
-   * Calls an operation of the participant, and returns its result. Calls execute in order. After `BranchRejected` the
-   * transaction may continue; after any other failure it cannot commit. `T` is an unchecked assertion by the caller.
+   * Calls an operation of the participant, and returns its result. Calls execute in order. If you catch a
+   * `BranchRejected`, the transaction may continue; after any other failure it cannot commit. `T` is an unchecked
+   * assertion by the caller.
    */
   call<T = unknown>(operation: string, input?: JsonCompatible): Promise<T>;
 }
@@ -63,7 +65,9 @@ interface OpenBranch {
   count: number;
   /** Settles when all calls so far have. */
   queue: Promise<unknown>;
-  /** The error of a call whose outcome is unknown. */
+  /** The calls whose promises the application has not used. */
+  readonly unawaited: Set<Promise<unknown>>;
+  /** The error of a call whose outcome is unknown, or that was rejected after the function had ended. */
   failure: Error | undefined;
   isClosed: boolean;
 }
@@ -117,6 +121,7 @@ export class ParticipantClient implements HttpResource {
       done: [],
       count: 0,
       queue: Promise.resolve(),
+      unawaited: new Set(),
       failure: undefined,
       isClosed: false,
     };
@@ -132,6 +137,7 @@ export class ParticipantClient implements HttpResource {
     branch.isClosed = true;
     await branch.queue;
     if (branch.failure !== undefined) throw branch.failure; // tm-http/known-calls
+    await Promise.all(branch.unawaited);
     this.#open.delete(xid);
     if (branch.done.length === 0) return "read-only";
     const action = "prepare a branch at";
@@ -207,13 +213,15 @@ export class ParticipantClient implements HttpResource {
         branch.done.push(number);
         return fields["result"] as T; // the caller's claim
       } catch (error) {
-        if (!(error instanceof BranchRejected)) branch.failure ??= error as Error; // tm-http/known-calls
+        // tm-http/known-calls
+        if (!(error instanceof BranchRejected) || branch.isClosed) branch.failure ??= error as Error;
         throw error;
       }
     };
     const result = call();
     branch.queue = Promise.allSettled([queue, result]);
-    return result;
+    branch.unawaited.add(result);
+    return watched(result, () => branch.unawaited.delete(result));
   }
 
   async #end(action: string, path: string, signal: AbortSignal): Promise<BranchState> {
@@ -293,6 +301,17 @@ export class ParticipantClient implements HttpResource {
   #error(code: ErrorCode, action: string, reason: string, cause?: unknown): AlthingError {
     return new AlthingError(code, `Cannot ${action} the participant ${this.#url}: ${reason}`, { cause });
   }
+}
+
+/** Calls `onUse` when the promise is awaited, or gets a handler. */
+function watched<T>(promise: Promise<T>, onUse: () => void): Promise<T> {
+  const get = (_: unknown, name: PropertyKey): unknown => {
+    const member: unknown = Reflect.get(promise, name);
+    if (name !== "then" && name !== "catch" && name !== "finally") return member;
+    onUse();
+    return (member as () => unknown).bind(promise); // a method of promises
+  };
+  return new Proxy<Promise<T>>(promise, { get });
 }
 
 /** `hasReason`: the response is the participant's own, and not that of a proxy. */
