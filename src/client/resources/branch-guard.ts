@@ -7,7 +7,7 @@
  *     application ignores the error: it believes that its changes were committed or undone.
  */
 import { AlthingError } from "../../base/errors.ts";
-import { transactionControlIn } from "./transaction-control.ts";
+import { transactionControlIn } from "../../tm/transaction-control.ts";
 
 export class BranchGuard {
   /** The number of statements without a response. */

@@ -160,6 +160,43 @@ whenInstalled(postgresBinDirectory !== undefined, "postgresStore() (PostgreSQL, 
     afterAll(() => pool.end());
     conforms(() => serve(postgresStore(pool, { table }), operations));
 
+    it.each(["begin", "commit", "select 1; rollback"])(
+      "tm-store/stays-inside: a handler that runs %j changes nothing, even if it catches the error",
+      async (statement) => {
+        const store = postgresStore(pool, { table });
+        const xid = newXid();
+        const escaping = store.update(xid, async (_, db) => {
+          await db.query("insert into stock_service.stock values ($1, 1, 1)", [xid]);
+          const attempt = async (): Promise<unknown> => await db.query({ text: statement });
+          await attempt().catch(() => undefined);
+          return { state: "active", atMs: 0, calls: "[]" };
+        });
+        await expect(escaping).rejects.toThrow("use a SAVEPOINT");
+        expect((await pool.query("select from stock_service.stock where item = $1", [xid])).rowCount).toBe(0);
+      },
+    );
+
+    it("tm-store/stays-inside: a handler cannot release its connection, or use it afterwards", async () => {
+      let kept: PoolClient | undefined;
+      await postgresStore(pool, { table }).update(newXid(), async (_, db) => {
+        kept = db;
+        db.release();
+        await db.query("savepoint a; rollback to a");
+        return undefined;
+      });
+      expect(() => kept?.query("select 1")).toThrow("its handler has ended");
+    });
+
+    it("survives the loss of an idle connection", async () => {
+      const own = new Pool({ connectionString: (await sharedPostgres()).url });
+      const store = postgresStore(own, { table });
+      const { rows } = await own.query<{ pid: number }>("select pg_backend_pid() as pid");
+      await pool.query("select pg_terminate_backend($1)", [rows[0]?.pid]);
+      await expect.poll(() => own.totalCount, { timeout: 20_000 }).toBe(0);
+      expect(await store.purge(0, 1)).toBe(0);
+      await own.end();
+    });
+
     it("fails if a handler has caught the error of a statement, and purges only ended branches", async () => {
       const store = postgresStore(pool, { table });
       const swallowing = store.update(newXid(), async (_, db) => {

@@ -96,7 +96,7 @@ export class ParticipantService<C> {
       }
     };
     const purge = async (): Promise<void> => {
-      while (!signal.aborted && (await store.purge(Math.max(0, nowMs - retentionMs), PAGE)) === PAGE);
+      while (!signal.aborted && (await store.purge(Math.max(0, Math.floor(nowMs - retentionMs)), PAGE)) === PAGE);
     };
     await expire().catch(report);
     if (this.#inquiry !== undefined) await inquire(this.#inquiry).catch(report);

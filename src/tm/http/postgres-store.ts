@@ -1,9 +1,13 @@
 /**
  * The branches of a participant in PostgreSQL, over the npm package `pg`.
  * Source  PostgreSQL's documentation of INSERT: ON CONFLICT DO UPDATE locks the row, and returns its latest version.
+ *
+ * tm-store/stays-inside. A statement of a handler runs in the transaction that changes its branch, or not at all. A
+ *     COMMIT of an ORM would keep writes that a retry repeats, and a ROLLBACK would lose those of earlier handlers.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
+import { transactionControlIn } from "../transaction-control.ts";
 import type { BranchStore, StoredBranch } from "./branch-store.ts";
 
 interface Connection {
@@ -16,12 +20,16 @@ interface Connection {
 interface Pool {
   connect(): Promise<Connection>;
   readonly query: Connection["query"];
+  readonly on?: Connection["on"];
+  readonly off?: Connection["off"];
 }
 
 /** The `connect` method of `pg` also has an overload with a callback. */
 type ConnectionOf<P extends Pool> = P["connect"] extends { (): Promise<infer C>; (callback: never): unknown }
   ? C
   : Awaited<ReturnType<P["connect"]>>;
+
+const ignore = (): void => undefined;
 
 const DEFAULT_TABLE = "tx_branch";
 const ENDED = "state in ('read-only', 'committed', 'rolled-back')";
@@ -45,6 +53,9 @@ export function postgresStore<P extends Pool>(
   const table = checked(options.table ?? DEFAULT_TABLE);
   if (typeof pool?.connect !== "function")
     throw new AlthingError("REQUEST_INVALID", "Cannot create a branch store: pass a pg.Pool");
+  // Sweeps leave an idle client in the pool. Without a listener, a restart of the server would end the process.
+  pool.off?.("error", ignore);
+  pool.on?.("error", ignore);
   const upsert = `insert into ${table} values ($1, $2, 0, $3) on conflict (xid) do update set xid = excluded.xid
     returning state, at_ms as "atMs", calls`;
   const save = `update ${table} set state = $2, at_ms = $3, calls = $4 where xid = $1 returning 1`;
@@ -52,7 +63,8 @@ export function postgresStore<P extends Pool>(
     update: (xid, change) =>
       inTransaction(pool, async (connection) => {
         const [row] = (await connection.query(upsert, [xid, "absent", ""])).rows as readonly StoredBranch[];
-        const after = await change(row?.calls === "" ? undefined : row, connection as ConnectionOf<P>);
+        const before = row?.calls === "" ? undefined : row;
+        const after = await guarded(connection, (db) => change(before, db as ConnectionOf<P>));
         if (after === undefined) return "rollback";
         // This also fails if a handler has caught the error of a statement, after which COMMIT would roll back.
         const { rows } = await connection.query(save, [xid, after.state, after.atMs, after.calls]);
@@ -75,13 +87,41 @@ export function postgresStore<P extends Pool>(
   };
 }
 
+/** The first argument of `query`: a text, a configuration, or a stream of `pg-query-stream`. */
+type Statement = string | { readonly text?: unknown; readonly cursor?: { readonly text?: unknown } } | undefined;
+
+/** tm-store/stays-inside. Fails after a refused statement, even if `work` has caught that error. */
+async function guarded<T>(connection: Connection, work: (db: Connection) => Promise<T>): Promise<T> {
+  let refusal: AlthingError | undefined;
+  const refused = (what: string, why: string): AlthingError =>
+    new AlthingError("REQUEST_INVALID", `Cannot run ${what}: ${why}`);
+  const query = (...args: Parameters<Connection["query"]>): unknown => {
+    const statement = args[0] as Statement;
+    const text = typeof statement === "string" ? statement : (statement?.text ?? statement?.cursor?.text);
+    const command = typeof text === "string" ? transactionControlIn(text) : undefined;
+    if (command !== undefined)
+      refusal ??= refused(command, "the participant begins and ends the transaction of a handler; use a SAVEPOINT");
+    if (refusal !== undefined) throw refusal;
+    return connection.query(...args);
+  };
+  // Kysely calls `release` after each statement
+  const get = (_: unknown, name: PropertyKey): unknown =>
+    name === "query" ? query : name === "release" ? ignore : Reflect.get(connection, name);
+  try {
+    const result = await work(new Proxy<Connection>(connection, { get }));
+    if (refusal !== undefined) throw refusal;
+    return result;
+  } finally {
+    refusal = refused("the statement", "its handler has ended. It was not sent; await every statement");
+  }
+}
+
 async function inTransaction(
   pool: Pool,
   work: (connection: Connection) => Promise<"commit" | "rollback">,
 ): Promise<void> {
   const connection = await pool.connect();
   // A connection that breaks between two statements must not end the process: the next statement fails too.
-  const ignore = (): void => undefined;
   connection.on?.("error", ignore);
   let isBroken = false;
   try {
