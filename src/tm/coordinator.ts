@@ -18,7 +18,7 @@ import type { Vote } from "./resource.ts";
 
 export type CoordinatorEvent =
   | { readonly type: "enlist"; readonly branch: number; readonly onePhase: boolean }
-  /** `needsRecord`: the decision must be logged even without two writers, because it carries an idempotency key. */
+  /** `needsRecord`: the decision must be logged even without two writers, as with an idempotency key. */
   | { readonly type: "worked"; readonly needsRecord: boolean }
   | { readonly type: "probed"; readonly readOnly: readonly number[] }
   | { readonly type: "voted"; readonly branch: number; readonly vote: Vote }

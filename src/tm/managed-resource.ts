@@ -2,7 +2,8 @@
  * A resource as the manager calls it: with an identity, a time limit for each call, and validated results.
  *
  * tm/same-database. A branch is confirmed only by a resource with the identity that the decision names. Another
- *     database of the same name has no witness, and would report the branch as rolled back.
+ *     database of the same name has no witness, and would report the branch as rolled back. A copy of a database
+ *     has the identity of the original, so among resources with one identity the name decides.
  */
 import { AlthingError } from "../base/errors.ts";
 import type { EndState, ResourceRecord } from "./log/records.ts";
@@ -17,6 +18,12 @@ const RECOVERED_MAX = 100_000;
 const states: readonly BranchState[] = ["committed", "committed-one-phase", "rolled-back", "mixed", "unknown"];
 
 export const endStateOf = (state: BranchState): EndState => (state === "committed-one-phase" ? "committed" : state);
+
+/** tm/same-database. The resource that can tell how a branch has ended, from the identity and name in the log. */
+export function ownerAmong(resources: readonly ManagedResource[], id: string, name: string): ManagedResource | undefined {
+  const candidates = resources.filter((resource) => resource.id === id);
+  return candidates.find((resource) => resource.name === name) ?? candidates[0];
+}
 
 export class ManagedResource {
   readonly name: string;

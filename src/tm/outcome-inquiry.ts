@@ -10,7 +10,7 @@ import { retryIdempotent } from "../database/retry-idempotent.ts";
 import { recordEnds } from "./log/branch-ends.ts";
 import type { LogTransaction } from "./log/log-rows.ts";
 import type { ResourceRecord } from "./log/records.ts";
-import type { ManagedResource } from "./managed-resource.ts";
+import { type ManagedResource, ownerAmong } from "./managed-resource.ts";
 import type { ManagerContext } from "./manager-settings.ts";
 import type { BranchState } from "./resource.ts";
 import { judge, type Outcome, outcomeOf } from "./verdict.ts";
@@ -24,9 +24,9 @@ export async function inquire(
   const { rows } = context;
   const facts = await rows.facts(rows.db, txId);
   if (outcomeOf(facts) !== "unknown" || judge(facts).basis !== "presumed") return outcomeOf(facts);
-  const ask = async ({ id, onePhase }: ResourceRecord, branch: number): Promise<BranchState | undefined> => {
+  const ask = async ({ id, name, onePhase }: ResourceRecord, branch: number): Promise<BranchState | undefined> => {
     if (!onePhase) return "rolled-back";
-    const managed = resources.find((resource) => resource.id === id); // tm/same-database
+    const managed = ownerAmong(resources, id, name);
     if (managed === undefined) return undefined;
     const state = await managed
       .finish("rollback", formatXid(txId, branch))

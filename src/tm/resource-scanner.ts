@@ -23,7 +23,7 @@ import {
   shortened,
 } from "./log/records.ts";
 import { prunableRanges } from "./log/retention.ts";
-import { endStateOf, type ManagedResource } from "./managed-resource.ts";
+import { endStateOf, type ManagedResource, ownerAmong } from "./managed-resource.ts";
 import type { ManagerContext } from "./manager-settings.ts";
 import type { PreparedBranch } from "./resource.ts";
 import { judge } from "./verdict.ts";
@@ -97,8 +97,7 @@ export class ResourceScanner {
       const { error, branches } = await this.scan(false);
       const hasFailed = error !== undefined || branches.some((branch) => branch.error !== undefined);
       this.#failures = hasFailed ? this.#failures + 1 : 0;
-      // The witnesses are an operator's evidence for the branches that the log does not know
-      if (!hasFailed && branches.every(({ verdict }) => verdict !== "unknown")) await this.#prune();
+      if (!hasFailed) await this.#prune();
     } catch (error) {
       if (error instanceof AssertionError) throw error;
       this.#failures++;
@@ -171,13 +170,15 @@ export class ResourceScanner {
   /** Repeats the commit of unconfirmed branches. Most have committed, and the witness says so. */
   async #confirmDecisions(): Promise<void> {
     const { rows } = this.#context;
-    const { id, name: resource } = this.#managed;
+    const { name: resource } = this.#managed;
+    const isOwn = (one: BranchRecord): boolean =>
+      ownerAmong(this.#host.resources, one.resourceId, one.resource) === this.#managed;
     const unconfirmed: { readonly txId: string; readonly branch: number; readonly epoch: string }[] = [];
     for await (const { name: txId, record } of rows.records(rows.db, ["decision"], isDecisionRecord)) {
       const epoch = parseTxId(txId)?.epoch;
       if (epoch === undefined || this.#host.isRunning(txId)) continue;
-      for (const { branch, resourceId, state } of record.branches)
-        if (resourceId === id && state === undefined) unconfirmed.push({ txId, branch, epoch }); // tm/same-database
+      for (const { branch, state } of record.branches.filter(isOwn))
+        if (state === undefined) unconfirmed.push({ txId, branch, epoch });
     }
     const live = new Set(unconfirmed.length === 0 ? [] : (await rows.sessions.scan()).sessions.map((one) => one.id));
     const due = unconfirmed.filter(({ txId, epoch }) => !live.has(epoch) || this.#unconfirmed.has(txId));
@@ -234,6 +235,9 @@ export class ResourceScanner {
     const { rows, clock } = this.#context;
     if (this.#managed.resource.prune === undefined || clock.monotonicMs() < this.#prunedAtMs + REFRESH_MS) return;
     this.#prunedAtMs = clock.monotonicMs();
+    // An operator resolves an orphan from the witnesses of its sibling branches, which are in other resources
+    for await (const { record } of rows.records(rows.db, ["resource"], isResourceScan))
+      if (record.branches.some(({ verdict }) => verdict === "unknown")) return;
     const ranges = await prunableRanges(rows, this.#host.log());
     try {
       for (const range of ranges) if (!this.#pruned.has(range.from + range.to)) await this.#managed.prune(range);

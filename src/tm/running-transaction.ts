@@ -106,6 +106,8 @@ export class RunningTransaction {
 
   async #work<R extends Resources>(work: (tx: Transaction<R>) => unknown): Promise<void> {
     const { txId, key } = this.#plan;
+    const { clock, retentionMs } = this.#context;
+    const startMs = clock.monotonicMs();
     const use = (name: string): Promise<never> => this.#use(name) as Promise<never>; // typed by `Transaction<R>`
     try {
       this.#value = await work({ id: txId, signal: this.#aborted.signal, use });
@@ -116,8 +118,10 @@ export class RunningTransaction {
       this.#fail(error);
     }
     // The timer of the deadline is late if the function has blocked the event loop
-    if (this.#context.clock.monotonicMs() >= this.#plan.deadlineMs) this.abort("timeout");
-    this.#step({ type: "worked", needsRecord: key !== undefined });
+    if (clock.monotonicMs() >= this.#plan.deadlineMs) this.abort("timeout");
+    // tm/ask-witnesses: a witness that forbids a one-phase commit lasts only for the retention
+    const isOld = clock.monotonicMs() - startMs >= retentionMs;
+    this.#step({ type: "worked", needsRecord: key !== undefined || isOld });
   }
 
   #use(name: string): Promise<unknown> {
@@ -228,9 +232,17 @@ export class RunningTransaction {
       this.#lastError = cause;
       this.#failure = { error: new TransactionAborted(txId, "commit-failed", { resource: managed.name, cause }) };
     }
+    let state: EndState | undefined;
     const settle = async (): Promise<Decision | "unknown"> => {
-      const state = endStateOf(await managed.finish("rollback", xid));
-      if (state !== "rolled-back") return state === "committed" ? "commit" : "unknown";
+      state ??= endStateOf(await managed.finish("rollback", xid));
+      if (state === "committed") return "commit";
+      if (state !== "rolled-back") {
+        // tm/heuristic-kept
+        const branches = [{ branch: managed.branch, resource: managed.name, state }];
+        const heuristic = await recordEnds(this.#context, { txId, decision: "abort", branches, isComplete: true });
+        if (heuristic !== undefined) this.#reply.reject(new TransactionHeuristic(txId, heuristic));
+        return "unknown";
+      }
       if (epoch.session.isValid) return "abort";
       // tm/no-guess: the witness may have been pruned while this process was suspended
       const { verdict } = judge(await rows.facts(rows.db, txId));

@@ -71,8 +71,7 @@ export const tmMutants: readonly Mutant[] = [
     "resources-matched-by-name",
     "tm/same-database",
     "another database of the same name reports a prepared branch as rolled back",
-    edit("resource-scanner.ts", "const { branch, resourceId, state } of", "const { branch, resource: name, state } of"),
-    edit("resource-scanner.ts", "resourceId === id &&", "name === resource &&"),
+    edit("managed-resource.ts", "resource.id === id", "resource.name === name"),
   ),
   mutant(
     "key-not-checked-at-the-decision",

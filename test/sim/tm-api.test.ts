@@ -117,6 +117,13 @@ describe("tm.run()", () => {
     expect(await world.until(member.tm.inDoubt())).toMatchObject([{ state: "heuristic" }]);
   });
 
+  it("tm/heuristic-kept: records a one-phase commit that has ended in part", async () => {
+    const commitOnePhase = () => Promise.reject(new Error("lost"));
+    const { world, member, run } = await withResource({ identify: () => "odd", commitOnePhase, rollback: () => "mixed" });
+    await expect(world.until(run({ writes: [] }))).rejects.toThrow(/odd: mixed.*tx forget/);
+    expect(await world.until(member.tm.inDoubt())).toMatchObject([{ state: "heuristic" }]);
+  });
+
   it.each([new Map(), "x".repeat(256_000)].map((value) => [value]))(
     "aborts a transaction whose value cannot be stored with its key (%#)",
     async (value) => {

@@ -296,6 +296,50 @@ describe("tm/no-guess", () => {
     world.check();
   });
 
+  it("tm/same-database: a copy of a database does not speak for the original", async () => {
+    const world = new TmWorld();
+    const databases = { copy: new ModelDatabase(world.a.id), a: world.a, b: world.b };
+    const [first, second] = [await world.start(databases), await world.start(databases)];
+    world.inject({ at: "before log ended", type: "death" });
+    const calls = [world.transfer(first, { writes: ["a"] }), world.transfer(first)];
+    await world.pass(6_000);
+    for (const call of calls) expect(await world.outcome(second, call)).toBe("committed");
+    world.check();
+  });
+
+  it("keeps the witnesses of all resources while one has an orphan", async () => {
+    const world = new TmWorld();
+    const coordinator = await world.start(undefined, MINUTE);
+    const restore = await world.backup();
+    world.inject({ at: "before commit b", type: "loss" }, { at: "after commit a", type: "death" });
+    const call = world.transfer(coordinator);
+    await world.pass(100);
+    await restore();
+    const member = await world.start(undefined, MINUTE);
+    await world.pass(140_000);
+    expect([world.a.witnesses.size, world.b.prepared.length]).toEqual([1, 1]);
+    await world.until(member.tm.resolve(idOf(call), "commit", operator));
+    await world.within(80_000, "the witnesses are pruned", () => world.a.witnesses.size === 0);
+  });
+
+  it("a zombie does not commit in one phase after the witness of its abort was pruned", async () => {
+    const world = new TmWorld();
+    const [zombie, other] = [await world.start(undefined, MINUTE), await world.start(undefined, MINUTE)];
+    world.inject({ at: "after begin a", type: "pause", forMs: 140_000 });
+    const call = world.transfer(zombie, { writes: ["a"], timeoutMs: 200_000 });
+    await world.pass(100);
+    const branches = [...world.a.branches];
+    await world.pass(5_000);
+    expect(await world.outcome(other, call)).toBe("aborted");
+    // In a real database the branch stays open, and only the witness forbids its commit
+    for (const [xid, branch] of branches) world.a.branches.set(xid, branch);
+    await world.pass(134_000);
+    expect(world.a.witnesses.size).toBe(0);
+    await expect(world.until(call.result)).rejects.toMatchObject({ reason: "fenced" });
+    expect(world.points).not.toContain("before commit-one-phase a");
+    world.check();
+  });
+
   it("a zombie that resumes after its witness was pruned does not report an abort", async () => {
     const world = new TmWorld();
     const [zombie] = [await world.start(undefined, MINUTE), await world.start(undefined, MINUTE)];

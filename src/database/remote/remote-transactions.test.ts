@@ -179,6 +179,20 @@ describe("RemoteTransactions", () => {
     expect(await cluster.until(db.get("n"))).toBe(1);
   });
 
+  it("remote-txn/unknown-commit: an error for the repeated call does not prove that the first one failed", async () => {
+    const { cluster, db, link } = siteOf();
+    const send = link.send.bind(link);
+    link.send = async (node, bytes) => {
+      const { action, isRetry } = decodeCall(bytes);
+      if (isRetry) throw new AlthingError("UNAUTHENTICATED", "The token has expired");
+      const response = await send(node, bytes);
+      if (action.type === "commit") throw new AlthingError("OUTCOME_UNKNOWN", "The connection was lost");
+      return response;
+    };
+    expect(await cluster.failureOf(db.put("n", 1))).toMatchObject({ code: "OUTCOME_UNKNOWN" });
+    expect(await cluster.until(db.get("n"))).toBe(1);
+  });
+
   it("keeps the transaction of a slow function open with heartbeats; without them the node rolls it back", async () => {
     const site = siteOf();
     const { cluster, db, link } = site;

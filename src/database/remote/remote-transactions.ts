@@ -6,7 +6,8 @@
  *
  * remote-txn/sequential. All calls of a transaction go to one node, sequentially.
  * remote-txn/unknown-commit. A commit without a response is `unknown` if the node may have executed it. It has
- *     certainly not happened if the node was unreachable or shutting down.
+ *     certainly not happened if the node was unreachable or shutting down. An error for the resent call, such as an
+ *     expired token, says nothing about the first one.
  * remote-txn/first-call-failover. Only the first call may fail over. Later ones go to the node with the transaction.
  * remote-txn/single-read. A transaction with a single read is one call: the node keeps no state, and nothing to end.
  *
@@ -241,7 +242,7 @@ class RemoteTransaction implements PlainTransaction {
         else if (hasCode(error, "OUTCOME_UNKNOWN") || (mayHaveRun && hasCode(error, "GROUP_OVERLOADED"))) {
           mayHaveRun = true;
           if (!this.#isEnded && (await resends.wait())) continue;
-        } else if (!canFailOver(error, number)) throw error;
+        } else if (!canFailOver(error, number) && !(mayHaveRun && action.type === "commit")) throw error;
         if (hasCode(error, "GROUP_NO_LEADER")) nodeError = error;
         this.#nodes.avoid(this.#node);
         if (mayHaveRun) return "unknown";
