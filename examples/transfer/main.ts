@@ -11,13 +11,15 @@ import { connect } from "../../src/client.ts"; // "althing/client"
 import { PostgresServer } from "../../src/host/postgres/testing/postgres-server.ts";
 import { startMariadb } from "../../src/saga/participant/testing/mariadb-server.ts";
 import { openTransactionManager } from "../../src/two-phase-commit.ts"; // "althing/two-phase-commit"
+import { until } from "../../test/e2e/lib/until.ts";
 import { openBanks, transfer } from "./transfer.ts";
 
 /** Transfers 30, and dies when the decision is durable and no database has committed yet. */
 async function coordinate(cluster: string, postgresUrl: string, mariadbUrl: string): Promise<void> {
   const { resources } = openBanks(postgresUrl, mariadbUrl);
   for (const resource of Object.values(resources)) resource.commit = () => void process.kill(process.pid, "SIGKILL");
-  await transfer(await openTransactionManager({ resources, log: await connect(cluster) }), "Zoë", 30);
+  const log = await until("the node", 60_000, () => connect(cluster).catch(() => undefined));
+  await transfer(await openTransactionManager({ resources, log }), "Zoë", 30);
 }
 
 async function main(): Promise<void> {
