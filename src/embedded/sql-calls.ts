@@ -14,7 +14,7 @@ export function sqlClient(port: PortCaller<SqlCallName>): SqlService {
       decodeData<SqlResponse>(
         await port.call("runSql", encodeData(request), signal === undefined ? undefined : { signal }),
       ),
-    open: async () => decodeData<number>(await port.call("openSql", encodeData(null))),
+    open: async (_, isUrgent = false) => decodeData<number>(await port.call("openSql", encodeData(isUrgent))),
     close: async (session) => void (await port.call("closeSql", encodeData(session))),
   };
 }
@@ -25,8 +25,8 @@ export function sqlHandlers(service: SqlService): CallHandlers<SqlCallName> {
     runSql: (body, call) => {
       service.run(decodeData<SqlRequest>(body), call.options?.signal).then(encodeData).then(call.respond, call.fail);
     },
-    openSql: (_, call) => {
-      service.open().then(encodeData).then(call.respond, call.fail);
+    openSql: (body, call) => {
+      service.open(undefined, decodeData<boolean>(body)).then(encodeData).then(call.respond, call.fail);
     },
     closeSql: (body, call) => {
       service

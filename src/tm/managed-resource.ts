@@ -20,7 +20,11 @@ const states: readonly BranchState[] = ["committed", "committed-one-phase", "rol
 export const endStateOf = (state: BranchState): EndState => (state === "committed-one-phase" ? "committed" : state);
 
 /** tm/same-database. The resource that can tell how a branch has ended, from the identity and name in the log. */
-export function ownerAmong(resources: readonly ManagedResource[], id: string, name: string): ManagedResource | undefined {
+export function ownerAmong(
+  resources: readonly ManagedResource[],
+  id: string,
+  name: string,
+): ManagedResource | undefined {
   const candidates = resources.filter((resource) => resource.id === id);
   return candidates.find((resource) => resource.name === name) ?? candidates[0];
 }

@@ -119,7 +119,11 @@ describe("tm.run()", () => {
 
   it("tm/heuristic-kept: records a one-phase commit that has ended in part", async () => {
     const commitOnePhase = () => Promise.reject(new Error("lost"));
-    const { world, member, run } = await withResource({ identify: () => "odd", commitOnePhase, rollback: () => "mixed" });
+    const { world, member, run } = await withResource({
+      identify: () => "odd",
+      commitOnePhase,
+      rollback: () => "mixed",
+    });
     await expect(world.until(run({ writes: [] }))).rejects.toThrow(/odd: mixed.*tx forget/);
     expect(await world.until(member.tm.inDoubt())).toMatchObject([{ state: "heuristic" }]);
   });

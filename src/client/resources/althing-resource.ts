@@ -17,8 +17,8 @@ export function althingResource(sql: Sql, options?: SqlResourceOptions): Resourc
   const internals = sqlInternals.get(sql);
   if (internals === undefined)
     throw invalidArgument("althingResource needs the sql of a node or client, outside a transaction");
-  const connect = async (): Promise<Connection<Sql>> =>
-    new AlthingConnection(internals, await internals.service.open());
+  const connect = async (isUrgent: boolean): Promise<Connection<Sql>> =>
+    new AlthingConnection(internals, await internals.service.open(undefined, isUrgent));
   return new SqlResource("althing", connect, new PostgresDialect(settings), settings);
 }
 

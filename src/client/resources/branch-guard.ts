@@ -34,7 +34,9 @@ export class BranchGuard {
       const why = "its transaction has ended. It was not sent; await every statement inside the function of tm.run";
       return new AlthingError("REQUEST_INVALID", `Cannot run the statement: ${why}`, { details: { reason: "ended" } });
     }
-    const command = typeof script === "string" ? transactionControlIn(script) : undefined;
+    if (typeof script !== "string") return this.failure;
+    this.hasWritten ||= /\bpg_notify\s*\(/i.test(script); // like NOTIFY, but with the tag SELECT
+    const command = transactionControlIn(script);
     return command === undefined ? this.failure : this.rejectControl(command);
   }
 

@@ -33,6 +33,7 @@ export const errno = {
   deadlock: 1213,
   unknownXid: 1397,
   wrongXaState: 1399,
+  outsideXa: 1400,
   rolledBack: 1402,
 } as const;
 
@@ -135,7 +136,20 @@ export class MysqlDialect implements Dialect {
     await connection.run(`XA ROLLBACK ${this.#name(xid)}`);
   }
 
+  /** With autocommit off, MariaDB refuses to finish the branch of another session. */
   async finish(connection: Connection, xid: Xid, decision: Decision): Promise<boolean> {
+    try {
+      return await this.#finish(connection, xid, decision);
+    } catch (error) {
+      if (fieldOf(error, "errno") !== errno.outsideXa) throw error;
+      await connection.run("SET @althing_autocommit = @@session.autocommit, autocommit = 1");
+      const isFinished = await this.#finish(connection, xid, decision);
+      await connection.run("SET autocommit = @althing_autocommit");
+      return isFinished;
+    }
+  }
+
+  async #finish(connection: Connection, xid: Xid, decision: Decision): Promise<boolean> {
     try {
       await connection.run(`XA ${decision === "commit" ? "COMMIT" : "ROLLBACK"} ${this.#name(xid)}`);
       return true;

@@ -3,6 +3,7 @@
  * Source  the documentation of mysql2: "Using Connection Pools" and "Promise Wrappers".
  */
 import type { Resource } from "../../tm/resource.ts";
+import { SPARE_CONNECTIONS } from "../sql/sql-service.ts";
 import type { BranchGuard } from "./branch-guard.ts";
 import {
   type Connection,
@@ -43,7 +44,20 @@ interface CoreConnection {
   off(event: "error", listener: (error: Error) => void): unknown;
 }
 
-type WrappingPool = MysqlPool<{ readonly connection: CoreConnection }>;
+interface WrappingPool extends MysqlPool<{ readonly connection: CoreConnection }> {
+  readonly pool?: Partial<CorePool>;
+}
+
+/** The part of a pool with callbacks that spare connections need. A pool of a cluster lacks it, and has none. */
+interface CorePool {
+  readonly config: { readonly connectionLimit: number; readonly connectionConfig: object };
+  /** mysql2 has no public counters. */
+  readonly _allConnections: { readonly length: number };
+  readonly _freeConnections: { readonly length: number };
+  promise(): WrappingPool;
+  on(event: "connection", listener: (connection: unknown) => void): unknown;
+  emit(event: "connection", connection: unknown): unknown;
+}
 
 /**
  * A MariaDB or MySQL database behind a pool of the `mysql2` package. `tx.use` returns the pool's `PoolConnection`: with
@@ -60,23 +74,54 @@ export function mysqlResource(
     throw invalidArgument("mysqlResource needs a pool of mysql2, not a connection or a URL");
   const hasCallbacks = "promise" in pool;
   const promises = (hasCallbacks ? pool.promise() : pool) as WrappingPool; // as mysql2 documents it
-  const connect = async (): Promise<Connection> =>
-    new MysqlConnection((await promises.getConnection()).connection, hasCallbacks);
+  let spare: WrappingPool | undefined;
+  const connectSpare = async (full: CorePool): ReturnType<WrappingPool["getConnection"]> => {
+    spare ??= sparePoolOf(full);
+    return await spare.getConnection();
+  };
+  const connect = async (isUrgent: boolean): Promise<Connection> => {
+    const full = isUrgent ? asFull(promises.pool) : undefined;
+    const extra = full && (await connectSpare(full).catch(() => undefined)); // the server may have none left
+    const { connection } = extra ?? (await promises.getConnection());
+    return new MysqlConnection(connection, hasCallbacks, extra !== undefined);
+  };
   return new SqlResource("mysql", connect, new MysqlDialect(settings), settings);
+}
+
+/** Returns the pool if the next caller would have to wait for another one's connection. */
+function asFull(pool: Partial<CorePool> = {}): CorePool | undefined {
+  const limit = pool.config?.connectionLimit ?? 0;
+  const used = (pool._allConnections?.length ?? 0) - (pool._freeConnections?.length ?? 0);
+  return limit > 0 && used >= limit ? (pool as CorePool) : undefined;
+}
+
+/** resource/spare-connection. Its connections are closed after one use, so nobody has to end it. */
+function sparePoolOf(pool: CorePool): WrappingPool {
+  const settings = pool.config.connectionConfig;
+  const connectionConfig: unknown = Object.create(
+    Reflect.getPrototypeOf(settings),
+    Object.getOwnPropertyDescriptors(settings),
+  );
+  const config = { connectionConfig, connectionLimit: SPARE_CONNECTIONS, waitForConnections: true };
+  const spare = Reflect.construct(pool.constructor, [{ config }]) as CorePool;
+  spare.on("connection", (connection) => pool.emit("connection", connection));
+  return spare.promise();
 }
 
 class MysqlConnection implements Connection {
   cleanup: readonly string[] = [];
   readonly #core: CoreConnection;
   readonly #hasCallbacks: boolean;
+  readonly #isSpare: boolean;
   #loss: Error | undefined;
   readonly #onError = (error: Error): void => {
     this.#loss ??= error;
   };
 
-  constructor(core: CoreConnection, hasCallbacks: boolean) {
+  constructor(core: CoreConnection, hasCallbacks: boolean, isSpare: boolean) {
     this.#core = core;
     this.#hasCallbacks = hasCallbacks;
+    this.#isSpare = isSpare;
     core.on("error", this.#onError);
   }
 
@@ -122,6 +167,7 @@ class MysqlConnection implements Connection {
   }
 
   release(): void {
+    if (this.#isSpare) return this.destroy();
     this.#core.off("error", this.#onError);
     this.#core.release();
   }

@@ -131,7 +131,25 @@ export class PostgresDialect implements Dialect {
     await connection.run("ROLLBACK");
   }
 
+  /** A branch that has run SET ROLE belongs to that role, and its members cannot finish it as themselves. */
   async finish(connection: Connection, xid: Xid, decision: Decision): Promise<boolean> {
+    try {
+      return await this.#finish(connection, xid, decision);
+    } catch (error) {
+      if (fieldOf(error, "code") !== "42501") throw error;
+      const { rows } = await connection.run(
+        `SELECT quote_ident(owner), quote_ident(current_setting('role')) FROM pg_prepared_xacts WHERE gid = ${literal(xid)}`,
+      );
+      const [owner, role] = rows[0] ?? [];
+      if (owner === undefined) return false;
+      await connection.run(`SET ROLE ${owner}`).catch(() => Promise.reject(error));
+      const isFinished = await this.#finish(connection, xid, decision);
+      await connection.run(`SET ROLE ${role}`);
+      return isFinished;
+    }
+  }
+
+  async #finish(connection: Connection, xid: Xid, decision: Decision): Promise<boolean> {
     const statement = `${decision === "commit" ? "COMMIT" : "ROLLBACK"} PREPARED ${literal(xid)}`;
     try {
       checkTag(await connection.run(statement), statement);

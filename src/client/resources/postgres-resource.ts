@@ -3,6 +3,7 @@
  * Source  the documentation of node-postgres: "pg.Pool" and "pg.Client".
  */
 import type { Resource } from "../../tm/resource.ts";
+import { SPARE_CONNECTIONS } from "../sql/sql-service.ts";
 import type { BranchGuard } from "./branch-guard.ts";
 import { type Connection, invalidArgument, type Result, type SqlResourceOptions, settingsOf } from "./dialect.ts";
 import { PostgresDialect } from "./postgres-dialect.ts";
@@ -46,8 +47,46 @@ export function postgresResource<Client>(pool: PostgresPool<Client>, options?: S
   // Scans leave an idle client in the pool. Without a listener, a restart of the server would end the process.
   if (!guardedPools.has(pool)) pool.on("error", ignore);
   guardedPools.add(pool);
-  const connect = async (): Promise<Connection<Client>> => new PgConnection((await pool.connect()) as PgClient);
+  let spare: PgPool | undefined;
+  const connectSpare = async (full: PgPool): Promise<unknown> => {
+    spare ??= sparePoolOf(full);
+    return await spare.connect();
+  };
+  const connect = async (isUrgent: boolean): Promise<Connection<Client>> => {
+    const full = isUrgent ? asFull(pool) : undefined;
+    const client = full && (await connectSpare(full).catch(ignore)); // the server may have none left
+    return new PgConnection((client ?? (await pool.connect())) as PgClient);
+  };
   return new SqlResource("postgres", connect, new PostgresDialect(settings), settings);
+}
+
+/** The part of `pg.Pool` that spare connections need. A wrapper of a pool may lack it, and then has none. */
+interface PgPool {
+  readonly options: { readonly max: number; readonly password?: unknown };
+  readonly totalCount: number;
+  readonly idleCount: number;
+  readonly waitingCount: number;
+  connect(): Promise<unknown>;
+  on(event: "connect" | "error", listener: (client: unknown) => void): unknown;
+  emit(event: "connect", client: unknown): unknown;
+}
+
+/** Returns the pool if the next caller would have to wait for another one's connection. */
+function asFull(pool: object): PgPool | undefined {
+  const { options, totalCount = 0, idleCount = 0, waitingCount = 0 } = pool as Partial<PgPool>;
+  return options !== undefined && totalCount - idleCount + waitingCount >= options.max ? (pool as PgPool) : undefined;
+}
+
+/** resource/spare-connection. It keeps no idle client, so nobody has to end it. */
+function sparePoolOf(pool: PgPool): PgPool {
+  const { options } = pool;
+  const { password } = options; // not enumerable
+  const spare = Reflect.construct(pool.constructor, [
+    { ...options, password, max: SPARE_CONNECTIONS, maxUses: 1 },
+  ]) as PgPool;
+  spare.on("connect", (client) => pool.emit("connect", client));
+  spare.on("error", ignore);
+  return spare;
 }
 
 /** The application may have installed type parsers. */

@@ -7,6 +7,8 @@
  *     `forbidden`, so that a PREPARE that is still in the network fails on the primary key.
  * resource/keeps-connection. A branch keeps its connection until it has ended. Otherwise transactions that wait for its
  *     locks could take every connection of the pool, and MariaDB would not let another connection finish it.
+ * resource/spare-connection. Recovery does not queue for a full pool, whose connections may all wait for the locks of the
+ *     branch that it must finish. It opens a connection with the pool's settings, and closes it afterwards.
  * resource/clean-release. A connection returns to the pool only after the server has confirmed that it is outside a
  *     transaction. Any other connection is closed.
  */
@@ -36,6 +38,9 @@ const states: Readonly<Record<string, BranchState>> = {
   forbidden: "rolled-back",
 } satisfies Record<Witness, BranchState>;
 
+/** `isUrgent`: resource/spare-connection. */
+type Connect<Client> = (isUrgent: boolean) => Promise<Connection<Client>>;
+
 /** A branch whose connection this process holds. */
 interface Branch<Client> {
   readonly guard: BranchGuard;
@@ -49,14 +54,14 @@ interface Branch<Client> {
 
 export class SqlResource<Client> implements Resource<Client> {
   readonly kind: string;
-  readonly #connect: () => Promise<Connection<Client>>;
+  readonly #connect: Connect<Client>;
   readonly #dialect: Dialect;
   readonly #settings: Settings;
   readonly #branches = new Map<Xid, Branch<Client>>();
   /** The branches that wait for a connection. */
   readonly #waiting = new Set<Xid>();
 
-  constructor(kind: string, connect: () => Promise<Connection<Client>>, dialect: Dialect, settings: Settings) {
+  constructor(kind: string, connect: Connect<Client>, dialect: Dialect, settings: Settings) {
     this.kind = kind;
     this.#connect = connect;
     this.#dialect = dialect;
@@ -75,7 +80,7 @@ export class SqlResource<Client> implements Resource<Client> {
 
   async begin(xid: Xid, { signal, timeoutMs }: BeginOptions): Promise<Client> {
     this.#waiting.add(xid); // if this call fails, the rollback that follows removes it
-    const connection = await this.#acquire(signal);
+    const connection = await this.#acquire(signal, false);
     if (!this.#waiting.delete(xid)) {
       connection.release();
       throw ended();
@@ -229,7 +234,7 @@ export class SqlResource<Client> implements Resource<Client> {
   }
 
   async #borrow<T>(signal: AbortSignal, work: (connection: Connection) => Promise<T>): Promise<T> {
-    const connection = await this.#acquire(signal);
+    const connection = await this.#acquire(signal, true);
     try {
       const result = await abortable(work(connection), signal);
       release(connection);
@@ -240,9 +245,9 @@ export class SqlResource<Client> implements Resource<Client> {
     }
   }
 
-  async #acquire(signal: AbortSignal): Promise<Connection<Client>> {
+  async #acquire(signal: AbortSignal, isUrgent: boolean): Promise<Connection<Client>> {
     signal.throwIfAborted();
-    const connecting = this.#connect();
+    const connecting = this.#connect(isUrgent);
     try {
       return await abortable(connecting, signal);
     } catch (error) {

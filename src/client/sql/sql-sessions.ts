@@ -6,7 +6,7 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import { SqlError } from "../../sql/sql-error.ts";
-import type { SqlRequest, SqlResponse, SqlService } from "./sql-service.ts";
+import { SPARE_CONNECTIONS, type SqlRequest, type SqlResponse, type SqlService } from "./sql-service.ts";
 
 /** One session of a SQL server. */
 export interface SqlConnection {
@@ -21,7 +21,7 @@ export interface SqlConnection {
 }
 
 /** Further callers wait for a connection. */
-const CONNECTIONS_MAX = 64;
+export const CONNECTIONS_MAX = 64;
 
 /** The connection of a transaction. */
 interface Reserved {
@@ -33,10 +33,13 @@ interface Reserved {
   isBackground?: boolean;
 }
 
+type Waiter = (connection: SqlConnection | Promise<SqlConnection>) => void;
+
 export class SqlSessions implements SqlService {
   readonly #connect: (signal?: AbortSignal) => Promise<SqlConnection>;
   readonly #idle: SqlConnection[] = [];
-  readonly #waiting: ((connection: SqlConnection | Promise<SqlConnection>) => void)[] = [];
+  readonly #waiting: Waiter[] = [];
+  readonly #urgent: Waiter[] = [];
   readonly #reserved = new Map<number, Reserved>();
   #count = 0;
   #lastId = 0;
@@ -47,9 +50,10 @@ export class SqlSessions implements SqlService {
     this.#connect = connect;
   }
 
-  async open(signal?: AbortSignal): Promise<number> {
+  async open(signal?: AbortSignal, isUrgent = false): Promise<number> {
     const number = ++this.#lastId;
-    this.#reserved.set(number, { connection: await this.#acquire(signal), last: Promise.resolve(), hasBegun: false });
+    const connection = await this.#acquire(signal, isUrgent);
+    this.#reserved.set(number, { connection, last: Promise.resolve(), hasBegun: false });
     return number;
   }
 
@@ -80,7 +84,7 @@ export class SqlSessions implements SqlService {
   /** New statements and transactions fail with CLOSED. Running ones finish before their connections close. */
   async end(): Promise<void> {
     this.#isClosed = true;
-    for (const resolve of this.#waiting.splice(0)) resolve(this.#acquire());
+    for (const resolve of [...this.#urgent.splice(0), ...this.#waiting.splice(0)]) resolve(this.#acquire());
     for (const [number, { isBackground }] of this.#reserved) if (isBackground === true) void this.close(number);
     await Promise.all(this.#idle.splice(0).map((connection) => connection.close()));
   }
@@ -98,19 +102,20 @@ export class SqlSessions implements SqlService {
     }
   }
 
-  async #acquire(signal?: AbortSignal): Promise<SqlConnection> {
+  async #acquire(signal?: AbortSignal, isUrgent = false): Promise<SqlConnection> {
     if (this.#isClosed) throw new AlthingError("CLOSED", "Cannot run the statement: close() was called");
     for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
       if (!idle.isBroken) return idle;
       this.#discard(idle);
     }
-    if (this.#count >= CONNECTIONS_MAX) return await new Promise((resolve) => this.#waiting.push(resolve));
+    if (this.#count >= CONNECTIONS_MAX + (isUrgent ? SPARE_CONNECTIONS : 0))
+      return await new Promise((resolve) => (isUrgent ? this.#urgent : this.#waiting).push(resolve));
     this.#count++;
     try {
       return await this.#connect(signal);
     } catch (error) {
       this.#count--;
-      this.#waiting.shift()?.(this.#acquire());
+      this.#refill();
       throw error;
     }
   }
@@ -119,12 +124,19 @@ export class SqlSessions implements SqlService {
   async #release(connection: SqlConnection): Promise<void> {
     if (connection.inTransaction && !connection.isBroken)
       await connection.run({ text: "ROLLBACK", parameters: undefined }).catch(() => undefined);
-    const next = this.#waiting.shift();
-    if (connection.inTransaction || connection.isBroken || this.#isClosed) {
+    if (connection.inTransaction || connection.isBroken || this.#isClosed || this.#count > CONNECTIONS_MAX) {
       this.#discard(connection);
-      next?.(this.#acquire());
-    } else if (next === undefined) this.#idle.push(connection);
+      return this.#refill();
+    }
+    const next = this.#urgent.shift() ?? this.#waiting.shift();
+    if (next === undefined) this.#idle.push(connection);
     else next(connection);
+  }
+
+  /** Lets the next caller replace a connection that is gone. */
+  #refill(): void {
+    if (this.#urgent.length > 0) this.#urgent.shift()?.(this.#acquire(undefined, true));
+    else if (this.#count < CONNECTIONS_MAX) this.#waiting.shift()?.(this.#acquire());
   }
 
   #discard(connection: SqlConnection): void {

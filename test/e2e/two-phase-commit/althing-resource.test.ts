@@ -2,6 +2,9 @@
 import pg from "pg";
 import { afterAll, expect, test } from "vitest";
 import { start } from "../../../src/althing.ts";
+import { sqlInternals } from "../../../src/client/sql/sql.ts";
+import { SPARE_CONNECTIONS } from "../../../src/client/sql/sql-service.ts";
+import { CONNECTIONS_MAX } from "../../../src/client/sql/sql-sessions.ts";
 import { connect } from "../../../src/client.ts";
 import { formatXid } from "../../../src/tm/xid.ts";
 import {
@@ -87,6 +90,19 @@ test("another resource finishes a prepared branch, and forbids a late one", asyn
   expect(await notesLike("d")).toEqual(["d prepared"]);
   await other.prune({ from: prepared, to: late }, call);
   expect(await node.sql`select xid from althing_witness where strpos(xid, ${txId}) > 0`).toEqual([{ xid: late }]);
+});
+
+test.each(["embedded", "remote"] as const)("resource/spare-connection: %s scans with a full pool", async (name) => {
+  const { service } = sqlInternals.get({ embedded: node, remote: client }[name].sql) ?? expect.unreachable();
+  const sessions = await Promise.all(Array.from({ length: CONNECTIONS_MAX }, () => service.open()));
+  const waiting = service.open();
+  try {
+    for (let scans = 0; scans <= SPARE_CONNECTIONS; scans++)
+      expect(await resources[name].recover({ signal: AbortSignal.timeout(30_000) })).toEqual([]);
+  } finally {
+    await Promise.all(sessions.map((session) => service.close(session)));
+    await service.close(await waiting);
+  }
 });
 
 test("invalid arguments are rejected", async () => {

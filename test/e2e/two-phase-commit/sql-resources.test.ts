@@ -127,6 +127,20 @@ function eachDatabase(name: BankName): void {
     expect(await { postgres, mariadb }[name].query(show)).toEqual(await banks[name].query(show));
   });
 
+  test("resource/spare-connection: a branch is finished while the whole pool waits for its lock", async () => {
+    await using owner = await direct(banks[name].url);
+    await using other = await direct(banks[name].url, { connections: 2 });
+    const { xid, account } = await depositIn(owner);
+    await owner.prepare(xid, call);
+    owner.detach(xid);
+    const blocked = Promise.all([1, 2, 3].map(() => other.query(deposit(account))));
+    const bounded = { signal: AbortSignal.timeout(30_000) };
+    expect([...(await other.recover(bounded))]).toMatchObject([{ xid }]);
+    expect(await other.commit(xid, bounded)).toBe("committed");
+    await blocked;
+    await expectBalance(name, account, 4);
+  });
+
   test("resource/stays-inside: a client fails after its transaction, and sends nothing", async () => {
     await using only = link(banks[name].url);
     await using tm = await open({ only: only.resource });
@@ -244,6 +258,27 @@ function postgresOnly(): void {
     },
   );
 
+  test("a branch that has changed its role is finished by a user who is no superuser", async () => {
+    await banks.postgres.query(`create role tenant; create role app login noinherit in role tenant;
+      grant all on accounts, althing_witness to tenant, app`);
+    const url = Object.assign(new URL(banks.postgres.url), { username: "app" });
+    await using resource = await direct(url.href, { connections: 1 });
+    const { xid, account, client } = await depositIn(resource);
+    await client.query("set local role tenant");
+    await resource.prepare(xid, call);
+    expect(await resource.commit(xid, call)).toBe("committed");
+    expect(await resource.query("select current_user")).toEqual([["app"]]);
+    await expectBalance("postgres", account, 1);
+  });
+
+  test("a branch that calls pg_notify() does not commit with its vote", async () => {
+    await using resource = await direct(banks.postgres.url);
+    const xid = newXid();
+    await (await resource.begin(xid, call)).query("select pg_notify('paid', '1')");
+    await expect(resource.prepare(xid, call)).rejects.toThrow(/cannot PREPARE.*NOTIFY/);
+    expect(await resource.rollback(xid, call)).toBe("rolled-back");
+  });
+
   test("a COMMIT that is hidden from the check of the text is a heuristic outcome", async () => {
     await using resource = await direct(banks.postgres.url);
     const { xid, client } = await depositIn(resource);
@@ -291,6 +326,18 @@ function mariadbOnly(): void {
     const error: unknown = await Promise.resolve(replica.resource.identify?.(call)).catch((thrown: unknown) => thrown);
     await banks.mariadb.query("set global read_only = off");
     expect(error).toMatchObject({ code: "CONFIG_INVALID", message: expect.stringContaining("to the primary") });
+  });
+
+  test("a pool with autocommit off finishes the branch of another process", async () => {
+    await using owner = await direct(banks.mariadb.url);
+    await using other = await direct(banks.mariadb.url, { connections: 1 });
+    await other.query("set autocommit = 0");
+    const { xid, account } = await depositIn(owner);
+    await owner.prepare(xid, call);
+    owner.detach(xid);
+    expect(await other.commit(xid, call)).toBe("committed");
+    expect(await other.query("select @@autocommit")).toEqual([[0]]);
+    await expectBalance("mariadb", account, 1);
   });
 
   test("row 16: the victim of a deadlock votes no, even if the application ignores the error", async () => {
