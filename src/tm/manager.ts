@@ -148,7 +148,13 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
       if (deadline.signal.aborted) throw new TransactionAborted(undefined, reason());
       const { txId, running } = this.#begin({ key, ack, deadlineMs });
       deadline.signal.addEventListener("abort", () => running.interrupt(reason(), signal?.reason));
-      const reply = await running.run(work);
+      const reply = await running.run(work).catch(async (error: unknown) => {
+        // The work may have failed because of the changes of a concurrent attempt with its key
+        if (key === undefined || running.decision !== "abort" || error instanceof TransactionHeuristic) throw error;
+        const other = await deadline.race(readKey(rows, rows.db, key)).catch(() => undefined);
+        if (other?.txId === undefined) throw error;
+        return { type: "key-taken" } as const;
+      });
       if (reply.type === "committed") return { txId, value: reply.value as T, replayed: false };
       const winner = await deadline.race(readKey(rows, rows.db, key ?? "")).catch(unavailable);
       return await this.#replay(winner ?? {}, ack, deadline);

@@ -369,6 +369,14 @@ describe("tm/once-per-key", () => {
     world.check();
   });
 
+  it("an attempt that fails after another one has committed returns the value of that one", async () => {
+    const world = new TmWorld();
+    const member = await world.start();
+    const winner = world.transfer(member, { key: "k", workMs: 100 });
+    const loser = member.tm.run(() => winner.result.then(() => Promise.reject(new Error("duplicate"))), { key: "k" });
+    expect(await world.until(loser)).toMatchObject({ value: idOf(winner), replayed: true });
+  });
+
   it("settle() returns the commit of a dead manager once it is applied", async () => {
     const { world, second, call } = await after([{ at: "after log decision", type: "death" }], { key: "k" });
     expect(await world.until(second.tm.settle("k"))).toEqual({ txId: idOf(call), value: idOf(call), replayed: true });

@@ -138,7 +138,8 @@ export class PostgresDialect implements Dialect {
     } catch (error) {
       if (fieldOf(error, "code") !== "42501") throw error;
       const { rows } = await connection.run(
-        `SELECT quote_ident(owner), quote_ident(current_setting('role')) FROM pg_prepared_xacts WHERE gid = ${literal(xid)}`,
+        `SELECT quote_ident(owner), quote_ident(current_setting('role'))
+          FROM pg_prepared_xacts WHERE gid = ${literal(xid)}`,
       );
       const [owner, role] = rows[0] ?? [];
       if (owner === undefined) return false;

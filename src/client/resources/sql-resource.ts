@@ -7,8 +7,8 @@
  *     `forbidden`, so that a PREPARE that is still in the network fails on the primary key.
  * resource/keeps-connection. A branch keeps its connection until it has ended. Otherwise transactions that wait for its
  *     locks could take every connection of the pool, and MariaDB would not let another connection finish it.
- * resource/spare-connection. Recovery does not queue for a full pool, whose connections may all wait for the locks of the
- *     branch that it must finish. It opens a connection with the pool's settings, and closes it afterwards.
+ * resource/spare-connection. Recovery does not queue for a full pool, whose connections may all wait for the locks of
+ *     the branch that it must finish. It opens a connection with the pool's settings, and closes it afterwards.
  * resource/clean-release. A connection returns to the pool only after the server has confirmed that it is outside a
  *     transaction. Any other connection is closed.
  */
