@@ -11,6 +11,7 @@ import { ByteReader, ByteWriter, compareBytes } from "../../base/bytes.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
 import { containsKey, type KeyRange, rangesOverlap, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { ProvisionalRun, RunReader } from "../../keyspace/runs/provisional-run.ts";
+import { keyName } from "../key-name.ts";
 import { combineRanks, rankOf, type StrengthRank } from "../lock-strength.ts";
 import type { RunHolder } from "../tablet/lock-table.ts";
 import type { Attempt, TransactionId } from "../tablet-protocol.ts";
@@ -34,6 +35,8 @@ const SHARE = rankOf("share");
 
 /** A sealed run with this many locked keys in a range counts as writing there, so that the lookup is bounded. */
 const LOCKED_KEYS_MAX = 64;
+/** The keys of a prepared run are kept in memory up to this total length. */
+const KEPT_KEY_BYTES_MAX = 4 * 1024;
 
 export function encodeRunMeta({ anchor, isSealed, reads }: RunMeta): Uint8Array {
   const out = new ByteWriter(anchor.length + 4);
@@ -83,13 +86,33 @@ export function oldestRunOf({ runs }: RunReader): Timestamp | undefined {
   return oldest && startOf(ownerOf(oldest));
 }
 
+/** By run, which is immutable: the rank of each key by name. undefined: the run has too many keys. */
+const keptRanks = new WeakMap<ProvisionalRun, ReadonlyMap<string, StrengthRank> | undefined>();
+
+/** A tablet can have hundreds of prepared runs, and every lock and write searches each. Most of them are small. */
+function ranksOf(state: RunReader, run: ProvisionalRun): ReadonlyMap<string, StrengthRank> | undefined {
+  const kept = keptRanks.get(run);
+  if (kept !== undefined || keptRanks.has(run)) return kept;
+  const ranks = new Map<string, StrengthRank>();
+  const cursor = state.runCursor(run.owner, run.span);
+  for (let bytes = 0; cursor.isValid && bytes < KEPT_KEY_BYTES_MAX; cursor.next()) {
+    ranks.set(keyName(cursor.key()), rankAt(cursor));
+    bytes += cursor.keyLength;
+  }
+  keptRanks.set(run, cursor.isValid ? undefined : ranks);
+  return keptRanks.get(run);
+}
+
 /** run/is-lock: the transactions whose runs hold the key. The run of `except` is not searched. */
 export function runHolders(state: RunReader, key: Uint8Array, except?: TransactionId): RunHolder[] {
   const holders: RunHolder[] = [];
+  let name: string | undefined;
   for (const run of state.runs) {
     if (run.owner === except || !containsKey(run.span, key)) continue;
-    const cursor = state.runCursor(run.owner, singleKeyRange(key));
-    const rank = combineRanks(cursor.isValid ? rankAt(cursor) : -1, readRank(run, key));
+    const ranks = isPrepared(run) ? ranksOf(state, run) : undefined;
+    const cursor = ranks === undefined ? state.runCursor(run.owner, singleKeyRange(key)) : undefined;
+    const stored = cursor?.isValid === true ? rankAt(cursor) : (ranks?.get((name ??= keyName(key))) ?? -1);
+    const rank = combineRanks(stored, readRank(run, key));
     if (rank >= 0) holders.push({ transaction: ownerOf(run), rank });
   }
   return holders;
