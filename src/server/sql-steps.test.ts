@@ -219,6 +219,11 @@ describe("sql.pg()", () => {
     expect(await client.sql`delete from items where id = 90 returning name`).toEqual([{ name: "other!" }]);
   });
 
+  test("pg-adapter/stays-open: a library cannot prepare the transaction", async () => {
+    const preparing = client.sql.transaction((sql) => sql.pg<pg.Client>().query("prepare transaction 'x'"));
+    await expect(preparing).rejects.toThrow("it cannot be prepared");
+  });
+
   test("Kysely works in a step", async () => {
     const withKysely = saga("kysely", (ctx) =>
       ctx.sql("insert", async (sql) => {

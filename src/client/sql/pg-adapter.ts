@@ -12,6 +12,7 @@ import { parameterText } from "./sql-values.ts";
 type Run = (text: string, parameters: readonly (string | null)[] | undefined) => Promise<SqlResponse>;
 
 const CONTROL = /^\s*(begin|start\s+transaction|commit|rollback(?!\s+to\b))\b(.*?)[\s;]*$/is;
+const PREPARE = /^\s*prepare\s+transaction\b/i;
 const SAVEPOINT = "SAVEPOINT pg_adapter";
 const scripts: Readonly<Record<string, string>> = {
   COMMIT: `RELEASE ${SAVEPOINT}`,
@@ -32,6 +33,7 @@ export class TransactionAsPg implements PgAdapter {
   async query(query: string | PgQuery, given?: readonly unknown[]): Promise<PgResult> {
     const { text, values = [], rowMode, types }: PgQuery = typeof query === "string" ? { text: query } : query;
     if (typeof query !== "string" && "submit" in query) throw invalid("it has no cursors and streams; use DECLARE");
+    if (PREPARE.test(text)) throw invalid("its transaction stays open, so it cannot be prepared");
     const [, verb, modes] = CONTROL.exec(text) ?? [];
     if (verb !== undefined) return await this.#control(verb.toUpperCase(), modes);
     const parameters = (given ?? values).map((value) => parameterText(withLocalDates(value)));
