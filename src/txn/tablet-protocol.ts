@@ -157,7 +157,8 @@ export interface PrepareRunRequest extends SpanRequest {
   readonly snapshot: Timestamp;
   /** Ascending, and within `range`. */
   readonly reads: readonly KeyRange[];
-  readonly protects: KeyRange & { readonly to: Uint8Array };
+  /** Ascending, and each has an end. */
+  readonly protects: readonly KeyRange[];
 }
 
 /** The record of a transaction that only COMMIT PREPARED or ROLLBACK PREPARED may decide. */

@@ -147,7 +147,7 @@ const request: fc.Arbitrary<TabletRequest> = fc.oneof(
   fc.record({ type: type("mark-prepared"), transaction: id, range, record: prepared }),
   fc.record({
     ...{ type: type("prepare-run"), transaction: id, range, attempt, anchor: key, snapshot: at, reads: ranges },
-    protects: fc.record({ from: key, to: key }),
+    protects: ranges,
   }),
   fc.record({ type: fc.constantFrom("inquire", "heartbeat"), transaction: id, anchor: key }),
   fc.record({

@@ -83,7 +83,7 @@ export interface TransactionService {
 export interface Preparation {
   /** Stored with the transaction until it is finished. */
   readonly description: Uint8Array;
-  /** SERIALIZABLE: what was read in this range stays locked. Other reads are only validated. */
+  /** SERIALIZABLE: what was read in these ranges stays locked. Other reads are only validated. */
   readonly protects: PrepareRunRequest["protects"];
 }
 
@@ -98,6 +98,11 @@ export interface PreparedTransactions {
   holders(names: KeyRange, signal?: AbortSignal): Promise<readonly PreparedRun[]>;
   /** undefined: the transaction is not prepared. Fails as `holders` does. */
   read(holder: PreparedRun, signal?: AbortSignal): Promise<PreparedTransaction | undefined>;
+  /**
+   * The prepared transaction with this name. Waits for one that is about to be prepared, so undefined is final even
+   * after an unknown outcome of `prepare`. Fails as `holders` does.
+   */
+  find(name: Uint8Array, signal?: AbortSignal): Promise<PreparedTransaction | undefined>;
   /** Resolves with the final decision, which may be that of another caller. undefined: the outcome is unknown. */
   finish(
     prepared: PreparedTransaction,

@@ -344,6 +344,7 @@ export class Keyspace {
       prepared: {
         holders: async (names, signal) => (this.#map.isBootstrapped ? gateway.prepared.holders(names, signal) : []),
         read: (holder, signal) => gateway.prepared.read(holder, signal),
+        find: async (name, signal) => (this.#map.isBootstrapped ? gateway.prepared.find(name, signal) : undefined),
         finish: (prepared, action, signal) => gateway.prepared.finish(prepared, action, signal),
       },
       watch: async (call, signal) => (this.#map.isBootstrapped ? await gateway.watch(call, signal) : undefined),

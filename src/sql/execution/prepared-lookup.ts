@@ -1,5 +1,4 @@
 /** The prepared transactions of the cluster, as a session sees them. */
-import type { KeyRange } from "../../keyspace/key-range.ts";
 import { listPreparedTransactions, type PreparedSqlTransaction } from "../storage/prepared-names.ts";
 import type { SessionContext } from "./session-context.ts";
 
@@ -12,12 +11,9 @@ export async function cancellable<T>(session: SessionContext, work: (signal: Abo
   }
 }
 
-/** Oldest first. `names`: default all. */
-export const preparedTransactions = (
-  session: SessionContext,
-  names?: KeyRange,
-): Promise<readonly PreparedSqlTransaction[]> =>
-  cancellable(session, (signal) => listPreparedTransactions(session.services.transactions, names, signal));
+/** Oldest first. */
+export const preparedTransactions = (session: SessionContext): Promise<readonly PreparedSqlTransaction[]> =>
+  cancellable(session, (signal) => listPreparedTransactions(session.services.transactions, signal));
 
 /** undefined: the role was dropped. */
 export const ownerOfPrepared = (

@@ -88,6 +88,31 @@ describe("the two phases", () => {
     expect(await last(a, "select count(*) from t")).toBe(results.includes("COMMIT PREPARED") ? "0" : "2");
   });
 
+  test("prepared/absent-is-final: ROLLBACK PREPARED waits for a PREPARE whose outcome was unknown", async () => {
+    const [a, b, memory] = await setUp();
+    const { link } = memory.cluster;
+    link.onSend = ({ type }) => (type === "mark-prepared" ? "lost" : undefined);
+    expect(await last(a, "begin; delete from t; prepare transaction 'x'")).toMatch(/^40003 /);
+    const rolledBack = b.start("rollback prepared 'x'");
+    await memory.cluster.pass(10);
+    link.onSend = () => undefined;
+    expect(await memory.until(rolledBack)).toEqual(["ROLLBACK PREPARED"]);
+    expect(await b.run(`update t set v = 1; ${LIST}`)).toEqual(["UPDATE 2", ""]);
+  });
+
+  test("a transaction whose database was dropped is rolled back from another one", async () => {
+    const [a, , memory] = await setUp();
+    await a.run("create database second");
+    const unseen = await memory.connect(memory.newServer(3), "second");
+    await unseen.run("create table t (id int)");
+    await unseen.run("begin; insert into t values (1)");
+    expect(await a.run("drop database second")).toEqual(["DROP DATABASE"]);
+    expect(await unseen.run("prepare transaction 'x'")).toEqual([PREPARED]);
+    expect(await last(a, "commit prepared 'x'")).toMatch(/^0A000 /);
+    expect(await a.run("rollback prepared 'x'")).toEqual(["ROLLBACK PREPARED"]);
+    expect(memory.cluster.link.busy).toBe(0);
+  });
+
   test("only the owner or a superuser finishes it, in its database", async () => {
     const [a, b, memory] = await setUp();
     await a.run("create role ann; create role bob");
@@ -119,6 +144,7 @@ describe("locks", () => {
   test.each([
     ["select from t where id = 1 for update", "select from t where id = 1 for key share"],
     ["insert into u values (1, 1)", "delete from t where id = 1"],
+    ["insert into u select generate_series(1, 1000)", "insert into u values (1000)"],
     ["lock table t in share mode", "insert into t values (5, 5)"],
     ["update t set v = 1 where id = 1", "alter table t add w int"],
     ["insert into u values (1, null)", "truncate u"],
@@ -147,6 +173,27 @@ describe("locks", () => {
     expect(await b.run("insert into u values (1, 1); create table v ()")).toEqual(["INSERT 0 1", "CREATE TABLE"]);
     await a.run("commit prepared 'x'");
     expect(await b.run("update t set v = 1")).toEqual(["UPDATE 2"]);
+  });
+
+  test("sql-prepared/own-database: merged read ranges lock neither other databases nor sequences", async () => {
+    // The row of a lease would be a change in a merged range.
+    const [a, , memory] = await setUp({ catalogLeases: { checksMin: 1_000_000 } });
+    await a.run("create database second");
+    const second = await memory.connect(memory.server, "second");
+    // Each node allocates its storages in order. Ranges are merged in pairs, so one of the two gaps is covered.
+    for (const name of ["low", "middle", "high"]) {
+      await a.run(`create table ${name} (id int primary key); create sequence after_${name}`);
+      await second.run(`set lock_timeout = 20; create table after_${name} (id int)`);
+    }
+    const work = `select from low where id = 0; select from middle where id = 0; insert into other values (1);
+      do $$ begin for i in 1..1100 loop perform from high where id = 2 * i; end loop; end $$`;
+    expect(await last(a, `${SERIALIZABLE}; ${work}; prepare transaction 'x'`)).toBe(PREPARED);
+    for (const name of ["after_low", "after_middle"]) {
+      expect(await second.run(`insert into ${name} values (1)`)).toEqual(["INSERT 0 1"]);
+      expect(await a.run(`select nextval('${name}')`)).toEqual(["1"]);
+    }
+    for (const text of ["insert into low values (0)", "insert into high values (2)"])
+      expect(await last(a, `set lock_timeout = 20; ${text}`), text).toBe(WAITS);
   });
 
   test.each([

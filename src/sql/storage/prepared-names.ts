@@ -32,15 +32,19 @@ export const preparedName = (gid: string): Uint8Array => concatBytes([PREFIX, ut
 
 export const encodeDescription = (description: PreparedDescription): Uint8Array => utf8(JSON.stringify(description));
 
+export const described = (prepared: PreparedTransaction): PreparedSqlTransaction => ({
+  ...(JSON.parse(fromUtf8(prepared.description)) as PreparedDescription), // from `encodeDescription`
+  ...prepared,
+});
+
 type Service = Pick<TransactionService, "prepared">;
 
 /** The prepared transactions of the cluster, oldest first. Fails with UNREACHABLE or CLOSED. */
 export async function listPreparedTransactions(
   service: Service,
-  names: KeyRange = PREPARED_NAMES,
   signal?: AbortSignal,
 ): Promise<readonly PreparedSqlTransaction[]> {
-  return await describeHolders(service, (await service.prepared?.holders(names, signal)) ?? [], signal);
+  return await describeHolders(service, (await service.prepared?.holders(PREPARED_NAMES, signal)) ?? [], signal);
 }
 
 /** Those of the holders that are prepared, oldest first. */
@@ -52,6 +56,6 @@ export async function describeHolders(
   const found = await Promise.all(holders.map(async (holder) => await prepared?.read(holder, signal)));
   return found
     .filter((it) => it !== undefined)
-    .map((it) => ({ ...(JSON.parse(fromUtf8(it.description)) as PreparedDescription), ...it })) // `encodeDescription`
+    .map(described)
     .sort((a, b) => a.preparedAtMs - b.preparedAtMs);
 }

@@ -7,9 +7,11 @@
  *     whose commit would need its session or its node is rolled back with 0A000.
  * sql-prepared/read-tables-stay. A serializable transaction that has written locks the tables that it has read in
  *     ACCESS SHARE mode. So it need not lock the catalog, and DDL on other tables continues.
+ * sql-prepared/own-database. Only reads of those tables stay locked. A large read set also covers the keys between its
+ *     reads, which may belong to sequences or to other databases.
  */
 import { equalBytes, utf8 } from "../../base/bytes.ts";
-import { intersectRanges, singleKeyRange } from "../../keyspace/key-range.ts";
+import { intersectRanges } from "../../keyspace/key-range.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { isTemporary, type Table } from "../catalog/relation.ts";
 import { cancellable, ownerOfPrepared, preparedTransactions } from "../execution/prepared-lookup.ts";
@@ -17,8 +19,14 @@ import type { SessionContext } from "../execution/session-context.ts";
 import { checkOutsideBlock } from "../execution/transaction-settings.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
-import { describeHolders, encodeDescription, PREPARED_NAMES, preparedName } from "../storage/prepared-names.ts";
-import { ALL_STORAGES, storageOfKey, storagePrefix } from "../storage/row-keys.ts";
+import {
+  described,
+  describeHolders,
+  encodeDescription,
+  PREPARED_NAMES,
+  preparedName,
+} from "../storage/prepared-names.ts";
+import { ALL_STORAGES, storageOfKey, storagePrefix, storageRange } from "../storage/row-keys.ts";
 
 /** PostgreSQL's limit. */
 const GID_BYTES_MAX = 199;
@@ -30,7 +38,7 @@ export async function prepareTransaction(session: SessionContext, block: Transac
   const { services, database, roles, user } = session;
   const { transaction } = block;
   roles.requireClass("write", database.name);
-  const read = transaction.hasWritten ? tablesRead(session, block) : [];
+  const read = transaction.hasWritten ? await tablesRead(session, block) : [];
   const reason = unsupportedIn(session, block, read);
   if (reason !== undefined) {
     throw new SqlError("0A000", `cannot PREPARE a transaction that ${reason}`, {
@@ -51,10 +59,18 @@ export async function prepareTransaction(session: SessionContext, block: Transac
     ownerSerial: roles.catalog.role(user)?.serial,
     preparedAtMs: services.clock.wallMs(),
   });
+  // sql-prepared/own-database
+  const storages = read.flatMap(({ rows, indexes }) => [rows, ...indexes].map(({ storage }) => storage));
+  const protects = [...new Set(storages)].sort((a, b) => a - b).map(storageRange);
   try {
-    await transaction.prepare({ description, protects: ALL_STORAGES });
+    await transaction.prepare({ description, protects });
   } catch (error) {
-    throw hasState(error, "40003") ? outcomeUnknown("prepared", "Look for it in pg_prepared_xacts.") : error;
+    throw hasState(error, "40003")
+      ? outcomeUnknown(
+          "prepared",
+          "Run COMMIT PREPARED or ROLLBACK PREPARED. Error 42704 means that it was rolled back.",
+        )
+      : error;
   }
   // The counts only schedule ANALYZE, and the node that commits does not have them.
   if (block.changedRows !== undefined) services.analyzer.committed(database.oid, block.changedRows);
@@ -79,7 +95,7 @@ function unsupportedIn(session: SessionContext, block: TransactionBlock, read: r
 }
 
 /** The tables with a row or an index entry in the read set, which only SERIALIZABLE has. */
-function tablesRead({ runner }: SessionContext, block: TransactionBlock): readonly Table[] {
+async function tablesRead({ runner }: SessionContext, block: TransactionBlock): Promise<readonly Table[]> {
   const lastOfFirst = new Map<number, number>();
   for (const range of block.transaction.readRanges) {
     const { from, to } = intersectRanges(range, ALL_STORAGES) ?? {};
@@ -91,7 +107,7 @@ function tablesRead({ runner }: SessionContext, block: TransactionBlock): readon
   const intervals = [...lastOfFirst];
   const isRead = ({ storage }: Table["rows"]): boolean =>
     intervals.some(([first, last]) => first <= storage && storage <= last);
-  const tables = runner.setup.knownCatalog(block)?.tables() ?? [];
+  const tables = (runner.setup.knownCatalog(block) ?? (await runner.setup.current(block))).tables();
   return tables.filter(({ rows, indexes }) => isRead(rows) || indexes.some(isRead));
 }
 
@@ -127,15 +143,22 @@ export async function finishPrepared(session: SessionContext, gid: string, isCom
   checkOutsideBlock(session, tag);
   roles.requireClass("write", database.name);
   const isValid = utf8(gid).length <= GID_BYTES_MAX;
-  const [prepared] = isValid ? await preparedTransactions(session, singleKeyRange(preparedName(gid))) : [];
+  const found = await cancellable(session, async (signal) =>
+    isValid ? await services.transactions.prepared?.find(preparedName(gid), signal) : undefined,
+  );
+  const prepared = found && described(found);
   const missing = `prepared transaction with identifier "${gid.slice(0, 1_000)}" does not exist`;
   if (prepared === undefined) throw new SqlError("42704", missing);
   if (ownerOfPrepared(session, prepared) !== session.user && !roles.authority.isSuperuser) {
     const hint = "Must be superuser or the user that prepared the transaction.";
     throw new SqlError("42501", "permission denied to finish prepared transaction", { hint });
   }
-  if (prepared.database !== database.oid) {
-    const hint = "Connect to the database where the transaction was prepared to finish it.";
+  // DROP DATABASE can miss a session that has just connected, or whose node is unreachable.
+  const isDropped = async (): Promise<boolean> =>
+    !(await services.store.databases()).some(({ oid }) => oid === prepared.database);
+  if (prepared.database !== database.oid && (isCommit || !(await isDropped()))) {
+    const hint =
+      "Connect to the database where the transaction was prepared to finish it. If that was dropped, roll it back.";
     throw new SqlError("0A000", "prepared transaction belongs to another database", { hint });
   }
   const decision = await session.abortable(

@@ -6,6 +6,8 @@
  *
  * prepared/always-found. A transaction is found from the moment its record is PREPARED until it is decided. Both
  *     lookups need a proof of leadership, because a transaction manager takes "does not exist" for "finished".
+ * prepared/absent-is-final. While a prepared run has no record, `mark-prepared` may still arrive, even if PREPARE has
+ *     reported an unknown outcome. A lookup by name waits until it has, or until recovery has aborted the transaction.
  * prepared/commit-completes. A commit has the steps of a large transaction (run-commit/timestamp-after-seals). Only a
  *     commit seals a prepared run, so recovery finishes the commit when it finds one, and its readers stop waiting.
  */
@@ -16,7 +18,7 @@ import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { type Clock, sleep } from "../../ports/clock.ts";
 import type { FinalResponse } from "../retried-request.ts";
 import type { TabletLink } from "../tablet-link.ts";
-import type { Decision, PreparedRun, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
+import type { Decision, PreparedRun, RecordState, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
 import type { PreparedTransaction, PreparedTransactions } from "../transaction-service.ts";
 import { hullOf, rangesByTablet } from "./retried-span-request.ts";
 import { RUN_ATTEMPT } from "./run-records.ts";
@@ -58,13 +60,26 @@ export class PreparedFinisher implements PreparedTransactions {
     return (responses ?? this.#throwUnavailable()).flatMap((it) => (it.type === "prepared-runs" ? it.runs : []));
   }
 
-  async read({ transaction, anchor }: PreparedRun, signal?: AbortSignal): Promise<PreparedTransaction | undefined> {
+  async read(holder: PreparedRun, signal?: AbortSignal): Promise<PreparedTransaction | undefined> {
+    return preparedOf(holder, await this.#inquire(holder, this.#limit(CALL_MS, signal)));
+  }
+
+  /** prepared/absent-is-final */
+  async find(name: Uint8Array, signal?: AbortSignal): Promise<PreparedTransaction | undefined> {
+    const limit = this.#limit(CALL_MS, signal);
+    for (let failures = 1; ; failures++) {
+      const [holder] = await this.holders(singleKeyRange(name), signal);
+      if (holder === undefined) return undefined;
+      const state = await this.#inquire(holder, limit);
+      if (state?.type !== "none") return preparedOf(holder, state);
+      if (!(await this.#pause(failures, limit))) this.#throwUnavailable();
+    }
+  }
+
+  async #inquire({ transaction, anchor }: PreparedRun, limit: Limit): Promise<RecordState | undefined> {
     const request = (): TabletRequest => ({ type: "inquire", transaction, anchor });
-    const responses = await this.#call([singleKeyRange(anchor)], request, this.#limit(CALL_MS, signal));
-    const [response] = responses ?? this.#throwUnavailable();
-    if (response?.type !== "state" || response.state.type !== "prepared") return undefined;
-    const { spans, description } = response.state;
-    return { transaction, anchor, spans, description };
+    const [response] = (await this.#call([singleKeyRange(anchor)], request, limit)) ?? this.#throwUnavailable();
+    return response?.type === "state" ? response.state : undefined;
   }
 
   async finish(
@@ -152,6 +167,9 @@ export class PreparedFinisher implements PreparedTransactions {
     throw new AlthingError(code, `Cannot read the prepared transactions: ${why}`);
   }
 }
+
+const preparedOf = ({ transaction, anchor }: PreparedRun, state?: RecordState): PreparedTransaction | undefined =>
+  state?.type === "prepared" ? { transaction, anchor, spans: state.spans, description: state.description } : undefined;
 
 function decisionIn(response: FinalResponse): Decision | undefined {
   if (response.type === "decided") return response.decision;

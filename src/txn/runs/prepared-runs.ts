@@ -17,7 +17,7 @@
  */
 import { INSPECT_UNITS, type SliceMeter, type Steps } from "../../base/slices.ts";
 import { TIMESTAMP_MAX } from "../../base/timestamp.ts";
-import { intersectRanges, type KeyRange, rangesOverlap } from "../../keyspace/key-range.ts";
+import { compareEnds, intersectRanges, type KeyRange, rangesOverlap } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
 import { ReadSet } from "../gateway/read-set.ts";
 import type { TabletResult } from "../tablet/tablet-command.ts";
@@ -28,12 +28,18 @@ import { startOf } from "../transaction-id.ts";
 import { anchorOf, encodeRunMeta, isPrepared, isSealed, ownerOf, readsOf, runOf } from "./run-records.ts";
 import { lastWrite, rankAt, type Span } from "./run-rows.ts";
 
-/** The reads that stay locked. */
-export const protectedReads = ({ reads, protects }: Pick<PrepareRunRequest, "reads" | "protects">): readonly Span[] =>
-  reads.flatMap((read) => {
-    const both = intersectRanges(read, protects);
-    return both === undefined ? [] : { from: both.from, to: both.to ?? protects.to };
-  });
+/** The reads that stay locked, ascending. */
+export function protectedReads({ reads, protects }: Pick<PrepareRunRequest, "reads" | "protects">): readonly Span[] {
+  const held: Span[] = [];
+  for (let i = 0, j = 0; ; ) {
+    const [read, span] = [reads[i], protects[j]];
+    if (read === undefined || span === undefined) return held;
+    const both = intersectRanges(read, span);
+    if (both?.to !== undefined) held.push({ from: both.from, to: both.to });
+    if (compareEnds(read.to, span.to) < 0) i++;
+    else j++;
+  }
+}
 
 export function* prepareRun(state: TabletState, request: PrepareRunRequest, meter: SliceMeter): Steps<TabletResult> {
   const { transaction, anchor, reads, snapshot } = request;

@@ -16,7 +16,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
-import { intersectRanges, singleKeyRange } from "../../keyspace/key-range.ts";
+import { intersectRanges, rangesOverlap, singleKeyRange } from "../../keyspace/key-range.ts";
 import type { CommitWork } from "../gateway/commit-work.ts";
 import type { CoordinatorEffect, CoordinatorEvent, CoordinatorOptions } from "../gateway/coordinator.ts";
 import { ReadSet } from "../gateway/read-set.ts";
@@ -95,15 +95,16 @@ export class RunCoordinator {
     return call.send(spans);
   }
 
-  #prepareRuns({ protects }: Preparation): readonly CoordinatorEffect[] {
+  #prepareRuns(preparation: Preparation): readonly CoordinatorEffect[] {
     const { transaction, reads: all, snapshot } = this.#work;
     const [runs, anchor] = [this.#runs, this.#anchor];
+    const held = protectedReads({ reads: all, protects: preparation.protects });
     // flushed-runs/spans-first: a tablet that was only read gets a run too.
-    for (const ranges of rangesByTablet(protectedReads({ reads: all, protects }), this.#context.routing))
-      runs.willSend(hullOf(ranges));
+    for (const ranges of rangesByTablet(held, this.#context.routing)) runs.willSend(hullOf(ranges));
     const call = new RetriedSpanRequest((ranges) => {
       const range = hullOf(ranges);
       const reads = all.flatMap((read) => intersectRanges(read, range) ?? []);
+      const protects = preparation.protects.filter((span) => rangesOverlap(span, range));
       return { type: "prepare-run", transaction, range, attempt: runs.attempt, anchor, snapshot, reads, protects };
     }, this.#context);
     this.#phase = { type: "sealing", call };

@@ -36,7 +36,8 @@ export function putRunRequest(out: ByteWriter, request: RunRequest): void {
   if (request.type === "seal-run") return;
   if (request.type === "prepare-run") {
     const { anchor, snapshot, protects, reads } = request;
-    return putRanges(out.bytes(anchor).u53(snapshot).bytes(protects.from).bytes(protects.to), reads);
+    putRanges(out.bytes(anchor).u53(snapshot), protects);
+    return putRanges(out, reads);
   }
   out.varint(request.discards.length);
   for (const { from, to, keepsLocks } of request.discards) out.varint(from).varint(to).u8(Number(keepsLocks));
@@ -67,7 +68,7 @@ export function readSpanRequest(
   const attempt = input.varint();
   if (type === "prepare-run") {
     const [anchor, snapshot] = [input.bytes(), readTimestamp(input)];
-    const protects = { from: input.bytes(), to: input.bytes() };
+    const protects = readRanges(input);
     return { type, transaction, range, attempt, anchor, snapshot, protects, reads: readRanges(input) };
   }
   if (type === "seal-run") return { type, transaction, range, attempt };
