@@ -191,7 +191,7 @@ describe("on", () => {
     const { access, files: { objects } = expect.unreachable() } = node.server.node;
     const row = await node.server.events?.subscriptions.get("lent/files");
     if (row?.type !== "saga") return expect.unreachable();
-    const parts = { access, objects, sql: { open: expect.unreachable } };
+    const parts = { access, objects, sql: { open: () => expect.unreachable() } };
     await expect(checkOwner(parts, { ...row, user: "gone" })).rejects.toThrow("the user gone was deleted");
   });
 });

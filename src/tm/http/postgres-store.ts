@@ -90,18 +90,18 @@ export function postgresStore<P extends Pool>(
 /** The first argument of `query`: a text, a configuration, or a stream of `pg-query-stream`. */
 type Statement = string | { readonly text?: unknown; readonly cursor?: { readonly text?: unknown } } | undefined;
 
-/** tm-store/stays-inside. Fails after a refused statement, even if `work` has caught that error. */
+/** tm-store/stays-inside. Fails after a rejected statement, even if `work` has caught that error. */
 async function guarded<T>(connection: Connection, work: (db: Connection) => Promise<T>): Promise<T> {
-  let refusal: AlthingError | undefined;
-  const refused = (what: string, why: string): AlthingError =>
+  let rejection: AlthingError | undefined;
+  const rejected = (what: string, why: string): AlthingError =>
     new AlthingError("REQUEST_INVALID", `Cannot run ${what}: ${why}`);
   const query = (...args: Parameters<Connection["query"]>): unknown => {
     const statement = args[0] as Statement;
     const text = typeof statement === "string" ? statement : (statement?.text ?? statement?.cursor?.text);
     const command = typeof text === "string" ? transactionControlIn(text) : undefined;
     if (command !== undefined)
-      refusal ??= refused(command, "the participant begins and ends the transaction of a handler; use a SAVEPOINT");
-    if (refusal !== undefined) throw refusal;
+      rejection ??= rejected(command, "the participant begins and ends the transaction of a handler; use a SAVEPOINT");
+    if (rejection !== undefined) throw rejection;
     return connection.query(...args);
   };
   // Kysely calls `release` after each statement
@@ -109,10 +109,10 @@ async function guarded<T>(connection: Connection, work: (db: Connection) => Prom
     name === "query" ? query : name === "release" ? ignore : Reflect.get(connection, name);
   try {
     const result = await work(new Proxy<Connection>(connection, { get }));
-    if (refusal !== undefined) throw refusal;
+    if (rejection !== undefined) throw rejection;
     return result;
   } finally {
-    refusal = refused("the statement", "its handler has ended. It was not sent; await every statement");
+    rejection = rejected("the statement", "its handler has ended. It was not sent; await every statement");
   }
 }
 
