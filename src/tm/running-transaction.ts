@@ -1,6 +1,9 @@
 /**
  * One transaction in its coordinator's process: runs the application's function, and performs the effects of
  * `coordinator.ts`. It outlives the call of `tm.run` until its second phase has ended and that is recorded.
+ *
+ * tm/awaited-work. The transaction aborts if its function returns before a `tx.use`. Otherwise a missing `await` would
+ *     commit the part of the work that happened to be fast enough.
  */
 import { assert } from "../base/assert.ts";
 import { Deferred } from "../base/deferred.ts";
@@ -20,6 +23,7 @@ import {
   TransactionAborted,
   TransactionHeuristic,
   TransactionInDoubt,
+  unawaitedWork,
 } from "./transaction-errors.ts";
 import { judge } from "./verdict.ts";
 import { formatXid, type Xid } from "./xid.ts";
@@ -52,6 +56,8 @@ export class RunningTransaction {
   readonly #reply = new Deferred<Reply>();
   readonly #ended = new Deferred<void>();
   readonly #clients = new Map<string, Promise<unknown>>();
+  /** The resources whose `tx.use` has not finished. */
+  readonly #beginning = new Set<string>();
   readonly #startMs: number;
   #isWorking = true;
   #isFinished = false;
@@ -114,7 +120,7 @@ export class RunningTransaction {
     try {
       this.#value = await work({ id: txId, signal: this.#aborted.signal, use });
       this.#isWorking = false;
-      await Promise.all(this.#clients.values());
+      for (const name of this.#beginning) this.#abortUnawaited(name);
       if (key !== undefined) this.#claim = { key, record: { txId, value: encodeResult(this.#value) } };
     } catch (error) {
       this.#fail(error);
@@ -128,7 +134,10 @@ export class RunningTransaction {
     const invalid = (why: string): Promise<never> =>
       Promise.reject(new AlthingError("REQUEST_INVALID", `Cannot use the resource ${String(name)}: ${why}`));
     if (this.#aborted.signal.aborted) return Promise.reject(this.#aborted.signal.reason);
-    if (!this.#isWorking) return invalid("the function of the transaction has ended; await all of its work");
+    if (!this.#isWorking) {
+      this.#abortUnawaited(name);
+      return invalid("the function of the transaction has ended; await all of its work");
+    }
     const { resources } = this.#plan;
     const managed = resources.find((resource) => resource.name === name);
     if (managed === undefined) return invalid(`the manager has only ${resources.map((one) => one.name).join(", ")}`);
@@ -143,6 +152,7 @@ export class RunningTransaction {
     const { branch, resource } = managed;
     const { signal } = this.#aborted;
     const xid = this.#xid(branch);
+    this.#beginning.add(managed.name);
     try {
       if (!epoch.knows(branch)) {
         await managed.identify();
@@ -156,8 +166,15 @@ export class RunningTransaction {
       void this.#rollback(managed); // the first rollback has overtaken this call
     } catch (cause) {
       this.abort("begin-failed", { resource: managed.name, cause });
+    } finally {
+      this.#beginning.delete(managed.name);
     }
     throw signal.reason;
+  }
+
+  /** tm/awaited-work */
+  #abortUnawaited(resource: string): void {
+    this.abort("begin-failed", { resource, cause: unawaitedWork("tx.use") });
   }
 
   #fail(error: unknown): void {

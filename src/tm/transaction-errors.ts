@@ -26,6 +26,12 @@ const aborts: Readonly<Record<AbortReason, readonly [code: ErrorCode, why: strin
   "key-settled": ["CHECK_FAILED", "its key was settled as not committed", "use another key"],
 };
 
+/** The cause of an abort when the application's function has returned before `what` had finished. */
+export function unawaitedWork(what: string): AlthingError {
+  const message = `The function of tm.run returned before ${what} had finished; add the missing await`;
+  return new AlthingError("REQUEST_INVALID", message, { details: { reason: "unawaited" } });
+}
+
 /** The transaction has changed nothing, and never will. */
 export class TransactionAborted extends AlthingError {
   /** Undefined: it was aborted before it began. */

@@ -5,13 +5,18 @@
  *     function has ended, the connection may belong to another caller, so every statement fails.
  * resource/manager-decides. The application cannot end a branch. An attempt fails, and so does the branch, even if the
  *     application ignores the error: it believes that its changes were committed or undone.
+ * resource/awaited-work. A branch fails if the function returns before one of its statements. The rest of that work
+ *     could not run, so a missing `await` would commit a withdrawal without its deposit.
  */
 import { AlthingError } from "../../base/errors.ts";
+import { unawaitedWork } from "../../tm/transaction-errors.ts";
 import { transactionControlIn } from "./transaction-control.ts";
 
 export class BranchGuard {
   /** The number of statements without a response. */
   running = 0;
+  /** How many of them are cursors or streams. Their end cannot be observed, so they stay in `running`. */
+  streams = 0;
   /** A statement has reported a change, so the read-only test needs no round trip. */
   hasWritten = false;
   /** Why the branch must not commit. */
@@ -24,6 +29,12 @@ export class BranchGuard {
     this.#isClosed = true;
   }
 
+  /** resource/awaited-work. The function of the transaction has returned. */
+  endWork(): void {
+    if (!this.#isClosed && this.running > this.streams) this.failure ??= unawaitedWork("a statement");
+    this.close();
+  }
+
   get isClosed(): boolean {
     return this.#isClosed;
   }
@@ -31,6 +42,7 @@ export class BranchGuard {
   /** Returns the error for a statement that must not be sent. `script` is its text, if it is PostgreSQL's SQL. */
   refusal(script?: unknown): Error | undefined {
     if (this.#isClosed) {
+      this.failure ??= unawaitedWork("a statement"); // in time only if the branch is not yet prepared
       const why = "its transaction has ended. It was not sent; await every statement inside the function of tm.run";
       return new AlthingError("REQUEST_INVALID", `Cannot run the statement: ${why}`, { details: { reason: "ended" } });
     }

@@ -158,6 +158,7 @@ function guardedMethod(guard: BranchGuard, method: Method): Method {
       };
     // A stream has no callback, and so counts as running: a rollback then closes the connection.
     guard.running++;
+    if (!args.some(isCallback)) guard.streams++;
     return method(...args.map((arg) => (isCallback(arg) ? observed(arg) : arg)));
   };
 }

@@ -96,6 +96,7 @@ class PgConnection<Client> implements Connection<Client> {
     if (typeof config.submit === "function") {
       if (refusal !== undefined) throw refusal;
       guard.running++; // its end cannot be observed, so a rollback closes the connection
+      guard.streams++;
       return this.#client.query(...args);
     }
     const withoutCallback = args.filter((arg) => arg !== callback);

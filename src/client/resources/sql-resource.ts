@@ -154,7 +154,7 @@ export class SqlResource<Client> implements Resource<Client> {
   #afterWork(xid: Xid): Branch<Client> {
     const branch = this.#branches.get(xid);
     if (branch === undefined) throw ended();
-    branch.guard.close();
+    branch.guard.endWork();
     if (branch.guard.failure !== undefined) throw branch.guard.failure;
     return branch;
   }

@@ -68,6 +68,23 @@ test.each(["embedded", "remote"] as const)("the sql of %s can neither end its br
   expect(await notesLike("c")).toEqual([]);
 });
 
+test.each([
+  ["tm/awaited-work", "remote", "tx.use"],
+  ["resource/awaited-work", "embedded", "a statement"],
+] as const)("%s: a helper that is not awaited commits no part of its work", async (_, first, what) => {
+  const run = tm.run(async (tx) => {
+    await (await tx.use("embedded")).exec("insert into notes values ('unawaited 1')");
+    const helper = async (): Promise<void> => {
+      await (await tx.use(first)).exec("insert into notes values ('unawaited 2')");
+      await (await tx.use("pool")).query("insert into notes values ('unawaited 3')");
+    };
+    helper().catch(() => undefined);
+  });
+  await expect(run).rejects.toThrow(`returned before ${what} had finished; add the missing await`);
+  await expect(run).rejects.toMatchObject({ name: "TransactionAborted", resource: first, retry: "never" });
+  expect(await notesLike("unawaited")).toEqual([]);
+});
+
 test("another resource finishes a prepared branch, and forbids a late one", async () => {
   const call = { signal: new AbortController().signal, timeoutMs: 120_000 };
   const owner = resources.remote as Required<typeof resources.remote>;

@@ -136,6 +136,19 @@ function eachDatabase(name: BankName): void {
     expect(await banks[name].balance(account)).toBe(0);
   });
 
+  test("resource/awaited-work: a function that returns before its statement changes nothing", async () => {
+    await using only = link(banks[name].url);
+    await using tm = await open({ only: only.resource });
+    const account = banks.newAccount();
+    const run = tm.run(async (tx) => {
+      const client = await tx.use("only");
+      await client.query(deposit(account));
+      client.query(deposit(account)).catch(() => undefined);
+    });
+    await expect(run).rejects.toThrow(/add the missing await.*Nothing was changed/);
+    await expectBalance(name, account, 0);
+  });
+
   test.each(["commit", "rollback", "begin"])("resource/manager-decides: %s fails the transaction", async (command) => {
     await using only = link(banks[name].url);
     await using tm = await open({ only: only.resource });
