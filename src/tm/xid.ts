@@ -49,6 +49,10 @@ export function parseTxId(text: unknown): TxIdParts | undefined {
   return { log: text.slice(0, 8), epoch: text.slice(9, 25), sequence: Number.parseInt(text.slice(26), 16) };
 }
 
+/** The transaction of an xid as a database lists it. `XA RECOVER` appends the branch qualifier, of 16 digits. */
+export const txIdOfListed = (text: string): string | undefined =>
+  (parseXid(text) ?? parseXid(text.replace(/[\da-f]{16}$/, "")))?.txId;
+
 /** Returns the parts of an xid, or undefined if the value is not an xid of Althing. */
 export function parseXid(text: unknown): XidParts | undefined {
   if (typeof text !== "string" || !text.startsWith(XID_PREFIX) || !/-[\da-f]{2}$/.test(text.slice(-3)))

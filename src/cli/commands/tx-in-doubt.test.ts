@@ -170,6 +170,8 @@ test("when every manager is dead, the commands and metrics say so, and nothing i
   const warning = "Warning: every transaction manager of the namespace decided";
   await eventually(async () => expect((await run("status")).stderr).toContain(warning));
   expect(await json(`tx why ${id}`)).toMatchObject({ outcome: "pending", next: containing("Start a manager") });
+  const asInXaRecover = `${formatXid(id, 1)}be4c17efcd883e3d`;
+  expect(await json(`tx why ${asInXaRecover}`)).toMatchObject({ transaction: id });
   expect(await run("tx scan")).toMatchObject({ code: 3, stderr: containing("has no live manager") });
   expect(await run(`tx resolve ${id} commit --reason hurry`)).toMatchObject({ code: 5 });
   expect(await run(`tx resolve ${committing} abort --reason hurry --namespace decided`)).toMatchObject({

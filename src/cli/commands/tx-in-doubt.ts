@@ -5,7 +5,7 @@ import type { ApiClient } from "../../client/http/api-client.ts";
 import type { InDoubtJson } from "../../protocols/api/two-phase-commit-routes.ts";
 import type { ScanResult, TransactionReport } from "../../tm/log/operator-reports.ts";
 import { DEFAULT_NAMESPACE } from "../../tm/namespace.ts";
-import { parseTxId, parseXid } from "../../tm/xid.ts";
+import { parseTxId, txIdOfListed } from "../../tm/xid.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
@@ -43,7 +43,7 @@ const PATH = "two-phase-commit/transactions";
 /** The id of a manager's transaction. Undefined: the argument is neither such an id nor an xid. */
 export function managedId(arg: string): string | undefined {
   const text = arg.toLowerCase();
-  return parseTxId(text) === undefined ? parseXid(text)?.txId : text;
+  return parseTxId(text) === undefined ? txIdOfListed(text) : text;
 }
 
 const columnsOf = (...titles: readonly string[]): readonly Column[] =>

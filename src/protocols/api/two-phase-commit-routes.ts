@@ -17,7 +17,7 @@ import { LogInspector, SCAN_BYTES_MAX, surveyLogs } from "../../tm/log/log-inspe
 import { checkTxId } from "../../tm/log/log-rows.ts";
 import type { Survey } from "../../tm/log/operator-reports.ts";
 import { DEFAULT_NAMESPACE, spaceOf } from "../../tm/namespace.ts";
-import { parseXid } from "../../tm/xid.ts";
+import { txIdOfListed } from "../../tm/xid.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { MONITOR, OPERATE } from "../http/http-access.ts";
 import { fields, flag, integerText, oneOf, parseRequest, shortName, text } from "./fields.ts";
@@ -127,7 +127,7 @@ export function twoPhaseCommitRoutes(options: TwoPhaseCommitOptions): readonly A
 
 /** An xid names its transaction, because that is what a resource shows. */
 function txIdOf({ names: [name = ""] }: ApiCall): string {
-  const txId = parseXid(name)?.txId ?? name;
+  const txId = txIdOfListed(name) ?? name;
   checkTxId(txId);
   return txId;
 }
