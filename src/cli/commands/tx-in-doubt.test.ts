@@ -144,6 +144,16 @@ test("listing does not create the keyspace of a new cluster", async () => {
   expect(node.server.node.keyspace?.tabletCount).toBe(0);
 });
 
+test("the warning about a resource that was never reached ends with its manager", async () => {
+  const typo = Object.assign(new Bank(), { identify: () => Promise.reject(new Error("no such host")) });
+  const ports = { db: dbOf(node.server), clock: new NodeClock(), random: new NodeRandom() };
+  const manager = await Manager.open(ports, { resources: { typo }, namespace: "mistyped" });
+  const notes = async (): Promise<string> => (await run("tx ls --in-doubt --namespace mistyped")).stderr;
+  await eventually(async () => expect(await notes()).toContain("no such host"));
+  await manager.close();
+  await eventually(async () => expect(await notes()).toBe("No transaction is in doubt\n"));
+});
+
 test("when every manager is dead, the commands and metrics say so, and nothing is guessed", async () => {
   const [undecided, decided] = [new Application("default"), new Application("decided")];
   undecided.stock.isSilent = true;

@@ -108,7 +108,11 @@ export class LogInspector {
   async summary(): Promise<{ readonly log: LogReport; readonly transactions: readonly InDoubtReport[] }> {
     const { namespace } = this;
     const managers = await this.managers();
-    const failed = (await this.use((log) => log.resources())).filter(({ error }) => error !== undefined);
+    const used = new Set(managers.flatMap(({ resources }) => resources.map(({ name }) => name)));
+    // No scan would ever clear the error of a resource that was never reached, and that no manager has any longer
+    const failed = (await this.use((log) => log.resources())).filter(
+      ({ error, resource, resourceId }) => error !== undefined && (resourceId !== "" || used.has(resource)),
+    );
     const found = await this.use((log) => log.inDoubt());
     const transactions = found
       .filter((view) => !this.#isSettling(view))
