@@ -3,7 +3,7 @@
  * Owns    the current epoch, the running transactions, their deadlines, and the replay of idempotency keys.
  * Leaves  one transaction to `running-transaction.ts`, and those of other managers to `recovery.ts`.
  */
-import { AlthingError, hasCode } from "../base/errors.ts";
+import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
 import type { Database } from "../database/database.ts";
 import { retryIdempotent } from "../database/retry-idempotent.ts";
@@ -86,7 +86,10 @@ export class Manager<R extends Resources = Resources> implements TransactionMana
       lifetime
         .call(`reach ${managed.name}`, BRIEF_WAIT_MS, () => managed.identify())
         .catch((error: unknown) => {
-          if (hasCode(error, "CONFIG_INVALID")) throw error;
+          if (hasCode(error, "CONFIG_INVALID")) {
+            const message = `Cannot open the resource ${managed.name}: ${messageOf(error)}`;
+            throw new AlthingError("CONFIG_INVALID", message, { cause: error, details: { resource: managed.name } });
+          }
           managed.failed("identify", error);
         });
     try {

@@ -148,7 +148,7 @@ describe("opening and closing", () => {
     const identify = (): never => {
       throw new AlthingError("CONFIG_INVALID", "max_prepared_transactions is 0");
     };
-    await expect(withResource({ identify })).rejects.toThrow("max_prepared_transactions");
+    await expect(withResource({ identify })).rejects.toThrow("the resource odd: max_prepared_transactions");
     await expect(withResource({ recover: undefined })).rejects.toThrow("resources.odd has no method recover");
     const world = new TmWorld();
     world.b.isDown = true;
