@@ -202,10 +202,11 @@ function guardedMethod(guard: BranchGuard, method: Method): Method {
         guard.running--;
         callback(error === null ? null : observeError(guard, error), ...results);
       };
+    const command = method(...args.map((arg) => (isCallback(arg) ? observed(arg) : arg))); // throws for a bad argument
     // A stream has no callback, and so counts as running: a rollback then closes the connection.
     guard.running++;
     if (!args.some(isCallback)) guard.streams++;
-    return method(...args.map((arg) => (isCallback(arg) ? observed(arg) : arg)));
+    return command;
   };
 }
 

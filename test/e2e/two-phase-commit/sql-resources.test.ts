@@ -333,6 +333,19 @@ function postgresOnly(): void {
 }
 
 function mariadbOnly(): void {
+  test("a statement that the driver has refused does not count as unawaited", async () => {
+    const pool = mysql.createPool(banks.mariadb.url);
+    await using _ = { [Symbol.asyncDispose]: () => pool.end() };
+    await using tm = await open({ only: mysqlResource(pool) });
+    const account = banks.newAccount();
+    await tm.run(async (tx) => {
+      const client = await tx.use("only");
+      await expect(client.execute("select ?", [undefined as never])).rejects.toThrow("undefined");
+      await client.query(deposit(account));
+    });
+    await expectBalance("mariadb", account, 1);
+  });
+
   test("row 14: a read-only server is rejected", async () => {
     await using replica = link(banks.mariadb.url);
     await banks.mariadb.query("set global read_only = on");
