@@ -144,6 +144,16 @@ test("listing does not create the keyspace of a new cluster", async () => {
   expect(node.server.node.keyspace?.tabletCount).toBe(0);
 });
 
+test("the warning about a resource that was never reached ends with its manager", async () => {
+  const typo = Object.assign(new Bank(), { identify: () => Promise.reject(new Error("no such host")) });
+  const ports = { db: dbOf(node.server), clock: new NodeClock(), random: new NodeRandom() };
+  const manager = await Manager.open(ports, { resources: { typo }, namespace: "mistyped" });
+  const notes = async (): Promise<string> => (await run("tx ls --in-doubt --namespace mistyped")).stderr;
+  await eventually(async () => expect(await notes()).toContain("no such host"));
+  await manager.close();
+  await eventually(async () => expect(await notes()).toBe("No transaction is in doubt\n"));
+});
+
 test("when every manager is dead, the commands and metrics say so, and nothing is guessed", async () => {
   const [undecided, decided] = [new Application("default"), new Application("decided")];
   undecided.stock.isSilent = true;
@@ -170,6 +180,8 @@ test("when every manager is dead, the commands and metrics say so, and nothing i
   const warning = "Warning: every transaction manager of the namespace decided";
   await eventually(async () => expect((await run("status")).stderr).toContain(warning));
   expect(await json(`tx why ${id}`)).toMatchObject({ outcome: "pending", next: containing("Start a manager") });
+  const asInXaRecover = `${formatXid(id, 1)}be4c17efcd883e3d`;
+  expect(await json(`tx why ${asInXaRecover}`)).toMatchObject({ transaction: id });
   expect(await run("tx scan")).toMatchObject({ code: 3, stderr: containing("has no live manager") });
   expect(await run(`tx resolve ${id} commit --reason hurry`)).toMatchObject({ code: 5 });
   expect(await run(`tx resolve ${committing} abort --reason hurry --namespace decided`)).toMatchObject({
