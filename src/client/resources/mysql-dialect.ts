@@ -136,7 +136,7 @@ export class MysqlDialect implements Dialect {
     await connection.run(`XA ROLLBACK ${this.#name(xid)}`);
   }
 
-  /** With autocommit off, MariaDB refuses to finish the branch of another session. */
+  /** With autocommit off, MariaDB rejects the attempt to finish the branch of another session. */
   async finish(connection: Connection, xid: Xid, decision: Decision): Promise<boolean> {
     try {
       return await this.#finish(connection, xid, decision);

@@ -95,7 +95,7 @@ function asFull(pool: Partial<CorePool> = {}): CorePool | undefined {
   return limit > 0 && used >= limit ? (pool as CorePool) : undefined;
 }
 
-/** resource/spare-connection. Its connections are closed after one use, so nobody has to end it. */
+/** resource/spare-connection. Its connections are closed after one use, so the application need not end it. */
 function sparePoolOf(pool: CorePool): WrappingPool {
   const settings = pool.config.connectionConfig;
   const connectionConfig: unknown = Object.create(

@@ -77,7 +77,7 @@ function asFull(pool: object): PgPool | undefined {
   return options !== undefined && totalCount - idleCount + waitingCount >= options.max ? (pool as PgPool) : undefined;
 }
 
-/** resource/spare-connection. It keeps no idle client, so nobody has to end it. */
+/** resource/spare-connection. It keeps no idle client, so the application need not end it. */
 function sparePoolOf(pool: PgPool): PgPool {
   const { options } = pool;
   const { password } = options; // not enumerable
