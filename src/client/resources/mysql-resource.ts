@@ -95,7 +95,7 @@ function asFull(pool: Partial<CorePool> = {}): CorePool | undefined {
   return limit > 0 && used >= limit ? (pool as CorePool) : undefined;
 }
 
-/** resource/spare-connection. Its connections are closed after one use, so nobody has to end it. */
+/** resource/spare-connection. Its connections are closed after one use, so the application need not end it. */
 function sparePoolOf(pool: CorePool): WrappingPool {
   const settings = pool.config.connectionConfig;
   const connectionConfig: unknown = Object.create(
@@ -202,9 +202,11 @@ function guardedMethod(guard: BranchGuard, method: Method): Method {
         guard.running--;
         callback(error === null ? null : observeError(guard, error), ...results);
       };
+    const command = method(...args.map((arg) => (isCallback(arg) ? observed(arg) : arg))); // throws for a bad argument
     // A stream has no callback, and so counts as running: a rollback then closes the connection.
     guard.running++;
-    return method(...args.map((arg) => (isCallback(arg) ? observed(arg) : arg)));
+    if (!args.some(isCallback)) guard.streams++;
+    return command;
   };
 }
 

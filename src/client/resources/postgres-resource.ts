@@ -77,7 +77,7 @@ function asFull(pool: object): PgPool | undefined {
   return options !== undefined && totalCount - idleCount + waitingCount >= options.max ? (pool as PgPool) : undefined;
 }
 
-/** resource/spare-connection. It keeps no idle client, so nobody has to end it. */
+/** resource/spare-connection. It keeps no idle client, so the application need not end it. */
 function sparePoolOf(pool: PgPool): PgPool {
   const { options } = pool;
   const { password } = options; // not enumerable
@@ -135,6 +135,7 @@ class PgConnection<Client> implements Connection<Client> {
     if (typeof config.submit === "function") {
       if (refusal !== undefined) throw refusal;
       guard.running++; // its end cannot be observed, so a rollback closes the connection
+      guard.streams++;
       return this.#client.query(...args);
     }
     const withoutCallback = args.filter((arg) => arg !== callback);
