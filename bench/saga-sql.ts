@@ -60,7 +60,10 @@ export async function benchSagaSql(args: readonly string[]): Promise<void> {
     chmodSync(folder, 0o755); // PostgreSQL runs as another user
     const remove = (): void => rmSync(folder, { recursive: true, force: true });
     const forget = atExit(remove);
-    const system = name === "dbos" ? await openDbos(folder) : await openAlthing(folder, name, values.profile && resolve(values.profile));
+    const system =
+      name === "dbos"
+        ? await openDbos(folder)
+        : await openAlthing(folder, name, values.profile && resolve(values.profile));
     try {
       process.stderr.write(`${system.name}\n`);
       columns.set(system.name, await measure(system, options));

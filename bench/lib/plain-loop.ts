@@ -11,7 +11,8 @@ const sums = new Map<string, { sum: number }>();
 
 function add(key: string, value: number): void {
   const entry = sums.get(key);
-  if (entry === undefined) sums.set(Buffer.from(key).toString(), { sum: value }); // a substring would keep its block
+  if (entry === undefined)
+    sums.set(Buffer.from(key).toString(), { sum: value }); // a substring would keep its block
   else entry.sum += value;
 }
 

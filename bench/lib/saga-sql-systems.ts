@@ -33,7 +33,11 @@ export interface AlthingSystem extends StepSystem {
   firstStepMs(): Promise<number>;
 }
 
-export async function openAlthing(folder: string, kind: "embedded" | "nodes", profiles?: string): Promise<AlthingSystem> {
+export async function openAlthing(
+  folder: string,
+  kind: "embedded" | "nodes",
+  profiles?: string,
+): Promise<AlthingSystem> {
   const nodes = kind === "nodes" ? await althingOnNodes(folder, profiles) : undefined;
   const source = nodes === undefined ? await start({ dir: folder, listen: false }) : await connect(nodes.url);
   await source.sql.exec(TABLE);

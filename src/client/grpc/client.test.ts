@@ -296,7 +296,8 @@ describe("several endpoints", () => {
   test("a read that times out after a rejection reports the rejection, and a write reports the timeout", async () => {
     const leaderless = await serve(refuse(14, "etcdserver: no leader"));
     const late = await serve(refuse(4, "deadline exceeded"));
-    const call = (method: typeof read) => failureOf(connect(leaderless, late).unary(method, "x", { timeoutMs: 60_000 }));
+    const call = (method: typeof read) =>
+      failureOf(connect(leaderless, late).unary(method, "x", { timeoutMs: 60_000 }));
     expect((await call(read)).message).toBe("etcdserver: no leader");
     expect((await call(write)).code).toBe(grpcCode.deadlineExceeded);
   });

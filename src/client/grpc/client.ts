@@ -54,9 +54,7 @@ export class GrpcClient {
     options: CallOptions = {},
   ): Promise<Response> {
     try {
-      return await this.#withFailover(options, method, (connection, left) =>
-        connection.unary(method, request, left),
-      );
+      return await this.#withFailover(options, method, (connection, left) => connection.unary(method, request, left));
     } catch (error) {
       throw method.reads && error instanceof GrpcError ? GrpcError.ofRead(error) : error;
     }
