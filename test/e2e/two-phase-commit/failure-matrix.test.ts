@@ -7,6 +7,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { start } from "../../../src/althing.ts";
+import { connect } from "../../../src/client.ts";
 import {
   openTransactionManager,
   type Resource,
@@ -14,7 +15,10 @@ import {
   TransactionHeuristic,
   TransactionInDoubt,
 } from "../../../src/two-phase-commit.ts";
+import { althingSpec } from "../lib/althing-spec.ts";
+import { Cluster } from "../lib/cluster.ts";
 import { describeWithNeeds, isLong } from "../lib/faults/needs.ts";
+import { freePorts } from "../lib/free-ports.ts";
 import {
   type Bank,
   type BankName,
@@ -173,6 +177,36 @@ async function failDatabase(name: BankName, fault: keyof typeof faults, { step, 
   await expectOutcome(tm, txId, account, outcome, used);
 }
 
+/** The decision is sent when all nodes but one are paused, so it may or may not commit after they continue. */
+async function loseMajority(): Promise<void> {
+  await using cluster = await Cluster.start(althingSpec(), { ports: await freePorts(6) });
+  await using log = await connect(cluster.endpoints);
+  await using postgres = link(banks.postgres.url);
+  await using mariadb = link(banks.mariadb.url);
+  const majority = cluster.nodes.slice(1);
+  const last = intercepted(mariadb.resource, "prepare", async (call) => {
+    const vote = await call();
+    for (const { process } of majority) process.pause();
+    return vote;
+  });
+  const resources = { postgres: postgres.resource, mariadb: last };
+  await using tm = await openTransactionManager({ resources, log, onEvent: () => undefined });
+  const account = banks.newAccount();
+  const work: Parameters<Manager["run"]>[0] = async (tx) => {
+    for (const each of bankNames) await (await tx.use(each)).query(deposit(account));
+  };
+  const error: unknown = await tm.run(work, { timeoutMs: DEADLINE_MS }).catch((thrown: unknown) => thrown);
+  const balances = await Promise.all(bankNames.map((name) => banks[name].balance(account)));
+  for (const { process } of majority) process.resume();
+  if (!(error instanceof TransactionInDoubt)) throw error;
+  expect([error.isCommitted, balances]).toEqual([false, [undefined, undefined]]); // both are still locked
+  const outcome = await until("a decision", LIMIT_MS, async () => {
+    const found = await tm.outcome(error.txId).catch(() => undefined);
+    return found === "committed" || found === "aborted" ? found : undefined;
+  });
+  await expectOutcome(tm, error.txId, account, outcome, bankNames);
+}
+
 describeWithNeeds("two-phase commit over PostgreSQL and MariaDB has one outcome", bankNeeds, () => {
   beforeAll(async () => {
     [node, banks] = await Promise.all([start({ memory: true }), startBanks()]);
@@ -200,6 +234,8 @@ describeWithNeeds("two-phase commit over PostgreSQL and MariaDB has one outcome"
       }
     }
   }
+
+  if (isLong) test("row 12: the log loses its majority before the decision", loseMajority);
 
   test.each(bankNames)("row 11: an administrator rolls back the branch of %s after the decision", async (name) => {
     await using postgres = link(banks.postgres.url);
