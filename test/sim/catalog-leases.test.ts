@@ -24,14 +24,21 @@ const firstSeed = Number(process.env["ALTHING_SQL_SEED"] ?? 1);
 const seeds = Number(
   process.env["ALTHING_SQL_SEEDS"] ?? (process.env["ALTHING_SQL_SEED"] !== undefined ? 1 : isLong ? 100 : 3),
 );
+/** Any change of the code reorders the events of a seed, so further seeds run until every case has occurred. */
+const seedsMax = Math.max(seeds, 15);
 
 beforeAll(loadParser);
 afterEach(() => vi.restoreAllMocks());
 
-test("DDL and DML under faults, splits and merges", { timeout: 60_000 * seeds }, async () => {
+test("DDL and DML under faults, splits and merges", { timeout: 60_000 * seedsMax }, async () => {
   const counts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
   const load = { definitions: 0, generationsShown: 0, indexChecks: 0, merges: 0 };
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+  const missing = (): readonly string[] => {
+    const { lost, ...always } = counts;
+    const reached = isLong ? { ...always, ...load, lost } : { ...always, shown: load.generationsShown };
+    return firstSeed === 1 ? Object.entries(reached).flatMap(([name, count]) => (count === 0 ? [name] : [])) : [];
+  };
+  for (let seed = firstSeed; seed < firstSeed + (missing().length > 0 ? seedsMax : seeds); seed++) {
     const one = catalogLoad();
     const scenario = keyspaceScenario(seed, { ...catalogRun(seed, one), catalogLeaseCounts: counts });
     await runSimulation(scenario).catch((cause: unknown) => {
@@ -40,9 +47,7 @@ test("DDL and DML under faults, splits and merges", { timeout: 60_000 * seeds },
     for (const name of ["definitions", "generationsShown", "indexChecks"] as const) load[name] += one.tally[name];
     load.merges += scenario.tally.merges;
   }
-  const { lost, ...always } = counts;
-  const reached = isLong ? { ...always, ...load, lost } : { ...always, shown: load.generationsShown };
-  if (firstSeed === 1) expect(Object.entries(reached).filter(([, count]) => count === 0)).toEqual([]);
+  expect(missing()).toEqual([]);
 });
 
 test("a paused node delays DDL by one lease, and its writer cannot commit afterwards", pausedWriter);
