@@ -54,16 +54,14 @@ export async function benchSagaSql(args: readonly string[]): Promise<void> {
   const only = systems.filter((name) => values.only.includes(name));
   if (only.length < values.only.length) throw new Error(`Cannot measure: --only is one of ${systems.join(", ")}`);
   if (isInMemory(values.dir)) throw new Error(`Cannot measure in ${values.dir}: fsync costs nothing in memory`);
+  const profiles = values.profile === undefined ? undefined : resolve(values.profile);
   const columns = new Map<string, Column>();
   for (const name of only) {
     const folder = mkdtempSync(join(resolve(values.dir), "althing-bench-"));
     chmodSync(folder, 0o755); // PostgreSQL runs as another user
     const remove = (): void => rmSync(folder, { recursive: true, force: true });
     const forget = atExit(remove);
-    const system =
-      name === "dbos"
-        ? await openDbos(folder)
-        : await openAlthing(folder, name, values.profile && resolve(values.profile));
+    const system = name === "dbos" ? await openDbos(folder) : await openAlthing(folder, name, profiles);
     try {
       process.stderr.write(`${system.name}\n`);
       columns.set(system.name, await measure(system, options));

@@ -151,6 +151,8 @@ export class Ledger {
       case "flush":
       case "discard":
       case "seal-run":
+      case "prepare-run":
+      case "mark-prepared":
       case "prepare":
       case "forbid":
       case "collect":
