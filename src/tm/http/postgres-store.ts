@@ -87,7 +87,7 @@ export function postgresStore<P extends Pool>(
   };
 }
 
-/** The first argument of `query`: a text, a configuration, or a stream of `pg-query-stream`. */
+/** The first argument of `query`: a SQL string, a configuration, or a stream of `pg-query-stream`. */
 type Statement = string | { readonly text?: unknown; readonly cursor?: { readonly text?: unknown } } | undefined;
 
 /** tm-store/stays-inside. Fails after a rejected statement, even if `work` has caught that error. */
