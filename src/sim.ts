@@ -35,7 +35,7 @@ import type { SimHost } from "./sim/world.ts";
 export { ByteReader, ByteWriter, fromUtf8, utf8 } from "./base/bytes.ts";
 export type { Codec, MachineSnapshot, StateMachine } from "./group/state-machine.ts";
 export type { Ports } from "./ports/ports.ts";
-export { type AnomalyName, anomalyNames, forbids, type Level, levels, meaningOf } from "./sim/checkers/anomalies.ts";
+export { type AnomalyName, anomalyNames, forbids, type Level, levels, anomalyText } from "./sim/checkers/anomalies.ts";
 export {
   type QueueInput,
   type QueueOutput,

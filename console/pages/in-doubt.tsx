@@ -34,7 +34,7 @@ async function scan(namespace: string, dryRun: boolean): Promise<string> {
   const options = { body: { namespace, dryRun }, timeoutMs: SCAN_TIMEOUT_MS };
   const { managers, resources, branches } = await request<ScanResult>("two-phase-commit/scan", options);
   if (managers === 0) return "No manager is live, so no resource was scanned.";
-  const finished = branches.filter(({ isFinished }) => isFinished).length;
+  const finished = branches.filter((branch) => branch.finished).length;
   const failed = resources.filter(({ error }) => error !== null).length;
   const scanned = `Scanned ${plural(resources.length, "resource")} (${failed} unreachable)`;
   return `${scanned}. Prepared branches: ${branches.length} found, ${finished} finished.`;

@@ -99,19 +99,19 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
             </thead>
             <tbody>
               {schedules.map((schedule) => {
-                const { id, isPaused, isDeclared, nextMs, lastRun, missed, lastMissedMs } = schedule;
+                const { id, paused, declared, nextMs, lastRun, missed, lastMissedMs } = schedule;
                 const act = (verb: string) => (): void => run(() => post(verb, { id }));
                 return (
                   <tr key={id}>
                     <th scope="row">
-                      {id} {isDeclared && <span class="quiet">(declared)</span>}
+                      {id} {declared && <span class="quiet">(declared)</span>}
                     </th>
                     <td>{schedule.saga}</td>
                     <td>
                       <code>{schedule.cron}</code> {schedule.timeZone}
                     </td>
                     <td>{schedule.overlap}</td>
-                    <td>{isPaused ? <State tone="warn">paused</State> : nextMs !== undefined && formatTime(nextMs)}</td>
+                    <td>{paused ? <State tone="warn">paused</State> : nextMs !== undefined && formatTime(nextMs)}</td>
                     <td>{lastRun !== undefined && <a href={hrefOf("sagas", lastRun, scope)}>{lastRun}</a>}</td>
                     <td>{lastMissedMs === undefined ? missed : `${missed}, last at ${formatTime(lastMissedMs)}`}</td>
                     <td>
@@ -120,11 +120,11 @@ export function ScheduleList({ scope }: { readonly scope: Readonly<Record<string
                           type="button"
                           class="small"
                           disabled={isBusy}
-                          onClick={act(isPaused ? "resume" : "pause")}
+                          onClick={act(paused ? "resume" : "pause")}
                         >
-                          {isPaused ? "Resume" : "Pause"}
+                          {paused ? "Resume" : "Pause"}
                         </button>
-                        <button type="button" class="small" disabled={isDeclared} onClick={() => edit(schedule)}>
+                        <button type="button" class="small" disabled={declared} onClick={() => edit(schedule)}>
                           Edit
                         </button>
                         <ConfirmButton label="Delete" of={id} isDisabled={isBusy} onConfirm={act("delete")} />

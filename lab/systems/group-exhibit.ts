@@ -41,9 +41,9 @@ type Node = GroupSimNode<number, undefined, readonly string[]>;
 
 /** Slow enough to watch, with realistic proportions: a message takes a third of the heartbeat interval. */
 const TIMINGS = { heartbeatMs: 100, electionMs: 500, diskStallMs: 450, callTimeoutMs: 3_000 };
-export const LINK = { delayLeastMs: 32, delayMeanMs: 0, bytesPerMs: 125_000, lossChance: 0, retransmitMs: 200 };
+export const LINK = { delayMinMs: 32, delayMeanMs: 0, bytesPerMs: 125_000, lossChance: 0, retransmitMs: 200 };
 /** Disables log compaction, so that the whole log stays visible. */
-const KEEP_LOG = { dirtyBytesMax: 2 ** 30, logBytesKept: 2 ** 30 };
+const KEEP_LOG = { dirtyBytesMax: 2 ** 30, logRetentionBytes: 2 ** 30 };
 const ENTRIES_SHOWN = 12;
 
 export class GroupExhibit implements Exhibit {

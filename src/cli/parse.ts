@@ -1,7 +1,7 @@
 /** Parsers of flags and arguments. Each fails with commander's error type, because commander adds the flag's name. */
 import { InvalidArgumentError } from "commander";
 
-/** Returns a parser of integers in [least, most]. */
+/** Returns a parser of integers in [min, max]. */
 export function integerIn(min: number, max: number = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return (text) => {
     const value = Number(text);

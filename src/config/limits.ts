@@ -31,7 +31,7 @@ export interface Limits {
   readonly inflightBytesMax: number;
   readonly inflightMessagesMax: number;
   /** Size of the log entries that are retained after a checkpoint, for lagging followers. */
-  readonly logBytesKept: number;
+  readonly logRetentionBytes: number;
   /** Size of the in-memory changes that starts a checkpoint. It bounds log replay after a crash. */
   readonly dirtyBytesMax: number;
   readonly sessionsMax: number;
@@ -94,7 +94,7 @@ export const defaultLimits: Limits = {
   uncommittedBytesMax: 64 * 1024 * 1024,
   inflightBytesMax: 16 * 1024 * 1024,
   inflightMessagesMax: 256,
-  logBytesKept: 4 * 1024 * 1024,
+  logRetentionBytes: 4 * 1024 * 1024,
   dirtyBytesMax: 4 * 1024 * 1024,
   sessionsMax: 4_096,
   awakeGroupsMax: 64,

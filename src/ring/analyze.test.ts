@@ -36,7 +36,7 @@ describe("analyze()", () => {
     const { table, moves } = before.next({ type: "add", node: { id: "x" } });
     const { disruption } = analyze(table, { before, keys: 64 });
     expect(disruption?.moved).toBeCloseTo(moves.length / 128);
-    expect(disruption?.least).toBeCloseTo(moves.length / 128);
+    expect(disruption?.minimum).toBeCloseTo(moves.length / 128);
     expect(disruption?.betweenUnchanged).toBe(0);
     const anew = new SlotTable({ nodes: [...someNodes(4), { id: "x" }], slots: 64, replicas: 2 });
     const careless = analyze(anew, { before, keys: 64 }).disruption;

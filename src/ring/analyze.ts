@@ -33,7 +33,7 @@ export interface Disruption {
   /** The fraction of all copies that is now on another node, from 0 to 1. */
   readonly moved: number;
   /** The smallest possible `moved` for any placement with the same new shares. */
-  readonly least: number;
+  readonly minimum: number;
   /**
    * Copies that moved between two nodes that exist before and after with the same weight. In a monotone placement this
    * is 0 as long as nodes were only added or only removed.
@@ -87,7 +87,7 @@ export function analyze(placement: Placement, options: AnalyzeOptions = {}): Ana
   return {
     nodes: analyses,
     peakToAverage: loads.reduce((max, load) => Math.max(max, load), 0),
-    min: loads.reduce((least, load) => Math.min(least, load), Number.POSITIVE_INFINITY),
+    min: loads.reduce((min, load) => Math.min(min, load), Number.POSITIVE_INFINITY),
     deviation: Math.sqrt(loads.reduce((sum, load) => sum + (load - mean) ** 2, 0) / loads.length),
     copysets: copysets.size,
     scatterWidth: partners.reduce((sum, set) => sum + set.size, 0) / nodes.length,
@@ -140,8 +140,8 @@ class Before {
   }
 
   result(counts: Float64Array, copies: number): Disruption {
-    let least = 0;
-    for (let i = 0; i < counts.length; i++) least += Math.max(0, (counts[i] as number) - (this.#counts[i] as number));
-    return { moved: this.#moved / copies, least: least / copies, betweenUnchanged: this.#between / copies };
+    let minimum = 0;
+    for (let i = 0; i < counts.length; i++) minimum += Math.max(0, (counts[i] as number) - (this.#counts[i] as number));
+    return { moved: this.#moved / copies, minimum: minimum / copies, betweenUnchanged: this.#between / copies };
   }
 }

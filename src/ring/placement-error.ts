@@ -30,7 +30,7 @@ export class PlacementError extends AlthingError {
   }
 }
 
-/** Throws unless `value` is an integer in [least, most]. */
+/** Throws unless `value` is an integer in [min, max]. */
 export function checkInteger(name: string, value: number, min: number, max: number): number {
   if (!Number.isSafeInteger(value) || value < min || value > max) {
     const message = `Cannot place with ${name} ${value}: it must be an integer from ${min} to ${max}`;

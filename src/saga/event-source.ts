@@ -57,12 +57,12 @@ export interface TableEvent<Row = Record<string, unknown>> extends CommittedEven
   readonly table: string;
   /** The columns of the primary key, after the change. Empty if there is none. */
   readonly key: Partial<Row>;
-  /** After an insert or update. Null for other events, and if `isTooLarge`. */
+  /** After an insert or update. Null for other events, and if `tooLarge`. */
   readonly new: Row | null;
-  /** Before an update or delete. Null for other events, and if `isTooLarge`. */
+  /** Before an update or delete. Null for other events, and if `tooLarge`. */
   readonly old: Row | null;
   /** The rows do not fit into a run's input. Read the row by its key. */
-  readonly isTooLarge?: true;
+  readonly tooLarge?: true;
 }
 
 /** The input of a run that a file's change has started. */

@@ -66,7 +66,7 @@ describe("on", () => {
     expect(seen).toMatchObject([
       { ...common, type: "insert", old: null, new: { id: 1, note: "é", at: "2026-01-02" } },
       { ...common, type: "update", old: { note: "é" }, new: { note: "b" } },
-      ...[1, 2].map(() => ({ ...common, type: "update", old: null, new: null, isTooLarge: true })),
+      ...[1, 2].map(() => ({ ...common, type: "update", old: null, new: null, tooLarge: true })),
       { ...common, type: "delete", old: { note: null }, new: null },
     ]);
   });

@@ -45,7 +45,7 @@ type Node = GroupSimNode<number, undefined, number>;
 function sums(forgets: boolean, more: Partial<SimulationPlan<Node>> = {}): SimulationPlan<Node> {
   let last = 0;
   return {
-    ...replicatedGroup({ machine: () => new Sum(forgets), limits: { logBytesKept: 256, dirtyBytesMax: 512 } }),
+    ...replicatedGroup({ machine: () => new Sum(forgets), limits: { logRetentionBytes: 256, dirtyBytesMax: 512 } }),
     durationMs: 2_500,
     clients: 2,
     client: async (client) => {

@@ -57,7 +57,11 @@ type GroupPlan<TNode extends { close(): Promise<void> }> = Required<
 const GROUP = groupId(1);
 /** Replicas that differ by fewer entries count as equal. */
 const LAG_ENTRIES_MAX = 20;
-const smallLimits: Partial<Limits> = { diskReserveBytes: 256 * 1024, dirtyBytesMax: 8 * 1024, logBytesKept: 4 * 1024 };
+const smallLimits: Partial<Limits> = {
+  diskReserveBytes: 256 * 1024,
+  dirtyBytesMax: 8 * 1024,
+  logRetentionBytes: 4 * 1024,
+};
 const SEGMENT_BYTES = 64 * 1024;
 
 /** A plan without clients, duration and check. Spread it into your own plan, and overwrite what should be different. */

@@ -12,7 +12,7 @@ const describeFrame = frameDescriber("raft");
 function plan(events: string[] = []): SteeredPlan<Node> {
   return {
     factory: replicatedGroup({ nodes: 3, machine: () => new AppendMachine() }).factory,
-    network: { link: { delayLeastMs: 5, delayMeanMs: 1, bytesPerMs: 125_000, lossChance: 0, retransmitMs: 200 } },
+    network: { link: { delayMinMs: 5, delayMeanMs: 1, bytesPerMs: 125_000, lossChance: 0, retransmitMs: 200 } },
     mayLose: (frame) => /^(append|stored)/.test(describeFrame(frame) ?? ""),
     observe: (_, event) => void events.push(event.type),
     async request(client, what) {

@@ -78,7 +78,7 @@ export interface NodeState<TNode> {
  * Fixed delays. Other simulated runs draw theirs with `Math.log`, whose last bit differs between JavaScript engines, so
  * a browser and Node.js would not have the same run.
  */
-const steadyDisk: DiskOptions = { ...defaultDisk, syncLeastMs: 1, syncMeanMs: 0, accessMeanMs: 0 };
+const steadyDisk: DiskOptions = { ...defaultDisk, syncMinMs: 1, syncMeanMs: 0, accessMeanMs: 0 };
 const steadyNetwork: NetworkOptions = { ...defaultNetwork, link: { ...defaultLink, delayMeanMs: 0 } };
 
 /** All clients are on one machine, whose number is above those of all nodes. */

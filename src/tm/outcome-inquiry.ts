@@ -34,7 +34,7 @@ export async function inquire(
     });
     if (state === undefined || state === "rolled-back" || state === "committed-one-phase") return state;
     const branches = [{ branch, resource: managed.name, state }];
-    await recordEnds(context, { txId, decision: "abort", branches, isComplete: false });
+    await recordEnds(context, { txId, decision: "abort", branches, complete: false });
     return state;
   };
   const states = await Promise.all(facts.epoch?.resources.map(ask) ?? []);

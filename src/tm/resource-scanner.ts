@@ -127,8 +127,8 @@ export class ResourceScanner {
     const foreignCount = listed.length - own.length;
     if (dryRun) return this.#result(found, foreignCount);
     // A branch that is seen once usually belongs to a healthy transaction
-    const isLeft = ({ xid, verdict, isFinished, error }: ScannedBranch): boolean =>
-      !isFinished && (verdict === "unknown" || error !== undefined || this.#seen.has(xid));
+    const isLeft = ({ xid, verdict, finished, error }: ScannedBranch): boolean =>
+      !finished && (verdict === "unknown" || error !== undefined || this.#seen.has(xid));
     const left = found.filter(isLeft);
     this.#isWatching = left.some(({ verdict }) => verdict !== "unknown");
     this.#seen = new Map(found.map((branch) => [branch.xid, branch]));
@@ -149,7 +149,7 @@ export class ResourceScanner {
     const { verdict, basis } = judge(facts);
     const before = this.#seen.get(xid);
     const sinceMs = before?.sinceMs ?? (isTime(preparedAtMs) ? Number(preparedAtMs) : clock.wallMs());
-    const found = { xid, verdict, basis, sinceMs, isFinished: false };
+    const found = { xid, verdict, basis, sinceMs, finished: false };
     if (dryRun || verdict === "wait" || this.#host.isRunning(txId)) return found;
     if (verdict === "unknown") {
       if (before?.verdict !== verdict) emit({ type: "orphan-found", xid, resource: managed.name });
@@ -162,9 +162,9 @@ export class ResourceScanner {
     // tm/same-database
     if (owner === managed.id && contradicts(verdict, end.state)) {
       const branches = [{ branch, resource: managed.name, state: end.state }];
-      await recordEnds(this.#context, { txId, decision: verdict, branches, isComplete: false });
+      await recordEnds(this.#context, { txId, decision: verdict, branches, complete: false });
     }
-    return { ...found, isFinished: true };
+    return { ...found, finished: true };
   }
 
   /** Repeats the commit of unconfirmed branches. Most have committed, and the witness says so. */
@@ -185,7 +185,7 @@ export class ResourceScanner {
     this.#unconfirmed = new Set(unconfirmed.map(({ txId }) => txId));
     await inGroups(due, async ({ txId, branch }) => {
       const branches = [{ branch, resource, ...(await this.#finish("commit", formatXid(txId, branch))) }];
-      await recordEnds(this.#context, { txId, decision: "commit", branches, isComplete: false });
+      await recordEnds(this.#context, { txId, decision: "commit", branches, complete: false });
     });
   }
 
@@ -218,7 +218,7 @@ export class ResourceScanner {
         else if (record.resource === scan.resource && record.resourceId === "") tx.delete(key);
         else if (isSame && scan.error === undefined) {
           // The same database under another name, whose manager may be gone
-          const branches = record.branches.filter(({ xid }) => this.#seen.get(xid)?.isFinished === false);
+          const branches = record.branches.filter(({ xid }) => this.#seen.get(xid)?.finished === false);
           if (branches.length < record.branches.length)
             tx.put(key, JSON.stringify({ ...record, branches, branchCount: branches.length }));
         }

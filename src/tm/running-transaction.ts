@@ -260,7 +260,7 @@ export class RunningTransaction {
       if (state !== "rolled-back") {
         // tm/heuristic-kept
         const branches = [{ branch: managed.branch, resource: managed.name, state }];
-        const heuristic = await recordEnds(this.#context, { txId, decision: "abort", branches, isComplete: true });
+        const heuristic = await recordEnds(this.#context, { txId, decision: "abort", branches, complete: true });
         if (heuristic !== undefined) this.#reply.reject(new TransactionHeuristic(txId, heuristic));
         return "unknown";
       }
@@ -358,8 +358,8 @@ export class RunningTransaction {
     const ends = [...this.#machine.ends].map(([branch, state]) => ({ branch, state }));
     const all = failed === undefined ? ends : [...ends, failed];
     const branches = all.map((one) => ({ ...one, resource: this.#resource(one.branch).name }));
-    const isComplete = ends.length === (this.#logged?.length ?? this.#clients.size);
-    return { txId: this.#plan.txId, decision, branches, isComplete };
+    const complete = ends.length === (this.#logged?.length ?? this.#clients.size);
+    return { txId: this.#plan.txId, decision, branches, complete };
   }
 
   #detach(): void {

@@ -65,20 +65,20 @@ export class TransactionAborted extends AlthingError {
 export class TransactionInDoubt extends AlthingError {
   readonly txId: string;
   /** True: the decision is commit, but a resource has not applied it yet. False: the outcome is unknown. */
-  readonly isCommitted: boolean;
+  readonly committed: boolean;
 
-  constructor(txId: string, isCommitted: boolean, cause?: unknown) {
-    const state = isCommitted
+  constructor(txId: string, committed: boolean, cause?: unknown) {
+    const state = committed
       ? "it is committed, but not every resource has applied it yet. Do not run it again"
       : "it may or may not commit. Ask tm.outcome() before you run it again";
     const detail = cause === undefined ? "" : ` (${messageOf(cause)})`;
     super("OUTCOME_UNKNOWN", `Cannot confirm the transaction ${txId}${detail}: ${state}; see althing tx why ${txId}`, {
       cause,
-      details: { txId, reason: "in-doubt", isCommitted },
+      details: { txId, reason: "in-doubt", committed },
     });
     this.name = "TransactionInDoubt";
     this.txId = txId;
-    this.isCommitted = isCommitted;
+    this.committed = committed;
   }
 }
 

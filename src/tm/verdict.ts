@@ -87,9 +87,9 @@ export const basisTexts: Readonly<Record<Basis, string>> = {
 /** The four heuristic outcomes of XA. */
 export type HeuristicKind = "commit" | "rollback" | "mixed" | "hazard";
 
-export function heuristicKind({ branches, isComplete }: HeuristicRecord): HeuristicKind {
+export function heuristicKind({ branches, complete }: HeuristicRecord): HeuristicKind {
   const states = new Set(branches.map(({ state }) => state));
   if (states.has("mixed") || (states.has("committed") && states.has("rolled-back"))) return "mixed";
-  if (states.has("unknown") || !isComplete) return "hazard";
+  if (states.has("unknown") || !complete) return "hazard";
   return states.has("committed") ? "commit" : "rollback";
 }

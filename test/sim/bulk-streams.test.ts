@@ -166,7 +166,7 @@ test.each([false, true])(
   "as many streams as are allowed, with more than the links can carry, cost no leader its office; bulk: %s",
   async (isBulk) => {
     const load = new StreamLoad({ bytesMax: 20_000_000, storeMsMax: 5, abortChance: 0, pauseMs: 20, isBulk });
-    const link = { delayLeastMs: 1, delayMeanMs: 0.5, bytesPerMs: 2_000, lossChance: 0, retransmitMs: 200 };
+    const link = { delayMinMs: 1, delayMeanMs: 0.5, bytesPerMs: 2_000, lossChance: 0, retransmitMs: 200 };
     const run = await runGroup(1, {
       durationMs: 3_000,
       clients: 2,

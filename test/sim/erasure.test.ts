@@ -205,7 +205,15 @@ test("an encrypted file with holes and slices is encoded, and the shards of over
   });
 });
 
-const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "severance", "reset", "kill-at-write", "slow-disk"];
+const kinds: readonly FaultKind[] = [
+  "crash",
+  "pause",
+  "partition",
+  "reset-partition",
+  "reset",
+  "kill-at-write",
+  "slow-disk",
+];
 
 test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
   "blobs follow policies and members under faults, and their space returns, seed %i",

@@ -37,7 +37,15 @@ const DURATION_MS = 6_000;
 const TTL_MS = 4_000;
 const ROUNDS_MIN = 5;
 const RECORD_BYTES = 16;
-const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "severance", "reset", "clog", "kill-at-write"];
+const kinds: readonly FaultKind[] = [
+  "crash",
+  "pause",
+  "partition",
+  "reset-partition",
+  "reset",
+  "clog",
+  "kill-at-write",
+];
 
 /** Like `HttpInodes`, it sends each request to random nodes until one of them decides it. */
 class Link implements InodeService {

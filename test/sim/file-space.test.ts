@@ -42,7 +42,7 @@ const REQUESTS_MIN = 15;
 const REQUEST_MS = 6_000;
 /** The requests, and the two waits for free space: before and after everything is deleted. */
 const END_WITHIN_MS = REQUESTS_MIN * REQUEST_MS + 2 * WITHIN_MS;
-const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "severance", "reset", "kill-at-write"];
+const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "reset-partition", "reset", "kill-at-write"];
 const settings: readonly Partial<BucketSettings>[] = [{}, { versioning: "enabled" }, { trashDays: 1 }];
 const tuning: FilesTuning = {
   ...{ blobBytes: BLOB_BYTES, partBytesMin: 1, extentsMax: 3, rowExtents: 2, stepRows: 2, joinMin: 3 },

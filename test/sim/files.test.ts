@@ -14,7 +14,7 @@ const kinds: readonly FaultKind[] = [
   "crash",
   "pause",
   "partition",
-  "severance",
+  "reset-partition",
   "clog",
   "reset",
   "slow-disk",

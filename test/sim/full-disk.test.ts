@@ -22,7 +22,7 @@ import { runSimulation } from "../../src/sim/simulate.ts";
 import { upperLayerEngines } from "../../src/sim/testing/engines.ts";
 
 /** A node that was paused for a moment needs no snapshot, which would need as much space again as the state has. */
-const limits = { dirtyBytesMax: 32 * 1024, logBytesKept: 128 * 1024 };
+const limits = { dirtyBytesMax: 32 * 1024, logRetentionBytes: 128 * 1024 };
 type Client = SimClient<KvSimNode>;
 type Node = KvSimNode["node"];
 

@@ -81,7 +81,7 @@ describe.each(consensusEngines)("%s", (consensus) => {
 
   describe("lease reads, switched on", () => {
     const settings = { timings: { leaseMs: 400 } };
-    const slow = { delayLeastMs: 20, delayMeanMs: 5, bytesPerMs: 125_000, lossChance: 0, retransmitMs: 200 };
+    const slow = { delayMinMs: 20, delayMeanMs: 5, bytesPerMs: 125_000, lossChance: 0, retransmitMs: 200 };
 
     test("they answer from the leader's memory, without a round over slow links", async () => {
       let quick = 0;

@@ -9,7 +9,7 @@ import type { Fault } from "../../src/sim/faults/faults.ts";
 import { runGroup } from "./lib/group-run.ts";
 
 /** The leader keeps nearly nothing of its log. */
-const forgetful = { limits: { logBytesKept: 256, dirtyBytesMax: 512 } };
+const forgetful = { limits: { logRetentionBytes: 256, dirtyBytesMax: 512 } };
 /** A snapshot of 200 chunks takes about two seconds. */
 const slowly = { ...forgetful, snapshotBytesPerSecond: 1_500 };
 

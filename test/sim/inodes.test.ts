@@ -31,7 +31,7 @@ const DURATION_MS = 10_000;
 const BLOB_BYTES = 1_000;
 const STEPS_MIN = 40;
 const WITHIN_MS = 60_000;
-const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "severance", "reset", "kill-at-write"];
+const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "reset-partition", "reset", "kill-at-write"];
 const tuning: FilesTuning = {
   ...{ blobBytes: BLOB_BYTES, extentsMax: 3, stepRows: 2, joinMin: 3 },
   upkeep: { checkMs: 1_000, restShare: 1 },

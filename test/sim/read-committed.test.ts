@@ -39,7 +39,7 @@ async function run(seed: number, faults: Faults, workload: WorkloadName): Promis
   const load = readCommittedLoad(hasFaults, workload, faults === "resets");
   const drawn = drawNetwork(new Prng(seed));
   // The transactions run one after the other on a few rows. Over the slowest links, 60 of them do not end in time.
-  const link = drawn.link.delayLeastMs > 1 ? { ...drawn.link, delayLeastMs: 1, delayMeanMs: 2 } : drawn.link;
+  const link = drawn.link.delayMinMs > 1 ? { ...drawn.link, delayMinMs: 1, delayMeanMs: 2 } : drawn.link;
   const network = faults === "none" ? reliableNetwork : { ...drawn, link };
   const controller = faults === "none" ? withoutSplits : {};
   // With five nodes replicas move after the splits. Under Paxos each change of members loses the tablet's locks.

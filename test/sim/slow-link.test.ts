@@ -18,7 +18,7 @@ const load = isLong
   ? { entryBytes: COMMAND_BYTES_MAX, bytesPerMs: 1_000 }
   : { entryBytes: 1024 * 1024, bytesPerMs: 250 };
 const crossingMs = load.entryBytes / load.bytesPerMs;
-const link = { delayLeastMs: 1, delayMeanMs: 0.5, bytesPerMs: load.bytesPerMs, lossChance: 0, retransmitMs: 200 };
+const link = { delayMinMs: 1, delayMeanMs: 0.5, bytesPerMs: load.bytesPerMs, lossChance: 0, retransmitMs: 200 };
 const kernels = { ...simKernels, crc32: (bytes: Uint8Array, start?: number): number => crc32(bytes, start) };
 
 describe.each(consensusEngines)("%s", (consensus) => {
@@ -31,7 +31,7 @@ describe.each(consensusEngines)("%s", (consensus) => {
       ...replicatedGroup({
         consensus,
         machine: () => new AppendMachine(),
-        limits: { requestBytesMax: COMMAND_BYTES_MAX, logBytesKept: 2 * COMMAND_BYTES_MAX },
+        limits: { requestBytesMax: COMMAND_BYTES_MAX, logRetentionBytes: 2 * COMMAND_BYTES_MAX },
       }),
       seed: 1,
       host: nodeSimHost,

@@ -172,7 +172,7 @@ describe("the failure matrix", () => {
   ] as const)("12: the log loses its quorum %s the decision of a manager that then dies", async (when, outcome) => {
     const fault = { at: `${when} log decision`, type: "outage", forMs: 20_000 } as const;
     const { world, first, second, call, ends } = await after([fault], { timeoutMs: 2_000 });
-    await expect(world.until(call.result)).rejects.toMatchObject({ name: "TransactionInDoubt", isCommitted: false });
+    await expect(world.until(call.result)).rejects.toMatchObject({ name: "TransactionInDoubt", committed: false });
     await world.pass(1_000);
     const refused = world.transfer(second, { timeoutMs: 1_000 });
     await expect(world.until(refused.result)).rejects.toMatchObject({ reason: "log-unavailable" });
@@ -198,7 +198,7 @@ describe("the failure matrix", () => {
     await world.within(100, "the fault strikes", () => world.faults.length === 0);
     world.inject({ at: "before commit b", type: "outage", forMs: 150_000 });
     await expect(world.until(decided.result)).resolves.toMatchObject({ replayed: false });
-    await expect(world.until(applied.result)).rejects.toMatchObject({ name: "TransactionInDoubt", isCommitted: true });
+    await expect(world.until(applied.result)).rejects.toMatchObject({ name: "TransactionInDoubt", committed: true });
     await world.pass(140_000);
     const branches = [{ state: "committed" }, { state: "prepared", error: "no response to commit b" }];
     expect(await world.until(member.tm.inDoubt())).toMatchObject([{ branches }, { branches }]);
@@ -267,7 +267,7 @@ describe("tm/no-guess", () => {
       await world.until(world.log.resolve(idOf(call), "commit", operator));
       const [dry] = await world.until(world.log.scan({ dryRun: true }));
       expect(dry?.resources[1]).toMatchObject({
-        branches: [{ verdict: "commit", isFinished: false }],
+        branches: [{ verdict: "commit", finished: false }],
         foreignCount: 1,
       });
       await expect(world.until(member.tm.resolve(idOf(call), "abort", operator))).rejects.toThrow("never changes");

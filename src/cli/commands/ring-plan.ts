@@ -96,7 +96,7 @@ function summaryOf(plan: PlacementChange): Readonly<Record<string, unknown>> {
     units: plan.units,
     copies: plan.copies,
     moved,
-    least: plan.least,
+    minimum: plan.minimum,
     share: moved / plan.copies,
     firstChanged: plan.firstChanged,
     peakToAverage: { before: plan.before.peakToAverage, after: plan.after.peakToAverage },
@@ -107,7 +107,8 @@ function summaryOf(plan: PlacementChange): Readonly<Record<string, unknown>> {
 function summaryLines(plan: PlacementChange, isTable: boolean): readonly string[] {
   const moved = plan.moves.length;
   const percent = ((100 * moved) / plan.copies).toFixed(2);
-  const extra = moved === plan.least ? "the minimum for these loads" : `the minimum for these loads is ${plan.least}`;
+  const extra =
+    moved === plan.minimum ? "the minimum for these loads" : `the minimum for these loads is ${plan.minimum}`;
   const peak = `${plan.before.peakToAverage.toFixed(3)} → ${plan.after.peakToAverage.toFixed(3)}`;
   const what = isTable ? "replicas" : "sampled replicas";
   return [

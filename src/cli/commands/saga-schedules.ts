@@ -111,16 +111,8 @@ function changesOf({
 }
 
 function cellsOf(schedule: ScheduleView): readonly string[] {
-  const { id, saga, cron, timeZone, overlap, isPaused, isDeclared, nextMs, missed, lastRun = "" } = schedule;
+  const { id, saga, cron, timeZone, overlap, paused, declared, nextMs, missed, lastRun = "" } = schedule;
   const next = nextMs === undefined ? "never" : showTime(nextMs);
   const times = timeZone === "UTC" ? cron : `${cron} (${timeZone})`;
-  return [
-    isDeclared ? `${id} (declared)` : id,
-    saga,
-    times,
-    overlap,
-    isPaused ? "paused" : next,
-    String(missed),
-    lastRun,
-  ];
+  return [declared ? `${id} (declared)` : id, saga, times, overlap, paused ? "paused" : next, String(missed), lastRun];
 }

@@ -228,6 +228,6 @@ test("the console manages the same schedules", async () => {
   expect(await post("update", { id: "s", cron: "61 * * * *" })).toBe(400);
   expect([await post("update", { id: "s", cron: "0 9 1 1 *" }), await post("pause", { id: "s" })]).toEqual([200, 200]);
   const listed: unknown = await (await fetch(`http://${server.address}/_althing/v1/console/schedules`)).json();
-  expect(listed).toMatchObject({ schedules: [{ id: "s", cron: "0 9 1 1 *", input: '{"to":"Zoë"}', isPaused: true }] });
+  expect(listed).toMatchObject({ schedules: [{ id: "s", cron: "0 9 1 1 *", input: '{"to":"Zoë"}', paused: true }] });
   expect([await post("delete", { id: "s" }), await json("schedule", "list")]).toEqual([200, []]);
 });

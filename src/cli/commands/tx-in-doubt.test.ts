@@ -291,7 +291,7 @@ describe("rows that a client has written (inspector/bounded)", () => {
       [["decision", idAt(1)], decision(0, `\u001b[2J${"x".repeat(500_000)}`)],
       [["decision", idAt(2)], "{"],
       [["decision", "no id"], decision(0)],
-      [["heuristic", idAt(3)], `{"decision":"abort","foundAtMs":-8e15,"branches":[],"isComplete":true,${deep}}`],
+      [["heuristic", idAt(3)], `{"decision":"abort","foundAtMs":-8e15,"branches":[],"complete":true,${deep}}`],
       [["resolution", idAt(3)], `{"decision":"abort","operator":"\\u0007","reason":"","resolvedAtMs":8e15,${deep}}`],
       [["resource", "a", "a"], "null"],
     ]);

@@ -235,8 +235,8 @@ export async function scan(context: CommandContext, options: TxOptions): Promise
   table(
     output,
     ["XID", "RESOURCE", "AGE", "RESULT", "ERROR"],
-    branches.map(({ xid, resource, ageMs, verdict, isFinished, error }) => {
-      return [xid, resource, showDuration(ageMs), verdictTexts[verdict][isFinished ? "done" : "pending"], error ?? ""];
+    branches.map(({ xid, resource, ageMs, verdict, finished, error }) => {
+      return [xid, resource, showDuration(ageMs), verdictTexts[verdict][finished ? "done" : "pending"], error ?? ""];
     }),
   );
   output.note(`${plural(managers, "manager")} responded${dryRun ? ". Dry run: no branch was changed" : ""}`);

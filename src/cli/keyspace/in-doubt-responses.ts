@@ -50,7 +50,7 @@ export const scanResponse: ResponseSchema<ScanResult> = v.looseObject({
   resources: v.array(v.looseObject({ resource: text, kind: text, branchCount: number, foreignCount: number, error })),
   branches: v.array(
     v.looseObject({
-      ...{ xid: text, resource: text, ageMs: number, isFinished: flag, error },
+      ...{ xid: text, resource: text, ageMs: number, finished: flag, error },
       ...{ verdict: word, basis: word },
     }),
   ),

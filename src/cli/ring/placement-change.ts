@@ -18,7 +18,7 @@ export interface PlacementChange {
   /** The total number of replicas. */
   readonly copies: number;
   /** The minimum number of replicas that any placement with the same new loads must move. */
-  readonly least: number;
+  readonly minimum: number;
   /** The number of units whose primary moved to another node. */
   readonly firstChanged: number;
   /** The number of slots or sampled hashes. */
@@ -73,7 +73,7 @@ export function planChange(options: PlanOptions): PlacementChange {
     nodes,
     moves: tally.moves,
     copies: units * replicas,
-    least: nodes.reduce((sum, { before, after }) => sum + Math.max(0, after - before), 0),
+    minimum: nodes.reduce((sum, { before, after }) => sum + Math.max(0, after - before), 0),
     firstChanged,
     units,
     before: analyze(old, { keys: units, replicas }),

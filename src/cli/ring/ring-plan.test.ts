@@ -73,7 +73,7 @@ describe("planChange()", () => {
   test.each(planAlgorithms)("%s: moves everything off a removed node, and little more", (algorithm) => {
     const specs = parseNodes("--current", "a,b,c,d");
     const plan = planChange({ algorithm, nodes: specs, changes: [{ type: "remove", id: "b" }], replicas: 1 });
-    expect(plan.moves.length).toBeGreaterThanOrEqual(plan.least);
+    expect(plan.moves.length).toBeGreaterThanOrEqual(plan.minimum);
     expect(plan.moves.length / plan.copies).toBeLessThan(0.4);
     expect(plan.moves.filter(({ from }) => from === "b")).toHaveLength(
       plan.nodes.find(({ id }) => id === "b")?.before ?? -1,

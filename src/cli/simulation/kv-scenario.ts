@@ -97,7 +97,11 @@ async function startNode(ports: Ports, config: NodeConfig, tuning?: KeyspaceTuni
 }
 
 /** Even a short run contains checkpoints, trimmed logs and snapshots. */
-const smallLimits: Partial<Limits> = { diskReserveBytes: 256 * 1024, dirtyBytesMax: 8 * 1024, logBytesKept: 4 * 1024 };
+const smallLimits: Partial<Limits> = {
+  diskReserveBytes: 256 * 1024,
+  dirtyBytesMax: 8 * 1024,
+  logRetentionBytes: 4 * 1024,
+};
 
 function configOf(id: number, options: KvRunOptions): NodeConfig {
   const { nodes, consensus = nodeDefaults.consensus, limits = {} } = options;

@@ -6,7 +6,7 @@ import { command, Rig } from "../testing/group-rig.ts";
 import { RETAINED_ENTRIES_MAX } from "./checkpoints.ts";
 
 test("checkpoint/only-applied: the log is trimmed only after the checkpoint is durable", async () => {
-  const rig = await new Rig().open({ limits: { logBytesKept: 0 } });
+  const rig = await new Rig().open({ limits: { logRetentionBytes: 0 } });
   const { disk } = rig;
   const rename = disk.rename.bind(disk);
   const durable = new Deferred<void>();
@@ -24,7 +24,7 @@ test("checkpoint/only-applied: the log is trimmed only after the checkpoint is d
   await rig.group.close();
 });
 
-test("a log of small entries is trimmed long before it reaches logBytesKept", async () => {
+test("a log of small entries is trimmed long before it reaches logRetentionBytes", async () => {
   const rig = await new Rig().open();
   await rig.commit(...Array.from({ length: RETAINED_ENTRIES_MAX + 100 }, (_, i) => command(i + 1, 1)));
   await rig.group.checkpoint();

@@ -231,7 +231,7 @@ export class Checkpoints {
       const entry = this.#recent[keepFrom - 1];
       if (entry === undefined) break;
       const isOverLimit =
-        retainedBytes + entry.bytes > settings.limits.logBytesKept ||
+        retainedBytes + entry.bytes > settings.limits.logRetentionBytes ||
         this.#recent.length - keepFrom >= RETAINED_ENTRIES_MAX;
       if (isOverLimit && entry.index <= checkpoint) break;
       retainedBytes += entry.bytes;

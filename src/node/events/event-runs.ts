@@ -114,7 +114,7 @@ function tableStarts({ bytes, position }: LogEntry, types: readonly TableEventTy
       const bare: TableEvent = { type: change.type, ...common, key, new: null, old: null };
       const chars = [...(before ?? []), ...(after ?? [])].reduce((sum, text) => sum + (text?.length ?? 0), 0);
       const whole = chars > PAYLOAD_CHARS_MAX ? undefined : inputOf({ ...bare, new: json(after), old: json(before) });
-      const input = whole ?? inputOf({ ...bare, isTooLarge: true }) ?? inputOf({ ...bare, key: {}, isTooLarge: true });
+      const input = whole ?? inputOf({ ...bare, tooLarge: true }) ?? inputOf({ ...bare, key: {}, tooLarge: true });
       return { input, key: values.length === 0 ? undefined : JSON.stringify(values), depth };
     });
 }

@@ -30,9 +30,9 @@ export interface ScheduleView {
   readonly queue?: string | undefined;
   readonly overlap: OverlapPolicy;
   readonly catchupWindowMs: number;
-  readonly isPaused: boolean;
+  readonly paused: boolean;
   /** It comes from `openEngine(…, { schedules })`, and starts runs only while such a process is up. */
-  readonly isDeclared: boolean;
+  readonly declared: boolean;
   /** The wall time of the next occurrence. Absent: it is paused, or has none. */
   readonly nextMs?: number | undefined;
   /** The id of the last run that it started. */
@@ -58,7 +58,7 @@ const isTime = optional((ms) => isCount(ms) && Number(ms) < 10 ** 15);
 const isSchedule = objectOf({
   ...{ cron: isString, timeZone: isString, saga: isId, version: isCount, input: optional(isString) },
   ...{ queue: optional(isId), overlap: oneOf(...overlapPolicies), catchupWindowMs: isCount },
-  ...{ isPaused: isBoolean, isDeclared: isBoolean, nextMs: isTime, pendingMs: isTime, lastRun: optional(isId) },
+  ...{ paused: isBoolean, declared: isBoolean, nextMs: isTime, pendingMs: isTime, lastRun: optional(isId) },
   ...{ missed: isCount, lastMissedMs: isTime, late: optional(isCount) },
 });
 
@@ -76,7 +76,7 @@ export async function readSchedule(rows: SharedRows, id: string): Promise<Stored
 
 export function entryOf(schedule: StoredSchedule | undefined): string | undefined {
   const atMs = schedule?.pendingMs ?? schedule?.nextMs;
-  if (schedule === undefined || schedule.isDeclared || atMs === undefined) return undefined;
+  if (schedule === undefined || schedule.declared || atMs === undefined) return undefined;
   return dueRow(COMMON, atMs, "schedule", schedule.id);
 }
 

@@ -108,18 +108,17 @@ export class Scheduler {
     const { id, cron, timeZone, catchupWindowMs } = definition;
     return await this.#ports.journal.share(async (rows) => {
       const before = await readSchedule(rows, id);
-      const isKnown =
-        before !== undefined && (before.isPaused || (before.cron === cron && before.timeZone === timeZone));
+      const isKnown = before !== undefined && (before.paused || (before.cron === cron && before.timeZone === timeZone));
       // saga-schedule/catch-up
       const sinceMs = this.#ports.clock.wallMs() - (before === undefined ? catchupWindowMs : 0);
       const nextMs = isKnown ? before.nextMs : calendarOf(this.#ports).next(cron, timeZone, sinceMs);
       const after = {
-        isPaused: false,
+        paused: false,
         missed: 0,
         ...before,
         ...definition,
         input: undefined,
-        isDeclared: true,
+        declared: true,
         nextMs,
       };
       writeSchedule(rows, id, before, after);
@@ -143,7 +142,7 @@ export class Scheduler {
   async #serveDeclared(schedule: Schedule): Promise<void> {
     try {
       const found = await this.#ports.journal.share((rows) => readSchedule(rows, schedule.id));
-      const stored = found?.isDeclared === true ? found : await this.#declare(schedule);
+      const stored = found?.declared === true ? found : await this.#declare(schedule);
       this.#wait(schedule, await this.#advance(stored, schedule));
     } catch (error) {
       if (this.#isClosed) return;

@@ -37,7 +37,7 @@ it.each(journalKinds)(
     expect(await results()).toEqual(['"a"']);
     await rig.until(schedules.update("täglich", { input: "b" }));
     expect(await results()).toEqual(['"a"', '"b"']);
-    expect(await rig.until(schedules.pause("täglich"))).toMatchObject({ isPaused: true, nextMs: undefined });
+    expect(await rig.until(schedules.pause("täglich"))).toMatchObject({ paused: true, nextMs: undefined });
     expect(await results()).toHaveLength(2);
     await rig.until(schedules.resume("täglich"));
     expect(await results()).toHaveLength(3);
@@ -111,7 +111,7 @@ it("saga-schedule/missed: a pause that overtakes the decision about an occurrenc
   await rig.engine([slow], {}, pausing);
   await rig.until(client.schedules.create({ id: "s", cron: every(1), saga: slow, overlap: "skip" }));
   await passNext(rig, 1_000, 3);
-  expect(await rig.until(client.schedules.get("s"))).toMatchObject({ isPaused: true, missed: 0 });
+  expect(await rig.until(client.schedules.get("s"))).toMatchObject({ paused: true, missed: 0 });
   expect([await runsOf(rig, client, "status"), missedIn(rig)]).toEqual([["running"], []]);
 });
 
@@ -131,7 +131,7 @@ it("a declared schedule is listed and can be paused, but not changed", async () 
   const schedules = [{ id: "s", cron: every(2), saga: report, input: "a", catchupWindowMs: 0 }];
   const first = await rig.engine([report], { schedules });
   expect(await rig.failureOf(first.schedules.update("s", { input: "b" }))).toMatchObject({ code: "CONFLICT" });
-  expect(await rig.until(first.schedules.pause("s"))).toMatchObject({ isDeclared: true });
+  expect(await rig.until(first.schedules.pause("s"))).toMatchObject({ declared: true });
   await rig.until(first.close());
   const engine = await rig.engine([report], { schedules });
   await passNext(rig, 2_000, 2);

@@ -107,18 +107,18 @@ export class Schedules {
   async create(schedule: NewSchedule, options: WaitOptions = {}): Promise<ScheduleView> {
     const doing = `create the schedule ${schedule?.id}`;
     checkKnownOptions(doing, schedule, ["id", "paused", ...definitionFields]);
-    const { id, cron, timeZone = "UTC", queue, overlap = "allow", paused: isPaused = false } = schedule;
+    const { id, cron, timeZone = "UTC", queue, overlap = "allow", paused = false } = schedule;
     const { catchupWindowMs = CATCHUP_WINDOW_MS } = schedule;
-    if (typeof isPaused !== "boolean") throw invalid(doing, "paused must be true or false");
+    if (typeof paused !== "boolean") throw invalid(doing, "paused must be true or false");
     return await this.#call(doing, id, options, async () => {
       const run = { ...(await this.#sagaOf(doing, schedule.saga)), input: await inputOf(doing, schedule) };
       const definition = { id, cron, timeZone, queue, overlap, catchupWindowMs, ...run };
       const nextMs = checkDefinition(doing, definition, this.#ports, this.#ports.clock.wallMs());
-      const created = { ...definition, isPaused, isDeclared: false, missed: 0, nextMs: isPaused ? undefined : nextMs };
+      const created = { ...definition, paused, declared: false, missed: 0, nextMs: paused ? undefined : nextMs };
       return await this.#change(id, (before) => {
         // Creating the same schedule again is harmless, and a commit with an unknown outcome is retried.
         if (before === undefined) return created;
-        if (!before.isDeclared && definitionFields.every((name) => before[name] === created[name])) return before;
+        if (!before.declared && definitionFields.every((name) => before[name] === created[name])) return before;
         const reason = "another schedule has this id; nothing was changed; update or delete that one";
         throw new AlthingError("CONFLICT", `Cannot ${doing}: ${reason}`, { details: { schedule: id } });
       });
@@ -139,14 +139,14 @@ export class Schedules {
       };
       return await this.#change(id, (before) => {
         if (before === undefined) throw unknownScheduleError(id);
-        if (before.isDeclared) {
+        if (before.declared) {
           const reason = "a program declares it in openEngine; change it there, or pause it";
           throw new AlthingError("CONFLICT", `Cannot ${doing}: ${reason}`, { details: { schedule: id } });
         }
         const after = { ...before, ...given };
         const nextMs = checkDefinition(doing, after, this.#ports, this.#ports.clock.wallMs());
         const hasSameTimes = after.cron === before.cron && after.timeZone === before.timeZone;
-        return hasSameTimes || after.isPaused ? after : { ...after, nextMs };
+        return hasSameTimes || after.paused ? after : { ...after, nextMs };
       });
     });
   }
@@ -192,13 +192,13 @@ export class Schedules {
     return found.flatMap(([row, text]) => scheduleIn(row.slice(SCHEDULES.length), text) ?? []).map(viewOf);
   }
 
-  async #setPaused(doing: string, id: string, isPaused: boolean, options: WaitOptions): Promise<ScheduleView> {
+  async #setPaused(doing: string, id: string, paused: boolean, options: WaitOptions): Promise<ScheduleView> {
     const change = (before: StoredSchedule | undefined): StoredSchedule => {
       if (before === undefined) throw unknownScheduleError(id);
-      if (before.isPaused === isPaused) return before;
+      if (before.paused === paused) return before;
       const next = (): number | undefined =>
         calendarOf(this.#ports).next(before.cron, before.timeZone, this.#ports.clock.wallMs());
-      return { ...before, isPaused, nextMs: isPaused ? undefined : next() };
+      return { ...before, paused, nextMs: paused ? undefined : next() };
     };
     return await this.#call(doing, id, options, () => this.#change(id, change));
   }

@@ -72,7 +72,7 @@ describe("the metrics", () => {
       });
     await flow.share((rows) => {
       const common = { cron: "* * * * *", timeZone: "UTC", saga: "trip", version: 1, overlap: "skip" } as const;
-      const schedule = { ...common, catchupWindowMs: 0, isPaused: true, isDeclared: false, missed: 2 };
+      const schedule = { ...common, catchupWindowMs: 0, paused: true, declared: false, missed: 2 };
       for (const id of ["a", "b"]) writeSchedule(rows, id, undefined, { ...schedule, id });
       return Promise.resolve();
     });

@@ -59,7 +59,7 @@ const meanings = new Map(levels.flatMap((level) => Object.entries<string>(ruledO
 /** All names, the most severe first. */
 export const anomalyNames: readonly AnomalyName[] = [...meanings.keys()] as AnomalyName[]; // the keys of a constant
 
-export function meaningOf(name: AnomalyName): string {
+export function anomalyText(name: AnomalyName): string {
   return meanings.get(name) ?? name;
 }
 
@@ -73,7 +73,7 @@ export function forbids(level: Level, name: AnomalyName): boolean {
 }
 
 /** The strongest level that none of the anomalies rules out; undefined if they rule out all levels. */
-export function strongestLevelLeft(names: Iterable<AnomalyName>): Level | undefined {
+export function strongestPossibleLevel(names: Iterable<AnomalyName>): Level | undefined {
   let left: readonly Level[] = levels;
   for (const name of names) left = left.filter((level) => !forbids(level, name));
   return left.at(-1);

@@ -1,6 +1,6 @@
 /** The checkers on stores that each provide exactly one isolation level. Over many seeds they must find this level. */
 import { describe, expect, it } from "vitest";
-import { type AnomalyName, anomalyNames, forbids, type Level, levels, strongestLevelLeft } from "./anomalies.ts";
+import { type AnomalyName, anomalyNames, forbids, type Level, levels, strongestPossibleLevel } from "./anomalies.ts";
 import { checkListAppend } from "./list-append.ts";
 import { checkRwRegister } from "./rw-register.ts";
 import { runLists, runRegisters } from "./testing/store-runs.ts";
@@ -41,7 +41,7 @@ function judgeStore(level: Level, check: (seed: number, promised?: Level) => Txn
   }
   expect(shown[level].filter((name) => !seen.has(name))).toEqual([]);
   expect([...seen].filter((name) => forbids(level, name) || neverShown[level].includes(name))).toEqual([]);
-  expect(strongestLevelLeft(seen)).toBe(level);
+  expect(strongestPossibleLevel(seen)).toBe(level);
 }
 
 describe("createStore()", () => {

@@ -2,7 +2,14 @@
  * Builds a readable verdict from the edges and the direct findings: the names of the anomalies, the levels that remain
  * possible, and for each anomaly a short example with the reason for every step.
  */
-import { type AnomalyName, anomalyNames, forbids, type Level, meaningOf, strongestLevelLeft } from "./anomalies.ts";
+import {
+  type AnomalyName,
+  anomalyNames,
+  forbids,
+  type Level,
+  anomalyText,
+  strongestPossibleLevel,
+} from "./anomalies.ts";
 import { type Cycle, type CycleEdge, findCycles } from "./cycles.ts";
 import { type EdgeList, PROCESS, REALTIME, RW, WR, WW } from "./dependency-graph.ts";
 import { eachRealTimePair, eachSessionPair } from "./time-order.ts";
@@ -36,7 +43,7 @@ export type TxnVerdict =
       readonly level: Level;
       readonly anomalies: readonly Anomaly[];
       /** The strongest level that the findings do not rule out; undefined: they rule out all. */
-      readonly strongestLeft: Level | undefined;
+      readonly strongestPossible: Level | undefined;
       readonly transactions: number;
     }
   | {
@@ -138,7 +145,7 @@ export function buildVerdict(input: VerdictInput, options: TxnCheckOptions): Txn
   });
   const base = { level, anomalies, transactions: transactions.length };
   if (anomalies.some(({ name }) => forbids(level, name))) {
-    return { ...base, type: "violation", strongestLeft: strongestLevelLeft(anomalies.map(({ name }) => name)) };
+    return { ...base, type: "violation", strongestPossible: strongestPossibleLevel(anomalies.map(({ name }) => name)) };
   }
   return unsearched.length > 0 ? { ...base, type: "unknown", unsearched } : { ...base, type: "ok" };
 }
@@ -177,13 +184,13 @@ export function verdictText(verdict: TxnVerdict): string {
   const { level, transactions, anomalies } = verdict;
   const parts = anomalies.map(({ name, examples }) => {
     const first = examples[0];
-    return `${name}: ${meaningOf(name)}\n${first?.text ?? ""}`;
+    return `${name}: ${anomalyText(name)}\n${first?.text ?? ""}`;
   });
   switch (verdict.type) {
     case "ok":
       return [`${transactions} transactions keep ${level}`, ...parts].join("\n\n");
     case "violation":
-      return [`Not ${level}; at most ${verdict.strongestLeft ?? "nothing"} is left`, ...parts].join("\n\n");
+      return [`Not ${level}; at most ${verdict.strongestPossible ?? "nothing"} is left`, ...parts].join("\n\n");
     case "unknown":
       return [`Undecided: the search was not finished for ${verdict.unsearched.join(", ")}`, ...parts].join("\n\n");
   }

@@ -30,7 +30,7 @@ import { DiskSpace } from "./disk-space.ts";
 export interface DiskOptions {
   readonly capacityBytes: number;
   /** The duration of a sync: this minimum, plus an exponential draw with this mean. */
-  readonly syncLeastMs: number;
+  readonly syncMinMs: number;
   readonly syncMeanMs: number;
   /** The mean of an exponential draw, for reads, writes and changes of names. */
   readonly accessMeanMs: number;
@@ -43,7 +43,7 @@ export interface DiskOptions {
 
 export const defaultDisk: DiskOptions = {
   capacityBytes: 16 * 1024 * 1024 * 1024,
-  syncLeastMs: 0.1,
+  syncMinMs: 0.1,
   syncMeanMs: 0.9,
   accessMeanMs: 0.02,
   damage: { sectorBytes: 512, lostChance: 0.45, tornChance: 0.1, garbageChance: 0.02 },
@@ -286,7 +286,7 @@ export class SimDisk {
   }
 
   #syncMs(): number {
-    const draw = this.#options.syncLeastMs + exponential(this.#prng, this.#options.syncMeanMs);
+    const draw = this.#options.syncMinMs + exponential(this.#prng, this.#options.syncMeanMs);
     return Math.max(draw * this.#slowFactor, this.#stalledUntilMs - this.#world.nowMs);
   }
 

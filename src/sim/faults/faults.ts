@@ -30,10 +30,10 @@ export const optionalFaultKinds = ["lost-directory", "kill-at-write"] as const;
  * These kinds are also drawn only if a plan names them. They often leave two leaders at the same time, the old one
  * unaware of the new one.
  *
- *   severance    a partition whose connections also break: the nodes detect it without a timeout
- *   short-pause  a pause of one to two election timeouts: the others have just elected a new leader
+ *   reset-partition  a partition whose connections also break: the nodes detect it without a timeout
+ *   short-pause      a pause of one to two election timeouts: the others have just elected a new leader
  */
-export const deposingFaultKinds = ["severance", "short-pause"] as const;
+export const deposingFaultKinds = ["reset-partition", "short-pause"] as const;
 export type FaultKind =
   | (typeof faultKinds)[number]
   | (typeof optionalFaultKinds)[number]
@@ -144,7 +144,7 @@ function drawFault(prng: Prng, plan: FaultPlan, kind: FaultKind, atMs: number): 
       return { type: kind, atMs, node, forMs };
     case "partition":
       return nodes < 2 ? undefined : { type: kind, atMs, ...drawPartition(prng, nodes), forMs };
-    case "severance":
+    case "reset-partition":
       return nodes < 2 ? undefined : { type: "partition", atMs, ...drawPartition(prng, nodes), forMs, breaks: true };
     case "short-pause":
       return { type: "pause", atMs, node, forMs: electionMs * (1 + prng.unit()) };

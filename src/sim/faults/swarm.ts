@@ -11,13 +11,13 @@ import type { ClockSettings } from "../sim-clock.ts";
 
 /** A LAN, a data centre or slow links. Some seeds add loss, resets, flipped bytes and datagram mode. */
 export function drawNetwork(prng: Prng): NetworkOptions {
-  const delayLeastMs = prng.pick([0.05, 0.1, 0.5, 5]);
+  const delayMinMs = prng.pick([0.05, 0.1, 0.5, 5]);
   return {
     ...defaultNetwork,
     link: {
       ...defaultLink,
-      delayLeastMs,
-      delayMeanMs: delayLeastMs * prng.pick([0.5, 1, 4]),
+      delayMinMs,
+      delayMeanMs: delayMinMs * prng.pick([0.5, 1, 4]),
       lossChance: prng.pick([0, 0, 0.001, 0.01]),
     },
     resetChance: prng.pick([0, 0, 0.0001, 0.001]),
@@ -38,7 +38,7 @@ export function drawDisk(prng: Prng): DiskOptions {
   const lostChance = prng.pick([0, 0.2, 0.45, 0.9]);
   return {
     ...defaultDisk,
-    syncLeastMs: prng.pick([0.05, 0.1, 1]),
+    syncMinMs: prng.pick([0.05, 0.1, 1]),
     syncMeanMs: prng.pick([0.2, 0.9, 3]),
     scatteredNames: prng.chance(0.5),
     damage: {

@@ -9,7 +9,7 @@ import { exponential } from "../world.ts";
 
 export interface LinkOptions {
   /** A frame's delay: this minimum, plus an exponential draw with this mean, plus its size over the bandwidth. */
-  readonly delayLeastMs: number;
+  readonly delayMinMs: number;
   readonly delayMeanMs: number;
   readonly bytesPerMs: number;
   /** The probability that a segment is lost. TCP retransmits it, which appears as a delay. */
@@ -19,7 +19,7 @@ export interface LinkOptions {
 }
 
 export const defaultLink: LinkOptions = {
-  delayLeastMs: 0.1,
+  delayMinMs: 0.1,
   delayMeanMs: 0.3,
   bytesPerMs: 125_000,
   lossChance: 0,
@@ -88,7 +88,7 @@ export class Topology {
     const options = this.#options;
     const link = this.#link(from, to);
     link.freeAtMs = Math.max(link.freeAtMs, nowMs) + bytes / options.bytesPerMs;
-    let at = Math.max(link.freeAtMs, link.clogUntilMs) + options.delayLeastMs;
+    let at = Math.max(link.freeAtMs, link.clogUntilMs) + options.delayMinMs;
     at += exponential(this.#prng, options.delayMeanMs);
     let timeout = options.retransmitMs;
     while (this.#prng.chance(options.lossChance)) {

@@ -72,7 +72,7 @@ export function configOf(node: number, founders: number, settings: Settings = {}
       ...defaultLimits,
       diskReserveBytes: 256 * 1024,
       dirtyBytesMax: 8 * 1024,
-      logBytesKept: 4 * 1024,
+      logRetentionBytes: 4 * 1024,
       ...limits,
     },
     timings: { ...defaultTimings, ...timings },

@@ -17,7 +17,7 @@ export interface BranchReport {
   /** Each with its state, or with the error of the last attempt. */
   readonly branches: readonly Omit<BranchRecord, "resourceId">[];
   /** Whether these are all branches of the transaction. */
-  readonly isComplete: boolean;
+  readonly complete: boolean;
 }
 
 export const contradicts = (decision: Decision, state: EndState | undefined): boolean =>
@@ -42,9 +42,9 @@ export async function recordEnds(context: ManagerContext, report: BranchReport):
     const ended = branches.flatMap(({ branch, resource, state }) =>
       state === undefined ? [] : [{ branch, resource, state }],
     );
-    const isWhole = facts.decision !== undefined || report.isComplete || facts.heuristic?.isComplete === true;
+    const isWhole = facts.decision !== undefined || report.complete || facts.heuristic?.complete === true;
     const foundAtMs = facts.heuristic?.foundAtMs ?? clock.wallMs();
-    const heuristic = { decision, foundAtMs, branches: ended, isComplete: isWhole && ended.length === branches.length };
+    const heuristic = { decision, foundAtMs, branches: ended, complete: isWhole && ended.length === branches.length };
     rows.put(tx, ["heuristic", txId], heuristic);
     isNew ||= facts.heuristic === undefined;
     return heuristic;

@@ -180,10 +180,10 @@ export class LogInspector {
       const key = JSON.stringify([resource, cut(scan.resourceId, NOTE_CHARS_MAX)]);
       if (resources.get(key)?.error !== null)
         resources.set(key, { resource, kind: cut(scan.kind), branchCount, foreignCount, error: errorOf(scan.error) });
-      for (const { xid, verdict, basis, sinceMs, isFinished, error } of scan.branches) {
-        if (branches.get(xid)?.isFinished ?? branches.size >= IN_DOUBT_MAX) continue;
+      for (const { xid, verdict, basis, sinceMs, finished, error } of scan.branches) {
+        if (branches.get(xid)?.finished ?? branches.size >= IN_DOUBT_MAX) continue;
         const ageMs = this.#ageOf(sinceMs);
-        branches.set(xid, { xid, resource, verdict, basis, ageMs, isFinished, error: errorOf(error) });
+        branches.set(xid, { xid, resource, verdict, basis, ageMs, finished, error: errorOf(error) });
       }
     }
     return { managers: reports.length, resources: [...resources.values()], branches: [...branches.values()] };

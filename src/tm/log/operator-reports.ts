@@ -93,7 +93,7 @@ export interface ScanResult {
     readonly verdict: Verdict;
     readonly basis: Basis;
     readonly ageMs: number;
-    readonly isFinished: boolean;
+    readonly finished: boolean;
     readonly error: string | null;
   }[];
 }

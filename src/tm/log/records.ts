@@ -78,7 +78,7 @@ export interface HeuristicRecord {
   /** The branches whose end is known. */
   readonly branches: readonly { readonly branch: number; readonly resource: string; readonly state: EndState }[];
   /** Whether those are all branches. */
-  readonly isComplete: boolean;
+  readonly complete: boolean;
 }
 
 /** An operator's decision. */
@@ -104,7 +104,7 @@ export interface ScannedBranch {
   /** When it was prepared, or first seen. */
   readonly sinceMs: number;
   /** Whether the scan has applied the verdict. */
-  readonly isFinished: boolean;
+  readonly finished: boolean;
   readonly error?: string | undefined;
 }
 
@@ -199,7 +199,7 @@ export const isHeuristicRecord: Check<HeuristicRecord> = objectOf<HeuristicRecor
   decision: isDecision,
   foundAtMs: isTime,
   branches: arrayOf(objectOf({ branch: isBranch, resource: isText, state: isEndState }), BRANCHES_MAX),
-  isComplete: isBoolean,
+  complete: isBoolean,
 });
 
 export const isResolution: Check<Resolution> = objectOf<Resolution>({
@@ -225,7 +225,7 @@ export const isResourceScan: Check<ResourceScan> = objectOf<ResourceScan>({
       verdict: oneOf("commit", "abort", "wait", "unknown"),
       basis: oneOf("decided", "ended", "resolved", "presumed", "undecided", "forgotten", "restored", "corrupt"),
       sinceMs: isTime,
-      isFinished: isBoolean,
+      finished: isBoolean,
       error: optional(isText),
     }),
     SCANNED_MAX,

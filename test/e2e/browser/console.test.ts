@@ -534,7 +534,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await page.getByRole("cell", { name: "skip" }).waitFor();
       await page.getByRole("button", { name: "Pause" }).click();
       await page.getByRole("button", { name: "Resume" }).waitFor();
-      expect(await engine.schedules.get("yearly")).toMatchObject({ input: JSON.stringify(HTML), isPaused: true });
+      expect(await engine.schedules.get("yearly")).toMatchObject({ input: JSON.stringify(HTML), paused: true });
       await page.getByRole("button", { name: "Delete" }).click();
       await page.getByRole("button", { name: "Confirm: Delete" }).click();
       await page.getByText("No schedules yet.").waitFor();

@@ -172,8 +172,7 @@ async function failDatabase(name: BankName, fault: keyof typeof faults, { step, 
   bank.resume();
   if (outcome === "aborted") expect(ended).toBeInstanceOf(TransactionAborted);
   else if (fault !== "paused") expect(ended).toMatchObject({ txId, replayed: false });
-  else
-    expect(ended).toEqual(expect.objectContaining({ name: TransactionInDoubt.name, isCommitted: step === "commit" }));
+  else expect(ended).toEqual(expect.objectContaining({ name: TransactionInDoubt.name, committed: step === "commit" }));
   await expectOutcome(tm, txId, account, outcome, used);
 }
 
@@ -199,7 +198,7 @@ async function loseMajority(): Promise<void> {
   const balances = await Promise.all(bankNames.map((name) => banks[name].balance(account)));
   for (const { process } of majority) process.resume();
   if (!(error instanceof TransactionInDoubt)) throw error;
-  expect([error.isCommitted, balances]).toEqual([false, [undefined, undefined]]); // both are still locked
+  expect([error.committed, balances]).toEqual([false, [undefined, undefined]]); // both are still locked
   const outcome = await until("a decision", LIMIT_MS, async () => {
     const found = await tm.outcome(error.txId).catch(() => undefined);
     return found === "committed" || found === "aborted" ? found : undefined;

@@ -81,7 +81,7 @@ const pausesInTurn = [0, 1, 2].map(
 /** Leases of 0.3 to 1.2 s, so that pauses and partitions outlast them. */
 export function catalogRun(seed: number, load: Load = catalogLoad()): KeyspaceRunOptions {
   const { tuning, ...shape } = shapeOf(seed);
-  const pauses = ["pause", "pause", "short-pause", "partition", "severance", "crash", "clock-jump"] as const;
+  const pauses = ["pause", "pause", "short-pause", "partition", "reset-partition", "crash", "clock-jump"] as const;
   return {
     ...shape,
     ...(seed % 4 === 0 ? {} : { faults: seed % 4 === 1 ? pausesInTurn : pauses }),

@@ -502,7 +502,7 @@ export async function startNode(
     })),
     timings: { ...nodeDefaults.timings, electionMs: 500 },
     walSegmentBytes: 64 * 1024,
-    limits: { ...defaultLimits, diskReserveBytes: 256 * 1024, dirtyBytesMax: 64 * 1024, logBytesKept: 32 * 1024 },
+    limits: { ...defaultLimits, diskReserveBytes: 256 * 1024, dirtyBytesMax: 64 * 1024, logRetentionBytes: 32 * 1024 },
   };
   const node = await AlthingNode.open(ports, memoryEngineOpener(ports), config, { files: tuning, masterKeys });
   const { files, keyspace } = node;

@@ -72,7 +72,7 @@ const GRACE_MS = 3_000;
 /** How long after a fault the present leader must have stayed leader. */
 const AFTER_MS = 1_000;
 /** A leader may lose its quorum only because of the fault itself. */
-const SOUND_LINK = { delayLeastMs: 0.1, delayMeanMs: 0.5, bytesPerMs: 125_000, lossChance: 0, retransmitMs: 200 };
+const SOUND_LINK = { delayMinMs: 0.1, delayMeanMs: 0.5, bytesPerMs: 125_000, lossChance: 0, retransmitMs: 200 };
 const TRACE_ENTRIES = 50_000;
 
 /** The other nodes in ring order, starting after `node`. */
@@ -164,7 +164,7 @@ function faultsOn(kind: ProgressKind, nodes: number, node: number, atMs: number)
 
 /** The cluster settings of a kind. `behind` keeps nearly no log, so that an absent node needs a snapshot. */
 function settingsOf(kind: ProgressKind, nodes: number): Partial<GroupScenarioOptions> {
-  const limits = { logBytesKept: 256, dirtyBytesMax: 512 };
+  const limits = { logRetentionBytes: 256, dirtyBytesMax: 512 };
   const timings = { callTimeoutMs: 10_000 }; // waiting clients are answered with results that the snapshot contains
   const busy = { clients: 12, longTimeoutClients: 6, pauseMs: 8, keys: 60, operator: look };
   switch (kind) {

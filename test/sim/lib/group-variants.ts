@@ -37,7 +37,7 @@ export function variantOptions(variant: GroupVariant): GroupScenarioOptions {
         ...busy,
         faults: faults(400),
         keys: 100,
-        settings: { limits: { logBytesKept: 256, dirtyBytesMax: 512 }, snapshotBytesPerSecond: 3_000 },
+        settings: { limits: { logRetentionBytes: 256, dirtyBytesMax: 512 }, snapshotBytesPerSecond: 3_000 },
       };
     case "leases":
       return {
@@ -51,7 +51,7 @@ export function variantOptions(variant: GroupVariant): GroupScenarioOptions {
       return {
         ...busy,
         faults: faults(600),
-        settings: { limits: { sessionsMax: 3, logBytesKept: 1_024, dirtyBytesMax: 1_024 } },
+        settings: { limits: { sessionsMax: 3, logRetentionBytes: 1_024, dirtyBytesMax: 1_024 } },
       };
     case "storm":
       return { ...busy, faults: faults(300), paddingBytes: 200 };
@@ -59,7 +59,7 @@ export function variantOptions(variant: GroupVariant): GroupScenarioOptions {
       return {
         ...busy,
         faults: { kinds: ["kill-at-write", "crash", "full-disk"], swarm: false, meanGapMs: 300, electionMs: 1_000 },
-        settings: { limits: { logBytesKept: 256, dirtyBytesMax: 512 } },
+        settings: { limits: { logRetentionBytes: 256, dirtyBytesMax: 512 } },
       };
     case "moves": // many commands are running while leaders and links change
       return {
@@ -85,7 +85,7 @@ export function variantOptions(variant: GroupVariant): GroupScenarioOptions {
         pauseMs: 5,
         timeoutMs: 700,
         faults: { kinds: ["partition", "pause", "clog", "reset"], swarm: false, meanGapMs: 250, electionMs: 200 },
-        settings: { limits: { logBytesKept: 64, dirtyBytesMax: 256 }, snapshotBytesPerSecond: 6_000 },
+        settings: { limits: { logRetentionBytes: 64, dirtyBytesMax: 256 }, snapshotBytesPerSecond: 6_000 },
         operator: usurp,
       };
     case "lags": // leases, and disks so slow that followers have executed entries which the leader has not written yet

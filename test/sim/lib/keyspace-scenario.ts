@@ -569,7 +569,7 @@ export function configOf(id: number, nodes: number, options: KeyspaceRunOptions)
       ...defaultLimits,
       diskReserveBytes: 256 * 1024,
       dirtyBytesMax: 8 * 1024,
-      logBytesKept: 4 * 1024,
+      logRetentionBytes: 4 * 1024,
       awakeGroupsMax,
       writeBufferRowsMax: options.writeBufferRowsMax ?? defaultLimits.writeBufferRowsMax,
     },

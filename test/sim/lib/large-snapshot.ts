@@ -84,7 +84,7 @@ export interface LargeSnapshotRun {
 
 async function startNode(ports: Ports, node: number, options: LargeSnapshotOptions) {
   const { consensus, snapshotBytes, largeGroups = 1, hasStreams = true } = options;
-  const limits = { logBytesKept: 1_000, dirtyBytesMax: 64 * 1024 };
+  const limits = { logRetentionBytes: 1_000, dirtyBytesMax: 64 * 1024 };
   const runtime = await NodeRuntime.open(ports, {
     ...configOf(node, NODES, { consensus, limits }),
     priority: node === 1 ? 9 : 0, // the leaders are usually on one node, so that one link carries all snapshots
@@ -111,7 +111,7 @@ async function startNode(ports: Ports, node: number, options: LargeSnapshotOptio
 
 export async function runLargeSnapshot(options: LargeSnapshotOptions): Promise<LargeSnapshotRun> {
   const link = {
-    delayLeastMs: 0.5,
+    delayMinMs: 0.5,
     delayMeanMs: 0.2,
     bytesPerMs: options.bytesPerMs,
     lossChance: 0,

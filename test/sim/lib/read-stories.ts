@@ -14,7 +14,7 @@ type Client = SimClient<KeyspaceNode>;
 export const ONE_WAY_MS = 3;
 /** Every message takes the same time, so the duration of a call counts its round trips. */
 export const steadyNetwork: KeyspaceRunOptions["network"] = {
-  link: { ...defaultLink, delayLeastMs: ONE_WAY_MS, delayMeanMs: 0.001 },
+  link: { ...defaultLink, delayMinMs: ONE_WAY_MS, delayMeanMs: 0.001 },
   datagram: undefined,
 };
 

@@ -336,7 +336,7 @@ function configOf(id: number, { nodes, consensus, lease = false }: OracleOptions
     })),
     timings: { ...nodeDefaults.timings, electionMs: ELECTION_MS, leaseMs: lease ? LEASE_MS : 0 },
     walSegmentBytes: 64 * 1024,
-    limits: { ...defaultLimits, diskReserveBytes: 256 * 1024, dirtyBytesMax: 8 * 1024, logBytesKept: 4 * 1024 },
+    limits: { ...defaultLimits, diskReserveBytes: 256 * 1024, dirtyBytesMax: 8 * 1024, logRetentionBytes: 4 * 1024 },
   };
 }
 
