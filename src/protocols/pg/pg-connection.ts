@@ -22,7 +22,6 @@ import type { Random } from "../../ports/random.ts";
 import { limitErrorOf } from "../../sql/budget/budget.ts";
 import { runSteps } from "../../sql/budget/steps.ts";
 import type {
-  CopyInResult,
   DirectResult,
   SqlNotification,
   SqlResult,
@@ -51,6 +50,8 @@ import { hasLongParameter, longParametersOf, parametersOf } from "./bind-paramet
 import { connectionOf } from "./client-connection.ts";
 import type { ClientMessage } from "./client-messages.ts";
 import { ClientStream, Fatal, type IdleTimeout } from "./client-stream.ts";
+import { receiveCopy } from "./copy-in.ts";
+import { AUTH, exchangeScram, receiveStart, type Start } from "./handshake.ts";
 import { readLongText, sendLongLine, sendLongRow } from "./long-messages.ts";
 import type { PgLoad } from "./pg-load.ts";
 import { authenticate } from "./pg-login.ts";
@@ -58,7 +59,7 @@ import { parseReplicationCommand, type ReplicationCommand } from "./replication-
 import { runReplicationCommand } from "./replication-sender.ts";
 import { ScramExchange } from "./scram-exchange.ts";
 import { SessionPermissions } from "./sql-permissions.ts";
-import { isReplication, readStartup, type Startup, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
+import { isReplication, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
 import { readDirect, runOptimistically, unnamedCall } from "./unnamed-call.ts";
 
 export interface PgConnectionOptions {
@@ -77,15 +78,9 @@ export interface PgConnectionOptions {
 
 /** A client with more queued notifications is disconnected, and so knows that it has missed some. */
 const NOTIFICATION_BYTES_MAX = 8 * 1024 * 1024;
-/** A client requests TLS once and GSSAPI once. */
-const ENCRYPTION_REQUESTS_MAX = 2;
-/** COPY data is processed in chunks of this size, so that long messages do not block the event loop. */
-const COPY_BYTES = 64 * 1024;
 const LATEST_MINOR = 2;
-const AUTH = { ok: 0, sasl: 10, continue: 11, final: 12 } as const;
 
 type Message<T extends ClientMessage["type"]> = Extract<ClientMessage, { readonly type: T }>;
-type Start = Extract<Startup, { readonly type: "start" }>;
 
 export class PgConnection {
   readonly #options: PgConnectionOptions;
@@ -137,7 +132,7 @@ export class PgConnection {
     const stream = this.#stream;
     const timer = setTimeout(() => stream.destroy(), this.#options.startMs);
     try {
-      const start = await this.#start();
+      const start = await receiveStart(stream, this.#options.sql);
       if (start === undefined) return;
       await this.#login(start, () => clearTimeout(timer));
       stream.trust();
@@ -163,28 +158,6 @@ export class PgConnection {
   }
 
   // Start-up
-
-  /** undefined: there is nothing more to do. */
-  async #start(): Promise<Start | undefined> {
-    const stream = this.#stream;
-    for (let requests = 0; !stream.isDisconnected; ) {
-      const step = readStartup(stream.reader.head);
-      if (step.type === "incomplete") {
-        await stream.more();
-        continue;
-      }
-      if (step.type === "cancel") {
-        this.#options.sql.cancel(step.processId, step.key);
-        return undefined;
-      }
-      stream.reader.skip(step.consumed);
-      if (step.type === "start") return step;
-      if (++requests > ENCRYPTION_REQUESTS_MAX) throw new SqlError("08P01", "too many requests for encryption");
-      stream.writer.noEncryption();
-      await stream.flush();
-    }
-    return undefined;
-  }
 
   async #login({ minor, parameters }: Start, authenticated: () => void): Promise<void> {
     const user = parameters.get("user");
@@ -228,37 +201,18 @@ export class PgConnection {
     database: string,
     token: string | undefined,
   ): Promise<Pick<SqlSessionOptions, "user" | "permissions">> {
-    const { authenticator } = this.#options;
+    const { authenticator, kernels, random } = this.#options;
     if (authenticator === "in-process") return { user };
-    const prove = (verifier: string): Promise<Uint8Array> => this.#exchangeScram(user, verifier);
     const security = securityOf(this.#socket);
+    const prove = async (verifier: string): Promise<Uint8Array> => {
+      const { channelBinding } = security;
+      return await exchangeScram(this.#stream, new ScramExchange({ user, verifier, kernels, random, channelBinding }));
+    };
     const { principal, signature } = await authenticate(authenticator, { user, token, security, prove });
     if (signature !== undefined) this.#stream.writer.authentication(AUTH.final, signature);
     const permissions = new SessionPermissions(authenticator.access, principal, database);
     this.#stopWatching = permissions.watch((error) => void this.shutDown(error));
     return { user: isUser(principal) ? principal.user : user, permissions };
-  }
-
-  /** Returns the server's last message. */
-  async #exchangeScram(user: string, verifier: string): Promise<Uint8Array> {
-    const { kernels, random } = this.#options;
-    const { channelBinding } = securityOf(this.#socket);
-    const exchange = new ScramExchange({ user, verifier, kernels, random, channelBinding });
-    this.#stream.writer.authentication(AUTH.sasl, exchange.mechanisms);
-    await this.#stream.flush();
-    const first = await this.#password();
-    const end = first.indexOf(0);
-    const mechanism = first.subarray(0, Math.max(0, end)).toString("latin1");
-    this.#stream.writer.authentication(AUTH.continue, exchange.first(mechanism, first.subarray(end + 5)));
-    await this.#stream.flush();
-    return exchange.final(await this.#password());
-  }
-
-  async #password(): Promise<Buffer> {
-    const message = await this.#stream.next();
-    if (message?.type !== "password")
-      throw new SqlError("08P01", `expected SASL response, got ${message?.type ?? "nothing"}`);
-    return Buffer.from(message.bytes);
   }
 
   // Messages
@@ -637,35 +591,7 @@ export class PgConnection {
       case "copy-in":
         writer.copyResponse("G", result.isBinary, result.columnCount);
         await this.#stream.flush();
-        return await this.#receiveCopy(result);
-    }
-  }
-
-  async #write(bytes: Uint8Array, result: CopyInResult): Promise<void> {
-    for (let at = 0; at < bytes.length; at += COPY_BYTES) await result.write(bytes.subarray(at, at + COPY_BYTES));
-  }
-
-  async #receiveCopy(result: CopyInResult): Promise<void> {
-    for (;;) {
-      const message = await this.#stream.next();
-      switch (message?.type) {
-        case "copy-data":
-          await this.#write(this.#stream.withNextData(message.bytes, COPY_BYTES), result);
-          break;
-        case "copy-done":
-          return this.#stream.writer.complete(await result.finish());
-        case "copy-fail":
-          return await result.fail(message.message);
-        case undefined:
-          return await result.fail("the client has disconnected");
-        case "invalid":
-          throw message.error;
-        case "flush":
-        case "sync":
-          break; // drivers send them before they know that this is a COPY
-        default:
-          throw new SqlError("08P01", `unexpected message during COPY from stdin: ${message?.type ?? ""}`);
-      }
+        return await receiveCopy(this.#stream, result);
     }
   }
 

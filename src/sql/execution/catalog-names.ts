@@ -17,7 +17,7 @@ import { signatureOf } from "../definitions/routine-definitions.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { visibleRoutines } from "../query/bind/routine-resolution.ts";
 import { SqlError } from "../sql-error.ts";
-import { schemasOf } from "../state/settings.ts";
+import { schemasOf } from "../state/setting-values.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
 import type { CatalogNames, NamedKind, PartitionMember } from "../values/value-environment.ts";

@@ -14,7 +14,7 @@ import { andThen } from "../maybe-promise.ts";
 import type { Execution, SessionFunction } from "../query/query-plan.ts";
 import type { Sequences } from "../services/sequence-values.ts";
 import { hasState, SqlError } from "../sql-error.ts";
-import { serverVersion } from "../state/settings.ts";
+import { serverVersion } from "../state/setting-definitions.ts";
 import { float4Type } from "../values/number-types.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";

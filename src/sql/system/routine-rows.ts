@@ -11,7 +11,7 @@ import { standardBodyText } from "../definitions/routine-bodies.ts";
 import { fullName, stringLiteral } from "../definitions/sql-names.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { SqlError } from "../sql-error.ts";
-import { schemasOf } from "../state/settings.ts";
+import { schemasOf } from "../state/setting-values.ts";
 import { aclCell } from "./acl-text.ts";
 import { LANGUAGES } from "./cluster-rows.ts";
 import { definitionOptions } from "./definition-functions.ts";

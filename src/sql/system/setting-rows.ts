@@ -1,6 +1,6 @@
 /** `pg_settings` and `pg_timezone_names`. */
 import { formatSetting } from "../execution/transaction-settings.ts";
-import { settingDefinitions } from "../state/settings.ts";
+import { settingDefinitions } from "../state/setting-definitions.ts";
 import { Interval } from "../values/sql-value.ts";
 import { compareText } from "../values/text-order.ts";
 import type { SystemCall, SystemPart, SystemRow } from "./system-part.ts";

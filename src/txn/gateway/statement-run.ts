@@ -21,32 +21,17 @@ import { type KeyRange, singleKeyRange } from "../../keyspace/key-range.ts";
 import { keyName } from "../key-name.ts";
 import { type FinalResponse, RetriedKeysRequest, type SendEffect } from "../retried-request.ts";
 import type { LockGrant, LockStrength, RequestedLock, TabletRequest, TabletResponse } from "../tablet-protocol.ts";
-import type {
-  Row,
-  RowLockState,
-  Statement,
-  StatementResult,
-  TransactionOutcome,
-  WriteStatement,
-} from "../transaction-service.ts";
+import type { Row, RowLockState, Statement, StatementResult, WriteStatement } from "../transaction-service.ts";
 import { MANY_LOCKS, TOO_MANY_BYTES, TOO_MANY_LOCKS } from "../txn-limits.ts";
 import { LockCheck } from "./lock-check.ts";
 import { LockSequence } from "./lock-sequence.ts";
 import type { LockedRead } from "./locked-read.ts";
-import { LockedReadRun, type StatementEnd, WitnessProof } from "./locked-read-run.ts";
+import { LockedReadRun, WitnessProof } from "./locked-read-run.ts";
 import { RangeBatch } from "./range-batch.ts";
 import { pieceOf, restOf } from "./read-now.ts";
 import { ScanCursor } from "./scan-cursor.ts";
+import { done, fail, type StatementEffect } from "./statement-effects.ts";
 import type { TransactionState } from "./transaction-state.ts";
-
-export type StatementEffect =
-  | SendEffect
-  /** Requests a timestamp that the oracle issues after this effect. */
-  | { readonly type: "timestamp" }
-  /** The transaction no longer waits for the lock of this key. */
-  | { readonly type: "unblocked"; readonly key: Uint8Array }
-  /** The end of the statement; no effect comes after it. */
-  | StatementEnd;
 
 type Stage =
   | { readonly type: "timing" }
@@ -699,9 +684,6 @@ export class StatementRun {
     return [...keys.map((key) => ({ type: "unblocked", key }) as const), ...this.#state.restoreLocks(keys)];
   }
 }
-
-const done = (result: StatementResult): readonly StatementEffect[] => [{ type: "done", result }];
-const fail = (outcome: TransactionOutcome): readonly StatementEffect[] => [{ type: "failed", outcome }];
 
 const each = (keys: readonly Uint8Array[], strength: LockStrength): readonly RequestedLock[] =>
   keys.map((key) => ({ key, strength }));

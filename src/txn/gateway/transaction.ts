@@ -65,8 +65,9 @@ import {
 import type { Reader } from "./first-reads.ts";
 import { LockTransfer } from "./lock-transfer.ts";
 import { statementError } from "./statement-check.ts";
+import type { StatementEffect } from "./statement-effects.ts";
 import { type LocalAccess, statementNow } from "./statement-now.ts";
-import { type StatementEffect, StatementRun } from "./statement-run.ts";
+import { StatementRun } from "./statement-run.ts";
 import { type Savepoint, type StatementOptions, TransactionState } from "./transaction-state.ts";
 
 export interface TransactionOptions extends StatementOptions {

@@ -20,7 +20,7 @@ import { assert } from "../../base/assert.ts";
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../base/timestamp.ts";
 import type { LockRecord } from "../gateway/held-locks.ts";
-import type { StatementEffect } from "../gateway/statement-run.ts";
+import { done, fail, type StatementEffect } from "../gateway/statement-effects.ts";
 import type { TransactionState } from "../gateway/transaction-state.ts";
 import { keyName } from "../key-name.ts";
 import { type FinalResponse, RetriedKeysRequest, RetriedRequest, type SendEffect } from "../retried-request.ts";
@@ -260,6 +260,3 @@ export class FlushRun {
     return [...this.#awaited.map((key) => ({ type: "unblocked", key }) as const), ...this.#releaseAwaited()];
   }
 }
-
-const done = (result: StatementResult): readonly StatementEffect[] => [{ type: "done", result }];
-const fail = (outcome: TransactionOutcome): readonly StatementEffect[] => [{ type: "failed", outcome }];
