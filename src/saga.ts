@@ -24,7 +24,7 @@
  * The guide is `docs/guide/sagas.md`.
  */
 
-import { AlthingError } from "./base/errors.ts";
+import { AlthingError, messageOf } from "./base/errors.ts";
 import type { NodeId } from "./base/ids.ts";
 import { checkKnownOptions } from "./base/known-options.ts";
 import { credentialsByEndpoints } from "./client/credentials.ts";
@@ -303,7 +303,7 @@ function warner(): (event: SagaEvent) => void {
     if (event.type !== "journal-failed" || event.operation !== "write") return;
     const { error } = event;
     if (error instanceof AlthingError && error.retry !== "never" && error.code !== "DISK_FULL") return;
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     if (reason !== last)
       process.emitWarning(`The runs of this process wait until their journal can be written: ${reason}`, "AlthingSaga");
     last = reason;

@@ -8,6 +8,7 @@
  * s3-output/success-last. `_SUCCESS` exists only if all files do. Jobs reject a folder with `_STARTED` but without it.
  */
 import { createHash } from "node:crypto";
+import { allFinished } from "../base/all-finished.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { objectTarget, type S3Access, type S3Call, S3Client, type S3Request, textIn } from "../client/s3-client.ts";
 import type { JobStorage, StoredFile } from "../mapreduce/job-storage.ts";
@@ -202,8 +203,6 @@ interface Reply {
 
 /** Fails only when no call is running, so that a withdrawal finds all that they have written. */
 async function inGroups<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
-  for (let at = 0; at < items.length; at += CONCURRENT_FILES) {
-    const results = await Promise.allSettled(items.slice(at, at + CONCURRENT_FILES).map(work));
-    for (const result of results) if (result.status === "rejected") throw result.reason;
-  }
+  for (let at = 0; at < items.length; at += CONCURRENT_FILES)
+    await allFinished(items.slice(at, at + CONCURRENT_FILES).map(work));
 }

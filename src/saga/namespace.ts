@@ -2,21 +2,17 @@
  * Namespaces of sagas (ADR 109). Each has its own journal in its own key range: run ids, workers, locks and queues. So
  * the permission to execute the sagas of a namespace is a permission on one range.
  */
-import { AlthingError } from "../base/errors.ts";
+import { invalidNamespace, isNamespace } from "../base/namespace-name.ts";
 
 export const DEFAULT_NAMESPACE = "default";
 /** The first key part of the default namespace's rows. Others append a space and their name. */
 export const SAGA_SPACE = "althing saga";
 
-const isNamespace = (name: unknown): name is string => typeof name === "string" && /^[a-z0-9][\w-]{0,62}$/i.test(name);
-
 /** Fails with REQUEST_INVALID. */
 export function checkNamespace(name: unknown, isInPostgres = false): asserts name is string {
   if (isInPostgres ? name === DEFAULT_NAMESPACE : isNamespace(name)) return;
-  const rule = isInPostgres
-    ? "a journal in PostgreSQL has no namespaces; use another database"
-    : "it must have 1 to 63 letters, digits, _ or -, and begin with a letter or a digit";
-  throw new AlthingError("REQUEST_INVALID", `Cannot use the namespace ${String(name).slice(0, 100)}: ${rule}`);
+  if (isInPostgres) throw invalidNamespace(name, "a journal in PostgreSQL has no namespaces; use another database");
+  throw invalidNamespace(name);
 }
 
 export const spaceOf = (namespace: string): string =>

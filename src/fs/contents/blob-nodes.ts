@@ -4,6 +4,7 @@
  * the slot of a blob.
  */
 import type { NodeId } from "../../base/ids.ts";
+import { mix32 } from "../../base/murmur.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import type { NewBlob } from "../../storage/blobs/blob-store.ts";
 
@@ -66,10 +67,4 @@ export function slotOfBlob({ session, counter }: BlobId): number {
   return (mix(h ^ Math.floor(chunk / 0x1_0000_0000)) >>> 0) % BLOB_SLOTS;
 }
 
-/** The finalizer of MurmurHash3. */
-function mix(value: number): number {
-  let h = value + 0x9e3779b9;
-  h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
-  h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
-  return h ^ (h >>> 16);
-}
+const mix = (value: number): number => mix32(value + 0x9e3779b9);

@@ -3,17 +3,14 @@ import type { Database } from "../../database/database.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
 import type { PlannedBucket } from "../erasure/erasure-plan.ts";
 import type { BucketPolicy } from "../erasure/shard-nodes.ts";
-import { LAST } from "../namespace/name-tree.ts";
-import { type RowReader, type RowSpan, storedRows } from "../namespace/transaction-rows.ts";
+import { type RowReader, storedRows } from "../namespace/transaction-rows.ts";
 import { decodeFolder, isFolderRow } from "../namespace/tree-rows.ts";
 import { decodeRetained } from "../namespace/tree-snapshots.ts";
 import { decodeBucket, keptOf, trashOf } from "./bucket-table.ts";
-import { allBuckets, layoutKey, NAMES, RETAINED, VERSION } from "./object-keys.ts";
+import { allBuckets, below, layoutKey, NAMES, RETAINED, VERSION } from "./object-keys.ts";
 import { decodeObject } from "./object-row.ts";
 import type { RowBlobs } from "./row-references.ts";
 import { extentsOfLayout } from "./stored-content.ts";
-
-const below = (prefix: Tuple): RowSpan => ({ from: prefix, to: [...prefix, LAST] });
 
 /** Fails as database reads do. */
 export async function bucketPolicies(database: Database): Promise<readonly BucketPolicy[]> {

@@ -46,7 +46,7 @@ export const NAMES: Tuple = [SPACE, "n"];
 /** Name rows that are retained only for snapshots. */
 export const RETAINED: Tuple = [SPACE, "o"];
 
-const below = (prefix: Tuple): RowSpan => ({ from: prefix, to: [...prefix, LAST] });
+export const below = (prefix: Tuple): RowSpan => ({ from: prefix, to: [...prefix, LAST] });
 
 const BUCKETS: Tuple = [SPACE, "b"];
 export const bucketKey = (name: string): Tuple => [...BUCKETS, name];

@@ -8,6 +8,7 @@
  * inode/number-stays-live. A row that becomes an older version, a copy or trash gives up its number, so that it cannot
  *     reappear beside another name of that inode.
  */
+import { mix32 } from "../../base/murmur.ts";
 import type { InodeTime, InodeType } from "../inodes/inode-service.ts";
 import type { TreeLocation } from "../namespace/name-tree.ts";
 
@@ -96,18 +97,11 @@ export const timeOf = (ms: number): InodeTime => [Math.floor(ms / 1_000), Math.f
 export function inodeOf(text: string): string {
   let [high, low] = [0x243f6a88, 0x13198a2e];
   for (let i = 0; i < text.length; i++) {
-    low = mix(low ^ text.charCodeAt(i));
-    high = mix(high + low);
+    low = mix32(low ^ text.charCodeAt(i));
+    high = mix32(high + low);
     low ^= high >>> 7;
   }
-  return ((BigInt(high >>> 1) << 32n) + BigInt(mix(low) >>> 0) + 2n).toString();
-}
-
-/** The finalizer of MurmurHash3. */
-function mix(word: number): number {
-  const a = Math.imul(word ^ (word >>> 16), 0x85ebca6b);
-  const b = Math.imul(a ^ (a >>> 13), 0xc2b2ae35);
-  return b ^ (b >>> 16);
+  return ((BigInt(high >>> 1) << 32n) + BigInt(mix32(low) >>> 0) + 2n).toString();
 }
 
 /** A name in a directory, which has the id of its folder. */

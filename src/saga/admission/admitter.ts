@@ -8,6 +8,7 @@
  * saga-queue/rate. At most `rate.count` runs start in any period of `rate.perMs`.
  * saga-delay/not-early. A delayed run is admitted no earlier than its start time, by the admitting worker's clock.
  */
+import { allFinished } from "../../base/all-finished.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { hasCode } from "../../base/errors.ts";
 import { type EnginePorts, type Limits, type QueueOptions, type SagaEvent, sizesOf } from "../engine/engine-options.ts";
@@ -72,10 +73,11 @@ export class Admitter {
     const { handlers } = this.#options;
     if (type === "start") return await this.#startDelayed(entries);
     if (type === "key") return await this.#serveKeys(entries);
-    if (type === "schedule") return await allOf(entries.map(({ name, row }) => handlers.fireSchedule(idIn(name), row)));
+    if (type === "schedule")
+      return await allFinished(entries.map(({ name, row }) => handlers.fireSchedule(idIn(name), row)));
     // saga-due/with-cause: the entries are deleted afterwards
-    if (type === "wake") await allOf(entries.map(({ name }) => this.#wake(idIn(firstAndRest(name)[1]))));
-    else if (type === "locks") await allOf(entries.map(({ name }) => handlers.releaseLocks(idIn(name))));
+    if (type === "wake") await allFinished(entries.map(({ name }) => this.#wake(idIn(firstAndRest(name)[1]))));
+    else if (type === "locks") await allFinished(entries.map(({ name }) => handlers.releaseLocks(idIn(name))));
     else if (type !== "timer") this.#reportCorrupt("an entry of a due list; it is deleted");
     await journal.admit((rows) => {
       for (const { row } of entries) rows.delete(row);
@@ -110,7 +112,7 @@ export class Admitter {
           if (view?.status === "queued" && (await enterAfterDelay(rows, view))) begun.push(view.id);
         }
       };
-      await allOf(groups.map(enterAll));
+      await allFinished(groups.map(enterAll));
       return { begun };
     });
   }
@@ -123,7 +125,7 @@ export class Admitter {
     await this.#ports.journal.admit(async (rows) => {
       for (const { row } of entries) rows.delete(row);
       const begun: string[] = [];
-      await allOf(keyIds.map(async (keyId) => void begun.push(...(await this.#serveKey(rows, keyId, count)))));
+      await allFinished(keyIds.map(async (keyId) => void begun.push(...(await this.#serveKey(rows, keyId, count)))));
       return this.#withSlots(rows, begun);
     });
   }
@@ -166,7 +168,7 @@ export class Admitter {
         rows.delete(waitersOf(queue) + waiter);
         begun.push(...(keyId === NO_KEY ? [run] : await this.#serveKey(rows, keyId, 1)));
       };
-      await allOf(next.map(admit));
+      await allFinished(next.map(admit));
       window?.add(rows, `rate/${queue}`, begun.length);
       return this.#withSlots(rows, begun);
     });
@@ -184,10 +186,4 @@ export class Admitter {
   #reportCorrupt(message: string): void {
     this.#options.emit({ type: "journal-corrupt", message });
   }
-}
-
-/** Unlike `Promise.all`, it leaves no work in flight when it fails. */
-async function allOf(work: readonly Promise<void>[]): Promise<void> {
-  await Promise.allSettled(work);
-  await Promise.all(work);
 }

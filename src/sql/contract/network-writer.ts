@@ -1,7 +1,8 @@
 /** A `ByteWriter` in network byte order, for the messages of logical replication. */
 import { ByteWriter } from "../../base/bytes.ts";
 
-const swapped = (value: number): number =>
+/** `ByteWriter` is little-endian, and the protocol is big-endian. */
+export const swapped = (value: number): number =>
   ((value << 24) | ((value & 0xff00) << 8) | ((value >>> 8) & 0xff00) | (value >>> 24)) >>> 0;
 
 export class NetworkWriter extends ByteWriter {

@@ -10,7 +10,7 @@ import type { SessionExecution } from "./session-context.ts";
 /** By parameter name. An omitted argument is null. A `jsonb` argument is passed as its text. */
 export type Arguments = Readonly<Record<string, SqlValue>>;
 
-function typeOf(name: string): SqlType {
+export function typeOf(name: string): SqlType {
   const found = builtinTypes.byName(name);
   if (found === undefined) throw new TypeError(`${name} is a type`);
   return found;

@@ -16,9 +16,8 @@ import type { Sequences } from "../services/sequence-values.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import { serverVersion } from "../state/setting-definitions.ts";
 import { float4Type } from "../values/number-types.ts";
-import type { SqlType } from "../values/sql-type.ts";
 import { SqlArray, type SqlValue } from "../values/sql-value.ts";
-import { builtinTypes } from "../values/type-registry.ts";
+import { typeOf } from "./althing-function.ts";
 import { signalSession } from "./cluster-activity.ts";
 import { crypt } from "./crypt-function.ts";
 import { queueNotification, warn } from "./notices.ts";
@@ -28,12 +27,6 @@ import { changeSetting, formatSetting, resetSetting } from "./transaction-settin
 
 /** The cast is safe: the session creates every execution. */
 const own = (execution: Execution): SessionExecution => execution as SessionExecution;
-
-function type(name: string): SqlType {
-  const found = builtinTypes.byName(name);
-  if (found === undefined) throw new TypeError(`${name} is a type`);
-  return found;
-}
 
 /** Converts a text, name or numeric argument to a string. */
 const textOf = (value: SqlValue | undefined): string =>
@@ -47,8 +40,8 @@ function define(signature: string, resultType: string, evaluate: Evaluate, isStr
   const [, name = "", list = ""] = /^(\w+)\((.*)\)$/.exec(signature) ?? [];
   return {
     name,
-    argumentTypes: list === "" ? [] : list.split(",").map((argument) => type(argument)),
-    resultType: type(resultType),
+    argumentTypes: list === "" ? [] : list.split(",").map((argument) => typeOf(argument)),
+    resultType: typeOf(resultType),
     isStrict,
     hasSideEffects: SIDE_EFFECTS.test(name),
     evaluate: (execution, ...args) => evaluate(own(execution), ...args),

@@ -25,7 +25,7 @@ import { ObjectRows } from "./row-cache.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
 import { objectsOf } from "./type-rows.ts";
 
-const tablesOf = (catalog: Catalog): readonly Table[] => objectsOf(catalog).filter((it) => it.kind === "table");
+export const tablesOf = (catalog: Catalog): readonly Table[] => objectsOf(catalog).filter((it) => it.kind === "table");
 
 const DESCENDING = 1;
 const NULLS_FIRST = 2;

@@ -6,16 +6,13 @@
 import type { ByteWriter } from "../../base/bytes.ts";
 import { BYTE_WORK } from "../budget/budget.ts";
 import { checkRowLength } from "../budget/size-limits.ts";
+import { swapped } from "../contract/network-writer.ts";
 import { RowFormat } from "../query/run/row-file.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import { ENCODED_ROW, type ResultColumn, type SqlRow } from "../values/sql-row.ts";
 
 const DATA_ROW = 0x44;
 const NULL_LENGTH = 0xffff_ffff;
-
-/** `ByteWriter` is little-endian, and the protocol is big-endian. */
-const swapped = (value: number): number =>
-  ((value << 24) | ((value & 0xff00) << 8) | ((value >>> 8) & 0xff00) | (value >>> 24)) >>> 0;
 
 export interface ResultFormat {
   write(out: ByteWriter, row: SqlRow): void;

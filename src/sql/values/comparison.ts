@@ -1,5 +1,6 @@
 /** Ordering and equality of values, by representation. Arrays and records have theirs in their own files. */
 import { compareBytes, hexOf } from "../../base/bytes.ts";
+import { mix32 } from "../../base/murmur.ts";
 import { compareJsonb } from "./jsonb-order.ts";
 import { jsonbText } from "./jsonb-text.ts";
 import type { Numeric } from "./numeric.ts";
@@ -99,9 +100,6 @@ function hashText(text: string): number {
   return mix(hash);
 }
 
-/** The finalizer of MurmurHash3: every input bit changes half of the output bits. */
 function mix(hash: number): number {
-  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
-  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  return (hash ^ (hash >>> 16)) >>> 0;
+  return mix32(hash) >>> 0;
 }

@@ -5,6 +5,7 @@
  * The table is split into shards that resize independently, so that no insertion has to rehash millions of entries.
  */
 import { assert } from "../../base/assert.ts";
+import { mix32 } from "../../base/murmur.ts";
 import { UNIT_BYTES } from "./blob-format.ts";
 import type { BlobId } from "./blob-id.ts";
 
@@ -191,14 +192,8 @@ function hash(id: BlobId): number {
 
 /** The MurmurHash3 finalizer, applied to each word in turn. */
 function hashWords(a: number, b: number, c: number, d: number): number {
-  let h = mix(a ^ 0x9e3779b9);
-  h = mix(h ^ b);
-  h = mix(h ^ c);
-  return mix(h ^ d) >>> 0;
-}
-
-function mix(h: number): number {
-  h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
-  h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
-  return h ^ (h >>> 16);
+  let h = mix32(a ^ 0x9e3779b9);
+  h = mix32(h ^ b);
+  h = mix32(h ^ c);
+  return mix32(h ^ d) >>> 0;
 }

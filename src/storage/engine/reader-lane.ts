@@ -17,7 +17,7 @@
  * afterwards, and then the response.
  */
 import { Deferred } from "../../base/deferred.ts";
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, messageOf } from "../../base/errors.ts";
 import { markExclusive } from "../../base/exclusive-memory.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Observer } from "../../ports/observer.ts";
@@ -279,7 +279,7 @@ export class ReaderLane {
     thread.end(); // it may still be running
     if (this.#isClosed) return;
     this.#thread = undefined;
-    const why = cause instanceof Error ? cause.message : String(cause);
+    const why = messageOf(cause);
     this.#observer.observe({ type: "reader-thread-lost", level: "warn", work, why });
   }
 

@@ -4,6 +4,7 @@
  * Owns    opening and closing them, their ticks, and their status.
  * Leaves  the choice of a disk to `spread-blobs.ts`, and the repair of lost blobs to `fs/upkeep/upkeep.ts`.
  */
+import { allFinished } from "../../../base/all-finished.ts";
 import { hasCode } from "../../../base/errors.ts";
 import { Semaphore } from "../../../base/semaphore.ts";
 import { BackgroundTask, type StepResult } from "../../../ports/background-task.ts";
@@ -127,22 +128,16 @@ export class BlobDisks {
     );
     this.#disks.push(data, ...further);
     // All are inspected before any is written to, so that a rejected configuration changes nothing.
-    await allEnded(further.map((disk) => disk.inspect()));
-    await allEnded([data.probe(), ...further.map((disk) => disk.open())]);
+    await allFinished(further.map((disk) => disk.inspect()));
+    await allFinished([data.probe(), ...further.map((disk) => disk.open())]);
   }
 
   async #close(): Promise<void> {
     try {
       // Concurrently, because a move may wait for a deletion on a full disk, which only closing its store ends.
-      await allEnded([this.#mover.close(), ...this.#disks.map((disk) => disk.close())]);
+      await allFinished([this.#mover.close(), ...this.#disks.map((disk) => disk.close())]);
     } finally {
       this.#ticks.stop();
     }
   }
-}
-
-/** As `Promise.all`, but it also waits for the others if one fails. */
-async function allEnded(work: readonly Promise<void>[]): Promise<void> {
-  await Promise.allSettled(work);
-  await Promise.all(work);
 }
