@@ -10,6 +10,7 @@ import {
   type Stats,
   writeFileSync,
 } from "node:fs";
+import { readFile, stat } from "node:fs/promises";
 import { AlthingError } from "../base/errors.ts";
 import { hasErrno, systemErrorText } from "./system-error.ts";
 
@@ -17,7 +18,7 @@ export const PRIVATE_MODE = 0o600;
 const OTHERS = 0o007;
 
 /** Whether users other than the file's owner and group have access to it. Windows has no such modes. */
-export const isOpenToOthers = ({ mode }: Pick<Stats, "mode">): boolean =>
+const isOpenToOthers = ({ mode }: Pick<Stats, "mode">): boolean =>
   process.platform !== "win32" && (mode & OTHERS) !== 0;
 
 /** CONFIG_INVALID for a file. `what` names its content, as in "private key". */
@@ -32,12 +33,24 @@ export const readPublicFile = (what: string, file: string): string => read(what,
 /** Fails with CONFIG_INVALID, also if users other than the file's owner and group have access to it. */
 export const readPrivateFile = (what: string, file: string): string => read(what, file, true);
 
+/** As `readPrivateFile`, without blocking the event loop. `next` is the advice if the file cannot be read. */
+export async function loadPrivateFile(what: string, file: string, next: string): Promise<string> {
+  try {
+    if (isOpenToOthers(await stat(file))) throw openToOthers(what, file);
+    return await readFile(file, "utf8");
+  } catch (error) {
+    throw hasErrno(error) ? fileError(what, file, systemErrorText(error), next, error) : error;
+  }
+}
+
+const openToOthers = (what: string, file: string): AlthingError =>
+  fileError(what, file, "the file is accessible to other users", `chmod 600 ${file}`);
+
 function read(what: string, file: string, isPrivate: boolean): string {
   let descriptor: number | undefined;
   try {
     descriptor = openSync(file, "r");
-    if (isPrivate && isOpenToOthers(fstatSync(descriptor)))
-      throw fileError(what, file, "the file is accessible to other users", `chmod 600 ${file}`);
+    if (isPrivate && isOpenToOthers(fstatSync(descriptor))) throw openToOthers(what, file);
     return readFileSync(descriptor, "utf8");
   } catch (error) {
     if (!hasErrno(error)) throw error;

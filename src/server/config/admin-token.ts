@@ -4,14 +4,13 @@
  */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { readFile, stat } from "node:fs/promises";
 import { TOKEN_PREFIX } from "../../access/token-signer.ts";
-import { AlthingError } from "../../base/errors.ts";
-import { isOpenToOthers, PRIVATE_MODE, replaceFile } from "../../host/private-file.ts";
+import { fileError, loadPrivateFile, PRIVATE_MODE, replaceFile } from "../../host/private-file.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
 
 export const ADMIN_TOKEN_FILE = "admin.token";
 
+const WHAT = "administrator's token in";
 const CREATE_HINT = "create one with: (umask 077; openssl rand -hex 32 > FILE)";
 
 /** Creates the file with a random token unless it exists, and reads it. Fails with CONFIG_INVALID. */
@@ -22,24 +21,13 @@ export async function openAdminToken(file: string): Promise<string> {
     replaceFile(file, `${token}\n`, PRIVATE_MODE);
     return token;
   } catch (error) {
-    throw hasErrno(error) ? tokenError(file, systemErrorText(error), "check the directory", error) : error;
+    throw hasErrno(error) ? fileError(WHAT, file, systemErrorText(error), "check the directory", error) : error;
   }
 }
 
 /** Fails with CONFIG_INVALID. */
 export async function readAdminToken(file: string): Promise<string> {
-  try {
-    if (isOpenToOthers(await stat(file)))
-      throw tokenError(file, "the file is accessible to other users", `chmod 600 ${file}`);
-    const token = (await readFile(file, "utf8")).trim();
-    if (/^[\w.~+/=-]{32,256}$/.test(token)) return token;
-    throw tokenError(file, "it must be 32 to 256 letters and digits", CREATE_HINT);
-  } catch (error) {
-    throw hasErrno(error) ? tokenError(file, systemErrorText(error), CREATE_HINT, error) : error;
-  }
-}
-
-function tokenError(file: string, reason: string, next: string, cause?: unknown): AlthingError {
-  const message = `Cannot use the administrator's token in ${file}: ${reason}`;
-  return new AlthingError("CONFIG_INVALID", message, { details: { next }, cause });
+  const token = (await loadPrivateFile(WHAT, file, CREATE_HINT)).trim();
+  if (/^[\w.~+/=-]{32,256}$/.test(token)) return token;
+  throw fileError(WHAT, file, "it must be 32 to 256 letters and digits", CREATE_HINT);
 }

@@ -4,35 +4,25 @@
  *
  * master-key/outside-data. The file is not in the data directory. Otherwise a copy of that would have the key.
  */
-import { readFile, realpath, stat } from "node:fs/promises";
+import { realpath } from "node:fs/promises";
 import path from "node:path";
-import { AlthingError } from "../../base/errors.ts";
 import type { MasterKeys } from "../../fs/encryption/keyring.ts";
-import { isOpenToOthers } from "../../host/private-file.ts";
-import { hasErrno, systemErrorText } from "../../host/system-error.ts";
+import { fileError, loadPrivateFile } from "../../host/private-file.ts";
 
-const keyFileError = (file: string, reason: string, next: string, cause?: unknown): AlthingError =>
-  new AlthingError("CONFIG_INVALID", `Cannot use the master key file ${file}: ${reason}`, { details: { next }, cause });
+const WHAT = "master key file";
 
 /** The key on a line. Undefined: it has only a comment. Fails with CONFIG_INVALID. */
 export function keyOnLine(file: string, line: string, index: number): Uint8Array | undefined {
   const text = line.replace(/#.*/, "").trim();
   if (text === "") return undefined;
   if (/^[0-9a-f]{64}$/i.test(text)) return Buffer.from(text, "hex");
-  throw keyFileError(file, `line ${index + 1} is not 64 hexadecimal digits`, "restore the file from a copy");
+  throw fileError(WHAT, file, `line ${index + 1} is not 64 hexadecimal digits`, "restore the file from a copy");
 }
 
 /** Fails with CONFIG_INVALID. */
 export async function readMasterKeyLines(file: string): Promise<readonly string[]> {
-  try {
-    if (isOpenToOthers(await stat(file)))
-      throw keyFileError(file, "it is accessible to other users", `chmod 600 ${file}`);
-    return (await readFile(file, "utf8")).trimEnd().split("\n");
-  } catch (error) {
-    if (!hasErrno(error)) throw error;
-    const next = "copy it from another node, or create the first one with `althing encryption add-key`";
-    throw keyFileError(file, systemErrorText(error), next, error);
-  }
+  const next = "copy it from another node, or create the first one with `althing encryption add-key`";
+  return (await loadPrivateFile(WHAT, file, next)).trimEnd().split("\n");
 }
 
 /** Checks the file, and returns its reader. Undefined: there is no file. Fails with CONFIG_INVALID. */
@@ -45,14 +35,19 @@ export async function openMasterKeyFile(
   const read: MasterKeys = async () => {
     const keys = (await readMasterKeyLines(file)).flatMap((line, i) => keyOnLine(file, line, i) ?? []);
     if (keys.length > 0) return keys;
-    throw keyFileError(file, "it has no key", `althing encryption add-key ${file}`);
+    throw fileError(WHAT, file, "it has no key", `althing encryption add-key ${file}`);
   };
   await read();
   for (const directory of dataDirectories) {
     const data = await realpath(directory).catch(() => undefined);
     if (data === undefined || !(await realpath(file)).startsWith(path.join(data, path.sep))) continue;
     // master-key/outside-data
-    throw keyFileError(file, "it is in the data directory, beside what it protects", "move it to another disk");
+    throw fileError(
+      WHAT,
+      file,
+      "it is in the data directory, with the data that it protects",
+      "move it to another disk",
+    );
   }
   return read;
 }
