@@ -1,5 +1,6 @@
 /** Parsers of flags and arguments. Each fails with commander's error type, because commander adds the flag's name. */
 import { InvalidArgumentError } from "commander";
+import { showTime } from "./show.ts";
 
 /** Returns a parser of integers in [min, max]. */
 export function integerIn(min: number, max: number = Number.MAX_SAFE_INTEGER): (text: string) => number {
@@ -50,31 +51,6 @@ export function hexId(text: string): bigint {
   if (match === null) throw new InvalidArgumentError("It must be a hexadecimal id, as the list command prints it.");
   return BigInt(`0x${match[1]}`);
 }
-
-/** A duration in the most readable unit: `950 ms`, `4.2 s`, `3 min`. */
-export function showDuration(ms: number): string {
-  if (ms < 1) return `${ms.toFixed(2)} ms`;
-  if (ms < 1_000) return `${Math.round(ms)} ms`;
-  if (ms < 100_000) return `${(ms / 1_000).toFixed(1)} s`;
-  return `${Math.round(ms / 60_000)} min`;
-}
-
-export function showBytes(bytes: number): string {
-  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
-  let value = bytes;
-  let unit = 0;
-  while (value >= 1024 && unit < units.length - 1) {
-    value /= 1024;
-    unit++;
-  }
-  return unit === 0 ? `${Math.round(value)} B` : `${value.toFixed(value < 10 ? 1 : 0)} ${units[unit]}`;
-}
-
-/** `1 key`, `2 keys`. */
-export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? "" : "s"}`;
-
-/** `2026-12-24 18:30:00`, in UTC. */
-export const showTime = (ms: number): string => new Date(ms).toISOString().slice(0, 19).replace("T", " ");
 
 /** A flag that may be repeated, or have several values separated by commas. */
 export function commaList(text: string, previous: readonly string[] = []): readonly string[] {

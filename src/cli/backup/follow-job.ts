@@ -8,7 +8,7 @@ import { retry } from "../../ports/retry.ts";
 import type { CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
-import { showBytes, showDuration } from "../parse.ts";
+import { showBytes, showDuration } from "../show.ts";
 
 const POLL_MS = 200;
 /** The job survives a change of leader and a restart of the node, so the command waits for them. */

@@ -1,7 +1,7 @@
 /** A backup's summary, as text and as JSON. */
 
 import type { ContentSummary } from "../../backup/restore/chain-content.ts";
-import { plural, showBytes } from "../parse.ts";
+import { plural, showBytes } from "../show.ts";
 
 export function summaryText({ revision, keys, changes, leases, bytes, keyspace, blobs }: ContentSummary): string {
   const contents = blobs === undefined || blobs.blobs === 0 ? "" : `, with ${showBytes(blobs.bytes)} of files`;

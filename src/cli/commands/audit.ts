@@ -14,7 +14,7 @@ import { noopObserver } from "../../ports/observer.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { showTime } from "../parse.ts";
+import { showTime } from "../show.ts";
 import { printable } from "../text-width.ts";
 
 interface AuditOptions extends ClientOptions {

@@ -10,7 +10,7 @@ import { type TargetOptions, targetFrom, withCollection } from "../backup/target
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { hint, shellWord } from "../invocation.ts";
-import { plural, showBytes, showDuration, showTime } from "../parse.ts";
+import { plural, showBytes, showDuration, showTime } from "../show.ts";
 import { printable } from "../text-width.ts";
 
 interface CreateOptions extends ClientOptions, TargetOptions {

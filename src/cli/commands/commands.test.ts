@@ -10,8 +10,9 @@ import { keyRange, prefixEnd } from "../etcd/range.ts";
 import { asText, jsonBytes, showBytesOf } from "../etcd/text.ts";
 import { exitCodes, exitCodesHelp } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
-import { duration, hexId, integerIn, showBytes, showDuration } from "../parse.ts";
+import { duration, hexId, integerIn } from "../parse.ts";
 import { commonFlagsLast, createProgram, helpAsFlag } from "../program.ts";
+import { showBytes, showDuration } from "../show.ts";
 import { parseTxn } from "./kv-txn.ts";
 import { joinCommand } from "./member.ts";
 

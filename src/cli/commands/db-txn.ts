@@ -20,7 +20,7 @@ import { parseJsonString } from "../json.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { type ResultJson, resultsResponse } from "../keyspace/responses.ts";
 import { type ValueInput, valueBytes, valueInput } from "../keyspace/value-text.ts";
-import { plural } from "../parse.ts";
+import { plural } from "../show.ts";
 import { readStdin } from "../stdin.ts";
 import type { Cell } from "../table.ts";
 import { rowColumns } from "./db.ts";

@@ -15,7 +15,7 @@ import { redacted } from "../debug/redaction.ts";
 import { tarOf } from "../debug/tar.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { plural, showBytes } from "../parse.ts";
+import { plural, showBytes } from "../show.ts";
 import { type QueryOptions, queryMembers } from "../status/query-members.ts";
 import { appliedBy, reportJson } from "../status/view.ts";
 import { printable } from "../text-width.ts";

@@ -23,8 +23,8 @@ import { freePorts } from "../dev/port-check.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { hint, mainFile } from "../invocation.ts";
 import type { Output } from "../output.ts";
-import { plural, showBytes, showDuration } from "../parse.ts";
 import type { ProfileNode } from "../profile.ts";
+import { plural, showBytes, showDuration } from "../show.ts";
 import { nodeV8Flags } from "../v8-flags.ts";
 
 interface DemoOptions extends GlobalOptions {

@@ -41,9 +41,8 @@ import { CliFailure, toFailure } from "../failure.ts";
 import { clientHint, hint, hintDirectory, mainFile } from "../invocation.ts";
 import { readJsonFile } from "../local-files.ts";
 import type { Output } from "../output.ts";
-import { showDuration } from "../parse.ts";
 import { type ProfileNode, readProfile, writeProfile } from "../profile.ts";
-import { showTerm } from "../show-term.ts";
+import { showDuration, showTerm } from "../show.ts";
 import { StopRequests } from "../stop-signal.ts";
 import { nodeV8Flags } from "../v8-flags.ts";
 

@@ -16,8 +16,8 @@ import {
 import { checkDataDirectory } from "../doctor/data-directory.ts";
 import type { Finding } from "../doctor/finding.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { plural } from "../parse.ts";
 import { readProfile } from "../profile.ts";
+import { plural } from "../show.ts";
 
 interface DoctorOptions extends GlobalOptions {
   readonly dir: string;

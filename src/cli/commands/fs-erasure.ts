@@ -3,7 +3,7 @@ import { type ErasureLayout, layoutText, shardCount } from "../../fs/erasure/sha
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { withFiles } from "../files/connection.ts";
-import { plural } from "../parse.ts";
+import { plural } from "../show.ts";
 
 export async function erasure(
   context: CommandContext,

@@ -5,7 +5,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { withFiles } from "../files/connection.ts";
 import { folderPath } from "../files/destination.ts";
-import { plural, showBytes, showTime } from "../parse.ts";
+import { plural, showBytes, showTime } from "../show.ts";
 import type { MoveOptions, RecursiveOptions } from "./fs.ts";
 
 interface SnapshotOptions extends ClientOptions {

@@ -3,7 +3,7 @@ import type { ObjectLock } from "../../fs/files/file-service.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
 import { withFiles } from "../files/connection.ts";
-import { plural } from "../parse.ts";
+import { plural } from "../show.ts";
 
 interface ObjectLockOptions extends ClientOptions {
   readonly enable?: boolean;

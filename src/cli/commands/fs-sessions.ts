@@ -2,7 +2,7 @@
 import * as v from "valibot";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { showTime } from "../parse.ts";
+import { showTime } from "../show.ts";
 import { printable } from "../text-width.ts";
 
 const sessionsResponse = v.object({

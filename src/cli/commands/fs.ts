@@ -8,7 +8,7 @@ import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { withFiles } from "../files/connection.ts";
 import { destinationPath, folderPath, nameOf } from "../files/destination.ts";
-import { showBytes, showTime } from "../parse.ts";
+import { showBytes, showTime } from "../show.ts";
 import { readValue } from "../stdin.ts";
 import { type Column, renderTable } from "../table.ts";
 import { describeLayout } from "./fs-erasure.ts";

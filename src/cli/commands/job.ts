@@ -6,6 +6,7 @@ import type { StreamingCommands } from "../../jobs/shipped-commands.ts";
 import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
+import { showBytes } from "../show.ts";
 
 interface JobRunOptions extends Omit<ClientOptions, "timeout"> {
   readonly input?: readonly string[];
@@ -145,7 +146,7 @@ class ProgressLine {
         this.#name = event.stages === 1 ? event.name : `${event.name} (${event.stage + 1} of ${event.stages})`;
         this.#startedMs = performance.now();
         const reduces = event.reduces === 0 ? "" : `, ${event.reduces} reduce`;
-        return `${this.#name}: ${sizeText(event.inputBytes)}, ${event.maps} map${reduces} tasks`;
+        return `${this.#name}: ${showBytes(event.inputBytes)}, ${event.maps} map${reduces} tasks`;
       }
       case "progress": {
         const { map, reduce, bytes, records } = event;
@@ -162,7 +163,7 @@ class ProgressLine {
         const speed = isMapping
           ? [
               `${Math.round(map.fraction * 100)} %`,
-              `${sizeText(bytes / seconds)}/s`,
+              `${showBytes(bytes / seconds)}/s`,
               `${Math.round(records / seconds).toLocaleString("en")} records/s`,
               left,
             ]
@@ -176,12 +177,4 @@ class ProgressLine {
       }
     }
   }
-}
-
-export function sizeText(bytes: number): string {
-  const units = ["bytes", "KB", "MB", "GB", "TB"];
-  let value = bytes;
-  let unit = 0;
-  for (; value >= 1_000 && unit < units.length - 1; unit++) value /= 1_000;
-  return `${unit === 0 ? Math.round(value) : value.toFixed(1)} ${units[unit] ?? ""}`;
 }

@@ -3,9 +3,8 @@ import { JobClient } from "../../jobs/cluster/job-client.ts";
 import { type JobView, outputOf, queueOf } from "../../mapreduce/cluster/job-rows.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
-import { showTime } from "../parse.ts";
+import { showBytes, showTime } from "../show.ts";
 import type { Column } from "../table.ts";
-import { sizeText } from "./job.ts";
 
 interface JobListOptions extends ClientOptions {
   readonly limit: number;
@@ -55,7 +54,7 @@ export async function show(context: CommandContext, id: string, options: ClientO
     const { map, reduce, bytes, inputBytes, executors } = summary;
     const stage = header.stages.length === 1 ? "" : `stage ${summary.stage + 1} of ${header.stages.length}, `;
     output.line(`${stage}map ${map.done}/${map.total}, reduce ${reduce.done}/${reduce.total}`);
-    output.line(`${sizeText(bytes)} of ${sizeText(inputBytes)} read, by ${executors} processes`);
+    output.line(`${showBytes(bytes)} of ${showBytes(inputBytes)} read, by ${executors} processes`);
   }
   if (summary === undefined && state.status === "running") output.line("no node has started it yet");
   for (const [name, value] of Object.entries(state.counters)) output.line(`${name.toLowerCase()}: ${value}`);

@@ -11,7 +11,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
-import { plural, showBytes, showTime } from "../parse.ts";
+import { plural, showBytes, showTime } from "../show.ts";
 import { untilAborted } from "../stop-signal.ts";
 
 interface MountFlags extends ClientOptions {

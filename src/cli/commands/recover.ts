@@ -26,7 +26,7 @@ import { CliFailure, toFailure } from "../failure.ts";
 import { hint, shellWord } from "../invocation.ts";
 import { showKey } from "../keyspace/key-text.ts";
 import { ifMissing } from "../local-files.ts";
-import { plural, showBytes } from "../parse.ts";
+import { plural, showBytes } from "../show.ts";
 import type { Column } from "../table.ts";
 
 interface RecoverOptions extends GlobalOptions {

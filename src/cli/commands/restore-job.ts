@@ -6,7 +6,7 @@ import { followJob } from "../backup/follow-job.ts";
 import { type TargetOptions, targetFrom } from "../backup/target-options.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { hint } from "../invocation.ts";
-import { plural, showTime } from "../parse.ts";
+import { plural, showTime } from "../show.ts";
 import { printable } from "../text-width.ts";
 
 interface RestoreOptions extends ClientOptions, TargetOptions {

@@ -23,8 +23,8 @@ import type { CommandContext, GlobalOptions } from "../context.ts";
 import { type ClusterPlan, dirFlag, HOST, planCluster, profileOf } from "../dev/plan.ts";
 import { CliFailure } from "../failure.ts";
 import { hint, shellWord } from "../invocation.ts";
-import { showBytes, showTime } from "../parse.ts";
 import { writeProfile } from "../profile.ts";
+import { showBytes, showTime } from "../show.ts";
 
 interface RestoreOptions extends GlobalOptions, TargetOptions {
   readonly at?: number;

@@ -4,9 +4,9 @@ import { unknownScheduleError } from "../../saga/schedules/schedule-rows.ts";
 import type { ScheduleChanges, Schedules } from "../../saga/schedules/schedules.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
-import { showTime } from "../parse.ts";
 import { withSagas } from "../sagas/connection.ts";
 import { jsonOrText } from "../sagas/select-runs.ts";
+import { showTime } from "../show.ts";
 import type { Column } from "../table.ts";
 
 interface ScheduleOptions extends ClientOptions {

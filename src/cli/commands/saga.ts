@@ -7,9 +7,9 @@ import { encodePayload, plainPayload } from "../../saga/payload.ts";
 import type { TimelineRow } from "../../saga/timeline.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
-import { plural, showTime } from "../parse.ts";
 import { withSagas } from "../sagas/connection.ts";
 import { jsonOrText, matchingRuns, type RunFilter, selectRuns } from "../sagas/select-runs.ts";
+import { plural, showTime } from "../show.ts";
 import type { Column } from "../table.ts";
 
 interface SagaListOptions extends ClientOptions, RunFilter {

@@ -6,8 +6,8 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { hint } from "../invocation.ts";
-import { plural, showDuration } from "../parse.ts";
 import { noteSilentNodes, sessionResponse, showKeyName, showSession } from "../sessions/session-text.ts";
+import { plural, showDuration } from "../show.ts";
 import type { Column } from "../table.ts";
 import { printable } from "../text-width.ts";
 

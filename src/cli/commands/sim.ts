@@ -14,7 +14,7 @@ import type { CommandContext, GlobalOptions } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
-import { showDuration } from "../parse.ts";
+import { showDuration } from "../show.ts";
 import { type KvSimNode, kvRun, nodeHost } from "../simulation/kv-scenario.ts";
 
 export interface SimOptions extends GlobalOptions {

@@ -10,7 +10,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import { resolveEndpoints } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
 import type { Output } from "../output.ts";
-import { plural } from "../parse.ts";
+import { plural } from "../show.ts";
 import { LineReader } from "../sql/line-reader.ts";
 import { oneLine, splitStatements } from "../sql/statements.ts";
 import { readStdin } from "../stdin.ts";

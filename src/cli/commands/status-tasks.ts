@@ -10,7 +10,7 @@ import { ApiClient } from "../../client/http/api-client.ts";
 import { FAILURES_TO_WARN, type TaskStatus } from "../../ports/task-registry.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { showDuration } from "../parse.ts";
+import { showDuration } from "../show.ts";
 import { type QueryOptions, queryMembers } from "../status/query-members.ts";
 import type { Column } from "../table.ts";
 import { printable } from "../text-width.ts";

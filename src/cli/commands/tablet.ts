@@ -8,7 +8,7 @@ import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { parseKey, showKey } from "../keyspace/key-text.ts";
 import { anyResponse, splitResponse, type TabletJson, tabletsResponse } from "../keyspace/responses.ts";
-import { showBytes } from "../parse.ts";
+import { showBytes } from "../show.ts";
 import type { Style } from "../style.ts";
 import type { Cell, Column } from "../table.ts";
 

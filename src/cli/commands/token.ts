@@ -5,7 +5,7 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { anyResponse } from "../keyspace/responses.ts";
-import { showDuration, showTime } from "../parse.ts";
+import { showDuration, showTime } from "../show.ts";
 import type { Column } from "../table.ts";
 import { changeCredentials } from "../users/change-credentials.ts";
 import { afterWrongPassword, readSecret } from "../users/password.ts";

@@ -19,7 +19,7 @@ import {
 } from "../keyspace/in-doubt-responses.ts";
 import { anyResponse } from "../keyspace/responses.ts";
 import type { Output } from "../output.ts";
-import { plural, showDuration, showTime } from "../parse.ts";
+import { plural, showDuration, showTime } from "../show.ts";
 import { hintFor } from "../status/advice.ts";
 import type { Column } from "../table.ts";
 import { printable } from "../text-width.ts";

@@ -2,7 +2,7 @@
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { kv } from "../../client/etcd/api.ts";
 import { GrpcClient } from "../../client/grpc/client.ts";
-import { showDuration } from "../parse.ts";
+import { showDuration } from "../show.ts";
 import { linesOf } from "./input.ts";
 import { count, differences, runWorkload, type ScenarioOutcome, type Stage, until, withRetry } from "./scenario.ts";
 

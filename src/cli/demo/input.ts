@@ -4,7 +4,7 @@ import { readdir, readFile, stat } from "node:fs/promises";
 import path from "node:path";
 import { CliFailure } from "../failure.ts";
 import { mainFile } from "../invocation.ts";
-import { showBytes } from "../parse.ts";
+import { showBytes } from "../show.ts";
 
 export interface InputFile {
   /** Relative to the input directory, with `/` as the separator. */

@@ -8,7 +8,7 @@ import { runJobFile } from "../../jobs/run-job.ts";
 import { OPEN_BYTES } from "../../mapreduce/master/plan-splits.ts";
 import { withFiles } from "../files/connection.ts";
 import { anyResponse } from "../keyspace/responses.ts";
-import { showBytes } from "../parse.ts";
+import { showBytes } from "../show.ts";
 import { countWords, type InputFile } from "./input.ts";
 import {
   adminClient,

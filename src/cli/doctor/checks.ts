@@ -9,7 +9,7 @@ import { probeConfinement } from "../../host/job-sandbox.ts";
 import { sleep } from "../../ports/clock.ts";
 import { portHolder, portProblem } from "../dev/port-check.ts";
 import { toFailure } from "../failure.ts";
-import { showBytes, showDuration } from "../parse.ts";
+import { showBytes, showDuration } from "../show.ts";
 import { type Finding, findingsOf } from "./finding.ts";
 import { nearestExisting } from "./nearest-existing.ts";
 

@@ -1,7 +1,7 @@
 /** The progress of a transfer: a line that is redrawn on a terminal, and a plain line every ten seconds elsewhere. */
 import type { Clock } from "../../ports/clock.ts";
 import type { Output } from "../output.ts";
-import { plural, showBytes, showDuration } from "../parse.ts";
+import { plural, showBytes, showDuration } from "../show.ts";
 
 /** The rate is averaged over this window, so that it follows changes in throughput. */
 const WINDOW_MS = 5_000;

@@ -6,7 +6,7 @@ import type { SessionJson } from "../../protocols/api/cluster-sessions.ts";
 import type { KeyName } from "../../sql/contract/activity.ts";
 import { hint } from "../invocation.ts";
 import type { Output } from "../output.ts";
-import { showDuration } from "../parse.ts";
+import { showDuration } from "../show.ts";
 import { printable } from "../text-width.ts";
 
 export const keyNameResponse: ResponseSchema<KeyName> = v.object({ object: v.string(), row: v.optional(v.string()) });

@@ -7,7 +7,7 @@ import type { MemberReport } from "../../client/health/member-report.ts";
 import { ApiClient, type ResponseSchema } from "../../client/http/api-client.ts";
 import { diskStates } from "../../node/files/disks/disk-status.ts";
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
-import { showBytes } from "../parse.ts";
+import { showBytes } from "../show.ts";
 import type { Column } from "../table.ts";
 import type { QueryOptions } from "./query-members.ts";
 

@@ -2,8 +2,7 @@
 
 import { formatId } from "../../client/etcd/format-id.ts";
 import { isRemoved, type MemberReport } from "../../client/health/member-report.ts";
-import { showBytes } from "../parse.ts";
-import { showTerm } from "../show-term.ts";
+import { showBytes, showTerm } from "../show.ts";
 import type { Style } from "../style.ts";
 import type { Cell, Column } from "../table.ts";
 import type { NodeDetails } from "./node-details.ts";

@@ -1,0 +1,33 @@
+/** Formats durations, sizes, counts, times and terms for output. */
+import { term } from "../base/ids.ts";
+import { ballotText } from "../consensus/paxos/ballot.ts";
+
+/** A duration in the most readable unit: `950 ms`, `4.2 s`, `3 min`. */
+export function showDuration(ms: number): string {
+  if (ms < 1) return `${ms.toFixed(2)} ms`;
+  if (ms < 1_000) return `${Math.round(ms)} ms`;
+  if (ms < 100_000) return `${(ms / 1_000).toFixed(1)} s`;
+  return `${Math.round(ms / 60_000)} min`;
+}
+
+export function showBytes(bytes: number): string {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+  let value = bytes;
+  let unit = 0;
+  while (value >= 1024 && unit < units.length - 1) {
+    value /= 1024;
+    unit++;
+  }
+  return unit === 0 ? `${Math.round(value)} B` : `${value.toFixed(value < 10 ? 1 : 0)} ${units[unit]}`;
+}
+
+/** `1 key`, `2 keys`. */
+export const plural = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? "" : "s"}`;
+
+/** `2026-12-24 18:30:00`, in UTC. */
+export const showTime = (ms: number): string => new Date(ms).toISOString().slice(0, 19).replace("T", " ");
+
+/** Formats a term. With Paxos it is a ballot, written as `era.round.node`. */
+export function showTerm(value: number, consensus: string): string {
+  return consensus === "paxos" ? ballotText(term(value)) : String(value);
+}
