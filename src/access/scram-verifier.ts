@@ -12,7 +12,7 @@ import { equalSecrets } from "./equal-secrets.ts";
 import { saslPrep } from "./saslprep.ts";
 
 /** As in PostgreSQL. Clients must compute the same number of rounds, and will not wait long. */
-export const SCRAM_ITERATIONS = 4_096;
+const SCRAM_ITERATIONS = 4_096;
 export const SCRAM_SALT_BYTES = 16;
 
 export async function scramVerifier(

@@ -24,7 +24,7 @@ import type { Credential, Principal } from "./principal.ts";
 /** Lets secret scanners and people recognize a token. */
 export const TOKEN_PREFIX = "alt_";
 /** A token must fit into the headers of a request, which have 16 KiB. */
-export const TOKEN_LENGTH_MAX = 8_192;
+const TOKEN_LENGTH_MAX = 8_192;
 const SIGNATURE_BYTES = 32;
 const KEY_BYTES = 32;
 const VERSION = 1;

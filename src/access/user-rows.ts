@@ -34,7 +34,7 @@ export const USER_ROLES_MAX = 100;
 export const USER_PERMISSIONS_MAX = 100;
 export const ROLE_PERMISSIONS_MAX = 500;
 /** As in PostgreSQL, which truncates longer names. */
-export const USER_NAME_MAX = 63;
+const USER_NAME_MAX = 63;
 export const PASSWORD_MAX = 256;
 
 /** A `serial` is a random number. It distinguishes a user, password or role from an earlier one with the same name. */

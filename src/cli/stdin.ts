@@ -2,7 +2,7 @@
 import { utf8 } from "../base/bytes.ts";
 import { CliFailure } from "./failure.ts";
 
-export const STDIN_BYTES_MAX: number = 64 * 1024 * 1024;
+const STDIN_BYTES_MAX: number = 64 * 1024 * 1024;
 
 export async function readStdin(signal: AbortSignal): Promise<Uint8Array> {
   const chunks: Buffer[] = [];

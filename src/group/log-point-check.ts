@@ -20,7 +20,7 @@ import type { CoreDriver } from "./driver.ts";
 import { startOfMeta } from "./replica.ts";
 
 /** At a million entries a second it takes nine years to get so far ahead. */
-export const INDEX_LEAP_MAX: number = 2 ** 48;
+const INDEX_LEAP_MAX: number = 2 ** 48;
 
 interface LogPoint {
   readonly index: LogIndex;

@@ -42,7 +42,7 @@ export interface ClusterParts<TNode extends SimNode> {
   readonly emit: (node: number, event: { readonly type: string; readonly [field: string]: unknown }) => void;
 }
 
-export const STOP_GRACE_MS = 2_000;
+const STOP_GRACE_MS = 2_000;
 const RESTART_MS = 200;
 
 const startFailures: ReadonlySet<ErrorCode> = new Set([

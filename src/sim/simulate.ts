@@ -110,7 +110,7 @@ const REPAIR_POLL_MS = 250;
 /** All clients are on one extra machine, whose number is above those of all nodes. */
 const CLIENT_NODE = 0xffff;
 
-export const defaultFaultPlan: Omit<FaultPlan, "nodes" | "durationMs"> = {
+const defaultFaultPlan: Omit<FaultPlan, "nodes" | "durationMs"> = {
   meanGapMs: 2_000,
   electionMs: 1_000,
   rotPrefix: "",

@@ -29,7 +29,7 @@ import type { PreparedBranch } from "./resource.ts";
 import { judge } from "./verdict.ts";
 import { formatXid, parseTxId, parseXid, type XidParts } from "./xid.ts";
 
-export const SCAN_INTERVAL_MS = 10_000;
+const SCAN_INTERVAL_MS = 10_000;
 const WATCH_INTERVAL_MS = 2_000;
 const RETRY = { initialDelayMs: 500, maxDelayMs: SCAN_INTERVAL_MS } as const;
 /** An unchanged result is stored again after this time. Witnesses are pruned as often. */

@@ -84,7 +84,7 @@ export interface DeadlockOptions {
   readonly probesMax: number;
 }
 
-export const defaultDeadlockOptions: DeadlockOptions = { edgeMs: 500, pathMax: 64, probesMax: 10_000 };
+const defaultDeadlockOptions: DeadlockOptions = { edgeMs: 500, pathMax: 64, probesMax: 10_000 };
 
 /** A tablet's leader reports a transaction that has waited this long for a lock. */
 export const BLOCKED_MS = 50;

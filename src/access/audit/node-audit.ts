@@ -21,7 +21,7 @@ import { type AuditEntry, type AuditRecord, entryOf, truncated } from "./audit-r
 import { type AggregatorLimits, EventAggregator } from "./event-aggregator.ts";
 import { LoginLimiter, networkOf } from "./login-limiter.ts";
 
-export const chainNames = [
+const chainNames = [
   "changes",
   "credentials",
   "actions",

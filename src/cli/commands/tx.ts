@@ -142,7 +142,7 @@ interface WaitStep {
 type LookUp = (transaction: string) => Promise<TransactionJson | undefined>;
 
 /** Follows the chain depth first, and looks up each transaction once. */
-export async function waitChain(first: TransactionJson, lookUp: LookUp): Promise<readonly WaitStep[]> {
+async function waitChain(first: TransactionJson, lookUp: LookUp): Promise<readonly WaitStep[]> {
   const steps: WaitStep[] = [];
   const seen = new Set<string>();
   const follow = async (view: TransactionJson, depth: number, key: string | undefined): Promise<void> => {

@@ -10,7 +10,7 @@ import { anyResponse } from "../keyspace/responses.ts";
 import { ifMissing } from "../local-files.ts";
 import { keyResponse, type UserJson, userResponse } from "../users/user-responses.ts";
 
-export const CREDENTIALS_FILE = "credentials";
+const CREDENTIALS_FILE = "credentials";
 const NAME = "dev";
 
 export interface Credentials {

@@ -7,7 +7,7 @@ const TARGET =
   "a directory that all nodes have mounted, or s3://BUCKET/PREFIX (env AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID …)";
 
 /** Adds the flags of the commands that name a backup target. */
-export const targetFlags = (command: Command): Command =>
+const targetFlags = (command: Command): Command =>
   command.option("--encryption-key-file <file>", "a file with the key of the backups: 64 hexadecimal digits");
 
 export function defineBackup(program: Command): void {

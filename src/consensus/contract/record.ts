@@ -22,7 +22,7 @@ export const RecordKind = {
   configuration: 3,
   /**
    * Slots: what a Paxos acceptor has accepted. `index` is the slot, `term` the ballot, and the body is the value. The
-   * kind also says which kind of entry the value becomes when it is chosen (`chosenKind`).
+   * kind also says which kind of entry the value becomes when it is chosen.
    */
   acceptedCommand: 9,
   acceptedNoop: 10,
@@ -59,18 +59,6 @@ export function acceptedKind(kind: EntryKind): SlotKind {
       return RecordKind.acceptedNoop;
     case RecordKind.configuration:
       return RecordKind.acceptedConfiguration;
-  }
-}
-
-/** The kind of entry that an accepted value becomes when it is chosen. */
-export function chosenKind(kind: SlotKind): EntryKind {
-  switch (kind) {
-    case RecordKind.acceptedCommand:
-      return RecordKind.command;
-    case RecordKind.acceptedNoop:
-      return RecordKind.noop;
-    case RecordKind.acceptedConfiguration:
-      return RecordKind.configuration;
   }
 }
 

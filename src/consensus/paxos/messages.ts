@@ -71,7 +71,7 @@ export interface PaxosRejection {
   readonly why: RejectionCause;
 }
 
-export const rejectionCauses = ["promised", "behind"] as const;
+const rejectionCauses = ["promised", "behind"] as const;
 export type RejectionCause = (typeof rejectionCauses)[number];
 
 /** Proposes values for consecutive slots, beginning with `first`. */

@@ -30,7 +30,7 @@ export interface QuorumSystem {
 }
 
 export const PROVEN_VOTERS_MAX = 9;
-export const VOTERS_MAX = 30;
+const VOTERS_MAX = 30;
 
 /** The reason why a specification is unusable. If two quorums are disjoint, `phase1` and `phase2` name them. */
 export interface QuorumFault {

@@ -15,7 +15,7 @@ import { type NodeId, nodeId } from "../../base/ids.ts";
 import type { QuorumSpec } from "./quorum-spec.ts";
 
 /** The notation in short, for error messages and help output. */
-export const QUORUMS_NOTATION = "majority, sizes:P1,P2, weighted:P1,P2/ID=W,…, grid:ID,…/ID,…, zones:LOST/ID,…/ID,…";
+const QUORUMS_NOTATION = "majority, sizes:P1,P2, weighted:P1,P2/ID=W,…, grid:ID,…/ID,…, zones:LOST/ID,…/ID,…";
 
 /** Fails with CONFIG_INVALID if the string is not in the notation. `quorumSystem` checks for safety. */
 export function parseQuorums(text: string): QuorumSpec {

@@ -11,7 +11,7 @@ import { BackgroundTask, type TaskPorts } from "../../ports/background-task.ts";
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { BLOBS_PER_REQUEST, type BlobNodes, type BlobPlacement } from "./blob-nodes.ts";
 
-export const HINTS_MAX = 10_000;
+const HINTS_MAX = 10_000;
 /** Also delays the first notification: the blob may still be in transit, or about to be deleted. */
 const NOTIFY_MS = 2_000;
 

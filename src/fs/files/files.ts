@@ -85,7 +85,7 @@ export interface FilesPorts {
 }
 
 /** Bytes that one call can append. */
-export const APPEND_BYTES_MAX: number = 64 * 1024 * 1024;
+const APPEND_BYTES_MAX: number = 64 * 1024 * 1024;
 const TOKEN_BYTES = 16;
 /** Files that one request removes. */
 const REMOVE_FILES = 1_000;

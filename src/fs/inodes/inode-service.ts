@@ -10,7 +10,7 @@
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import type { Call, FileCallOptions } from "../files/file-service.ts";
 
-export const errnoCodes = {
+const errnoCodes = {
   ENOENT: "NOT_FOUND",
   /** The inode has been deleted or replaced by another client. */
   ESTALE: "NOT_FOUND",

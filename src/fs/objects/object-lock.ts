@@ -34,7 +34,7 @@ export interface LockTarget {
 }
 
 /** S3's limit of 100 years. */
-export const RETENTION_MAX: Readonly<Record<DefaultRetention["unit"], number>> = { days: 36_500, years: 100 };
+const RETENTION_MAX: Readonly<Record<DefaultRetention["unit"], number>> = { days: 36_500, years: 100 };
 
 /** After this time the voters are asked again in the background, so that writes do not wait for a slow one. */
 const REFRESH_MS = 10_000;

@@ -77,7 +77,7 @@ const wal: SlotLog = {
   noteRejection: () => undefined,
   isSpaceNeeded: false,
   isDamaged: false,
-  stats: { segments: 1, bytes: 0, flushes: 0, recycled: 0, lastFlushMs: 0 },
+  stats: { segments: 1, bytes: 0, flushes: 0, recycled: 0 },
   append: () => undefined,
   flush: () => Promise.resolve(),
   trim: () => undefined,

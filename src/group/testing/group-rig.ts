@@ -133,7 +133,7 @@ class FakeWal implements SlotLog {
   readonly trims: number[] = [];
   repairs = 0;
   isSpaceNeeded = false;
-  readonly stats = { segments: 1, bytes: 0, flushes: 0, recycled: 0, lastFlushMs: 0 };
+  readonly stats = { segments: 1, bytes: 0, flushes: 0, recycled: 0 };
 
   /** The newest sticky records, which a log retains across trims. */
   readonly carried = new Map<number, LogRecord>();

@@ -34,9 +34,9 @@ export interface IssueOptions {
   readonly nowMs?: number;
 }
 
-export const AUTHORITY_DAYS = 3_650;
+const AUTHORITY_DAYS = 3_650;
 /** Apple's systems reject server certificates that are valid for more than 825 days. */
-export const CERTIFICATE_DAYS = 730;
+const CERTIFICATE_DAYS = 730;
 export const LOOPBACK_HOSTS: readonly string[] = ["localhost", "127.0.0.1", "::1"];
 /** A new certificate is valid on machines whose clocks are behind by up to this much. */
 const BACKDATE_MS = 60 * 60 * 1_000;

@@ -345,7 +345,7 @@ export async function assertClean(node: TabletNode): Promise<void> {
 }
 
 /** After all runs have ended and all keys are deleted or cleared, no version and no segment is left in the engine. */
-export async function assertEmptiable(node: TabletNode, prng: Prng): Promise<void> {
+async function assertEmptiable(node: TabletNode, prng: Prng): Promise<void> {
   const at = timestamp(Math.max(...node.replicas.map(({ store }) => store?.newest ?? 0)) + 1_000);
   for (const replica of node.replicas) {
     const isCleared = prng.chance(0.5);

@@ -56,10 +56,9 @@ export interface FilesTuning extends ObjectStoreTuning {
   /** How often further disks are checked. Default 1 s. */
   readonly diskTickMs?: number;
   readonly sessions?: SessionTuning;
-  /** Default 8 MiB: a disk of 10 TB takes two weeks. */
-  readonly scrubBytesPerSecond?: number;
 }
 
+/** A disk of 10 TB takes two weeks. */
 const SCRUB_BYTES_PER_SECOND: number = 8 * 1024 * 1024;
 
 export interface NodeFilesOptions {
@@ -117,7 +116,7 @@ export class NodeFiles implements BlobExport {
     this.#scope = scope;
     scope.own(local);
     this.local = local;
-    const { blobBytes = BLOB_BYTES_MAX, scrubBytesPerSecond = SCRUB_BYTES_PER_SECOND } = tuning;
+    const { blobBytes = BLOB_BYTES_MAX } = tuning;
     const placement = new SlotPlacement(directory, members);
     this.placement = placement;
     const isConnected = (node: NodeId): boolean => peers.isConnected(node);
@@ -207,7 +206,7 @@ export class NodeFiles implements BlobExport {
     this.#upkeep = upkeep;
     local.onDiskChange = () => upkeep.noteDiskChange();
     const cursor = new ScrubCursor(ports, "blob-scrub-cursor");
-    scope.own(scrubBlobs({ ports, store, bytesPerSecond: scrubBytesPerSecond, cursor }));
+    scope.own(scrubBlobs({ ports, store, bytesPerSecond: SCRUB_BYTES_PER_SECOND, cursor }));
     serveBlobs({ calls, local, nodes, fail: (error) => runtime.fail(error) });
   }
 

@@ -55,7 +55,7 @@ export interface LocalServices {
 }
 
 /** A blob up to this size is sent as one call. */
-export const CALL_BODY_BYTES_MAX: number = 64 * 1024;
+const CALL_BODY_BYTES_MAX: number = 64 * 1024;
 /** peer-blobs/bounded-streams */
 const STREAMS_MAX = 12;
 

@@ -21,7 +21,7 @@ export interface NodeRecord {
 export const defaultNodeRecord: NodeRecord = { zone: "", weight: 1_000, drained: false };
 
 const VERSION = 1;
-export const NODE_PREFIX = "node/";
+const NODE_PREFIX = "node/";
 const nameOf = (node: NodeId): string => `${NODE_PREFIX}${node}`;
 
 export function nodeRecord(directory: Pick<Directory, "get">, node: NodeId): NodeRecord {

@@ -24,10 +24,9 @@ export interface JobAccessOptions {
   readonly access: Authorizer;
   /** Absent if this node runs no jobs. */
   readonly confinement?: (() => Promise<Confinement>) | undefined;
-  /** The uploads of one user. */
-  readonly uploadsMax?: number;
 }
 
+/** The uploads of one user. */
 const UPLOADS_MAX = 100;
 /** The headers of a request have at most 16 KiB. */
 const TOKEN_CHARS_MAX = 12_000;
@@ -39,11 +38,9 @@ export class JobAccess {
   readonly #access: Authorizer;
   readonly #confinement: JobAccessOptions["confinement"];
   readonly #uploads: UserQuota;
-  readonly #uploadsMax: number;
 
-  constructor({ store, access, confinement, uploadsMax = UPLOADS_MAX }: JobAccessOptions) {
-    this.#uploads = new UserQuota(uploadsMax);
-    this.#uploadsMax = uploadsMax;
+  constructor({ store, access, confinement }: JobAccessOptions) {
+    this.#uploads = new UserQuota(UPLOADS_MAX);
     this.store = store;
     this.#access = access;
     this.#confinement = confinement;
@@ -73,7 +70,7 @@ export class JobAccess {
    */
   async #countOtherUploads(user: string, id: string): Promise<number> {
     const others = (await this.store.uploadsOf(user)).filter((other) => other.id !== id);
-    const oldest = others.length < this.#uploadsMax ? undefined : others[0];
+    const oldest = others.length < UPLOADS_MAX ? undefined : others[0];
     if (oldest === undefined || oldest.createdMs >= Date.now() - ABANDONED_MS) return others.length;
     await this.store.deleteUpload(oldest.id);
     return others.length - 1;

@@ -28,12 +28,11 @@ export interface SnapshotSource {
   readonly db: Database;
   readonly access: Authorizer;
   readonly tables: TableAccess;
-  /** The holds of one user. Garbage collection reads all holds before each round. */
-  readonly holdsMax?: number;
   /** `Timings.snapshotHoldMs`. */
   readonly ageMsMax: number;
 }
 
+/** The holds of one user. Garbage collection reads all holds before each round. */
 const HOLDS_MAX = 200;
 
 const id = v.pipe(text, v.regex(/^[\w-]{1,64}$/, "is not a valid id"));
@@ -42,14 +41,7 @@ const heartbeatFields = fields({ id, beat: integer(0) });
 const releaseFields = fields({ id });
 const partsFields = fields({ from: boundary, to: boundary, at: integer(1) });
 
-export function snapshotRoutes({
-  keyspace,
-  db,
-  access,
-  tables,
-  holdsMax = HOLDS_MAX,
-  ageMsMax,
-}: SnapshotSource): readonly ApiRoute[] {
+export function snapshotRoutes({ keyspace, db, access, tables, ageMsMax }: SnapshotSource): readonly ApiRoute[] {
   const rows = holdRows(db);
   /** held-snapshot/owned. Returns the timestamp, or undefined if there is no such hold. */
   const requireOwn = async (principal: Principal, hold: string): Promise<number | undefined> => {
@@ -59,7 +51,7 @@ export function snapshotRoutes({
     if (isWholeUser(principal, data.user) || data.scope === access.sessionOwnerOf(principal)) return data.at;
     throw access.denial(principal, "use the held snapshot", "it belongs to another user, or to another token");
   };
-  const quota = new UserQuota(holdsMax);
+  const quota = new UserQuota(HOLDS_MAX);
   /** Timestamps approximate microseconds. */
   const ageMsOf = (at: number, now: number): number => Math.floor((now - at) / 1_000);
   /** held-snapshot/bounded-age */

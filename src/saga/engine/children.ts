@@ -7,7 +7,7 @@ import { type ErrorCode, hasCode } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
 import { SagaAbort, StepFailed, UsageError } from "../failure.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
-import type { ChildId } from "../run/live-run.ts";
+import type { ChildId } from "../run/child-runs.ts";
 import { type CallOutcome, cancelled } from "../run/outcome.ts";
 import type { AnySaga } from "../saga.ts";
 import { ID_BYTES_MAX } from "../stored-data.ts";

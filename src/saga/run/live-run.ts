@@ -36,6 +36,7 @@ import { type AnySaga, checkedInput } from "../saga.ts";
 import { type OpenSpan, RunTrace } from "../tracing.ts";
 import type { StoredUpdate } from "../updates.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
+import type { ChildRuns } from "./child-runs.ts";
 import type { SqlTarget } from "./cluster-sql-step.ts";
 import { quote } from "./divergence.ts";
 import { JobSteps } from "./job-step.ts";
@@ -61,23 +62,6 @@ export interface RunChange {
   readonly eviction?: Eviction;
   /** Called when the change is durable. */
   readonly written?: () => void;
-}
-
-export interface ChildId {
-  readonly id: string;
-  readonly parent: string;
-  /** The instance and the depth of its parent. */
-  readonly instance: string;
-  readonly depth?: number | undefined;
-}
-
-export interface ChildRuns {
-  /** Runs another saga under this id, or waits for it if it is already running. */
-  child(id: ChildId, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
-  /** Whether that run exists, and has neither ended nor been parked. */
-  isPending(id: string): Promise<boolean>;
-  /** Cancels that run and waits for its end. Undefined: there is none, or `isNeeded` has become false. */
-  withdraw(id: string, isNeeded: () => boolean): Promise<CallOutcome | undefined>;
 }
 
 export interface RunHost {

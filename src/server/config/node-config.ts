@@ -147,11 +147,6 @@ export interface NodeSettings {
   readonly administrator: FirstAdministrator | undefined;
 }
 
-/** For a `.ts` or `.js` file: `export const config = defineConfig({ … })`, with completion in the editor. */
-export function defineConfig(config: NodeConfigFile): NodeConfigFile {
-  return config;
-}
-
 /**
  * Validates the content of a file, the environment or the flags. An error names the option as `nameOf` spells it, or
  * else `source` and the path of the option. An option that is `undefined` counts as not set.

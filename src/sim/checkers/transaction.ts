@@ -65,7 +65,7 @@ export class TransactionHistory<Op> {
 }
 
 /** One operation as text: `append x 3`, `write x 3`, `read x [1, 2]`, `read x nothing`. */
-export function operationText(operation: AppendOp | RegisterOp): string {
+function operationText(operation: AppendOp | RegisterOp): string {
   if (operation.type !== "read") return `${operation.type} ${operation.key} ${operation.value}`;
   if ("list" in operation) return `read ${operation.key} [${operation.list.join(", ")}]`;
   return `read ${operation.key} ${operation.value ?? "nothing"}`;

@@ -87,7 +87,7 @@ export function isNameTaken(ddl: DdlContext, table: Table, name: string): boolea
   return inSchema || table.name === name || table.indexes.some((index) => index.name === name);
 }
 
-export const plainPart = (column: Column): IndexPart => ({
+const plainPart = (column: Column): IndexPart => ({
   column: column.number,
   type: column.type,
   isDescending: false,

@@ -159,7 +159,7 @@ function distinctKeys(constraints: readonly ConstraintNode[]): readonly Constrai
   return keys;
 }
 
-export async function emptyTable(ddl: DdlContext, schema: number, name: string): Promise<Table> {
+async function emptyTable(ddl: DdlContext, schema: number, name: string): Promise<Table> {
   return {
     oid: ddl.change.newOid(),
     kind: "table",

@@ -10,7 +10,7 @@ import { columnName } from "../query/bind/column-names.ts";
 const NAME_BYTES_MAX = 63;
 
 /** Both parts are shortened, the longer one first, until the whole fits. */
-export function objectName(first: string, second: string, label: string): string {
+function objectName(first: string, second: string, label: string): string {
   const parts = [utf8(first), utf8(second)] as const;
   const lengths = [parts[0].length, parts[1].length] as [number, number];
   const overhead = (second === "" ? 0 : 1) + label.length + 1;

@@ -23,7 +23,7 @@ const numberOf = (node: Node | undefined): bigint => {
 };
 
 /** Computes a sequence's parameters from its options. `before`: the sequence being altered. */
-export function sequenceParameters(ddl: DdlContext, options: readonly Node[], before?: Sequence): SequenceParameters {
+function sequenceParameters(ddl: DdlContext, options: readonly Node[], before?: Sequence): SequenceParameters {
   const given = new Map<string, DefElem>();
   for (const element of nodesOf(options, "DefElem")) {
     if (element.defname === undefined) continue;

@@ -29,7 +29,7 @@ const classes: Readonly<Record<Exclude<SqlAction, "ddl">, readonly string[]>> = 
   write: ["InsertStmt", "UpdateStmt", "DeleteStmt", "MergeStmt", "NotifyStmt", "VacuumStmt"],
 };
 
-export const statementActions: ReadonlyMap<string, SqlAction> = new Map(
+const statementActions: ReadonlyMap<string, SqlAction> = new Map(
   // The keys of `classes` are actions.
   Object.entries(classes).flatMap(([action, tags]) => tags.map((tag) => [tag, action as SqlAction] as const)),
 );

@@ -64,7 +64,7 @@ const matching =
 
 /** No-break spaces are not white space. */
 export const isRegexSpace: CharacterTest = matching(/(?![\u0085\u00a0\u2007\u202f])\p{White_Space}/u);
-export const isAlphanumeric: CharacterTest = matching(/[\p{Alphabetic}\p{Nd}]/u);
+const isAlphanumeric: CharacterTest = matching(/[\p{Alphabetic}\p{Nd}]/u);
 const isDigit = matching(/\d/);
 const isPrintable = matching(/[^\p{Cc}\p{Cn}\p{Zl}\p{Zp}]/u);
 const isGraphic: CharacterTest = (code) => isPrintable(code) && !isRegexSpace(code);

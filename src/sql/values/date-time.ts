@@ -20,10 +20,10 @@ export const MICROS_PER_DAY = 86_400_000_000;
 const DAY = 86_400_000_000n;
 
 /** 4714-11-24 BC, the first day of the Julian calendar's count. */
-export const DATE_MIN = -2_451_545;
+const DATE_MIN = -2_451_545;
 /** 5874897-12-31. */
 export const DATE_MAX = 2_145_031_948;
-export const TIMESTAMP_MIN = -211_813_488_000_000_000n;
+const TIMESTAMP_MIN = -211_813_488_000_000_000n;
 /** 294277-01-01 00:00, the exclusive upper bound. */
 export const TIMESTAMP_END = 9_223_371_331_200_000_000n;
 /** Julian day of 2000-01-01. */

@@ -22,7 +22,7 @@ export interface ValuePointer {
 }
 
 const LARGE_VERSION = 2;
-export const POINTER_PREFIX_BYTES = 13;
+const POINTER_PREFIX_BYTES = 13;
 export const POINTER_BYTES: number = 2 + POINTER_PREFIX_BYTES + 4 + 4;
 
 /** `stored` must be a row, and not an entry of an index. */

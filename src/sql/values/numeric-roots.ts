@@ -48,7 +48,7 @@ export function rootToScale(value: Numeric, scale: number): Numeric {
 }
 
 /** The greatest integer whose square is not greater. Newton's method from above. */
-export function integerRoot(value: bigint): bigint {
+function integerRoot(value: bigint): bigint {
   if (value < 2n) return value;
   let guess = 1n << BigInt(Math.ceil((value.toString(16).length * 4) / 2));
   for (;;) {

@@ -6,7 +6,7 @@ import { digitCount, divideRounded, pow10 } from "./powers-of-ten.ts";
 
 /** Digits before the point that PostgreSQL's format can hold. */
 const INTEGER_DIGITS_MAX = 131_072;
-export const NUMERIC_SCALE_MAX = 16_383;
+const NUMERIC_SCALE_MAX = 16_383;
 const EXPONENT_MAX = 1_073_741_823;
 
 const FINITE = /^([+-]?)(\d*)(?:\.(\d*))?(?:[eE]([+-]?\d+))?$/;

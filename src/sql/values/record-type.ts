@@ -53,7 +53,7 @@ function recordBytes({ fields, typeOids }: SqlRecord, environment: ValueEnvironm
 }
 
 /** Compares field by field. A record has only the OIDs of its field types, so this needs its catalog's types. */
-export function compareRecords(a: SqlRecord, b: SqlRecord, types: SqlTypes): number {
+function compareRecords(a: SqlRecord, b: SqlRecord, types: SqlTypes): number {
   const count = Math.min(a.fields.length, b.fields.length);
   for (let i = 0; i < count; i++) {
     const type = typeAt(a.typeOids, i, types);

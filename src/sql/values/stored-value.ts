@@ -206,7 +206,7 @@ export function readFloat(bytes: Uint8Array, at: number): number {
   return scratch.getFloat64(0, true);
 }
 
-export function readBigint(bytes: Uint8Array, at: number, end: number): bigint {
+function readBigint(bytes: Uint8Array, at: number, end: number): bigint {
   if (end - at < 8) return BigInt(readInteger(bytes, at, end));
   for (let i = 0; i < 8; i++) scratchBytes[i] = bytes[at + i] as number;
   return scratch.getBigInt64(0, true);

@@ -19,7 +19,7 @@ const SUFFIX = ".wal";
 const NUMBER_DIGITS = 12;
 const UNFINISHED = "unfinished";
 /** Segments that are kept for reuse. Further ones are removed. */
-export const PREPARED_SEGMENTS_MAX = 2;
+const PREPARED_SEGMENTS_MAX = 2;
 const ZEROES_BYTES = 1024 * 1024;
 
 export interface OpenedSegment {
@@ -31,7 +31,7 @@ export function segmentName(number: number): string {
   return `${String(number).padStart(NUMBER_DIGITS, "0")}${SUFFIX}`;
 }
 
-export function segmentNumber(name: string): number | undefined {
+function segmentNumber(name: string): number | undefined {
   if (name.length !== NUMBER_DIGITS + SUFFIX.length || !name.endsWith(SUFFIX)) return undefined;
   const number = Number(name.slice(0, NUMBER_DIGITS));
   return Number.isSafeInteger(number) && number > 0 ? number : undefined;

@@ -7,7 +7,6 @@ import { logIndex } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";
 import {
   acceptedKind,
-  chosenKind,
   isEntry,
   isSlot,
   isSticky,
@@ -60,10 +59,9 @@ describe("kinds of records", () => {
     for (const kind of Object.values(RecordKind)) {
       expect([isEntry(kind), isSlot(kind), isSticky(kind)].filter(Boolean)).toHaveLength(1);
     }
-    for (const kind of [command, RecordKind.noop, RecordKind.configuration] as const) {
-      expect(isSlot(acceptedKind(kind))).toBe(true);
-      expect(chosenKind(acceptedKind(kind))).toBe(kind);
-    }
+    const slots = ([command, RecordKind.noop, RecordKind.configuration] as const).map(acceptedKind);
+    expect(slots).toEqual([RecordKind.acceptedCommand, RecordKind.acceptedNoop, RecordKind.acceptedConfiguration]);
+    expect(slots.every(isSlot)).toBe(true);
   });
 });
 

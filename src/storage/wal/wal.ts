@@ -94,7 +94,6 @@ export class Wal implements NodeLog {
 
   #flushes = 0;
   #recycled = 0;
-  #lastFlushMs = 0;
   #flushedAtMs: number;
 
   /** Recovers the log in `directory`, or creates one. Fails with DISK_FAILED, DATA_NEWER. */
@@ -195,7 +194,6 @@ export class Wal implements NodeLog {
       bytes: this.#segments.bytes,
       flushes: this.#flushes,
       recycled: this.#recycled,
-      lastFlushMs: this.#lastFlushMs,
     };
   }
 
@@ -318,7 +316,6 @@ export class Wal implements NodeLog {
     const nowMs = this.#ports.clock.monotonicMs();
     this.#flushes++;
     this.#flushedAtMs = nowMs;
-    this.#lastFlushMs = nowMs - startMs;
     batch.done?.resolve();
     this.#noteDue = false;
     this.#armNote(NOTE_MS);
@@ -328,7 +325,7 @@ export class Wal implements NodeLog {
       type: "wal-flush",
       records: batch.records.length,
       bytes: batch.bytes,
-      tookMs: this.#lastFlushMs,
+      tookMs: nowMs - startMs,
     });
   }
 

@@ -62,7 +62,6 @@ export interface WalStats {
   readonly bytes: number;
   readonly flushes: number;
   readonly recycled: number;
-  readonly lastFlushMs: number;
 }
 
 /** A part of the log that had acknowledged data and cannot be read. */

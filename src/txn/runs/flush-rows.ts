@@ -38,7 +38,7 @@ const STRENGTH_BYTES: Readonly<Record<Write["strength"], Uint8Array>> = {
   "no-key-update": Uint8Array.of(strengthByte({ strength: "no-key-update" })),
 };
 
-export function flushRows(bytes: Uint8Array, rules: FlushRules, kernels: Checksums): FlushRows {
+function flushRows(bytes: Uint8Array, rules: FlushRules, kernels: Checksums): FlushRows {
   const segment = openSegment(bytes, kernels);
   return { bytes, segment, span: spanOf(segment), rules };
 }

@@ -39,7 +39,7 @@ interface Pass {
 }
 
 /** A request that has waited this long makes a transaction suspect, and again after the same time. */
-export const STUCK_MS = 250;
+const STUCK_MS = 250;
 export const SWEEP_MS = 2_000;
 /** Pause between two steps of one scan. */
 const STEP_MS = 5;

@@ -30,7 +30,7 @@ export interface TabletTransactions {
   readonly transactions: readonly TransactionSummary[];
 }
 
-export const LISTED_INTENTS_MAX = 1_000;
+const LISTED_INTENTS_MAX = 1_000;
 const LISTED_KEYS_MAX = 16;
 
 type Machine = Pick<TabletMachine, "query" | "state">;

@@ -32,7 +32,7 @@ const unusual = listed("\u00a0|\u3000|\ufeff|\u2028|\u0085|\v|\f|é|É|ß|İ|ı|
 const plain = listed("a|a|b|b|c|A|B|x|0|1|7| | |_|-|,|.|%|\\|'|\"|\n|\t|$|&|{|}|(|)");
 const prototypeKey = listed("constructor|__proto__|toString|length");
 
-export const anyText: Draw = oneOf(
+const anyText: Draw = oneOf(
   several(oneOf(plain, plain, unusual), 0, 8),
   several(oneOf(plain, unusual), 0, 2),
   several(listed("a|b|😀| "), 0, 6),

@@ -3,7 +3,7 @@ import type { SqlEnvironment } from "../../values/sql-environment.ts";
 import type { Expression, SortKey } from "../bound/bound-tree.ts";
 import type { ExplainDetail } from "../run/operator.ts";
 
-export function formatExpression(e: Expression, environment: SqlEnvironment): string {
+function formatExpression(e: Expression, environment: SqlEnvironment): string {
   const format = (child: Expression): string => formatExpression(child, environment);
   const list = (args: readonly Expression[]): string => args.map(format).join(", ");
   switch (e.type) {

@@ -9,7 +9,7 @@ import { builtinTypes } from "../type-registry.ts";
 import { type CatalogNames, defaultValueSettings, type ValueSettings } from "../value-environment.ts";
 
 /** 2024-07-15 12:34:56.789012 UTC. */
-export const TEST_NOW = 774_362_096_789_012n;
+const TEST_NOW = 774_362_096_789_012n;
 
 const noNames: CatalogNames = { textOf: () => undefined, oidOf: () => undefined };
 
