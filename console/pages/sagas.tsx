@@ -234,7 +234,7 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
             isOver={hasEnded(run.status)}
             isBusy={isBusy}
             onSkip={(step) => act("skip", { path: step })}
-            onAnswer={(name, ok) => act("answer", { name, ok })}
+            onDecide={(name, ok) => act("decide", { name, ok })}
           />
         )}
       </section>
@@ -253,11 +253,11 @@ interface TimelineProps {
   readonly isOver: boolean;
   readonly isBusy: boolean;
   readonly onSkip: (path: string) => void;
-  readonly onAnswer: (name: string, ok: boolean) => void;
+  readonly onDecide: (name: string, ok: boolean) => void;
 }
 
 /** A Gantt chart with one bar per operation. */
-function Timeline({ rows, isOver, isBusy, onSkip, onAnswer }: TimelineProps): JSX.Element {
+function Timeline({ rows, isOver, isBusy, onSkip, onDecide }: TimelineProps): JSX.Element {
   const first = Math.min(...rows.map(({ startedMs }) => startedMs));
   const ends = rows.map(({ startedMs, endedMs }) => endedMs ?? (isOver ? startedMs : Date.now()));
   const span = Math.max(1, Math.max(...ends) - first);
@@ -299,7 +299,7 @@ function Timeline({ rows, isOver, isBusy, onSkip, onAnswer }: TimelineProps): JS
                         type="button"
                         class="small"
                         disabled={isBusy}
-                        onClick={() => onAnswer(signalOf(row), true)}
+                        onClick={() => onDecide(signalOf(row), true)}
                       >
                         Approve
                       </button>
@@ -307,7 +307,7 @@ function Timeline({ rows, isOver, isBusy, onSkip, onAnswer }: TimelineProps): JS
                         type="button"
                         class="small"
                         disabled={isBusy}
-                        onClick={() => onAnswer(signalOf(row), false)}
+                        onClick={() => onDecide(signalOf(row), false)}
                       >
                         Reject
                       </button>

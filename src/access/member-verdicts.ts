@@ -18,18 +18,18 @@ export interface Claim {
 }
 
 /** Sends an encoded claim to a member with state. Undefined: none has responded. */
-export type AskMember = (claim: Uint8Array) => Promise<boolean | undefined>;
+export type VerifyClaim = (claim: Uint8Array) => Promise<boolean | undefined>;
 
 const FRESH_MS = 1_000;
 const VERDICTS_MAX = 1_000;
 
 export class MemberVerdicts {
   readonly #clock: Clock;
-  readonly #ask: AskMember;
+  readonly #ask: VerifyClaim;
   /** By `textOf`, the oldest first. */
   readonly #verdicts = new Map<string, { readonly isValid: boolean; readonly atMs: number }>();
 
-  constructor(clock: Clock, ask: AskMember) {
+  constructor(clock: Clock, ask: VerifyClaim) {
     this.#clock = clock;
     this.#ask = ask;
   }

@@ -3,7 +3,7 @@ import type { Directory } from "../coordination/directory.ts";
 import type { Audit } from "./audit/audit-log.ts";
 import { Authenticator, type AuthenticatorOptions } from "./authenticator.ts";
 import { Authorizer } from "./authorizer.ts";
-import { type AskMember, decodeClaim, MemberVerdicts } from "./member-verdicts.ts";
+import { type VerifyClaim, decodeClaim, MemberVerdicts } from "./member-verdicts.ts";
 import { StoredUsers, type StoredUsersOptions } from "./stored-users.ts";
 import { TokenSigner } from "./token-signer.ts";
 
@@ -11,7 +11,7 @@ export interface NodeAccessOptions extends Omit<StoredUsersOptions, "directory">
   /** Undefined on an acceptor, which stores no state. */
   readonly directory: Directory | undefined;
   /** Only on an acceptor. */
-  readonly askMember?: AskMember | undefined;
+  readonly verifyClaim?: VerifyClaim | undefined;
   readonly audit?: Audit | undefined;
 }
 
@@ -25,10 +25,10 @@ export class NodeAccess {
   readonly #options: NodeAccessOptions;
 
   constructor(options: NodeAccessOptions) {
-    const { directory, ports, clusterSecret, audit, askMember } = options;
+    const { directory, ports, clusterSecret, audit, verifyClaim } = options;
     this.#options = options;
     this.#signer = new TokenSigner(options);
-    const verdicts = (this.#verdicts = askMember && new MemberVerdicts(ports.clock, askMember));
+    const verdicts = (this.#verdicts = verifyClaim && new MemberVerdicts(ports.clock, verifyClaim));
     this.users = directory && new StoredUsers({ directory, ports, clusterSecret });
     this.access = new Authorizer({ users: this.users, signer: this.#signer, clock: ports.clock, audit, verdicts });
   }
@@ -41,7 +41,7 @@ export class NodeAccess {
     return new Authenticator({ ...settings, ...parts });
   }
 
-  /** Responds to the `AskMember` of an acceptor. Fails with `BytesError`, and as `Users.refresh` does. */
+  /** Responds to the `VerifyClaim` of an acceptor. Fails with `BytesError`, and as `Users.refresh` does. */
   async vouchesFor(claim: Uint8Array): Promise<boolean> {
     return await this.authenticator({ guestAccess: "none" }).vouchesFor(decodeClaim(claim));
   }

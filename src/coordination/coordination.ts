@@ -63,7 +63,7 @@ export interface CoordinationOptions {
   readonly smallChangesMax?: number;
   /** Called before a member is removed. Rejects, with an error for the operator, if data would be lost with it. */
   readonly mayLeave?: (member: NodeId) => Promise<void>;
-  /** Responds to `askMember` of an acceptor. Default: false. */
+  /** Responds to `verifyClaim` of an acceptor. Default: false. */
   readonly vouch?: (claim: Uint8Array) => Promise<boolean>;
 }
 

@@ -35,8 +35,8 @@ export const serviceHandler =
     const original: unknown = Reflect.get(request, "originalUrl");
     const target = typeof original === "string" ? original : url;
     const headers = Object.fromEntries(Object.entries(request.headers).map(([name, value]) => [name, String(value)]));
-    const answer = await respond({ method, target, headers, body: Buffer.concat(pieces) });
-    response.writeHead(answer.status, answer.headers).end(answer.body);
+    const reply = await respond({ method, target, headers, body: Buffer.concat(pieces) });
+    response.writeHead(reply.status, reply.headers).end(reply.body);
   };
 
 export function warnOfError(error: unknown): void {

@@ -26,7 +26,7 @@ import { PeerCalls } from "../group/peers/node-calls.ts";
 import type { Ports } from "../ports/ports.ts";
 import { TaskRegistry } from "../ports/task-registry.ts";
 import type { Engine, EngineOpener } from "../storage/engine/engine.ts";
-import { askMember } from "./ask-member.ts";
+import { verifyClaim } from "./verify-claim.ts";
 import { type FilesTuning, NodeFiles } from "./files/node-files.ts";
 import { JobRuns } from "./jobs/job-runs.ts";
 import { clusterId, NodeRuntime } from "./node-runtime.ts";
@@ -195,7 +195,7 @@ export class AlthingNode {
     const access = scope.own(
       new NodeAccess({
         directory: config.acceptor === true ? undefined : directory,
-        askMember: config.acceptor === true ? (claim) => askMember(group, runtime.peers, claim) : undefined,
+        verifyClaim: config.acceptor === true ? (claim) => verifyClaim(group, runtime.peers, claim) : undefined,
         ports,
         audit,
         clusterSecret: () => runtime.identity.key?.secret,

@@ -13,7 +13,7 @@ export { cut };
  * A business failure, such as a declined card. It is never retried. Unless the saga catches it, the run is compensated.
  *
  * ```ts
- * if (!answer.ok) throw new SagaAbort("the card was declined", { code: answer.code });
+ * if (!response.ok) throw new SagaAbort("the card was declined", { code: response.code });
  * ```
  */
 export class SagaAbort extends Error {

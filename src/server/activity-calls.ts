@@ -3,7 +3,7 @@ import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import type { NodeId } from "../base/ids.ts";
 import { CallService, type NodeCalls } from "../group/peers/node-calls.ts";
-import type { ActivityRequest, AskPeers, PeerResponse } from "../sql/contract/activity.ts";
+import type { ActivityRequest, QueryPeers, PeerResponse } from "../sql/contract/activity.ts";
 import { isSessionOf } from "../sql/session/session-id.ts";
 
 /** activity/partial-results. A call to a disconnected node fails immediately, so this is for a suspended one. */
@@ -15,13 +15,13 @@ export interface ActivityCallOptions {
   /** The members that store data. */
   readonly nodes: () => readonly NodeId[];
   /** The reports of this node. */
-  readonly answer: (request: ActivityRequest) => Promise<readonly unknown[]>;
+  readonly report: (request: ActivityRequest) => Promise<readonly unknown[]>;
 }
 
-export function activityCalls({ self, calls, nodes, answer }: ActivityCallOptions): AskPeers {
+export function activityCalls({ self, calls, nodes, report }: ActivityCallOptions): QueryPeers {
   // The casts are safe, because members wrote the messages here.
   calls.handle(CallService.sqlActivity, async (bytes) =>
-    utf8(JSON.stringify(await answer(JSON.parse(fromUtf8(bytes)) as ActivityRequest))),
+    utf8(JSON.stringify(await report(JSON.parse(fromUtf8(bytes)) as ActivityRequest))),
   );
   return (request, signal) => {
     const { processId } = request;

@@ -55,9 +55,9 @@ export class LazySqlServer implements SqlServer {
   }
 
   /** If the server is not loaded, it has nothing to report. */
-  async answer(request: ActivityRequest): Promise<readonly unknown[]> {
+  async report(request: ActivityRequest): Promise<readonly unknown[]> {
     if (request.type === "refresh-roles") await this.#options.roles?.refresh();
-    return (await this.#server)?.answer(request) ?? [];
+    return (await this.#server)?.report(request) ?? [];
   }
 
   sessionCounts(): SessionCounts {

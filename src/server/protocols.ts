@@ -61,7 +61,7 @@ import { Domains } from "../protocols/s3/s3-address.ts";
 import { S3Http } from "../protocols/s3/s3-http.ts";
 import { ShortRequests } from "../protocols/s3/short-requests.ts";
 import { TrustedProxies } from "../protocols/trusted-proxies.ts";
-import type { AskPeers } from "../sql/contract/activity.ts";
+import type { QueryPeers } from "../sql/contract/activity.ts";
 import type { JobSessions } from "../sql/contract/job-session.ts";
 import type { SqlServer } from "../sql/contract/sql-session.ts";
 import { debugRoute } from "./monitoring/debug-route.ts";
@@ -93,7 +93,7 @@ export interface DataServices {
   readonly store: Store;
   readonly sql: SqlServer & JobSessions;
   /** Sends a request about SQL's sessions to all nodes, including this one. */
-  readonly askSqlNodes: AskPeers;
+  readonly querySqlNodes: QueryPeers;
 }
 
 /** An acceptor stores no data, so it serves only etcd's API, its own status and the console's pages. */
@@ -161,7 +161,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
     inodes,
     store,
     sql,
-    askSqlNodes,
+    querySqlNodes,
     auditLogs,
     clusterVersion,
     scrub,
@@ -188,7 +188,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
   const api = new JsonApi({
     ...{ keyspace, files, jobSlots, tasks, ...shared },
     join: port.join,
-    sessions: askSqlNodes && new ClusterSessions(askSqlNodes),
+    sessions: querySqlNodes && new ClusterSessions(querySqlNodes),
     extraRoutes: [
       ...[...jobRoutes(jobs, files?.guard), ...jobPageRoutes(jobs)],
       ...(jobSql?.routes() ?? []),

@@ -386,7 +386,7 @@ function dataServices(
   const catalogLeaseCounts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
   const nodes = () => node.group.members.flatMap(({ id, acceptor }) => (acceptor === true ? [] : [id]));
   const self = node.group.nodeId;
-  const askPeers = activityCalls({ self, calls: keyspace.calls, nodes, answer: (it) => sql.answer(it) });
+  const queryPeers = activityCalls({ self, calls: keyspace.calls, nodes, report: (it) => sql.report(it) });
   let sagas: Promise<SqlSagas> | undefined;
   const loadSagas = async (): Promise<SqlSagas> =>
     new (await import("../protocols/api/sql-sagas.ts")).NodeSqlSagas(keyspace.database, node.access, ports);
@@ -397,7 +397,7 @@ function dataServices(
     new LazySqlServer({
       beforeLoad: options.beforeSql,
       cancelRemote: (processId, key) => cancels.send(processId, key),
-      askPeers,
+      queryPeers,
       transactions: keyspace.service,
       features: node.version,
       clock: ports.clock,
@@ -478,9 +478,9 @@ function dataServices(
     clusterVersion: node.version,
     store,
     sql,
-    askSqlNodes: async (request, signal) => [
-      { node: self, reports: await sql.answer(request) },
-      ...(await askPeers(request, signal)),
+    querySqlNodes: async (request, signal) => [
+      { node: self, reports: await sql.report(request) },
+      ...(await queryPeers(request, signal)),
     ],
     sqlMemory: budget.pool,
     sqlCounts,

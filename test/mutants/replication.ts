@@ -59,7 +59,7 @@ export const replicationMutants: readonly Mutant[] = [
     edits: [
       {
         file: `${directory}/placement-model.ts`,
-        find: " && node.roomBytes >= neededBytes",
+        find: " && node.spareBytes >= neededBytes",
         replace: " && neededBytes >= 0",
       },
     ],

@@ -234,8 +234,8 @@ export const sqlObjectMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/execution/session-roles.ts",
-        find: "await this.#session.services.askPeers",
-        replace: "void this.#session.services.askPeers",
+        find: "await this.#session.services.queryPeers",
+        replace: "void this.#session.services.queryPeers",
       },
     ],
     why: "another node uses a membership after its REVOKE",

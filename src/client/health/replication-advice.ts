@@ -100,8 +100,8 @@ function repairAdvice(report: ReplicationReport, command: Command): string {
     if (drained === undefined) return `start the unreachable nodes, or ${command(ADD)}`;
     return `${command(`member drain ${formatId(BigInt(drained.node))} --undo`)}, or ${command(ADD)}`;
   }
-  const withRoom = nodes.filter((node) => node.state === "live" && !node.drained && !node.isNearlyFull);
-  if (withRoom.length < copiesWanted) return `free space on the nearly full disks, or ${command(ADD)}`;
+  const withFreeSpace = nodes.filter((node) => node.state === "live" && !node.drained && !node.isNearlyFull);
+  if (withFreeSpace.length < copiesWanted) return `free space on the nearly full disks, or ${command(ADD)}`;
   const down = nodes.filter((node) => node.state === "down" && !node.drained);
   if (down.length === 0) return "wait for the repair, and stop no other node meanwhile";
   const leftMs = Math.max(1_000, deadNodeTimeoutMs - Math.max(...down.map(({ downMs }) => downMs)));

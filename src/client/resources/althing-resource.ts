@@ -47,8 +47,8 @@ class AlthingConnection implements Connection<Sql> {
   guarded(guard: BranchGuard): Sql {
     const { service, inSession } = this.#internals;
     const run = async (request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> => {
-      const refusal = guard.refusal(request.text);
-      if (refusal !== undefined) throw refusal;
+      const rejection = guard.rejection(request.text);
+      if (rejection !== undefined) throw rejection;
       guard.running++;
       try {
         const response = await service.run(request, signal);

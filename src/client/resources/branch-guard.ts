@@ -40,7 +40,7 @@ export class BranchGuard {
   }
 
   /** Returns the error for a statement that must not be sent. `script` is its text, if it is PostgreSQL's SQL. */
-  refusal(script?: unknown): Error | undefined {
+  rejection(script?: unknown): Error | undefined {
     if (this.#isClosed) {
       this.failure ??= unawaitedWork("a statement"); // in time only if the branch is not yet prepared
       const why = "its transaction has ended. It was not sent; await every statement inside the function of tm.run";

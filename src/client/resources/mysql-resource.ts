@@ -147,7 +147,7 @@ class MysqlConnection implements Connection {
     const forbidden =
       (name: string): Method =>
       (...args) =>
-        refuse(guard.refusal() ?? guard.rejectControl(`connection.${name}()`), args);
+        failCall(guard.rejection() ?? guard.rejectControl(`connection.${name}()`), args);
     const overrides: Readonly<Record<PropertyKey, Method>> = {
       query: guardedMethod(guard, (...args) => core.query(...args)),
       execute: guardedMethod(guard, (...args) => core.execute(...args)),
@@ -185,7 +185,7 @@ const asText = (field: { string(encoding: string): string | null }): string | nu
 
 const isCallback = (arg: unknown): arg is Callback => typeof arg === "function";
 
-function refuse(error: Error, args: readonly unknown[]): undefined {
+function failCall(error: Error, args: readonly unknown[]): undefined {
   const callback = args.find(isCallback);
   if (callback === undefined) throw error;
   process.nextTick(callback, error);
@@ -194,8 +194,8 @@ function refuse(error: Error, args: readonly unknown[]): undefined {
 
 function guardedMethod(guard: BranchGuard, method: Method): Method {
   return (...args) => {
-    const refusal = guard.refusal();
-    if (refusal !== undefined) return refuse(refusal, args);
+    const rejection = guard.rejection();
+    if (rejection !== undefined) return failCall(rejection, args);
     const observed =
       (callback: Callback): Callback =>
       (error, ...results) => {

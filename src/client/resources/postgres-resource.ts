@@ -120,7 +120,7 @@ class PgConnection<Client> implements Connection<Client> {
     const overrides: Readonly<Record<PropertyKey, unknown>> = {
       query: (...args: readonly unknown[]) => this.#query(guard, args),
       release: ignore, // Kysely calls it after each statement
-      end: () => Promise.reject(guard.refusal() ?? guard.rejectControl("client.end()")),
+      end: () => Promise.reject(guard.rejection() ?? guard.rejectControl("client.end()")),
     };
     const get = (client: PgClient, name: PropertyKey): unknown =>
       Object.hasOwn(overrides, name) ? overrides[name] : Reflect.get(client, name);
@@ -131,16 +131,16 @@ class PgConnection<Client> implements Connection<Client> {
   #query(guard: BranchGuard, args: readonly unknown[]): unknown {
     const config = (typeof args[0] === "string" ? { text: args[0] } : (args[0] ?? {})) as QueryConfig;
     const callback = [...args, config.callback].find((arg): arg is Callback => typeof arg === "function");
-    const refusal = guard.refusal(config.text ?? config.cursor?.text);
+    const rejection = guard.rejection(config.text ?? config.cursor?.text);
     if (typeof config.submit === "function") {
-      if (refusal !== undefined) throw refusal;
+      if (rejection !== undefined) throw rejection;
       guard.running++; // its end cannot be observed, so a rollback closes the connection
       guard.streams++;
       return this.#client.query(...args);
     }
     const withoutCallback = args.filter((arg) => arg !== callback);
     if (config.callback !== undefined) withoutCallback[0] = { ...config, callback: undefined };
-    const result = refusal === undefined ? this.#observed(guard, withoutCallback) : Promise.reject(refusal);
+    const result = rejection === undefined ? this.#observed(guard, withoutCallback) : Promise.reject(rejection);
     if (callback === undefined) return result;
     result.then(
       (value) => process.nextTick(callback, null, value),

@@ -144,7 +144,7 @@ export class Responder {
     if (replica.moveStart(start)) this.#catchUp.restart();
   }
 
-  /** A candidate retries its request, too. See `CatchUp.answer`. */
+  /** A candidate retries its request, too. See `CatchUp.respond`. */
   sendAccepted(from: NodeId, message: Of<"fetch-accepted">): void {
     const [first = NO_INDEX] = message.slots;
     const isRepeated = this.#fetched.get(from)?.ballot === message.ballot && this.#fetched.get(from)?.first === first;

@@ -18,10 +18,10 @@ export function confirmClock(handle: Handle, clock: Pick<Clock, "wallMs">): Prom
     id === handle.nodeId || Math.abs((await timeOf(handle, id)) - clock.wallMs()) <= SKEW_MAX_MS;
   return new Promise((resolve) => {
     let votes = 0;
-    const answers = voters.map(async (voter) => {
+    const responses = voters.map(async (voter) => {
       if ((await agrees(voter)) && ++votes > voters.length / 2) resolve(true);
     });
-    void Promise.allSettled(answers).then(() => resolve(false));
+    void Promise.allSettled(responses).then(() => resolve(false));
   });
 }
 

@@ -42,14 +42,14 @@ const STALE_MS = 60_000;
 
 export class ObjectLocks {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #askVoters: () => Promise<TimeBounds | undefined>;
+  readonly #queryVoters: () => Promise<TimeBounds | undefined>;
   #last: (TimeBounds & { readonly monotonicMs: number }) | undefined;
   #asking: Promise<void> | undefined;
 
-  /** `askVoters` never rejects. Undefined: no majority has responded. */
-  constructor(clock: Pick<Clock, "monotonicMs">, askVoters: () => Promise<TimeBounds | undefined>) {
+  /** `queryVoters` never rejects. Undefined: no majority has responded. */
+  constructor(clock: Pick<Clock, "monotonicMs">, queryVoters: () => Promise<TimeBounds | undefined>) {
     this.#clock = clock;
-    this.#askVoters = askVoters;
+    this.#queryVoters = queryVoters;
   }
 
   /** object-lock/write-once. Fails with `locked`. A restore's staging bucket has locks that do not apply yet. */
@@ -108,7 +108,7 @@ export class ObjectLocks {
   }
 
   async #ask(): Promise<void> {
-    const bounds = await this.#askVoters();
+    const bounds = await this.#queryVoters();
     if (bounds !== undefined) this.#last = { ...bounds, monotonicMs: this.#clock.monotonicMs() };
     this.#asking = undefined;
   }

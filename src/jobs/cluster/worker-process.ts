@@ -88,7 +88,7 @@ const removals = new Set<Promise<unknown>>();
 
 async function openProcesses(
   { node, directory, runsDirectory, reserveBytes, hidden, confinement }: WorkerStart,
-  { grants, ask }: { readonly grants: JobGrants; readonly ask: AskHost },
+  { grants, ask }: { readonly grants: JobGrants; readonly ask: CallHost },
   job: JobHeader,
   { onLine, s3 }: Pick<PoolOptions, "onLine"> & { readonly s3: S3Access | undefined },
 ): Promise<JobProcesses> {
@@ -153,10 +153,10 @@ async function programOf(storage: JobStorage, { staging }: JobHeader): Promise<s
   return Buffer.concat(chunks).toString();
 }
 
-type AskHost = (request: WorkerRequest) => Promise<HostResponse>;
+type CallHost = (request: WorkerRequest) => Promise<HostResponse>;
 
 /** Sends requests to `JobHost`. */
-function hostRequests(): AskHost {
+function hostRequests(): CallHost {
   const pending = new Map<number, (response: HostResponse) => void>();
   let count = 0;
   process.on("message", (response: Numbered<HostResponse> | "submitted") => {

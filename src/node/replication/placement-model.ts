@@ -27,7 +27,7 @@ export interface ModelNode extends SurveyedNode {
   leaders: number;
   incomingCost: number;
   /** The space above the level at which it is nearly full, after the moves towards it. */
-  roomBytes: number;
+  spareBytes: number;
   /** The space that moves away from it will free. */
   leavingBytes: number;
   readonly marginBytes: number;
@@ -121,9 +121,9 @@ export class PlacementModel {
   }
 
   /** placement/room, for a node that does not have the tablet yet. */
-  hasRoom(node: ModelNode, bytes: number, isRepair: boolean): boolean {
+  hasSpace(node: ModelNode, bytes: number, isRepair: boolean): boolean {
     const neededBytes = DISK_FACTOR * bytes + (isRepair ? 0 : node.marginBytes);
-    return node.state === "live" && !node.drained && node.roomBytes >= neededBytes;
+    return node.state === "live" && !node.drained && node.spareBytes >= neededBytes;
   }
 
   /** placement/bounded-moves */
@@ -139,7 +139,7 @@ export class PlacementModel {
   receivers(level: (node: ModelNode) => number, isRepair: boolean): readonly ModelNode[] {
     const perZone = new Map<string, number>();
     return [...this.nodes.values()]
-      .filter((node) => this.hasRoom(node, 0, isRepair) && this.hasBudget(node))
+      .filter((node) => this.hasSpace(node, 0, isRepair) && this.hasBudget(node))
       .sort((a, b) => level(a) - level(b))
       .filter(({ zone }) => {
         const rank = perZone.get(zone) ?? 0;
@@ -170,7 +170,7 @@ export class PlacementModel {
     if (arriving.length + leaving.length > 0) this.moving++;
     for (const node of arriving.flatMap((id) => this.nodes.get(id) ?? [])) {
       node.incomingCost += cost;
-      node.roomBytes -= DISK_FACTOR * bytes;
+      node.spareBytes -= DISK_FACTOR * bytes;
     }
     for (const node of leaving.flatMap((id) => this.nodes.get(id) ?? [])) node.leavingBytes += bytes;
   }
@@ -181,7 +181,7 @@ function modelNode(node: SurveyedNode): ModelNode {
   return {
     ...node,
     ...{ cost: 0, work: 0, leaders: 0, incomingCost: 0, leavingBytes: 0, tablets: [] },
-    roomBytes: disk === undefined ? 0 : disk.freeBytes - lowBytes(disk),
+    spareBytes: disk === undefined ? 0 : disk.freeBytes - lowBytes(disk),
     marginBytes: disk === undefined ? 0 : lowBytes(disk) / 2,
   };
 }

@@ -167,7 +167,7 @@ class Planner {
   #repairTarget({ bytes, surveyed }: ModelTablet, others: readonly NodeId[]): ModelNode | undefined {
     const model = this.#model;
     const kept = others.filter((id) => isUsable(model.nodes.get(id)));
-    const fits = (node: ModelNode): boolean => !others.includes(node.id) && model.hasRoom(node, bytes, true);
+    const fits = (node: ModelNode): boolean => !others.includes(node.id) && model.hasSpace(node, bytes, true);
     const crowding = (node: ModelNode): number => model.countInZone(kept, node.zone);
     // The old replica of an interrupted move has the data already.
     const holders = surveyed.copies.flatMap((id) => model.nodes.get(id) ?? []).filter((node) => model.hasBudget(node));
@@ -201,7 +201,7 @@ class Planner {
   /** placement/zones-kept. `zoneGain` 1: the move must lead to a zone with fewer of the tablet's replicas. */
   #accepts(to: ModelNode, { replicas, bytes }: ModelTablet, from: ModelNode, zoneGain: 0 | 1 = 0): boolean {
     const model = this.#model;
-    if (replicas.includes(to.id) || !model.hasRoom(to, bytes, false)) return false;
+    if (replicas.includes(to.id) || !model.hasSpace(to, bytes, false)) return false;
     return model.countInZone(replicas, to.zone, from.id) + zoneGain <= model.countInZone(replicas, from.zone, from.id);
   }
 
@@ -226,9 +226,9 @@ class Planner {
 
   #relieveDisks(): void {
     for (const from of this.#model.nodes.values()) {
-      if (from.roomBytes >= 0) continue;
+      if (from.spareBytes >= 0) continue;
       for (const tablet of from.tablets.toSorted((a, b) => b.bytes - a.bytes)) {
-        if (!this.#mayCopy || from.roomBytes + from.leavingBytes >= 0) break;
+        if (!this.#mayCopy || from.spareBytes + from.leavingBytes >= 0) break;
         if (!this.#isMovable(tablet)) continue;
         const to = this.#receiversFor("other").find((node) => this.#accepts(node, tablet, from));
         if (to !== undefined) this.#assign(tablet, [...without(tablet.replicas, from.id), to.id], "disk");

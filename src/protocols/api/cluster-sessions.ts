@@ -12,7 +12,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type {
   ActivityReports,
   ActivityRequest,
-  AskPeers,
+  QueryPeers,
   KeyName,
   SessionReport,
 } from "../../sql/contract/activity.ts";
@@ -65,11 +65,11 @@ const SLICE = 25;
 const TOP_FACTOR = 4;
 
 export class ClusterSessions {
-  readonly #askNodes: AskPeers;
+  readonly #queryNodes: QueryPeers;
 
-  /** `askNodes` includes this node. */
-  constructor(askNodes: AskPeers) {
-    this.#askNodes = askNodes;
+  /** `queryNodes` includes this node. */
+  constructor(queryNodes: QueryPeers) {
+    this.#queryNodes = queryNodes;
   }
 
   /** Sessions that block others come first, then those that are not idle; in each class the oldest is first. */
@@ -135,7 +135,7 @@ export class ClusterSessions {
     request: R,
     signal: AbortSignal,
   ): Promise<PartialResult & { readonly found: readonly Located<ActivityReports[R["type"]]>[] }> {
-    const responses = await this.#askNodes(request, signal);
+    const responses = await this.#queryNodes(request, signal);
     return {
       // Each node has answered this type of request.
       found: responses.flatMap(({ node, reports = [] }) =>

@@ -123,7 +123,7 @@ export function sagaPageRoutes(sagas: SagaAccess, ports: Pick<Ports, "clock" | "
     change("pause", runFields, (run) => run.pause("paused from the console")),
     change("compensate", runFields, (run) => run.cancel("cancelled from the console")),
     change("skip", stepFields, (run, { path }) => run.skip(path)),
-    change("answer", approvalFields, (run, { name, ok }) =>
+    change("decide", approvalFields, (run, { name, ok }) =>
       ok ? run.approve(name, { by: "the console" }) : run.reject(name, { by: "the console" }),
     ),
   ];

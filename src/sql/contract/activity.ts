@@ -123,4 +123,4 @@ export interface PeerResponse {
 }
 
 /** Sends the request to the other nodes that may have matching sessions. Never fails. */
-export type AskPeers = (request: ActivityRequest, signal: AbortSignal) => Promise<readonly PeerResponse[]>;
+export type QueryPeers = (request: ActivityRequest, signal: AbortSignal) => Promise<readonly PeerResponse[]>;

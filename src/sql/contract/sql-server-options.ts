@@ -18,7 +18,7 @@ import type { MemoryPool } from "../budget/memory-pool.ts";
 import type { CatalogLeaseCounts, CatalogLeaseTuning } from "../catalog/catalog-leases.ts";
 import type { BatchSizes } from "../storage/batch-sizes.ts";
 import type { StatementParser } from "../syntax/packed-statements.ts";
-import type { AskPeers } from "./activity.ts";
+import type { QueryPeers } from "./activity.ts";
 import type { QueryThreadOptions } from "./query-threads.ts";
 import type { SqlFiles } from "./sql-files.ts";
 import type { SqlSagas } from "./sql-sagas.ts";
@@ -92,7 +92,7 @@ export interface SqlServerOptions {
   /** Incremented by the server, for metrics. */
   readonly catalogLeaseCounts?: CatalogLeaseCounts | undefined;
   /** If absent, the activity views show only this node. */
-  readonly askPeers?: AskPeers;
+  readonly queryPeers?: QueryPeers;
   /** Cancels a session of another node. */
   readonly cancelRemote?: (processId: number, key: number) => void;
 }

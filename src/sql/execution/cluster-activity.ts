@@ -20,7 +20,7 @@ export type Signal = Extract<ActivityRequest, { readonly type: "signal" }>["sign
 const POLL_MS = 50;
 
 /** The reports of this node. */
-export function answerActivity(services: SharedServices, request: ActivityRequest): readonly unknown[] {
+export function reportActivity(services: SharedServices, request: ActivityRequest): readonly unknown[] {
   const sessions = (): readonly SessionContext[] =>
     [...services.sessions()].filter(({ processId }) => (request.processId ?? processId) === processId);
   switch (request.type) {
@@ -55,20 +55,20 @@ function signalLocal(session: SessionContext, signal: Signal): void {
 }
 
 /** The reports of all nodes that respond (activity/partial-results). `isQuiet`: the caller has been warned before. */
-export async function askCluster<R extends ActivityRequest>(
+export async function queryCluster<R extends ActivityRequest>(
   session: SessionContext,
   request: R,
   isQuiet = false,
 ): Promise<readonly ActivityReports[R["type"]][]> {
   const { services } = session;
-  const { askPeers } = services;
-  const responses = askPeers === undefined ? [] : await session.abortable((signal) => askPeers(request, signal));
+  const { queryPeers } = services;
+  const responses = queryPeers === undefined ? [] : await session.abortable((signal) => queryPeers(request, signal));
   session.check();
   for (const { node, reports } of responses) {
     if (reports === undefined && !isQuiet)
       warn(session, "01000", `node ${node} did not respond, so its sessions are not included`);
   }
-  const all = [answerActivity(services, request), ...responses.map(({ reports }) => reports ?? [])];
+  const all = [reportActivity(services, request), ...responses.map(({ reports }) => reports ?? [])];
   session.check(); // it may have signalled itself
   return all.flat() as ActivityReports[R["type"]][]; // each node has answered this type of request
 }
@@ -108,12 +108,12 @@ export function checkSignal(session: SessionContext, { user, database }: Session
 /** Call `checkSignal` first. False: the session has ended, or its node did not respond. */
 export async function sendSignal(session: SessionContext, target: SessionReport, signal: Signal): Promise<boolean> {
   const { processId, startedAtMs } = target;
-  return (await askCluster(session, { type: "signal", processId, startedAtMs, signal })).length > 0;
+  return (await queryCluster(session, { type: "signal", processId, startedAtMs, signal })).length > 0;
 }
 
 /** `pg_cancel_backend` and `pg_terminate_backend`. */
 export async function signalSession(session: SessionContext, processId: number, signal: Signal): Promise<boolean> {
-  const [target] = await askCluster(session, { type: "sessions", processId });
+  const [target] = await queryCluster(session, { type: "sessions", processId });
   if (target !== undefined) checkSignal(session, target, signal);
   if (target !== undefined && (await sendSignal(session, target, signal))) return true;
   warn(session, "01000", `PID ${processId} is not a PostgreSQL backend process`);
@@ -129,7 +129,7 @@ export async function sessionsIn(
   const { clock } = session.services;
   const untilMs = clock.monotonicMs() + limitMs;
   for (let isRepeated = false; ; isRepeated = true) {
-    const found = (await askCluster(session, { type: "sessions" }, isRepeated)).filter(
+    const found = (await queryCluster(session, { type: "sessions" }, isRepeated)).filter(
       (it) => it.database.oid === database,
     );
     if (found.length === 0 || clock.monotonicMs() >= untilMs) return found;

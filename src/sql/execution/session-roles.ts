@@ -18,7 +18,7 @@ import { isCoreError } from "../../base/errors.ts";
 import { Authority } from "../catalog/authority.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
 import { plainRole, RoleCatalog, type RoleDraft, reachesBeyondDatabase } from "../catalog/roles.ts";
-import type { AskPeers } from "../contract/activity.ts";
+import type { QueryPeers } from "../contract/activity.ts";
 import type { SqlAction, SqlPermissions } from "../contract/sql-session.ts";
 import type { RoleClient } from "../ddl/privileges/role-changes.ts";
 import type { MaybePromise } from "../maybe-promise.ts";
@@ -27,7 +27,9 @@ import type { RoleRules, SessionSettings } from "../state/settings.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
 
 interface RoleSession {
-  readonly services: Pick<RoleRules, "slowStatementMs" | "preparedMax"> & { readonly askPeers?: AskPeers | undefined };
+  readonly services: Pick<RoleRules, "slowStatementMs" | "preparedMax"> & {
+    readonly queryPeers?: QueryPeers | undefined;
+  };
   readonly database: SqlDatabase;
   settings: SessionSettings;
   readonly block: TransactionBlock | undefined;
@@ -238,7 +240,7 @@ export class SessionRoles implements RoleRules, RoleClient {
     }
     await this.#remove(all.filter(({ after }) => after === undefined));
     // session-roles/applied-everywhere. The transaction has committed, so it cannot be cancelled.
-    await this.#session.services.askPeers?.({ type: "refresh-roles" }, new AbortController().signal);
+    await this.#session.services.queryPeers?.({ type: "refresh-roles" }, new AbortController().signal);
   }
 
   /** session-roles/removal-last. The failure must not be one after which a client retries the transaction. */

@@ -11,7 +11,7 @@ async function setUp() {
   const overJson = <T>(value: T): T => JSON.parse(JSON.stringify(value)) as T;
   const nodeOf = (node: number, peer: number): LocalSqlServer =>
     memory.newServer(node, {
-      askPeers: (request: ActivityRequest) => {
+      queryPeers: (request: ActivityRequest) => {
         const reports = silent.has(peer) ? undefined : overJson((peer === 2 ? here : there).answer(overJson(request)));
         return Promise.resolve([{ node: peer, reports }]);
       },

@@ -21,7 +21,7 @@ import type { SqlRestorer } from "../contract/sql-restore.ts";
 import type { SqlServerOptions } from "../contract/sql-server-options.ts";
 import type { SqlServer, SqlSession, SqlSessionOptions } from "../contract/sql-session.ts";
 import { LogLanes } from "../dml/change-log.ts";
-import { answerActivity } from "../execution/cluster-activity.ts";
+import { reportActivity } from "../execution/cluster-activity.ts";
 import { defaultEnvironment } from "../execution/default-environment.ts";
 import { PlanCache } from "../execution/plan-cache.ts";
 import { RowNumbers } from "../execution/row-numbers.ts";
@@ -173,8 +173,8 @@ export class LocalSqlServer implements SqlServer {
   }
 
   /** The reports of this node, for the activity views of another. */
-  answer(request: ActivityRequest): readonly unknown[] {
-    return answerActivity(this.#services, request);
+  report(request: ActivityRequest): readonly unknown[] {
+    return reportActivity(this.#services, request);
   }
 
   sessionCounts(): SessionCounts {

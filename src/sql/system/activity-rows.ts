@@ -4,7 +4,7 @@
  */
 import { oidOfRole } from "../../access/role-oids.ts";
 import type { LockReport, SessionReport } from "../contract/activity.ts";
-import { accessTo, askCluster } from "../execution/cluster-activity.ts";
+import { accessTo, queryCluster } from "../execution/cluster-activity.ts";
 import { ownerOfPrepared, preparedTransactions } from "../execution/prepared-lookup.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
 import { wallMicros } from "../execution/wall-micros.ts";
@@ -29,7 +29,8 @@ const collected = new WeakMap<SystemCall, Promise<readonly SessionReport[]>>();
 /** A function may be called for each row of a view, so a statement asks the nodes only once. */
 function sessionsOf(call: SystemCall): Promise<readonly SessionReport[]> {
   let sessions = collected.get(call);
-  if (sessions === undefined) collected.set(call, (sessions = askCluster(call.execution.owner, { type: "sessions" })));
+  if (sessions === undefined)
+    collected.set(call, (sessions = queryCluster(call.execution.owner, { type: "sessions" })));
   return sessions;
 }
 
@@ -98,7 +99,7 @@ function sslRow({ processId, client: { tls } }: SessionReport): SystemRow {
 async function databaseRows(call: SystemCall): Promise<readonly SystemRow[]> {
   const { owner } = call.execution;
   const sessions = await sessionsOf(call);
-  const reports = await askCluster(owner, { type: "databases" }, true);
+  const reports = await queryCluster(owner, { type: "databases" }, true);
   return (await owner.services.store.databases()).map(({ oid, name }) => {
     const sum = (field: "commits" | "rollbacks" | "sessions" | "terminated"): number =>
       reports.reduce((total, report) => total + (report.database === oid ? report[field] : 0), 0);
@@ -159,7 +160,7 @@ export const activityPart: SystemPart = {
   liveRows: {
     pg_stat_activity: async (call) => (await sessionsOf(call)).map((session) => activityRow(call.execution, session)),
     pg_locks: async ({ execution }) =>
-      (await askCluster(execution.owner, { type: "sessions", withLocks: true })).flatMap(lockRows),
+      (await queryCluster(execution.owner, { type: "sessions", withLocks: true })).flatMap(lockRows),
     pg_stat_ssl: async (call) => (await sessionsOf(call)).filter((it) => isVisible(call.execution, it)).map(sslRow),
     pg_stat_database: databaseRows,
     pg_prepared_statements: preparedRows,

@@ -2,7 +2,7 @@
 
 import { oidOfRole } from "../../access/role-oids.ts";
 import { extensionViews } from "../catalog/extensions.ts";
-import { accessTo, askCluster } from "../execution/cluster-activity.ts";
+import { accessTo, queryCluster } from "../execution/cluster-activity.ts";
 import { sumStatements } from "../services/statement-sums.ts";
 import { SqlError } from "../sql-error.ts";
 import { type SystemCall, type SystemPart, type SystemRow, systemFunction } from "./system-part.ts";
@@ -11,7 +11,7 @@ const NAME = "pg_stat_statements";
 
 async function statementRows({ execution: { owner } }: SystemCall): Promise<readonly SystemRow[]> {
   const names = new Map((await owner.services.store.databases()).map(({ oid, name }) => [oid, name]));
-  const reports = await askCluster(owner, { type: "statements" });
+  const reports = await queryCluster(owner, { type: "statements" });
   return sumStatements(reports).map(({ database, user, id, query, calls, rows, totalMs, squaresMs, minMs, maxMs }) => {
     // activity/own-sessions
     const isVisible = accessTo(owner, user, names.get(database) ?? "", "pg_read_all_stats") !== undefined;
@@ -50,7 +50,7 @@ async function reset(
     database: database !== 0 ? database : authority.isSuperuser ? undefined : own,
     id: id === 0n ? undefined : String(id),
   };
-  await askCluster(owner, { type: "reset-statements", filter });
+  await queryCluster(owner, { type: "reset-statements", filter });
   return "";
 }
 

@@ -65,7 +65,7 @@ type StoredCall = {
 };
 
 /** A request that is answered with an HTTP status other than 200. */
-export class Refusal extends Error {
+export class HttpRejection extends Error {
   readonly status: number;
   readonly details: JsonCompatible | undefined;
 
@@ -92,10 +92,11 @@ export class Branches<C> {
 
   async call(xid: Xid, { number, operation, input, timeoutMs }: CallRequest): Promise<JsonCompatible> {
     const handlers = this.#operations.get(operation);
-    if (handlers === undefined) throw new Refusal(400, `there is no operation ${operation.slice(0, 100)}`);
+    if (handlers === undefined) throw new HttpRejection(400, `there is no operation ${operation.slice(0, 100)}`);
     return await this.#update<JsonCompatible>(xid, async (branch, db) => {
       // tm-participant/no-late-work
-      if (branch !== undefined && branch.state !== "active") throw new Refusal(410, `the branch is ${branch.state}`);
+      if (branch !== undefined && branch.state !== "active")
+        throw new HttpRejection(410, `the branch is ${branch.state}`);
       const calls = callsOf(branch);
       const earlier = calls.find((call) => call.number === number);
       if (earlier !== undefined) return [earlier.result]; // tm-participant/once
@@ -103,7 +104,7 @@ export class Branches<C> {
       const result = ((await handlers.call(call, db)) ?? null) as JsonCompatible; // `jsonText` checks it
       const text = jsonText([...calls, { number, operation, input, result }]);
       if (utf8(text).length > CALLS_BYTES_MAX)
-        throw new Refusal(413, `the inputs and results of a branch have at most ${CALLS_BYTES_MAX} bytes`);
+        throw new HttpRejection(413, `the inputs and results of a branch have at most ${CALLS_BYTES_MAX} bytes`);
       return [result, { state: "active", atMs: branch?.atMs ?? this.#clock.wallMs() + timeoutMs, calls: text }];
     });
   }
@@ -112,11 +113,11 @@ export class Branches<C> {
     return await this.#update<Vote>(xid, async (branch, db) => {
       const state = branch?.state ?? "absent";
       if (state === "prepared" || state === "read-only") return [state];
-      if (state !== "active") throw new Refusal(410, `the branch is ${state}`);
+      if (state !== "active") throw new HttpRejection(410, `the branch is ${state}`);
       const calls = callsOf(branch);
       // tm-participant/same-calls
       if (calls.map(({ number }) => number).join() !== numbers.join())
-        throw new Refusal(410, "the branch does not have the calls that the manager has made");
+        throw new HttpRejection(410, "the branch does not have the calls that the manager has made");
       await this.#apply("prepare", xid, calls, db);
       const handlers = calls.map(({ operation }) => this.#operation(operation));
       if (handlers.every((one) => one.commit === undefined && one.rollback === undefined))

@@ -15,7 +15,7 @@ import type { Outbound } from "../../ports/outbound.ts";
 import type { Random } from "../../ports/random.ts";
 import { parseXid, type Xid } from "../xid.ts";
 import type { BranchStore } from "./branch-store.ts";
-import { Branches, type CallRequest, type Operations, Refusal } from "./branches.ts";
+import { Branches, type CallRequest, type Operations, HttpRejection } from "./branches.ts";
 import { Inquiry, type InquiryOptions } from "./inquiry.ts";
 import { BranchRejected, CALLS_MAX, checkSecret, type Fields, fieldsOf, transactionSignature } from "./protocol.ts";
 
@@ -71,10 +71,10 @@ export class ParticipantService<C> {
     try {
       const nowMs = this.#ports.clock.wallMs();
       const fault = secret === undefined ? undefined : transactionSignature.fault(request, secret, nowMs);
-      if (fault !== undefined) throw new Refusal(401, fault); // tm-participant/signed-only
+      if (fault !== undefined) throw new HttpRejection(401, fault); // tm-participant/signed-only
       return json(200, await this.#route(request));
     } catch (error) {
-      if (error instanceof Refusal) return json(error.status, { reason: error.message, details: error.details });
+      if (error instanceof HttpRejection) return json(error.status, { reason: error.message, details: error.details });
       onError?.(error);
       return json(500, { reason: "the participant has failed" }); // tm-participant/opaque-errors
     }
@@ -116,8 +116,9 @@ export class ParticipantService<C> {
     const [, list, xid = "", phase, calls, number] = ROUTE.exec(path) ?? [];
     const name = list ?? phase ?? calls ?? "status";
     const isRead = phase === undefined && calls === undefined;
-    if (list === undefined && parseXid(xid) === undefined) throw new Refusal(404, "there is no such path");
-    if (method !== (isRead ? "GET" : "POST")) throw new Refusal(405, `this path needs ${isRead ? "GET" : "POST"}`);
+    if (list === undefined && parseXid(xid) === undefined) throw new HttpRejection(404, "there is no such path");
+    if (method !== (isRead ? "GET" : "POST"))
+      throw new HttpRejection(405, `this path needs ${isRead ? "GET" : "POST"}`);
     switch (name) {
       case "identity":
         return { id: await this.#options.store.identity(hexOf(this.#ports.random.bytes(16))) };
@@ -160,7 +161,7 @@ function rejected(error: unknown): never {
   if (!(error instanceof BranchRejected)) throw error;
   const details = error.details["details"] as JsonCompatible | undefined;
   jsonText(details ?? null); // throws if it is not JSON
-  throw new Refusal(409, error.message, details);
+  throw new HttpRejection(409, error.message, details);
 }
 
 function bodyOf(body: Uint8Array): Fields {
@@ -171,20 +172,20 @@ function bodyOf(body: Uint8Array): Fields {
   } catch {
     // invalid UTF-8, or nested too deeply
   }
-  throw new Refusal(400, "the body is not a JSON object, or is nested too deeply");
+  throw new HttpRejection(400, "the body is not a JSON object, or is nested too deeply");
 }
 
 function callOf(number: number, { operation, input = null, timeoutMs }: Fields): CallRequest {
-  if (number > CALLS_MAX) throw new Refusal(400, `a branch has at most ${CALLS_MAX} calls`);
-  if (typeof operation !== "string") throw new Refusal(400, "operation must be a string");
+  if (number > CALLS_MAX) throw new HttpRejection(400, `a branch has at most ${CALLS_MAX} calls`);
+  if (typeof operation !== "string") throw new HttpRejection(400, "operation must be a string");
   if (typeof timeoutMs !== "number" || !(timeoutMs > 0 && timeoutMs < 2 ** 31))
-    throw new Refusal(400, "timeoutMs must be a number above 0 and below 2^31");
+    throw new HttpRejection(400, "timeoutMs must be a number above 0 and below 2^31");
   return { number, operation, input: input as JsonCompatible, timeoutMs }; // it was parsed from JSON
 }
 
 function numbersOf({ calls }: Fields): readonly number[] {
   if (Array.isArray(calls) && calls.every(Number.isInteger)) return calls as readonly number[];
-  throw new Refusal(400, "calls must be an array of integers");
+  throw new HttpRejection(400, "calls must be an array of integers");
 }
 
 const json = (status: number, value: JsonCompatible): ParticipantResponse => ({

@@ -114,22 +114,27 @@ export class DecisionLog {
    */
   async resolve(txId: string, decision: Decision, { operator, reason }: ResolveOptions): Promise<boolean> {
     checkTxId(txId);
-    const refusal = (code: "REQUEST_INVALID" | "NOT_FOUND" | "CONFLICT" | "CHECK_FAILED", why: string): AlthingError =>
-      new AlthingError(code, `Cannot resolve the transaction ${txId}: ${why}`, { details: { txId } });
-    if (!isDecision(decision)) throw refusal("REQUEST_INVALID", 'the decision must be "commit" or "abort"');
+    const rejection = (
+      code: "REQUEST_INVALID" | "NOT_FOUND" | "CONFLICT" | "CHECK_FAILED",
+      why: string,
+    ): AlthingError => new AlthingError(code, `Cannot resolve the transaction ${txId}: ${why}`, { details: { txId } });
+    if (!isDecision(decision)) throw rejection("REQUEST_INVALID", 'the decision must be "commit" or "abort"');
     if (![operator, reason].every((text) => typeof text === "string" && text !== "" && text.length <= NOTE_CHARS_MAX))
-      throw refusal("REQUEST_INVALID", `operator and reason must have 1 to ${NOTE_CHARS_MAX} characters`);
+      throw rejection("REQUEST_INVALID", `operator and reason must have 1 to ${NOTE_CHARS_MAX} characters`);
     const resolve = async (tx: LogTransaction): Promise<boolean> => {
       const facts = await this.#rows.facts(tx, txId);
       const { verdict, basis } = judge(facts);
-      if (basis === "foreign") throw refusal("NOT_FOUND", "it belongs to another cluster or namespace");
+      if (basis === "foreign") throw rejection("NOT_FOUND", "it belongs to another cluster or namespace");
       if (verdict === decision) return false;
       if (verdict === "wait") {
         const next = "If that manager is dead, start any manager with its resources, which rolls the transaction back";
-        throw refusal("CONFLICT", `its manager may still decide it. Nothing was changed. ${next}`);
+        throw rejection("CONFLICT", `its manager may still decide it. Nothing was changed. ${next}`);
       }
       if (verdict !== "unknown")
-        throw refusal("CHECK_FAILED", `its decision is ${verdict}, and a decision never changes. Nothing was changed`);
+        throw rejection(
+          "CHECK_FAILED",
+          `its decision is ${verdict}, and a decision never changes. Nothing was changed`,
+        );
       const resolvedAtMs = this.#ports.clock.wallMs();
       this.#rows.put(tx, ["resolution", txId], { decision, operator, reason, resolvedAtMs });
       return true;

@@ -125,8 +125,8 @@ export class DecisionWriter {
     let isUncertain = false;
     const attempt = async (): Promise<void> => {
       try {
-        const refused = await this.#write(decisions, ends);
-        for (const one of decisions) one.resolve({ type: refused.has(one) ? "key-taken" : "commit" });
+        const rejected = await this.#write(decisions, ends);
+        for (const one of decisions) one.resolve({ type: rejected.has(one) ? "key-taken" : "commit" });
       } catch (error) {
         if (error instanceof AssertionError) throw error;
         if (isFenceError(error)) return await this.#fenced(decisions, isUncertain);
@@ -149,8 +149,8 @@ export class DecisionWriter {
   /** Returns the decisions whose key belongs to another transaction. */
   async #write(decisions: readonly Pending[], ends: readonly End[]): Promise<ReadonlySet<Pending>> {
     const { rows } = this.#context;
-    const put = (tx: LogTransaction, refused: ReadonlySet<Pending>): ReadonlySet<Pending> => {
-      for (const { txId, record } of decisions.filter((one) => !refused.has(one))) {
+    const put = (tx: LogTransaction, rejected: ReadonlySet<Pending>): ReadonlySet<Pending> => {
+      for (const { txId, record } of decisions.filter((one) => !rejected.has(one))) {
         if (record.branches.length > 0) rows.put(tx, ["decision", txId], record);
         else rows.put(tx, ["ended", txId], "commit"); // read-only, with a key
       }
@@ -158,7 +158,7 @@ export class DecisionWriter {
         if (isLogged) tx.delete(rows.key("decision", txId));
         rows.put(tx, ["ended", txId], decision);
       }
-      return refused;
+      return rejected;
     };
     const claims = decisions.flatMap(({ claim }) => claim ?? []);
     if (claims.length === 0) {

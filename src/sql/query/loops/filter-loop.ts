@@ -5,7 +5,7 @@ import { compile } from "../run/compile-expression.ts";
 import type { Compute } from "../run/compute.ts";
 import type { Runtime } from "../run/runtime.ts";
 import { type LoopInput, LoopRun, RowLoop } from "./row-loop.ts";
-import { NO_INTEGERS, RowSelector, type TypedBatch, withRoom } from "./typed-batch.ts";
+import { NO_INTEGERS, RowSelector, type TypedBatch, withCapacity } from "./typed-batch.ts";
 
 export class FilterLoop {
   readonly loop: RowLoop;
@@ -50,7 +50,7 @@ export class FilterRun {
 
   /** Fills `selection`, and returns the number of tested rows. That is all of them, unless `run` has failed. */
   test(batch: TypedBatch): MaybePromise<number> {
-    this.selection.rows = withRoom(this.selection.rows, batch.length);
+    this.selection.rows = withCapacity(this.selection.rows, batch.length);
     this.selection.count = 0;
     return this.run.process(batch);
   }

@@ -30,7 +30,7 @@ import {
 import { ColumnStore, type ColumnWriter } from "./column-writer.ts";
 import { hashKeys, KeyIndex, KeyLayout, NO_ENTRY, NO_SLOT } from "./key-index.ts";
 import { type LoopInput, LoopRun, RowLoop } from "./row-loop.ts";
-import { columnAt, NO_INTEGERS, RowSelector, type TypedBatch, withRoom } from "./typed-batch.ts";
+import { columnAt, NO_INTEGERS, RowSelector, type TypedBatch, withCapacity } from "./typed-batch.ts";
 
 /** The approximate memory of an ordinary aggregate state. */
 const STATE_BYTES = 64;
@@ -161,9 +161,9 @@ export class GroupTable {
     const { firstRows } = this;
     const { keys } = this.#spec.layout;
     const index = this.#index;
-    const hashes = (this.#hashes = withRoom(this.#hashes, length));
-    const groups = (this.#target.groups = withRoom(this.#target.groups, length));
-    const rejected = (this.#rejected = withRoom(this.#rejected, length));
+    const hashes = (this.#hashes = withCapacity(this.#hashes, length));
+    const groups = (this.#target.groups = withCapacity(this.#target.groups, length));
+    const rejected = (this.#rejected = withCapacity(this.#rejected, length));
     this.#runtime.budget.spendOnKey(hashKeys(batch, keys, hashes) * BYTE_WORK);
     const pairs = keys.map(({ position, isPadded }) => ({
       stored: firstRows.writers[position] as ColumnWriter, // keys are kept

@@ -17,7 +17,7 @@ import {
   rowsThatFit,
   sliceOf,
   type TypedBatch,
-  withRoom,
+  withCapacity,
 } from "./typed-batch.ts";
 import { spendOn } from "./typed-source.ts";
 
@@ -37,8 +37,8 @@ class Pairs {
   count = 0;
 
   reset(capacity: number): void {
-    this.left = withRoom(this.left, capacity);
-    this.right = withRoom(this.right, capacity);
+    this.left = withCapacity(this.left, capacity);
+    this.right = withCapacity(this.right, capacity);
     this.count = 0;
   }
 

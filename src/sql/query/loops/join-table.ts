@@ -7,7 +7,7 @@ import { ColumnStore, type ColumnWriter } from "./column-writer.ts";
 import { addHashes, FILTERED_KEYS_MAX, wordsFor } from "./key-filter.ts";
 import { hashKeys, KeyIndex, type KeyLayout, type KeyPair, NO_ENTRY, NO_SLOT } from "./key-index.ts";
 import type { KeyColumn, KeyFilter } from "./typed-batch.ts";
-import { columnAt, NO_INTEGERS, rowsThatFit, type TypedBatch, withRoom } from "./typed-batch.ts";
+import { columnAt, NO_INTEGERS, rowsThatFit, type TypedBatch, withCapacity } from "./typed-batch.ts";
 import { spendOn } from "./typed-source.ts";
 
 export class JoinTable {
@@ -128,7 +128,7 @@ export class JoinTable {
   }
 
   #hash(batch: TypedBatch, keys: readonly KeyColumn[]): Int32Array {
-    this.#hashes = withRoom(this.#hashes, batch.length);
+    this.#hashes = withCapacity(this.#hashes, batch.length);
     this.#runtime.budget.spendOnKey(hashKeys(batch, keys, this.#hashes) * BYTE_WORK);
     return this.#hashes;
   }

@@ -11,7 +11,7 @@ import type { SqlType, SqlTypes } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import { ColumnWriter } from "./column-writer.ts";
 import { hashKeys, isCanonical } from "./key-index.ts";
-import { columnOf, type KeyFilter, NO_INTEGERS, RowSelector, type TypedBatch, withRoom } from "./typed-batch.ts";
+import { columnOf, type KeyFilter, NO_INTEGERS, RowSelector, type TypedBatch, withCapacity } from "./typed-batch.ts";
 
 /** A filter has 256 KiB at most, and then 8 bits for each of this many keys. */
 export const FILTERED_KEYS_MAX: number = 256 * 1024;
@@ -89,7 +89,7 @@ export class KeyFilterRun {
 
   apply(batch: TypedBatch): TypedBatch {
     if (this.#tested >= TRIAL_ROWS && this.#passed > 0.9 * this.#tested) return batch;
-    const hashes = withRoom(this.#hashes, batch.length);
+    const hashes = withCapacity(this.#hashes, batch.length);
     this.#hashes = hashes;
     hashKeys(batch, [this.#filter], hashes);
     const count = select(this.#filter.words, hashes, batch.length);

@@ -5,7 +5,7 @@ import { inlineOffset } from "../../values/large-row.ts";
 import { END_WIDTH_SHIFT, HEADER, type StoredColumn, VERSION, WIDE_IDS } from "../../values/row-codec.ts";
 import type { SqlTypes } from "../../values/sql-type.ts";
 import { writeStored } from "../../values/stored-value.ts";
-import { columnOf, NO_INTEGERS, TYPED_BYTES_MAX, type TypedBatch, withRoom } from "./typed-batch.ts";
+import { columnOf, NO_INTEGERS, TYPED_BYTES_MAX, type TypedBatch, withCapacity } from "./typed-batch.ts";
 
 /** The rows of a batch stay in the CPU's second-level cache. */
 const BUFFER_BYTES = 192 * 1024;
@@ -90,7 +90,7 @@ export class StoredRowBuffer {
   /** Returns the rows, and empties the buffer. They are valid until the next row is added. */
   take(): TypedBatch {
     const length = this.count;
-    this.#spans = withRoom(this.#spans, 2 * length * this.#ids.length);
+    this.#spans = withCapacity(this.#spans, 2 * length * this.#ids.length);
     if (this.#ids.length > 0) this.#locate();
     const [bytes, longest] = [this.#bytes, Math.max(this.#longest, this.#missingBytes)];
     const columns = Array.from(this.#ids, (_, j) =>
@@ -105,7 +105,7 @@ export class StoredRowBuffer {
   #reserve(rows: number, bytes: number): void {
     if (this.count + rows > this.#starts.length) {
       const starts = this.#starts;
-      this.#starts = withRoom(starts, Math.max(16, this.count + rows));
+      this.#starts = withCapacity(starts, Math.max(16, this.count + rows));
       this.#starts.set(starts);
     }
     if (this.#size + bytes <= this.#bytes.length) return;

@@ -74,7 +74,7 @@ export function sliceOf(batch: TypedBatch, from: number, to: number = batch.leng
 }
 
 /** Returns `array` if it has room for `length` items, and otherwise a longer one without its content. */
-export const withRoom = (array: Int32Array, length: number): Int32Array =>
+export const withCapacity = (array: Int32Array, length: number): Int32Array =>
   array.length >= length ? array : new Int32Array(Math.max(length, 2 * array.length));
 
 export const NO_INTEGERS: Int32Array = new Int32Array(0);
@@ -93,7 +93,7 @@ export class RowSelector {
       let at = sources.indexOf(column.rows);
       if (at < 0) {
         at = sources.push(column.rows) - 1;
-        const rows = withRoom(this.#buffers[at - 1] ?? NO_INTEGERS, length);
+        const rows = withCapacity(this.#buffers[at - 1] ?? NO_INTEGERS, length);
         this.#buffers[at - 1] = rows;
         gather(column.rows, selection, length, rows);
         results.push(rows);

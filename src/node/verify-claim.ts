@@ -9,7 +9,7 @@ import type { Peers } from "../group/peers/peers.ts";
 const TIMEOUT_MS = 500;
 
 /** Asks the leader, and otherwise the other connected members with state. Undefined: none has responded. */
-export async function askMember(
+export async function verifyClaim(
   group: Pick<GroupHandle<unknown, never, unknown>, "members" | "leader" | "call">,
   peers: Pick<Peers, "isConnected">,
   claim: Uint8Array,
