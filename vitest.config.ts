@@ -1,7 +1,7 @@
 /**
  * One project for each kind of test; `vitest run` runs all, `vitest run --project unit` one. `unit`, `scenario` and
  * `repository` are deterministic; `sim` runs seeds of the simulator; `e2e` starts real processes, one file at a time.
- * `ALTHING_TIER` restricts a run to one tier of `test/tiers.ts`.
+ * `ALTHING_TIER` restricts a run to one tier of `test/tiers.ts`, and `ALTHING_SEEDS` to the seeded tests.
  */
 import { defineConfig } from "vitest/config";
 import { type Project, projects, testFiles, tiers } from "./test/tiers.ts";
@@ -27,6 +27,7 @@ const settings = {
 
 export default defineConfig({
   test: {
+    ...(process.env["ALTHING_SEEDS"] !== undefined && { testNamePattern: /\[seed \d+\]$/ }),
     projects: projects.map((name) => ({
       test: {
         name,

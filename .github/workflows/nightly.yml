@@ -10,10 +10,6 @@ permissions:
 
 jobs:
   seeds:
-    strategy:
-      fail-fast: false
-      matrix:
-        engine: [raft, paxos]
     runs-on: ubuntu-latest
     timeout-minutes: 300
     steps:
@@ -24,4 +20,4 @@ jobs:
           cache: npm
       - run: npm ci
       # Each run takes new seeds. A failure prints the command that replays it.
-      - run: npm run seeds -- --engine ${{ matrix.engine }} --from $((GITHUB_RUN_NUMBER * 2000)) --count 2000
+      - run: npm run seeds -- --from $((GITHUB_RUN_NUMBER * 10000)) --minutes 270

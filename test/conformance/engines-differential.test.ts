@@ -7,7 +7,7 @@
  * an engine orders the commands of different clients. A difference means that a command was lost, repeated or
  * reordered.
  */
-import { describe, expect, test } from "vitest";
+import { describe, expect } from "vitest";
 import { type NodeId, nodeId } from "../../src/base/ids.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { RecordKind } from "../../src/consensus/contract/record.ts";
@@ -20,6 +20,7 @@ import { Cluster, type Fact } from "../scenario/cluster.ts";
 import { paxosAdapter } from "../scenario/paxos-adapter.ts";
 import { raftAdapter } from "../scenario/raft-adapter.ts";
 import type { Engine } from "../scenario/script.ts";
+import { testSeeds } from "../sim/lib/seeds.ts";
 import { fuzzMember } from "./core-fuzz.ts";
 
 const raft: Engine = { factory: recoverRaft, adapter: raftAdapter };
@@ -218,12 +219,8 @@ class Run {
   }
 }
 
-const [from = 1, count = 10] = (process.env["ALTHING_FUZZ_SEEDS"] ?? "").split(":").filter(Boolean).map(Number);
-
 describe("Raft and Paxos, the same seeds", () => {
-  const seeds = Array.from({ length: count }, (_, i) => from + i);
-
-  test.each(seeds)("seed %i: both are linearizable and end in the same state", (seed) => {
+  testSeeds("both are linearizable and end in the same state", { usual: 10 }, (seed) => {
     const ends = [raft, paxos].map((engine) => {
       const run = new Run(engine, seed);
       const states = run.run();

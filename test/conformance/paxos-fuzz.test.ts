@@ -2,9 +2,6 @@
  * Random runs of Paxos in clusters of one to seven nodes, each from its own seed. The invariants of `paxos-cluster.ts`
  * are checked after every step. When the faults end, the cluster must make progress. There are runs with majorities and
  * changing members, with other quorums, and with members that only accept.
- *
- * An error names the seed that failed. `ALTHING_FUZZ_SEEDS=from:count vitest run test/conformance` runs others, or
- * more.
  */
 
 import { describe, expect, test } from "vitest";
@@ -15,11 +12,11 @@ import type { CoreFactory } from "../../src/consensus/contract/core.ts";
 import { paxosWith, recoverPaxos } from "../../src/consensus/paxos/core-factory.ts";
 import type { QuorumSpec } from "../../src/consensus/quorum/quorum-spec.ts";
 import { type QuorumSystem, quorumSystem } from "../../src/consensus/quorum/quorum-system.ts";
+import { testSeeds } from "../sim/lib/seeds.ts";
 import { paxosFuzz } from "./paxos-fuzz.ts";
 
-const [from = 1, count = 60] = (process.env["ALTHING_FUZZ_SEEDS"] ?? "").split(":").filter(Boolean).map(Number);
+const SEEDS = 60;
 const STEPS = 300;
-const TIMEOUT_MS = 30_000 + count * 100;
 
 const n = nodeId;
 const shapes: readonly { readonly name: string; readonly nodes: number; readonly spec: QuorumSpec }[] = [
@@ -72,71 +69,67 @@ describe("Paxos, at random", () => {
     for (const [what, times] of Object.entries(part)) total[what] = (total[what] ?? 0) + times;
   };
 
-  test.each([1, 3, 5, 7])(
-    "%i nodes break no invariant and make progress after healing",
-    (nodes) => {
-      for (let seed = from; seed < from + count; seed++) {
+  for (const nodes of [1, 3, 5, 7]) {
+    testSeeds(
+      `${nodes} nodes break no invariant and make progress after healing`,
+      { usual: SEEDS },
+      (seed) => {
         add(paxosFuzz({ factory: recoverPaxos, seed, nodes, steps: STEPS }));
-      }
-      expect(total["commits"]).toBeGreaterThan(count);
-    },
-    TIMEOUT_MS,
-  );
+      },
+      () => {
+        expect(total["commits"]).toBeGreaterThan(SEEDS);
+      },
+    );
+  }
 
-  test.each(shapes)(
-    "quorums of another shape: $name",
-    ({ nodes, spec }) => {
-      const verdictOf = (configuration: Configuration) => quorumSystem(spec, incomingVoters(configuration));
-      const quorumsOf = (configuration: Configuration): QuorumSystem => {
-        const verdict = verdictOf(configuration);
-        assert(verdict.type === "system", "a shape whose quorums meet", verdict);
-        return verdict.system;
-      };
-      const factory = paxosWith({ quorumsOf: verdictOf });
-      for (let seed = from; seed < from + count / 2; seed++) {
-        add(paxosFuzz({ factory, seed, nodes, steps: STEPS, changes: false, quorumsOf }));
-      }
-    },
-    TIMEOUT_MS,
-  );
+  for (const { name, nodes, spec } of shapes) {
+    const verdictOf = (configuration: Configuration) => quorumSystem(spec, incomingVoters(configuration));
+    const quorumsOf = (configuration: Configuration): QuorumSystem => {
+      const verdict = verdictOf(configuration);
+      assert(verdict.type === "system", "a shape whose quorums meet", verdict);
+      return verdict.system;
+    };
+    const factory = paxosWith({ quorumsOf: verdictOf });
+    testSeeds(`quorums of another shape: ${name}`, { usual: SEEDS / 2 }, (seed) => {
+      add(paxosFuzz({ factory, seed, nodes, steps: STEPS, changes: false, quorumsOf }));
+    });
+  }
 
-  test(
-    "a member that only accepts never leads, and the others make progress with it",
-    () => {
-      const acceptorOnly = paxosWith({ acceptorOnly: true });
-      const factory: CoreFactory = (options, recovered, nowMs) =>
-        (options.id === 3 ? acceptorOnly : recoverPaxos)(options, recovered, nowMs);
-      for (let seed = from; seed < from + count / 2; seed++) {
-        const part = paxosFuzz({ factory, seed, nodes: 3, steps: STEPS, changes: false });
-        expect(part["leads 3"]).toBeUndefined();
-        add(part);
-      }
-    },
-    TIMEOUT_MS,
-  );
+  describe("a member that only accepts never leads, and the others make progress with it", () => {
+    const acceptorOnly = paxosWith({ acceptorOnly: true });
+    const factory: CoreFactory = (options, recovered, nowMs) =>
+      (options.id === 3 ? acceptorOnly : recoverPaxos)(options, recovered, nowMs);
+    testSeeds("in each seed", { usual: SEEDS / 2 }, (seed) => {
+      const part = paxosFuzz({ factory, seed, nodes: 3, steps: STEPS, changes: false });
+      expect(part["leads 3"]).toBeUndefined();
+      add(part);
+    });
+  });
 
-  test.each([
+  for (const { nodes, acceptors } of [
     { nodes: 3, acceptors: [3] },
     { nodes: 5, acceptors: [4, 5] },
     { nodes: 5, acceptors: [2, 4] },
     { nodes: 7, acceptors: [1, 3, 6] },
-  ])(
-    "$nodes nodes, of which $acceptors keep a log and no state, while members change",
-    ({ nodes, acceptors }) => {
-      const ids = new Set(acceptors.map((id) => n(id)));
-      const part: Record<string, number> = {};
-      for (let seed = from; seed < from + count; seed++) {
+  ]) {
+    const ids = new Set(acceptors.map((id) => n(id)));
+    const part: Record<string, number> = {};
+    testSeeds(
+      `${nodes} nodes, of which ${acceptors.join(" and ")} keep a log and no state, while members change`,
+      { usual: SEEDS },
+      (seed) => {
         const run = paxosFuzz({ factory: withAcceptors(ids), seed, nodes, steps: STEPS, acceptors: ids });
         for (const id of ids) expect(run[`leads ${id}`]).toBeUndefined();
         for (const [what, times] of Object.entries(run)) part[what] = (part[what] ?? 0) + times;
-      }
-      for (const path of ["commits", "moved", "changes", "installs", "damages", "repaired"]) {
-        expect(part[path] ?? 0, path).toBeGreaterThan(0);
-      }
-      expect(part["blocked"] ?? 0).toBeLessThan(count / 4);
-    },
-    TIMEOUT_MS,
-  );
+      },
+      () => {
+        for (const path of ["commits", "moved", "changes", "installs", "damages", "repaired"]) {
+          expect(part[path] ?? 0, path).toBeGreaterThan(0);
+        }
+        expect(part["blocked"] ?? 0).toBeLessThan(SEEDS / 4);
+      },
+    );
+  }
 
   test("a seed gives the same run twice", () => {
     const run = (): readonly string[] => {
@@ -163,6 +156,6 @@ describe("Paxos, at random", () => {
       "repaired",
     ];
     for (const path of rare) expect(total[path] ?? 0, path).toBeGreaterThan(0);
-    expect(total["blocked"] ?? 0).toBeLessThan((count * 4) / 20);
+    expect(total["blocked"] ?? 0).toBeLessThan((SEEDS * 4) / 20);
   });
 });

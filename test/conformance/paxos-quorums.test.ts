@@ -2,9 +2,6 @@
  * Random runs of Paxos that start with quorums of any kind and change them, alone or together with the members (`fuzz`
  * with `quorums`). `PaxosSafetyChecker` reads the quorums of each era from its chosen stop entry. Some changes
  * ask for quorums that do not overlap; if a core accepted one, paxos-safety/chosen-is-found would fail.
- *
- * An error names the seed that failed. `ALTHING_FUZZ_SEEDS=from:count vitest run test/conformance` runs others, or
- * more.
  */
 import { describe, expect, test } from "vitest";
 import { nodeId } from "../../src/base/ids.ts";
@@ -14,11 +11,11 @@ import { recoverRaft } from "../../src/consensus/raft/raft.ts";
 import { Cluster, type Fact } from "../scenario/cluster.ts";
 import { paxosAdapter } from "../scenario/paxos-adapter.ts";
 import { raftAdapter } from "../scenario/raft-adapter.ts";
+import { testSeeds } from "../sim/lib/seeds.ts";
 import { emptyTally, fuzz, fuzzMember } from "./core-fuzz.ts";
 
-const [from = 1, count = 60] = (process.env["ALTHING_FUZZ_SEEDS"] ?? "").split(":").filter(Boolean).map(Number);
+const SEEDS = 60;
 const STEPS = 300;
-const TIMEOUT_MS = 30_000 + count * 80;
 
 describe("Paxos, with quorums that change", () => {
   const kinds = new Set<string>();
@@ -31,21 +28,23 @@ describe("Paxos, with quorums that change", () => {
     if (event.type === "ignored" && event.message === "change") refused++;
   };
 
-  test.each([3, 4, 5, 7])(
-    "%i nodes break no invariant and make progress after healing",
-    (nodes) => {
-      const tally = emptyTally();
-      const observe = (_line: string, fact: Fact): void => configurations(fact);
-      for (let seed = from; seed < from + count; seed++) {
+  for (const nodes of [3, 4, 5, 7]) {
+    const tally = emptyTally();
+    const observe = (_line: string, fact: Fact): void => configurations(fact);
+    testSeeds(
+      `${nodes} nodes break no invariant and make progress after healing`,
+      { usual: SEEDS },
+      (seed) => {
         const run = { factory: recoverPaxos, adapter: paxosAdapter, nodes, steps: STEPS, storm: true, quorums: true };
         fuzz({ ...run, seed, observe }, tally);
-      }
-      expect(tally.commits).toBeGreaterThan(count);
-      expect(tally.changes).toBeGreaterThan(count / 8);
-      expect(tally.blocked).toBeLessThan(count / 3);
-    },
-    TIMEOUT_MS,
-  );
+      },
+      () => {
+        expect(tally.commits).toBeGreaterThan(SEEDS);
+        expect(tally.changes).toBeGreaterThan(SEEDS / 8);
+        expect(tally.blocked).toBeLessThan(SEEDS / 3);
+      },
+    );
+  }
 
   test("the runs used all kinds of quorums, and rejected some", () => {
     expect([...kinds].sort()).toEqual(["grid", "majority", "sizes", "weighted", "zones"]);

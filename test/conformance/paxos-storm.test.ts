@@ -2,9 +2,6 @@
  * Random runs of Paxos with the driver that also runs Raft (`core-fuzz.ts`) and the checks of
  * `PaxosSafetyChecker`. They share no code with `paxos-fuzz.ts`. Some have majorities, changing members, damaged logs
  * and lost promises; some other quorums; some members that only accept.
- *
- * An error names the seed that failed. `ALTHING_FUZZ_SEEDS=from:count vitest run test/conformance` runs others, or
- * more.
  */
 import { describe, expect, test } from "vitest";
 import { nodeId } from "../../src/base/ids.ts";
@@ -15,11 +12,11 @@ import type { QuorumsOf } from "../../src/consensus/paxos/replica.ts";
 import type { QuorumSpec } from "../../src/consensus/quorum/quorum-spec.ts";
 import { quorumSystem } from "../../src/consensus/quorum/quorum-system.ts";
 import { paxosAdapter, paxosAdapterWith } from "../scenario/paxos-adapter.ts";
+import { testSeeds } from "../sim/lib/seeds.ts";
 import { emptyTally, type FuzzTally, fuzz } from "./core-fuzz.ts";
 
-const [from = 1, count = 24] = (process.env["ALTHING_FUZZ_SEEDS"] ?? "").split(":").filter(Boolean).map(Number);
+const SEEDS = 24;
 const STEPS = 400;
-const TIMEOUT_MS = 30_000 + count * 100;
 
 const n = nodeId;
 const shapes: readonly { readonly name: string; readonly nodes: number; readonly spec: QuorumSpec }[] = [
@@ -45,73 +42,81 @@ describe("Paxos, in storms", () => {
     for (const [path, times] of Object.entries(part)) total[path as keyof FuzzTally] += times;
   };
 
-  test.each([1, 3, 4, 5, 7])(
-    "%i nodes break no invariant and make progress after healing",
-    (nodes) => {
-      const tally = emptyTally();
-      for (let seed = from; seed < from + count; seed++) {
+  for (const nodes of [1, 3, 4, 5, 7]) {
+    const tally = emptyTally();
+    testSeeds(
+      `${nodes} nodes break no invariant and make progress after healing`,
+      { usual: SEEDS },
+      (seed) => {
         fuzz({ factory: recoverPaxos, adapter: paxosAdapter, seed, nodes, steps: STEPS, storm: true }, tally);
-      }
-      add(tally);
-      expect(tally.commits).toBeGreaterThan(count);
-    },
-    TIMEOUT_MS,
-  );
+      },
+      () => {
+        add(tally);
+        expect(tally.commits).toBeGreaterThan(SEEDS);
+      },
+    );
+  }
 
-  test.each(shapes)(
-    "quorums of another shape: $name",
-    ({ nodes, spec }) => {
-      const quorumsOf: QuorumsOf = (configuration) => quorumSystem(spec, incomingVoters(configuration));
-      const tally = emptyTally();
-      const run = {
-        factory: paxosWith({ quorumsOf }),
-        adapter: paxosAdapterWith(quorumsOf),
-        nodes,
-        steps: STEPS,
-        storm: true,
-      };
-      for (let seed = from; seed < from + count; seed++) {
+  for (const { name, nodes, spec } of shapes) {
+    const quorumsOf: QuorumsOf = (configuration) => quorumSystem(spec, incomingVoters(configuration));
+    const tally = emptyTally();
+    const run = {
+      factory: paxosWith({ quorumsOf }),
+      adapter: paxosAdapterWith(quorumsOf),
+      nodes,
+      steps: STEPS,
+      storm: true,
+    };
+    testSeeds(
+      `quorums of another shape: ${name}`,
+      { usual: SEEDS },
+      (seed) => {
         fuzz({ ...run, seed, changes: false, damages: false }, tally);
-      }
-      expect(tally.commits).toBeGreaterThan(count);
-    },
-    TIMEOUT_MS,
-  );
+      },
+      () => {
+        expect(tally.commits).toBeGreaterThan(SEEDS);
+      },
+    );
+  }
 
-  test(
-    "with a member that only accepts, no invariant breaks and the others make progress",
-    () => {
-      const acceptor = paxosWith({ acceptorOnly: true });
-      const factory: CoreFactory = (options, recovered, nowMs) =>
-        (options.id === 3 ? acceptor : recoverPaxos)(options, recovered, nowMs);
-      const tally = emptyTally();
-      for (let seed = from; seed < from + count; seed++) {
+  describe("with a member that only accepts, no invariant breaks and the others make progress", () => {
+    const acceptor = paxosWith({ acceptorOnly: true });
+    const factory: CoreFactory = (options, recovered, nowMs) =>
+      (options.id === 3 ? acceptor : recoverPaxos)(options, recovered, nowMs);
+    const tally = emptyTally();
+    testSeeds(
+      "in each seed",
+      { usual: SEEDS },
+      (seed) => {
         fuzz(
           { factory, adapter: paxosAdapter, seed, nodes: 3, steps: STEPS, storm: true, changes: false, damages: false },
           tally,
         );
-      }
-      expect(tally.commits).toBeGreaterThan(count);
-    },
-    TIMEOUT_MS,
-  );
+      },
+      () => {
+        expect(tally.commits).toBeGreaterThan(SEEDS);
+      },
+    );
+  });
 
-  test.each([3, 5])(
-    "%i nodes lose data directories, break no invariant, and in the end all vote again",
-    (nodes) => {
-      const tally = emptyTally();
-      for (let seed = from; seed < from + count; seed++) {
+  for (const nodes of [3, 5]) {
+    const tally = emptyTally();
+    testSeeds(
+      `${nodes} nodes lose data directories, break no invariant, and in the end all vote again`,
+      { usual: SEEDS },
+      (seed) => {
         fuzz(
           { factory: recoverPaxos, adapter: paxosAdapter, seed, nodes, steps: STEPS, storm: true, wipes: true },
           tally,
         );
-      }
-      add(tally);
-      expect(tally.commits).toBeGreaterThan(count);
-      expect(tally.bindings).toBeGreaterThan(count);
-    },
-    TIMEOUT_MS,
-  );
+      },
+      () => {
+        add(tally);
+        expect(tally.commits).toBeGreaterThan(SEEDS);
+        expect(tally.bindings).toBeGreaterThan(SEEDS);
+      },
+    );
+  }
 
   test("a seed gives the same run twice", () => {
     const run = (): readonly string[] => {
@@ -128,6 +133,6 @@ describe("Paxos, in storms", () => {
       // Paxos never cuts off slots, and few runs are blocked.
       if (path !== "truncations" && path !== "blocked") expect(times, path).toBeGreaterThan(0);
     }
-    expect(total.blocked).toBeLessThan((count * 5) / 20);
+    expect(total.blocked).toBeLessThan((SEEDS * 5) / 20);
   });
 });

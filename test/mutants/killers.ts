@@ -36,12 +36,10 @@ import { paxosAdapter } from "../scenario/paxos-adapter.ts";
 import { raftAdapter } from "../scenario/raft-adapter.ts";
 import type { ProtocolAdapter } from "../scenario/safety.ts";
 import { progressKinds, progressScenario } from "../sim/lib/group-progress.ts";
-import { furtherVariants, groupVariants, variantOptions } from "../sim/lib/group-variants.ts";
+import { groupVariants, variantOptions } from "../sim/lib/group-variants.ts";
 import { runWal, walKinds } from "../sim/lib/wal-scenario.ts";
 import { txnKinds } from "../sim/txn/run-kinds.ts";
 import { type Engine, UNIT } from "./mutant.ts";
-
-const variants = [...groupVariants, ...furtherVariants] as const;
 
 const STEPS = 300;
 const LEASE_MS = 90;
@@ -155,7 +153,7 @@ function* coreRound(engine: "raft" | "paxos", seed: number): Generator<string> {
 function* groupRound(engine: "raft" | "paxos", seed: number): Generator<string> {
   yield `${engine}/serve:blackout:1:${seed}`; // a single node has no peer to restore what it loses
   for (const i of [2, 1, 0]) yield `${engine}/group:crowd:3:${3 * seed - i}`; // a gap shows only where it lasts to the end
-  for (const [i, variant] of variants.entries()) {
+  for (const [i, variant] of groupVariants.entries()) {
     yield `${engine}/group:${variant}:${[3, 5, 1][(seed + i) % 3] ?? 3}:${seed}`;
   }
   for (const kind of progressKinds) yield `${engine}/serve:${kind}:${3 + 2 * (seed % 2)}:${seed}`;
@@ -283,7 +281,7 @@ export async function attempt(name: string): Promise<void> {
     case "promises":
       return runCoreScenarios({ ...run, leaseMs: LEASE_MS });
     case "group": {
-      const variant = variants.find((v) => v === words[0]);
+      const variant = groupVariants.find((v) => v === words[0]);
       if (variant === undefined) break;
       await runSimulation(groupScenario(seed, { ...variantOptions(variant), nodes, durationMs: GROUP_MS, consensus }));
       return;

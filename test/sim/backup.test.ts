@@ -2,7 +2,6 @@
  * Backups of whole nodes under faults. Tablets split, merge and move, nodes crash, the target is slow and fails, and
  * pages and files have one row. Clients write meanwhile, and read snapshots. Afterwards the backups must contain each
  * of these snapshots.
- * To run more seeds: `ALTHING_BACKUP_SEED=1 ALTHING_BACKUP_SEEDS=50 npx vitest run test/sim/backup.test.ts`.
  */
 import { beforeAll, expect, test } from "vitest";
 import type { BackupChain } from "../../src/backup/format/backup-chain.ts";
@@ -32,7 +31,6 @@ import type { Fault } from "../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { withReaders } from "../../src/sim/sim-reader.ts";
 import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
-import { isLong } from "../../src/sim/testing/engines.ts";
 import { fakeRandom } from "../../src/sim/testing/fake-ports.ts";
 import { LocalSqlServer } from "../../src/sql/session/sql-server.ts";
 import { defaultBatchSizes } from "../../src/sql/storage/batch-sizes.ts";
@@ -40,15 +38,12 @@ import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import type { Load } from "./lib/keyspace-loads.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf as query } from "./lib/sql-load.ts";
 
 beforeAll(loadParser);
 
-const firstSeed = Number(process.env["ALTHING_BACKUP_SEED"] ?? 1);
-const seeds = Array.from(
-  { length: Number(process.env["ALTHING_BACKUP_SEEDS"] ?? (isLong ? 40 : 2)) },
-  (_, i) => firstSeed + i,
-);
+const seeds = { usual: 2, long: 40 };
 
 const TARGET = "/backups";
 const KEY = new Uint8Array(32).fill(1);
@@ -203,48 +198,54 @@ function storyOf(story: (client: Client) => Promise<void>): Load {
   return loadOf(step);
 }
 
-test.each(seeds)("a chain has every snapshot (backup/covers-interval, backup-job/resumable), seed %i", async (seed) => {
-  const world = new World();
-  const snapshots = new Map<Timestamp, Record<string, string>>();
-  const jobs: JobView[] = [];
-  const backups = storyOf(async (client) => {
-    world.fault = () => {
-      if (!client.stopping && client.random.chance(0.03)) throw new AlthingError("UNREACHABLE", "Cannot reach it");
-    };
-    for (let i = 0; i < 3 || !client.stopping; i++) {
-      jobs.push(await world.backUp(client, i % 4 === 0 ? "full" : "incremental"));
-      await client.sleep(1_500); // longer than the history of a cluster without holds
-    }
-  });
-  const faults = ["crash", "pause", "partition", "reset", "kill-at-write"] as const;
-  const loads = [backups, writesAndSnapshots(snapshots)];
-  await world.run(seed, {
-    ...shapeOf(seed),
-    faults,
-    durationMs: 12_000,
-    loads,
-    operations: ["split", "merge", "move"],
-  });
-  expect(jobs.filter(({ state }) => state !== "succeeded")).toEqual([]);
-  const collection = await world.open();
-  const { manifests } = await collection.list();
-  const [from, to] = [manifests[0]?.from ?? 0, manifests.at(-1)?.to ?? 0];
-  const covered = [...snapshots].filter(([at]) => from <= at && at <= to);
-  if (firstSeed === 1 && seed <= 2)
-    expect(covered.filter(([, rows]) => Object.keys(rows).length > 0).length).toBeGreaterThan(5);
-  for (const [at, rows] of covered)
-    expect(await rowsOf(await collection.chainFor({ at }), ACCOUNTS), `at ${at}`).toEqual(rows);
-  await verifyChain(await collection.chainFor({}), { kernels: nodeKernels });
-});
+testSeeds(
+  "a chain has every snapshot (backup/covers-interval, backup-job/resumable)",
+  seeds,
+  async (seed) => {
+    const world = new World();
+    const snapshots = new Map<Timestamp, Record<string, string>>();
+    const jobs: JobView[] = [];
+    const backups = storyOf(async (client) => {
+      world.fault = () => {
+        if (!client.stopping && client.random.chance(0.03)) throw new AlthingError("UNREACHABLE", "Cannot reach it");
+      };
+      for (let i = 0; i < 3 || !client.stopping; i++) {
+        jobs.push(await world.backUp(client, i % 4 === 0 ? "full" : "incremental"));
+        await client.sleep(1_500); // longer than the history of a cluster without holds
+      }
+    });
+    const faults = ["crash", "pause", "partition", "reset", "kill-at-write"] as const;
+    const loads = [backups, writesAndSnapshots(snapshots)];
+    await world.run(seed, {
+      ...shapeOf(seed),
+      faults,
+      durationMs: 12_000,
+      loads,
+      operations: ["split", "merge", "move"],
+    });
+    expect(jobs.filter(({ state }) => state !== "succeeded")).toEqual([]);
+    const collection = await world.open();
+    const { manifests } = await collection.list();
+    const [from, to] = [manifests[0]?.from ?? 0, manifests.at(-1)?.to ?? 0];
+    const covered = [...snapshots].filter(([at]) => from <= at && at <= to);
+    for (const [at, rows] of covered)
+      expect(await rowsOf(await collection.chainFor({ at }), ACCOUNTS), `at ${at}`).toEqual(rows);
+    await verifyChain(await collection.chainFor({}), { kernels: nodeKernels });
+    return covered.filter(([, rows]) => Object.keys(rows).length > 0).length;
+  },
+  (snapshots) => expect(Math.min(...snapshots.slice(0, 2))).toBeGreaterThan(5),
+);
 
 const calm = { ...shapeOf(1), faults: "none", operations: [], clients: 1, durationMs: 1_000 } as const;
 const clock = { wallOffsetMs: 0 };
 
-test.each(seeds)(
-  "restores continue after crashes and changes of leader (sql-restore/atomic), seed %i",
+testSeeds(
+  "restores continue after crashes and changes of leader (sql-restore/atomic)",
+  seeds,
   async (seed) => {
     const world = new World();
     const [FAULTS_AT_MS, ROWS] = [12_000, 50];
+    let attemptsMax = 0;
     const story = storyOf(async (client) => {
       const startMs = client.nowMs;
       await world.sql(client, "create table t (id int primary key, n int unique)");
@@ -272,7 +273,7 @@ test.each(seeds)(
         expect(await stateOf(`t${i}`)).toEqual(expected);
       }
       const attempts = (await world.call(client, ({ env }) => env.rows.jobs())).map(({ attempt }) => attempt);
-      if (seed <= 2) expect(Math.max(...attempts)).toBeGreaterThan(1);
+      attemptsMax = Math.max(...attempts);
     });
     // Each node crashes once and pauses once, so that a crash reaches the node that runs the restores.
     const faults = [0, 1, 2, 3, 4, 5].map((i): Fault => {
@@ -287,7 +288,9 @@ test.each(seeds)(
       batchSizes: { ...defaultBatchSizes, segmentBytes: 1 },
       engines: memoryEngineOpener,
     });
+    return attemptsMax;
   },
+  (attempts) => expect(Math.min(...attempts.slice(0, 2))).toBeGreaterThan(1),
 );
 
 test("a full, absent or canceled backup leaves no files, and the chain continues (backup-job/stops-cleanly)", async () => {

@@ -1,6 +1,5 @@
 /**
  * Catalog leases (ADR 94) on whole nodes: what statements cost on one tablet and on eight, and DDL under faults.
- * To run more seeds: `ALTHING_SQL_SEED=300 ALTHING_SQL_SEEDS=200 npx vitest run test/sim/catalog-leases.test.ts`.
  */
 import { afterEach, beforeAll, expect, test, vi } from "vitest";
 import { assert } from "../../src/base/assert.ts";
@@ -18,45 +17,39 @@ import { catalogLoad, catalogRun, pausedWriter } from "./lib/catalog-load.ts";
 import { deposedLeader } from "./lib/deposed-leader.ts";
 import { type KeyspaceNode, keyspaceScenario } from "./lib/keyspace-scenario.ts";
 import { ONE_WAY_MS, splitAndGather, steadyNetwork, story } from "./lib/read-stories.ts";
+import { sumOf, testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf } from "./lib/sql-load.ts";
-
-const firstSeed = Number(process.env["ALTHING_SQL_SEED"] ?? 1);
-const seeds = Number(
-  process.env["ALTHING_SQL_SEEDS"] ?? (process.env["ALTHING_SQL_SEED"] !== undefined ? 1 : isLong ? 100 : 3),
-);
-/** Any change of the code reorders the events of a seed, so further seeds run until every case has occurred. */
-const seedsMax = Math.max(seeds, 15);
 
 beforeAll(loadParser);
 afterEach(() => vi.restoreAllMocks());
 
-test("DDL and DML under faults, splits and merges", { timeout: 60_000 * seedsMax }, async () => {
-  const counts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
-  const load = { definitions: 0, generationsShown: 0, indexChecks: 0, merges: 0 };
-  const missing = (): readonly string[] => {
-    const { lost, ...always } = counts;
-    const reached = isLong ? { ...always, ...load, lost } : { ...always, shown: load.generationsShown };
-    return firstSeed === 1 ? Object.entries(reached).flatMap(([name, count]) => (count === 0 ? [name] : [])) : [];
-  };
-  for (let seed = firstSeed; seed < firstSeed + (missing().length > 0 ? seedsMax : seeds); seed++) {
-    const one = catalogLoad();
-    const scenario = keyspaceScenario(seed, { ...catalogRun(seed, one), catalogLeaseCounts: counts });
-    await runSimulation(scenario).catch((cause: unknown) => {
-      throw new Error(`ALTHING_SQL_SEED=${seed} fails: ${cause instanceof Error ? cause.message : String(cause)}`);
-    });
-    for (const name of ["definitions", "generationsShown", "indexChecks"] as const) load[name] += one.tally[name];
-    load.merges += scenario.tally.merges;
-  }
-  expect(missing()).toEqual([]);
-});
+testSeeds(
+  "DDL and DML under faults, splits and merges",
+  { usual: 3, long: 100, further: 12 },
+  async (seed) => {
+    const counts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
+    const load = catalogLoad();
+    const scenario = keyspaceScenario(seed, { ...catalogRun(seed, load), catalogLeaseCounts: counts });
+    await runSimulation(scenario);
+    return { ...counts, ...load.tally, merges: scenario.tally.merges };
+  },
+  (runs) => {
+    const rare = isLong ? (["lost", "definitions", "indexChecks", "merges"] as const) : [];
+    for (const name of ["acquired", "returned", "expired", "generationsShown", ...rare] as const)
+      expect(
+        sumOf(runs, (counts) => counts[name]),
+        name,
+      ).toBeGreaterThan(0);
+  },
+);
 
 test("a paused node delays DDL by one lease, and its writer cannot commit afterwards", pausedWriter);
 
 test("without faults no transaction fails, and every lease is returned", async () => {
   const counts = { acquired: 0, returned: 0, lost: 0, expired: 0 };
   await runSimulation(
-    keyspaceScenario(firstSeed, {
-      ...catalogRun(firstSeed, catalogLoad(true)),
+    keyspaceScenario(1, {
+      ...catalogRun(1, catalogLoad(true)),
       tuning: {
         commitForm: "staged",
         controller: { splitBytes: 2 ** 20, splitRequestsPerSecond: 1e9, oracleWorkPerSecond: 0 },
@@ -77,7 +70,7 @@ test("without faults no transaction fails, and every lease is returned", async (
 test.each(["raft", "paxos"] as const)(
   "no client sees or commits the rows of a deposed leader, %s",
   async (consensus) => {
-    await runSimulation(keyspaceScenario(firstSeed, deposedLeader(consensus, "leased")));
+    await runSimulation(keyspaceScenario(1, deposedLeader(consensus, "leased")));
   },
 );
 

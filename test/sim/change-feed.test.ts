@@ -1,15 +1,13 @@
 /**
  * A change feed on whole nodes under random faults, splits, merges and moves. Writers run small and large transactions
  * and DDL. The slot is created while they run. A consumer copies the table at the slot's snapshot, applies the feed
- * through any node, and sometimes restarts. To run one seed again:
- * `ALTHING_KEYSPACE_SEED=7 ALTHING_KEYSPACE_SEEDS=1 npx vitest run test/sim/change-feed.test.ts`.
+ * through any node, and sometimes restarts.
  */
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { ChangeLogs } from "../../src/database/changes/change-logs.ts";
 import { defaultLink } from "../../src/sim/network/topology.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
-import { isLong } from "../../src/sim/testing/engines.ts";
 import type { SqlSession } from "../../src/sql/contract/sql-session.ts";
 import { FeedReplica } from "../../src/sql/feed/testing/feed-replica.ts";
 import { hasState, SqlError } from "../../src/sql/sql-error.ts";
@@ -17,10 +15,9 @@ import { defaultBatchSizes } from "../../src/sql/storage/batch-sizes.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import type { Client, End, Load } from "./lib/keyspace-loads.ts";
 import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { testSeeds } from "./lib/seeds.ts";
 import { inSession, rowsOf } from "./lib/sql-load.ts";
 
-const firstSeed = Number(process.env["ALTHING_KEYSPACE_SEED"] ?? 1);
-const seeds = Number(process.env["ALTHING_KEYSPACE_SEEDS"] ?? (isLong ? 100 : 1));
 const ACCOUNTS = 12;
 const changePages = { rows: 4, bytes: 2_000 };
 
@@ -139,9 +136,10 @@ function feedLoad(): Load & { readonly replica: FeedReplica } {
   };
 }
 
-test("under faults, a replica of the feed equals the table", async () => {
-  let transactions = 0;
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+testSeeds(
+  "under faults, a replica of the feed equals the table",
+  { usual: 1, long: 100 },
+  async (seed) => {
     const load = feedLoad();
     const sizes = {
       changePages,
@@ -150,7 +148,7 @@ test("under faults, a replica of the feed equals the table", async () => {
     };
     const options = { ...shapeOf(seed), ...sizes, network: { link: defaultLink }, durationMs: 6_000, clients: 3 };
     await runSimulation(keyspaceScenario(seed, { ...options, loads: [load], commitsMin: 80 }));
-    transactions += load.replica.transactions;
-  }
-  expect(transactions).toBeGreaterThan(0);
-});
+    return load.replica.transactions;
+  },
+  (transactions) => expect(Math.max(...transactions)).toBeGreaterThan(0),
+);

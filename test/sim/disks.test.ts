@@ -9,10 +9,9 @@ import { drawFaults, type Fault } from "../../src/sim/faults/faults.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { type FilesNode, type FilesRunOptions, filesScenario, startNode } from "./lib/files-scenario.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
-const firstSeed = Number(process.env["ALTHING_DISKS_SEED"] ?? 1);
 const isLong = process.env["ALTHING_LONG"] === "1";
-const seeds = Number(process.env["ALTHING_DISKS_SEEDS"] ?? (isLong ? 200 : 2));
 const DURATION_MS = 3_000;
 
 interface Run {
@@ -55,29 +54,26 @@ async function run(seed: number, { disks, faults = [], disturb }: Run) {
   return result;
 }
 
-test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
-  "disks fail, return and are replaced at random, seed %i",
-  async (seed) => {
-    const prng = new Prng(seed);
-    const disks = [0, 1, 2, 3].map((at) => new FaultyDirectory(`disk-${at}`));
-    const plan = { meanGapMs: 1_200, electionMs: 1_000, directories: [], rotPrefix: "", swarm: false };
-    const kinds = ["crash", "partition", "slow-disk"] as const;
-    const faults = seed % 2 === 1 ? [] : drawFaults(prng, { ...plan, nodes: 3, durationMs: DURATION_MS, kinds });
-    const disturb = async (client: SimClient<FilesNode>): Promise<void> => {
-      const one = async (disk: FaultyDirectory, at: number): Promise<void> => {
-        await client.sleep(prng.between(500, 2_000));
-        disk.fault = diskFaults[at];
-        await client.sleep(prng.between(300, 900));
-        const fate = prng.pick(["stays", "returns", "is replaced"]);
-        if (fate === "returns") disk.fault = undefined;
-        if (fate === "is replaced") disk.replace();
-      };
-      await Promise.all(disks.map(one));
+testSeeds("disks fail, return and are replaced at random", { usual: 2, long: 200 }, async (seed) => {
+  const prng = new Prng(seed);
+  const disks = [0, 1, 2, 3].map((at) => new FaultyDirectory(`disk-${at}`));
+  const plan = { meanGapMs: 1_200, electionMs: 1_000, directories: [], rotPrefix: "", swarm: false };
+  const kinds = ["crash", "partition", "slow-disk"] as const;
+  const faults = seed % 2 === 1 ? [] : drawFaults(prng, { ...plan, nodes: 3, durationMs: DURATION_MS, kinds });
+  const disturb = async (client: SimClient<FilesNode>): Promise<void> => {
+    const one = async (disk: FaultyDirectory, at: number): Promise<void> => {
+      await client.sleep(prng.between(500, 2_000));
+      disk.fault = diskFaults[at];
+      await client.sleep(prng.between(300, 900));
+      const fate = prng.pick(["stays", "returns", "is replaced"]);
+      if (fate === "returns") disk.fault = undefined;
+      if (fate === "is replaced") disk.replace();
     };
-    const { starts, lost } = await run(seed, { disks, faults, disturb });
-    if (faults.length === 0) expect([starts, lost.length > 1]).toEqual([1, true]);
-  },
-);
+    await Promise.all(disks.map(one));
+  };
+  const { starts, lost } = await run(seed, { disks, faults, disturb });
+  if (faults.length === 0) expect([starts, lost.length > 1]).toEqual([1, true]);
+});
 
 /** A put that starts a segment and seals the previous one makes ten changes. */
 const WRITES = 10;

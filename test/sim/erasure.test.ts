@@ -1,7 +1,6 @@
 /**
  * Erasure coding on whole nodes. `lib/erasure-cluster.ts` checks all the time that no blob has less redundancy than
- * promised. ALTHING_LONG=1 kills each node at each write to its blobs, and runs more seeds (ALTHING_FILES_SEED,
- * ALTHING_FILES_SEEDS).
+ * promised. ALTHING_LONG=1 kills each node at each write to its blobs, and runs more seeds.
  */
 import { expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
@@ -13,10 +12,9 @@ import { InodePaths } from "../../src/fs/testing/inode-paths.ts";
 import { RandomRequests } from "../../src/fs/testing/random-requests.ts";
 import { drawFaults, type Fault, type FaultKind } from "../../src/sim/faults/faults.ts";
 import { BLOB_BYTES, BUCKET, ErasureCluster, type ErasureRun } from "./lib/erasure-cluster.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
-const firstSeed = Number(process.env["ALTHING_FILES_SEED"] ?? 1);
-const seeds = Number(process.env["ALTHING_FILES_SEEDS"] ?? (isLong ? 100 : 1));
 
 const small = { dataShards: 2, parityShards: 1 };
 const wide = { dataShards: 2, parityShards: 2 };
@@ -207,8 +205,9 @@ test("an encrypted file with holes and slices is encoded, and the shards of over
 
 const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "severance", "reset", "kill-at-write", "slow-disk"];
 
-test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
-  "blobs follow policies and members under faults, and their space returns, seed %i",
+testSeeds(
+  "blobs follow policies and members under faults, and their space returns",
+  { usual: 1, long: 100 },
   async (seed) => {
     const prng = new Prng(seed);
     const [nodes, durationMs] = [5, 8_000];

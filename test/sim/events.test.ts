@@ -1,17 +1,14 @@
 /**
  * Rows, files and their events on whole nodes under faults. `lib/events-scenario.ts` says what must hold.
- * To run other seeds: `ALTHING_EVENTS_SEED=9 ALTHING_EVENTS_SEEDS=1 npx vitest run test/sim/events.test.ts`.
  */
-import { beforeAll, test } from "vitest";
+import { beforeAll } from "vitest";
 import { Prng } from "../../src/base/prng.ts";
 import { drawFaults, type Fault, type FaultKind } from "../../src/sim/faults/faults.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
-import { isLong } from "../../src/sim/testing/engines.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { eventsScenario } from "./lib/events-scenario.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
-const firstSeed = Number(process.env["ALTHING_EVENTS_SEED"] ?? 1);
-const seeds = Number(process.env["ALTHING_EVENTS_SEEDS"] ?? (isLong ? 200 : 2));
 const DURATION_MS = 5_000;
 const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "clog", "reset", "slow-disk", "kill-at-write"];
 
@@ -32,8 +29,9 @@ function faultsOf(seed: number): readonly Fault[] {
   return [...drawn, ...kills].sort((a, b) => a.atMs - b.atMs);
 }
 
-test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
-  "event-run/exactly-once, event-run/key-order, webhook/in-order: commits, files and runs agree, seed %i",
+testSeeds(
+  "event-run/exactly-once, event-run/key-order, webhook/in-order: commits, files and runs agree",
+  { usual: 2, long: 200 },
   async (seed) => {
     await runSimulation(eventsScenario(seed, faultsOf(seed), DURATION_MS));
   },

@@ -26,9 +26,7 @@ import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { type FilesNode, startNode } from "./lib/files-scenario.ts";
-
-const firstSeed = Number(process.env["ALTHING_FILES_SEED"] ?? 1);
-const seeds = Number(process.env["ALTHING_FILES_SEEDS"] ?? (process.env["ALTHING_LONG"] === "1" ? 200 : 2));
+import { testSeeds } from "./lib/seeds.ts";
 
 const bucket = "bucket";
 const NODES = 3;
@@ -113,86 +111,83 @@ function createLog(link: Link): Promise<InodeRef> {
   });
 }
 
-test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
-  "appends under a lock are exclusive, fenced and applied once, seed %i",
-  async (seed) => {
-    const plan = { meanGapMs: 900, electionMs: 1_000, directories: [], nodes: NODES, durationMs: DURATION_MS, kinds };
-    const faults = drawFaults(new Prng(seed), { ...plan, rotPrefix: "blobs/", swarm: false });
-    const range = { kind: seed % 2 === 0 ? "flock" : "posix", owner: "1", from: 0 } as const;
-    const lock: FileLock = { ...range, type: "write", pid: 1 };
-    const acknowledged: string[] = [];
-    let [working, suspended, fenced] = [CLIENTS, 0, 0];
+testSeeds("appends under a lock are exclusive, fenced and applied once", { usual: 2, long: 200 }, async (seed) => {
+  const plan = { meanGapMs: 900, electionMs: 1_000, directories: [], nodes: NODES, durationMs: DURATION_MS, kinds };
+  const faults = drawFaults(new Prng(seed), { ...plan, rotPrefix: "blobs/", swarm: false });
+  const range = { kind: seed % 2 === 0 ? "flock" : "posix", owner: "1", from: 0 } as const;
+  const lock: FileLock = { ...range, type: "write", pid: 1 };
+  const acknowledged: string[] = [];
+  let [working, suspended, fenced] = [CLIENTS, 0, 0];
 
-    const client = async (c: SimClient<FilesNode>): Promise<void> => {
-      const link = new Link(c);
-      const file = await createLog(link);
-      const sessions = new ClientSessions({ service: link, bucket, client: `client ${c.number}`, clock: clockOf(c) });
-      const isOpen = ({ id }: ClientSession): Promise<boolean> =>
-        new Link(c).send(async ({ files }) => (await files.inodes.sessions.list()).some((open) => open.id === id));
-      const append = async (session: ClientSession, round: number): Promise<void> => {
-        await session.lock(file, lock, { wait: true });
-        const { size } = (await link.call("getattr", { bucket, file })).attributes;
-        if (round >= 2 && suspended < 2) {
-          suspended++;
-          link.isSuspended = true;
-          while (await isOpen(session)) await c.sleep(500);
-          await c.sleep(c.random.below(1_000)); // another client may take the lock meanwhile
-          link.isSuspended = false;
-          // Directly, because the session may know of its loss by now.
-          const late = { bucket, session: session.id, slot: 1, sequence: 1e6, file, size: 0 };
-          const error = await link.call("setattr", late).catch((failure: unknown) => failure);
-          assert(isSessionEnded(error), "replay/fenced: a client that has lost its session cannot write", { error });
-          fenced++;
-        }
-        const record = `${size} ${c.number} ${round}`.padEnd(RECORD_BYTES);
-        await session.write({ file, ranges: [{ offset: "end", byteCount: RECORD_BYTES }] }, utf8(record)).then(
-          () => acknowledged.push(record),
-          (error: unknown) => {
-            if (!hasCode(error, "TIMEOUT")) throw error;
-          },
-        );
-        await session.change("unlock", { file, lock: range });
-        c.progress();
-      };
-      for (let round = 0; !c.stopping || round < ROUNDS_MIN; round++) {
-        await append(await sessions.current(), round).catch((error: unknown) => {
-          if (!isSessionEnded(error)) throw error;
-        });
-        await c.sleep(c.random.below(300));
+  const client = async (c: SimClient<FilesNode>): Promise<void> => {
+    const link = new Link(c);
+    const file = await createLog(link);
+    const sessions = new ClientSessions({ service: link, bucket, client: `client ${c.number}`, clock: clockOf(c) });
+    const isOpen = ({ id }: ClientSession): Promise<boolean> =>
+      new Link(c).send(async ({ files }) => (await files.inodes.sessions.list()).some((open) => open.id === id));
+    const append = async (session: ClientSession, round: number): Promise<void> => {
+      await session.lock(file, lock, { wait: true });
+      const { size } = (await link.call("getattr", { bucket, file })).attributes;
+      if (round >= 2 && suspended < 2) {
+        suspended++;
+        link.isSuspended = true;
+        while (await isOpen(session)) await c.sleep(500);
+        await c.sleep(c.random.below(1_000)); // another client may take the lock meanwhile
+        link.isSuspended = false;
+        // Directly, because the session may know of its loss by now.
+        const late = { bucket, session: session.id, slot: 1, sequence: 1e6, file, size: 0 };
+        const error = await link.call("setattr", late).catch((failure: unknown) => failure);
+        assert(isSessionEnded(error), "replay/fenced: a client that has lost its session cannot write", { error });
+        fenced++;
       }
-      await sessions.close();
-      if (--working > 0) return;
-
-      const log = await link.send(async ({ files }) => {
-        let text = "";
-        for await (const bytes of (await files.inodes.read({ bucket, file, from: 0, to: 1e9 })).bytes)
-          text += fromUtf8(bytes);
-        return text;
-      });
-      const records = log.match(/.{16}/g) ?? [];
-      expect(records.map((record) => Number.parseInt(record, 10))).toEqual(records.map((_, i) => i * RECORD_BYTES));
-      expect(records).toEqual(expect.arrayContaining(acknowledged));
-      // session-table/everything-freed. A retry of `open-session` may have left a session, which expires.
-      const countRows = async ({ database, files }: FilesNode): Promise<number> => {
-        files.inodes.sessions.watch();
-        return (await collected(database.scan({ prefix: ["fs", "client"] }))).length;
-      };
-      while ((await link.send(countRows)) > 0) await c.sleep(1_000);
+      const record = `${size} ${c.number} ${round}`.padEnd(RECORD_BYTES);
+      await session.write({ file, ranges: [{ offset: "end", byteCount: RECORD_BYTES }] }, utf8(record)).then(
+        () => acknowledged.push(record),
+        (error: unknown) => {
+          if (!hasCode(error, "TIMEOUT")) throw error;
+        },
+      );
+      await session.change("unlock", { file, lock: range });
+      c.progress();
     };
+    for (let round = 0; !c.stopping || round < ROUNDS_MIN; round++) {
+      await append(await sessions.current(), round).catch((error: unknown) => {
+        if (!isSessionEnded(error)) throw error;
+      });
+      await c.sleep(c.random.below(300));
+    }
+    await sessions.close();
+    if (--working > 0) return;
 
-    const tuning = { sessions: { ttlMs: TTL_MS, heartbeatMs: 500 } };
-    await runSimulation<FilesNode>({
-      ...{ seed, nodes: NODES, durationMs: DURATION_MS, clients: CLIENTS, client, faults, host: nodeSimHost },
-      factory: { start: (ports, id) => startNode(ports, id, NODES, { consensus: "raft" }, tuning) },
-      isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
-      healWithinMs: 120_000,
-      clientsEndWithinMs: 180_000,
+    const log = await link.send(async ({ files }) => {
+      let text = "";
+      for await (const bytes of (await files.inodes.read({ bucket, file, from: 0, to: 1e9 })).bytes)
+        text += fromUtf8(bytes);
+      return text;
     });
-    expect(fenced).toBe(suspended);
-    expect(fenced).toBeGreaterThan(0);
-    expect(acknowledged.length).toBeGreaterThan(2);
-  },
-);
+    const records = log.match(/.{16}/g) ?? [];
+    expect(records.map((record) => Number.parseInt(record, 10))).toEqual(records.map((_, i) => i * RECORD_BYTES));
+    expect(records).toEqual(expect.arrayContaining(acknowledged));
+    // session-table/everything-freed. A retry of `open-session` may have left a session, which expires.
+    const countRows = async ({ database, files }: FilesNode): Promise<number> => {
+      files.inodes.sessions.watch();
+      return (await collected(database.scan({ prefix: ["fs", "client"] }))).length;
+    };
+    while ((await link.send(countRows)) > 0) await c.sleep(1_000);
+  };
+
+  const tuning = { sessions: { ttlMs: TTL_MS, heartbeatMs: 500 } };
+  await runSimulation<FilesNode>({
+    ...{ seed, nodes: NODES, durationMs: DURATION_MS, clients: CLIENTS, client, faults, host: nodeSimHost },
+    factory: { start: (ports, id) => startNode(ports, id, NODES, { consensus: "raft" }, tuning) },
+    isReady: (running) => running.some(({ node }) => node.group.isReadyLeader),
+    healWithinMs: 120_000,
+    clientsEndWithinMs: 180_000,
+  });
+  expect(fenced).toBe(suspended);
+  expect(fenced).toBeGreaterThan(0);
+  expect(acknowledged.length).toBeGreaterThan(2);
+});
 
 test("on a full disk a client opens a session, locks and deletes, and cannot add anything", async () => {
   const FULL_AT_MS = 3_000;

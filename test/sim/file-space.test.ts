@@ -5,7 +5,7 @@
  * everything is deleted.
  */
 import { crc32 } from "node:zlib";
-import { expect, test } from "vitest";
+import { expect } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { hasCode } from "../../src/base/errors.ts";
 import { Prng } from "../../src/base/prng.ts";
@@ -21,9 +21,7 @@ import { runSimulation } from "../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { INDEX_PARTS } from "../../src/storage/blobs/blob-index.ts";
 import { type FilesNode, startNode } from "./lib/files-scenario.ts";
-
-const firstSeed = Number(process.env["ALTHING_FILES_SEED"] ?? 1);
-const seeds = Number(process.env["ALTHING_FILES_SEEDS"] ?? (process.env["ALTHING_LONG"] === "1" ? 200 : 4));
+import { testSeeds } from "./lib/seeds.ts";
 
 const BUCKET = "bucket";
 const NODES = 3;
@@ -90,8 +88,9 @@ async function until(
   }
 }
 
-test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
-  "disk use returns to the live bytes, seed %i",
+testSeeds(
+  "disk use returns to the live bytes",
+  { usual: 4, long: 200 },
   async (seed) => {
     const prng = new Prng(seed);
     const plan = { meanGapMs: 600, electionMs: 1_000, directories: [], nodes: NODES, durationMs: DURATION_MS, kinds };
@@ -136,6 +135,7 @@ test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
       healWithinMs: 120_000,
       clientsEndWithinMs: END_WITHIN_MS,
     });
-    expect(requests.succeeded.size).toBeGreaterThan(5);
+    return requests.succeeded.size;
   },
+  (counts) => expect(Math.min(...counts)).toBeGreaterThan(5),
 );

@@ -5,10 +5,9 @@ import { drawFaults, type Fault, type FaultKind } from "../../src/sim/faults/fau
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { Gateway } from "../../src/txn/gateway/gateway.ts";
 import { claimsAlone, type FilesRunOptions, filesScenario } from "./lib/files-scenario.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
-const firstSeed = Number(process.env["ALTHING_FILES_SEED"] ?? 1);
 const isLong = process.env["ALTHING_LONG"] === "1";
-const seeds = Number(process.env["ALTHING_FILES_SEEDS"] ?? (isLong ? 500 : 2));
 
 const kinds: readonly FaultKind[] = [
   "crash",
@@ -106,22 +105,21 @@ describe("uploads that guess what they read", () => {
     expect(guesses.right).toBeGreaterThan(guesses.refused);
   });
 
-  test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
-    "stay linearizable under faults, seed %i",
-    async (seed) => {
-      await runSimulation(filesScenario(seed, { ...claimsAlone, ...optionsOf(seed), clients: 1 }));
-    },
-  );
+  testSeeds("stay linearizable under faults", { usual: 2, long: 500 }, async (seed) => {
+    await runSimulation(filesScenario(seed, { ...claimsAlone, ...optionsOf(seed), clients: 1 }));
+  });
 });
 
 describe("files under faults", () => {
-  test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
-    "no acknowledged byte is lost, seed %i",
+  testSeeds(
+    "no acknowledged byte is lost",
+    { usual: 2, long: 500 },
     async (seed) => {
       const scenario = filesScenario(seed, optionsOf(seed));
       await runSimulation(scenario);
-      expect(scenario.tally.stored).toBeGreaterThan(0);
+      return scenario.tally.stored;
     },
+    (counts) => expect(Math.min(...counts)).toBeGreaterThan(0),
   );
 
   /** One client stores a file of several blobs, appends and renames a folder. The seed is the first one that does all three. */

@@ -14,12 +14,12 @@ import { verdictText } from "../../src/sim/checkers/txn-verdict.ts";
 import { defaultLink } from "../../src/sim/network/topology.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
-import { isLong } from "../../src/sim/testing/engines.ts";
 import type { SqlSession } from "../../src/sql/contract/sql-session.ts";
 import type { TransactionOutcome, TransactionService } from "../../src/txn/transaction-service.ts";
 import type { End, Load } from "./lib/keyspace-loads.ts";
 import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { roundTrips, splitAndGather, steadyNetwork, story } from "./lib/read-stories.ts";
+import { sumOf, testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf } from "./lib/sql-load.ts";
 
 type Client = SimClient<KeyspaceNode>;
@@ -125,18 +125,19 @@ function staleLists(): Load & { readonly reads: readonly unknown[] } {
   };
 }
 
-test("stale snapshots are serializable, exact and bounded in age under faults", async () => {
-  let local = 0;
-  for (let seed = 1; seed <= (isLong ? 200 : 6); seed++) {
+testSeeds(
+  "stale snapshots are serializable, exact and bounded in age under faults",
+  { usual: 6, long: 200 },
+  async (seed) => {
     const load = staleLists();
     const operations = ["split", "split", "move", "merge", "gather"] as const;
     await runSimulation(
       keyspaceScenario(seed, { ...shapeOf(seed), loads: [load], clients: 9, durationMs: 4_000, operations }),
     );
-    local += load.reads.length;
-  }
-  expect(local).toBeGreaterThan(500);
-});
+    return load.reads.length;
+  },
+  (reads) => expect(sumOf(reads, Number)).toBeGreaterThan(500),
+);
 
 test("a replica that lags or a commit in flight does not change a stale snapshot", async () => {
   const load = staleLists();

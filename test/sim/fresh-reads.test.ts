@@ -5,9 +5,9 @@
 import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
-import { isLong } from "../../src/sim/testing/engines.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { ONE_WAY_MS, roundTrips, splitAndGather, steadyNetwork, story } from "./lib/read-stories.ts";
+import { sumOf, testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf } from "./lib/sql-load.ts";
 
 const ORACLE = 1;
@@ -157,12 +157,10 @@ test("a lease delays the failover after a crash by little more than its length (
 });
 
 describe("under faults, with the leaders at the oracle", () => {
-  const seeds = Array.from({ length: isLong ? 200 : 6 }, (_, i) => i + 1);
-
-  test("reads with and without a transaction are strictly serializable", async () => {
-    let served = 0;
-    let readsOnce = 0;
-    for (const seed of seeds) {
+  testSeeds(
+    "reads with and without a transaction are strictly serializable",
+    { usual: 6, long: 200 },
+    async (seed) => {
       const shape = shapeOf(seed);
       const scenario = keyspaceScenario(seed, {
         ...shape,
@@ -182,10 +180,11 @@ describe("under faults, with the leaders at the oracle", () => {
         return node;
       };
       await runSimulation({ ...scenario, factory: { ...scenario.factory, start } });
-      for (const { fresh } of counts) served += fresh.served;
-      readsOnce += scenario.tally.readsNow;
-    }
-    expect(served).toBeGreaterThan(200);
-    expect(readsOnce).toBeGreaterThan(20);
-  });
+      return { served: sumOf(counts, ({ fresh }) => fresh.served), readsOnce: scenario.tally.readsNow };
+    },
+    (runs) => {
+      expect(sumOf(runs, ({ served }) => served)).toBeGreaterThan(200);
+      expect(sumOf(runs, ({ readsOnce }) => readsOnce)).toBeGreaterThan(20);
+    },
+  );
 });

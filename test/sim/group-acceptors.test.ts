@@ -6,12 +6,11 @@
 import { expect, test } from "vitest";
 import type { LogIndex } from "../../src/base/ids.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
-import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
+import { runSimulation } from "../../src/sim/simulate.ts";
 import { type GroupNode, type GroupScenarioOptions, groupScenario } from "../../src/sim/testing/group-scenario.ts";
+import { sumOf, testSeeds } from "./lib/seeds.ts";
 
-/** `ACCEPTOR_SEEDS=from:count npx vitest run test/sim/group-acceptors.test.ts` runs other or more seeds. */
-const [from = 1, count = 3] = (process.env["ACCEPTOR_SEEDS"] ?? "").split(":").filter(Boolean).map(Number);
-const TIMEOUT_MS = 30_000 + count * 8_000;
+const seeds = { usual: 3 };
 
 const restless: GroupScenarioOptions["faults"] = {
   kinds: ["crash", "kill-at-write", "partition", "pause", "reset", "clog", "slow-disk"],
@@ -27,16 +26,6 @@ const lostDisks: GroupScenarioOptions["faults"] = {
   electionMs: 1_000,
 };
 
-async function runSeed(scenario: Scenario<GroupNode>): Promise<Awaited<ReturnType<typeof runSimulation>>> {
-  try {
-    return await runSimulation(scenario);
-  } catch (cause) {
-    throw new Error(`Cannot pass seed ${scenario.seed}: ${cause instanceof Error ? cause.message : String(cause)}`, {
-      cause,
-    });
-  }
-}
-
 const groups = [
   { nodes: 3, acceptors: [3] },
   { nodes: 5, acceptors: [4, 5] },
@@ -46,12 +35,12 @@ const groups = [
 const schedules = { restless, everything, lostDisks };
 
 for (const [name, faults] of Object.entries(schedules)) {
-  test.each(groups)(
-    `$nodes nodes with the acceptors $acceptors lose nothing: ${name}`,
-    async ({ nodes, acceptors }) => {
-      let acknowledged = 0;
-      let moved = 0;
-      for (let seed = from; seed < from + count; seed++) {
+  for (const { nodes, acceptors } of groups) {
+    testSeeds(
+      `${nodes} nodes with the acceptors ${acceptors.join(" and ")} lose nothing: ${name}`,
+      seeds,
+      async (seed) => {
+        let moved = 0;
         const scenario = groupScenario(seed, {
           nodes,
           consensus: "paxos",
@@ -71,45 +60,46 @@ for (const [name, faults] of Object.entries(schedules)) {
             }
           },
         });
-        await runSeed(scenario);
-        acknowledged += scenario.acknowledged.length;
-      }
-      expect(acknowledged).toBeGreaterThan(20 * count);
-      expect(moved, "logs were shortened").toBeGreaterThan(count);
-    },
-    TIMEOUT_MS,
-  );
+        await runSimulation(scenario);
+        return { acknowledged: scenario.acknowledged.length, moved };
+      },
+      (runs) => {
+        expect(sumOf(runs, ({ acknowledged }) => acknowledged)).toBeGreaterThan(20 * runs.length);
+        expect(
+          sumOf(runs, ({ moved }) => moved),
+          "logs were shortened",
+        ).toBeGreaterThan(runs.length);
+      },
+    );
+  }
 }
 
-test(
-  "an acceptor keeps less of the log than the others, and no state",
-  async () => {
-    const firsts: (readonly [id: number, first: LogIndex, commit: LogIndex])[] = [];
-    const scenario = groupScenario(5, {
-      nodes: 3,
-      consensus: "paxos",
-      durationMs: 6_000,
-      faults: { kinds: [] },
-      paddingBytes: 512,
-      settings: { acceptors: [3] },
-      check: async (run) => {
-        for (const { group } of run.nodes) {
-          const { first, commit } = group.status();
-          firsts.push([group.nodeId, first, commit]);
-        }
-      },
-    });
-    await runSeed(scenario);
-    const [, acceptorFirst = 0, commit = 0] = firsts.find(([id]) => id === 3) ?? [];
-    expect(commit).toBeGreaterThan(50);
-    expect(commit - acceptorFirst, "entries kept").toBeLessThan(20);
-  },
-  TIMEOUT_MS,
-);
+test("an acceptor keeps less of the log than the others, and no state", async () => {
+  const firsts: (readonly [id: number, first: LogIndex, commit: LogIndex])[] = [];
+  const scenario = groupScenario(5, {
+    nodes: 3,
+    consensus: "paxos",
+    durationMs: 6_000,
+    faults: { kinds: [] },
+    paddingBytes: 512,
+    settings: { acceptors: [3] },
+    check: async (run) => {
+      for (const { group } of run.nodes) {
+        const { first, commit } = group.status();
+        firsts.push([group.nodeId, first, commit]);
+      }
+    },
+  });
+  await runSimulation(scenario);
+  const [, acceptorFirst = 0, commit = 0] = firsts.find(([id]) => id === 3) ?? [];
+  expect(commit).toBeGreaterThan(50);
+  expect(commit - acceptorFirst, "entries kept").toBeLessThan(20);
+});
 
-test(
+testSeeds(
   "acceptors join and leave while the group serves; they reject clients, and name a node that can serve",
-  async () => {
+  seeds,
+  async (seed) => {
     let joined = 0;
     let refusals = 0;
     const operator = async (c: SimClient<GroupNode>): Promise<void> => {
@@ -148,21 +138,21 @@ test(
         if (read.value.includes("is an acceptor and holds no state; send")) refusals++;
       }
     };
-    for (let seed = from; seed < from + count; seed++) {
-      await runSeed(
-        groupScenario(seed, {
-          nodes: 4,
-          founders: 3,
-          consensus: "paxos",
-          durationMs: 8_000,
-          faults: { ...restless, meanGapMs: 1_500 },
-          settings: { acceptors: [4] },
-          operator,
-        }),
-      );
-    }
-    expect(joined).toBeGreaterThan(count * 3);
-    expect(refusals).toBeGreaterThan(count);
+    await runSimulation(
+      groupScenario(seed, {
+        nodes: 4,
+        founders: 3,
+        consensus: "paxos",
+        durationMs: 8_000,
+        faults: { ...restless, meanGapMs: 1_500 },
+        settings: { acceptors: [4] },
+        operator,
+      }),
+    );
+    return { joined, refusals };
   },
-  TIMEOUT_MS,
+  (runs) => {
+    expect(sumOf(runs, ({ joined }) => joined)).toBeGreaterThan(runs.length * 3);
+    expect(sumOf(runs, ({ refusals }) => refusals)).toBeGreaterThan(runs.length);
+  },
 );

@@ -8,7 +8,7 @@ import { consensusEngines } from "../../src/config/node-config.ts";
 import { formatQuorums, parseQuorums } from "../../src/consensus/quorum/spec-text.ts";
 import type { GroupHandle } from "../../src/group/handle.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
-import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
+import { runSimulation } from "../../src/sim/simulate.ts";
 import {
   configOf,
   type GroupNode,
@@ -16,10 +16,9 @@ import {
   groupScenario,
   startGroupNode,
 } from "../../src/sim/testing/group-scenario.ts";
+import { sumOf, testSeeds } from "./lib/seeds.ts";
 
-/** `QUORUM_SEEDS=from:count npx vitest run test/sim/group-quorums.test.ts` runs other or more seeds. */
-const [from = 1, count = 3] = (process.env["QUORUM_SEEDS"] ?? "").split(":").filter(Boolean).map(Number);
-const TIMEOUT_MS = 30_000 + count * 5_000;
+const seeds = { usual: 3 };
 
 const restless: GroupScenarioOptions["faults"] = {
   kinds: ["crash", "kill-at-write", "partition", "pause", "reset", "clog", "slow-disk"],
@@ -40,21 +39,11 @@ const runs = [
   { nodes: 6, quorums: "zones:1/1,2/3,4/5,6", faults: restless },
 ] as const;
 
-async function runSeed(scenario: Scenario<GroupNode>): Promise<void> {
-  try {
-    await runSimulation(scenario);
-  } catch (cause) {
-    throw new Error(`Cannot pass seed ${scenario.seed}: ${cause instanceof Error ? cause.message : String(cause)}`, {
-      cause,
-    });
-  }
-}
-
-test.each(runs)(
-  "$nodes nodes with $quorums lose nothing under faults",
-  async ({ nodes, quorums, faults }) => {
-    let acknowledged = 0;
-    for (let seed = from; seed < from + count; seed++) {
+for (const { nodes, quorums, faults } of runs) {
+  testSeeds(
+    `${nodes} nodes with ${quorums} lose nothing under faults`,
+    seeds,
+    async (seed) => {
       const scenario = groupScenario(seed, {
         nodes,
         consensus: "paxos",
@@ -70,17 +59,17 @@ test.each(runs)(
           }
         },
       });
-      await runSeed(scenario);
-      acknowledged += scenario.acknowledged.length;
-    }
-    expect(acknowledged).toBeGreaterThan(100);
-  },
-  TIMEOUT_MS,
-);
+      await runSimulation(scenario);
+      return scenario.acknowledged.length;
+    },
+    (acknowledged) => expect(sumOf(acknowledged, Number)).toBeGreaterThan(100),
+  );
+}
 
-test(
+testSeeds(
   "quorums change during load and faults, and all nodes end with the same ones",
-  async () => {
+  seeds,
+  async (seed) => {
     const choices = ["majority", "sizes:3,3", "sizes:4,2", "sizes:2,4", "weighted:4,3/1=2,2=1,3=1,4=1,5=1"];
     let changed = 0;
     let refused = 0;
@@ -119,24 +108,24 @@ test(
         await c.sleep(100);
       }
     };
-    for (let seed = from; seed < from + count; seed++) {
-      const scenario = groupScenario(seed, {
-        nodes: 5,
-        consensus: "paxos",
-        durationMs: 8_000,
-        faults: restless,
-        operator,
-        check: async (run) => {
-          const specs = new Set(run.nodes.map(({ group }) => JSON.stringify(group.status().configuration.quorums)));
-          expect(specs.size).toBe(1);
-        },
-      });
-      await runSeed(scenario);
-    }
-    expect(changed).toBeGreaterThan(10);
-    expect(refused).toBeGreaterThan(3);
+    const scenario = groupScenario(seed, {
+      nodes: 5,
+      consensus: "paxos",
+      durationMs: 8_000,
+      faults: restless,
+      operator,
+      check: async (run) => {
+        const specs = new Set(run.nodes.map(({ group }) => JSON.stringify(group.status().configuration.quorums)));
+        expect(specs.size).toBe(1);
+      },
+    });
+    await runSimulation(scenario);
+    return { changed, refused };
   },
-  TIMEOUT_MS,
+  (results) => {
+    expect(sumOf(results, ({ changed }) => changed)).toBeGreaterThan(10);
+    expect(sumOf(results, ({ refused }) => refused)).toBeGreaterThan(3);
+  },
 );
 
 test("an initial member with other quorums keeps a new cluster from starting, and the status says why", async () => {

@@ -1,7 +1,6 @@
 /**
- * A fixed set of seeds of the group scenario with all faults at once, in each variant, and the runs that failed in the
- * past. To repeat a run: `GROUP_RUN=storm:3:291:20000:raft npx vitest run test/sim/group-seeds.test.ts` (variant,
- * nodes, seed, milliseconds, engine).
+ * The group scenario with all faults at once: a fixed set of seeds in each variant, the runs that failed in the past,
+ * and any other seed on both engines.
  */
 
 import { expect, test } from "vitest";
@@ -9,7 +8,8 @@ import { type ConsensusEngine, consensusEngines } from "../../src/config/node-co
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
 import { groupScenario } from "../../src/sim/testing/group-scenario.ts";
-import { furtherVariants, type GroupVariant, groupVariants, variantOptions } from "./lib/group-variants.ts";
+import { type GroupVariant, groupVariants, variantOptions } from "./lib/group-variants.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
 interface Run {
   readonly variant: GroupVariant;
@@ -19,13 +19,11 @@ interface Run {
   readonly consensus: ConsensusEngine;
 }
 
-const variants = [...groupVariants, ...furtherVariants] as const;
-
 const seedsOfEach = isLong ? 4 : 1;
 
 const fixed: readonly Omit<Run, "consensus">[] = [
   ...(isLong ? [1, 3, 5, 3] : [1, 3, 5]).flatMap((nodes, i) =>
-    variants.flatMap((variant, k) =>
+    groupVariants.flatMap((variant, k) =>
       Array.from({ length: seedsOfEach }, (_, n) => ({
         variant,
         nodes,
@@ -84,58 +82,35 @@ const found: readonly Run[] = [
   { variant: "storm", nodes: 3, seed: 6_459, durationMs: 20_000, consensus: "paxos" },
 ];
 
-function parse(text: string): Run {
-  const [name, ...rest] = text.split(":");
-  const engine = rest.splice(3)[0] ?? "raft";
-  const numbers = rest;
-  const [nodes = 0, seed = Number.NaN, durationMs = 20_000] = numbers.map(Number);
-  const variant = variants.find((v) => v === name);
-  const consensus = consensusEngines.find((e) => e === engine);
-  if (
-    variant === undefined ||
-    consensus === undefined ||
-    !(nodes > 0) ||
-    !Number.isSafeInteger(seed) ||
-    !(durationMs > 0)
-  ) {
-    throw new Error(`GROUP_RUN must be variant:nodes:seed:milliseconds:engine with one of ${variants.join(", ")}`);
-  }
-  return { variant, nodes, seed, durationMs, consensus };
-}
-
 async function run({ variant, nodes, seed, durationMs, consensus }: Run): Promise<ReadonlyMap<string, number>> {
   const scenario = groupScenario(seed, { ...variantOptions(variant), nodes, durationMs, consensus });
   try {
     return (await runSimulation(scenario)).trace.counts;
   } catch (cause) {
-    const replay = `GROUP_RUN=${variant}:${nodes}:${seed}:${durationMs}:${consensus} npx vitest run test/sim/group-seeds.test.ts`;
-    const what = cause instanceof Error ? cause.message : String(cause);
-    // The simulator names the replay command of its own standard run, which does not fit here. As a `cause` it would be
-    // printed too.
-    const told = what.replace(/Replay it with: .*/, `Replay it with: ${replay}`);
-    throw new Error(told.includes(replay) ? told : `${told}\nReplay it with: ${replay}`);
+    const what = (cause instanceof Error ? cause.message : String(cause)).replace(/\nReplay it with: .*/, "");
+    throw new Error(`${variant}, ${nodes} nodes, ${consensus}, seed ${seed}: ${what}`);
   }
 }
 
-const asked = process.env["GROUP_RUN"];
-if (asked === undefined) {
-  test.each(isLong ? found : [])("$variant:$nodes:$seed on $consensus stays fixed", async (one) => {
-    await run(one);
-  });
+test.each(isLong ? found : [])("$variant:$nodes:$seed on $consensus stays fixed", async (one) => {
+  await run(one);
+});
 
-  const clusters = consensusEngines.flatMap((consensus) => [1, 3, 5].map((nodes) => ({ consensus, nodes })));
-  test.each(clusters)("$nodes nodes on $consensus lose nothing under mixed faults", async ({ consensus, nodes }) => {
-    const totals = new Map<string, number>();
-    for (const one of fixed.filter((f) => f.nodes === nodes)) {
-      for (const [type, count] of await run({ ...one, consensus })) totals.set(type, (totals.get(type) ?? 0) + count);
-    }
-    // The rare paths must have been reached.
-    const rare = ["fault-crash", "fault-pause", "fault-full-disk", "sync-failed", "disk-stalled", "checkpoint"];
-    if (nodes > 1) rare.push("fault-partition", "fault-wipe", "log-damaged", "log-repaired", "snapshot-installed");
-    for (const type of rare) expect(totals.get(type) ?? 0, type).toBeGreaterThan(0);
-  });
-} else {
-  test(`${asked}`, async () => {
-    await run(parse(asked));
-  });
-}
+const clusters = consensusEngines.flatMap((consensus) => [1, 3, 5].map((nodes) => ({ consensus, nodes })));
+test.each(clusters)("$nodes nodes on $consensus lose nothing under mixed faults", async ({ consensus, nodes }) => {
+  const totals = new Map<string, number>();
+  for (const one of fixed.filter((f) => f.nodes === nodes)) {
+    for (const [type, count] of await run({ ...one, consensus })) totals.set(type, (totals.get(type) ?? 0) + count);
+  }
+  // The rare paths must have been reached.
+  const rare = ["fault-crash", "fault-pause", "fault-full-disk", "sync-failed", "disk-stalled", "checkpoint"];
+  if (nodes > 1) rare.push("fault-partition", "fault-wipe", "log-damaged", "log-repaired", "snapshot-installed");
+  for (const type of rare) expect(totals.get(type) ?? 0, type).toBeGreaterThan(0);
+});
+
+testSeeds("both engines lose nothing in the variant of a seed", { usual: 0, long: 100 }, async (seed) => {
+  const variant = groupVariants[seed % groupVariants.length] ?? "plain";
+  const round = Math.floor(seed / groupVariants.length);
+  const shape = { variant, nodes: round % 3 === 2 ? 5 : 3, durationMs: round % 4 === 3 ? 20_000 : 8_000 };
+  for (const consensus of consensusEngines) await run({ ...shape, seed, consensus });
+});

@@ -4,7 +4,7 @@
  * that of the model, and when it is cleared no blob is left on any disk.
  */
 import { crc32 } from "node:zlib";
-import { expect, test } from "vitest";
+import { expect } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { AlthingError, hasCode } from "../../src/base/errors.ts";
@@ -21,9 +21,7 @@ import { simKernels } from "../../src/sim/sim-kernels.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { type FilesNode, startNode } from "./lib/files-scenario.ts";
-
-const firstSeed = Number(process.env["ALTHING_INODES_SEED"] ?? 1);
-const seeds = Number(process.env["ALTHING_INODES_SEEDS"] ?? (process.env["ALTHING_LONG"] === "1" ? 100 : 2));
+import { testSeeds } from "./lib/seeds.ts";
 
 const BUCKET = "bucket";
 const NODES = 3;
@@ -103,8 +101,9 @@ async function leftOver({ database, files, objects }: FilesNode): Promise<string
   return isClean ? undefined : JSON.stringify({ problems, own, ...left });
 }
 
-test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
-  "inodes behave like a plain tree under faults, and their space returns, seed %i",
+testSeeds(
+  "inodes behave like a plain tree under faults, and their space returns",
+  { usual: 2, long: 100 },
   async (seed) => {
     const prng = new Prng(seed);
     const plan = { meanGapMs: 1_200, electionMs: 1_000, directories: [], nodes: NODES, durationMs: DURATION_MS, kinds };
@@ -140,6 +139,7 @@ test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
       healWithinMs: 120_000,
       clientsEndWithinMs: 300_000,
     });
-    expect(writes).toBeGreaterThan(3);
+    return writes;
   },
+  (counts) => expect(Math.min(...counts)).toBeGreaterThan(3),
 );

@@ -12,7 +12,7 @@ import type { Tuple } from "../../src/keyspace/tuple.ts";
 import { ignoreInvalidRow } from "../../src/mapreduce/cluster/job-store.ts";
 import { JobNodes } from "./lib/job-nodes.ts";
 
-const CASES = Number(process.env["JOB_GARBAGE_CASES"] ?? (process.env["ALTHING_LONG"] === "1" ? 10_000 : 3));
+const CASES = process.env["ALTHING_LONG"] === "1" ? 10_000 : 3;
 const SPACE = "althing job";
 const STEP_MS = 3;
 

@@ -1,6 +1,6 @@
 /**
  * Jobs of a cluster whose nodes die at every write of a master and of a worker, or stand still there for longer than their lease.
- * `ALTHING_LONG=1` tries 2,000 seeds. `JOB_SEEDS=from:count npx vitest run test/sim/jobs.test.ts -t job/attempt-limit` runs other or more seeds.
+ * `ALTHING_LONG=1` tries 2,000 seeds.
  */
 import { expect, it } from "vitest";
 import { AlthingError } from "../../src/base/errors.ts";
@@ -9,6 +9,7 @@ import { WorkStore } from "../../src/mapreduce/cluster/work-store.ts";
 import { sleep } from "../../src/ports/clock.ts";
 import { JobNodes } from "./lib/job-nodes.ts";
 import type { Fault } from "./lib/saga-processes.ts";
+import { sumOf, testSeeds } from "./lib/seeds.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 
@@ -65,25 +66,27 @@ it("a job ends with one complete output wherever a node dies or pauses", async (
   for (let at = 3; at < points; at += stride) await explained(1, [{ at, type: "pause", forMs: 1_500 }]);
 });
 
-const [firstSeed = 1, seeds = isLong ? 2_000 : 8] = (process.env["JOB_SEEDS"] ?? "")
-  .split(":")
-  .filter(Boolean)
-  .map(Number);
-
-it(`job/same-map-attempt job/attempt-limit job-worker/map-output-cleanup jobs survive several deaths, pauses and bad disks, from ${seeds} seeds`, async () => {
-  const seen = { lostRuns: 0, awayNodes: 0, fullDisks: 0 };
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+testSeeds(
+  "job/same-map-attempt job/attempt-limit job-worker/map-output-cleanup jobs survive several deaths, pauses and bad disks",
+  { usual: 8, long: 2_000 },
+  async (seed) => {
+    const seen = { lostRuns: 0, awayNodes: 0, fullDisks: 0 };
     const prng = new Prng(seed);
     const faults = Array.from({ length: 1 + prng.below(5) }, (): Fault => {
       const at = prng.below(250);
       return prng.below(2) === 0 ? { at, type: "death" } : { at, type: "pause", forMs: prng.below(2_000) };
     });
     await explained(seed, faults, seed % 2 === 0 ? seen : undefined);
-  }
-  expect(seen, "each kind of bad disk was met").not.toMatchObject({ lostRuns: 0 });
-  expect(seen).not.toMatchObject({ awayNodes: 0 });
-  expect(seen).not.toMatchObject({ fullDisks: 0 });
-});
+    return seen;
+  },
+  (runs) => {
+    for (const kind of ["lostRuns", "awayNodes", "fullDisks"] as const)
+      expect(
+        sumOf(runs, (seen) => seen[kind]),
+        kind,
+      ).toBeGreaterThan(0);
+  },
+);
 
 it("row-output/validate-first row-output/receipt rows of the output are those of one run, although masters die while they write them", async () => {
   for (const at of isLong ? Array.from({ length: 60 }, (_, i) => i + 30) : [60, 70, 76]) {

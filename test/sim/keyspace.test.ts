@@ -1,9 +1,8 @@
 /**
  * The keyspace on whole nodes under faults. `lib/keyspace-scenario.ts` says what must hold. The number of a seed
- * decides what it runs. To run more seeds, or one again: `ALTHING_KEYSPACE_SEED=300 ALTHING_KEYSPACE_SEEDS=200 npx
- * vitest run test/sim/keyspace.test.ts`.
+ * decides what it runs.
  */
-import { afterAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { AlthingError, hasCode } from "../../src/base/errors.ts";
 import { type GroupId, type NodeId, nodeId } from "../../src/base/ids.ts";
@@ -29,70 +28,30 @@ import {
   shapeOf,
   type Tally,
 } from "./lib/keyspace-scenario.ts";
+import { sumOf, testSeeds } from "./lib/seeds.ts";
 import { lead, splitOfGivenUpTablet, toFirst } from "./lib/tablet-stories.ts";
-
-const firstSeed = Number(process.env["ALTHING_KEYSPACE_SEED"] ?? 1);
-const seeds = Number(
-  process.env["ALTHING_KEYSPACE_SEEDS"] ?? (process.env["ALTHING_KEYSPACE_SEED"] === undefined ? 8 : 1),
-);
-const isAsked = process.env["ALTHING_KEYSPACE_SEED"] !== undefined;
-const durationMs = Number(process.env["ALTHING_KEYSPACE_MS"] ?? 6_000);
-
-const totals = {
-  virtualMs: 0,
-  faults: 0,
-  committed: 0,
-  aborted: 0,
-  unknown: 0,
-  splits: 0,
-  moves: 0,
-  drains: 0,
-  merges: 0,
-};
 
 async function run(seed: number, options: KeyspaceRunOptions): Promise<Tally> {
   const scenario = keyspaceScenario(seed, options);
-  try {
-    const { virtualMs, faults } = await runSimulation(scenario);
-    totals.virtualMs += virtualMs;
-    totals.faults += faults.length;
-    const { tally } = scenario;
-    for (const name of ["committed", "aborted", "unknown", "splits", "moves", "drains", "merges"] as const) {
-      totals[name] += tally[name];
-    }
-    return tally;
-  } catch (cause) {
-    const replay = `ALTHING_KEYSPACE_SEED=${seed} ALTHING_KEYSPACE_MS=${durationMs} npx vitest run test/sim/keyspace.test.ts`;
-    const what = cause instanceof Error ? cause.message : String(cause);
-    // The simulator names the replay command of its own standard run, which does not fit here. As a `cause` it would be
-    // printed too.
-    throw new Error(`${what.replace(/Replay it with: .*/, "")}\nReplay it with: ${replay}`);
-  }
+  await runSimulation(scenario);
+  return scenario.tally;
 }
 
 describe("the keyspace under faults", () => {
-  test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
-    "keeps its guarantees and leaves nothing behind, seed %i",
-    async (seed) => {
-      await run(seed, { ...shapeOf(seed), durationMs });
-    },
-  );
+  testSeeds("keeps its guarantees and leaves nothing behind", { usual: 8 }, async (seed) => {
+    await run(seed, { ...shapeOf(seed), durationMs: 6_000 });
+  });
 
   // A lease may end while a process is suspended between a read and its response.
-  test.skipIf(isAsked)("reads that are answered at once are strictly serializable", async () => {
-    let readsNow = 0;
-    // About half of the seeds have no such read, so further ones run until there are enough.
-    for (let seed = 1; seed <= (isLong ? 200 : 3) || (readsNow <= 20 && seed <= 20); seed++) {
+  testSeeds(
+    "reads that are answered at once are strictly serializable",
+    { usual: 3, long: 200, further: 17 },
+    async (seed) => {
       const shape = { ...shapeOf(seed), consensus: "raft", level: "serializable", readsNow: true } as const;
-      readsNow += (await run(seed, { ...shape, loads: ["append", "register"], clients: 3, durationMs: 3_000 }))
-        .readsNow;
-    }
-    expect(readsNow).toBeGreaterThan(20);
-  });
-
-  afterAll(() => {
-    if (isAsked) console.log(JSON.stringify(totals));
-  });
+      return await run(seed, { ...shape, loads: ["append", "register"], clients: 3, durationMs: 3_000 });
+    },
+    (runs) => expect(sumOf(runs, ({ readsNow }) => readsNow)).toBeGreaterThan(20),
+  );
 });
 
 const calm = { meanMs: 0.5, datagram: undefined };
@@ -124,7 +83,7 @@ async function splitThenMerge(client: SimClient<KeyspaceNode>): Promise<void> {
   await client.call(1, async ({ keyspace }) => await keyspace.admin.merge(await first(keyspace)));
 }
 
-describe.skipIf(isAsked).each(upperLayerEngines)("nodes that lose power together, on %s", (consensus) => {
+describe.each(upperLayerEngines)("nodes that lose power together, on %s", (consensus) => {
   test("a keyspace is created, at whichever write all initial members fail", async () => {
     for (let write = 1; write <= 24; write++) {
       const { committed } = await run(1, {
@@ -175,7 +134,7 @@ describe.skipIf(isAsked).each(upperLayerEngines)("nodes that lose power together
   });
 });
 
-describe.skipIf(isAsked).each(upperLayerEngines)("an empty node in the middle of a move, on %s", (consensus) => {
+describe.each(upperLayerEngines)("an empty node in the middle of a move, on %s", (consensus) => {
   test.each([1, 2, 3])(
     "no member leaves before the remaining ones have the state: node %i is drained while another one is wiped",
     async (drained) => {
@@ -274,7 +233,7 @@ async function splitAndMerge(client: SimClient<KeyspaceNode>): Promise<void> {
 /**
  * Two of three nodes have most changes in their logs only, so they find splits and merges there when they start again.
  */
-test.skipIf(isAsked).each([
+test.each([
   [2002, "most members of a new tablet have missed the split, because they got a snapshot of the old one"],
   [2003, "nodes restart between a merge and a split"],
 ])("tablets are split and merged while nodes with slow engines restart, seed %i: %s", async (seed) => {
@@ -290,7 +249,7 @@ test.skipIf(isAsked).each([
   });
 });
 
-describe.skipIf(isAsked).each(upperLayerEngines)("a node that comes back late, on %s", (consensus) => {
+describe.each(upperLayerEngines)("a node that comes back late, on %s", (consensus) => {
   test("also gives up a tablet that all members it knows have left", async () => {
     const { tidyMs } = await run(1, {
       consensus,
@@ -421,7 +380,7 @@ describe.skipIf(isAsked).each(upperLayerEngines)("a node that comes back late, o
   });
 });
 
-describe.skipIf(isAsked).each(upperLayerEngines)("two nodes with slow disks, on %s", (consensus) => {
+describe.each(upperLayerEngines)("two nodes with slow disks, on %s", (consensus) => {
   test("keep a tablet until its new half is durable, because the third node has the only other copy", async () => {
     let writeMs = 0;
     const { tablets } = await run(1, {
@@ -452,7 +411,7 @@ describe.skipIf(isAsked).each(upperLayerEngines)("two nodes with slow disks, on 
   });
 });
 
-test.skipIf(isAsked).each(upperLayerEngines)(
+test.each(upperLayerEngines)(
   "two tablets are merged although the right one has just moved to other nodes, on %s",
   async (consensus) => {
     const { tablets, tidyMs } = await run(1, {
@@ -486,172 +445,164 @@ test.skipIf(isAsked).each(upperLayerEngines)(
   },
 );
 
-describe.skipIf(isAsked).each(upperLayerEngines)(
-  "a leader that was replaced and does not know it yet, on %s",
-  (consensus) => {
-    /** Reads under a lock, and rolls back to the savepoint before it: the lock is gone when the transaction commits. */
-    const readInSavepoint = (database: Database): Promise<unknown> =>
-      database.transaction(
-        async (tx) => {
-          let seen: unknown;
-          const inner = tx.savepoint(async () => {
-            seen = await tx.get("x", { lock: "update" });
-            throw new Error("undone");
-          });
-          await inner.catch((error: unknown) => {
-            if (error instanceof AlthingError) throw error;
-          });
-          return seen;
-        },
-        { isolation: "read-committed" },
-      );
+describe.each(upperLayerEngines)("a leader that was replaced and does not know it yet, on %s", (consensus) => {
+  /** Reads under a lock, and rolls back to the savepoint before it: the lock is gone when the transaction commits. */
+  const readInSavepoint = (database: Database): Promise<unknown> =>
+    database.transaction(
+      async (tx) => {
+        let seen: unknown;
+        const inner = tx.savepoint(async () => {
+          seen = await tx.get("x", { lock: "update" });
+          throw new Error("undone");
+        });
+        await inner.catch((error: unknown) => {
+          if (error instanceof AlthingError) throw error;
+        });
+        return seen;
+      },
+      { isolation: "read-committed" },
+    );
 
-    test("READ COMMITTED returns no overwritten value, although its lock is released before the commit (isolation/locked-value)", async () => {
-      const cutOffMs = 1_800;
-      const reads: unknown[] = [];
-      await run(1, {
-        consensus,
-        nodes: 5,
-        durationMs: 5_000,
-        loads: ["counter"],
-        clients: 1,
-        operations: async (client) => {
-          const beganMs = client.nowMs;
-          await client.sleep(300);
-          await toFirst(client, 4, (admin, tablet) => admin.move(tablet, [1, 2, 3].map(nodeId)));
-          await lead(client, undefined, 5);
-          await toFirst(client, 4, (_, tablet) => lead(client, tablet, 1));
-          for (const gateway of [4, 5]) await client.call(gateway, ({ database }) => database.put("x", "old"));
-          await client.sleep(beganMs + cutOffMs + 10 - client.nowMs);
-          const written = await client.call(2, ({ database }) => database.put("x", "new"), { timeoutMs: 5_000 });
-          assert(written.type === "response", "the others elect a leader", written);
-          for (const gateway of [4, 5, 4, 5]) {
-            const read = await client.call(gateway, ({ database }) => readInSavepoint(database), { timeoutMs: 5_000 });
-            if (read.type === "response") reads.push(read.value);
-          }
+  test("READ COMMITTED returns no overwritten value, although its lock is released before the commit (isolation/locked-value)", async () => {
+    const cutOffMs = 1_800;
+    const reads: unknown[] = [];
+    await run(1, {
+      consensus,
+      nodes: 5,
+      durationMs: 5_000,
+      loads: ["counter"],
+      clients: 1,
+      operations: async (client) => {
+        const beganMs = client.nowMs;
+        await client.sleep(300);
+        await toFirst(client, 4, (admin, tablet) => admin.move(tablet, [1, 2, 3].map(nodeId)));
+        await lead(client, undefined, 5);
+        await toFirst(client, 4, (_, tablet) => lead(client, tablet, 1));
+        for (const gateway of [4, 5]) await client.call(gateway, ({ database }) => database.put("x", "old"));
+        await client.sleep(beganMs + cutOffMs + 10 - client.nowMs);
+        const written = await client.call(2, ({ database }) => database.put("x", "new"), { timeoutMs: 5_000 });
+        assert(written.type === "response", "the others elect a leader", written);
+        for (const gateway of [4, 5, 4, 5]) {
+          const read = await client.call(gateway, ({ database }) => readInSavepoint(database), { timeoutMs: 5_000 });
+          if (read.type === "response") reads.push(read.value);
+        }
+      },
+      network: calm,
+      usesRelays: false,
+      faults: [
+        {
+          type: "partition",
+          shape: "halves",
+          atMs: cutOffMs,
+          cuts: [
+            [1, 2],
+            [2, 1],
+            [1, 3],
+            [3, 1],
+          ],
+          forMs: 2_000,
         },
-        network: calm,
-        usesRelays: false,
-        faults: [
-          {
-            type: "partition",
-            shape: "halves",
-            atMs: cutOffMs,
-            cuts: [
-              [1, 2],
-              [2, 1],
-              [1, 3],
-              [3, 1],
-            ],
-            forMs: 2_000,
-          },
-          { type: "reset", atMs: cutOffMs + 1, a: 1, b: 2 },
-          { type: "reset", atMs: cutOffMs + 1, a: 1, b: 3 },
-        ],
-      });
-      expect(reads).toEqual(["new", "new", "new", "new"]);
+        { type: "reset", atMs: cutOffMs + 1, a: 1, b: 2 },
+        { type: "reset", atMs: cutOffMs + 1, a: 1, b: 3 },
+      ],
     });
-  },
-);
+    expect(reads).toEqual(["new", "new", "new", "new"]);
+  });
+});
 
 /**
  * Row 14 of the failure matrix (docs/internals/two-phase-commit.md). The other rows are in
  * `test/sim/txn/failure-matrix.test.ts`.
  */
-describe.skipIf(isAsked).each(upperLayerEngines)(
-  "row 14: clocks jump by hours, forward and back, on %s",
-  (consensus) => {
-    const all = [1, 2, 3] as const;
-    const jump = (atMs: number, node: number, hours: number): Fault => {
-      return { type: "clock-jump", atMs, node, byMs: hours * 3_600_000 };
-    };
+describe.each(upperLayerEngines)("row 14: clocks jump by hours, forward and back, on %s", (consensus) => {
+  const all = [1, 2, 3] as const;
+  const jump = (atMs: number, node: number, hours: number): Fault => {
+    return { type: "clock-jump", atMs, node, byMs: hours * 3_600_000 };
+  };
 
-    test("no outcome depends on them, no client waits, and old versions can be read for as long as usual", async () => {
-      const historyMs = 1_500;
-      const key = encodeKey("read", "seen", 1_000);
-      let readers = 0;
-      let slowestMs = 0;
-      const { committed, unknown, tidyMs } = await run(1, {
-        consensus,
-        durationMs: 6_000,
-        loads: ["bank", "counter"],
-        tuning: { controller: { historyMs } },
-        operations: async (client) => {
-          const ask = async <T>(node: number, work: (at: KeyspaceNode) => Promise<T>): Promise<T> => {
-            const sinceMs = client.nowMs;
-            const call = await client.call(node, work);
-            assert(call.type === "response", "all nodes are up", call);
-            slowestMs = Math.max(slowestMs, client.nowMs - sinceMs);
-            return call.value;
-          };
-          while (!client.stopping) {
-            const node = client.anyNode();
-            const untilMs = client.nowMs + historyMs - 300;
-            const reader = await ask(node, async ({ keyspace }) =>
-              keyspace.service.begin({ level: "repeatable-read" }),
-            );
-            const before = await ask(node, () => reader.run([], { type: "read", keys: [key] }));
-            assert(before.type === "values", "a reader finds something", before);
-            while (client.nowMs < untilMs) {
-              await ask(client.anyNode(), ({ database }) => database.put("seen", client.nowMs));
-              await client.sleep(50);
-            }
-            expect(await ask(node, () => reader.run([], { type: "read", keys: [key] }))).toEqual(before);
-            reader.abort();
-            readers++;
+  test("no outcome depends on them, no client waits, and old versions can be read for as long as usual", async () => {
+    const historyMs = 1_500;
+    const key = encodeKey("read", "seen", 1_000);
+    let readers = 0;
+    let slowestMs = 0;
+    const { committed, unknown, tidyMs } = await run(1, {
+      consensus,
+      durationMs: 6_000,
+      loads: ["bank", "counter"],
+      tuning: { controller: { historyMs } },
+      operations: async (client) => {
+        const ask = async <T>(node: number, work: (at: KeyspaceNode) => Promise<T>): Promise<T> => {
+          const sinceMs = client.nowMs;
+          const call = await client.call(node, work);
+          assert(call.type === "response", "all nodes are up", call);
+          slowestMs = Math.max(slowestMs, client.nowMs - sinceMs);
+          return call.value;
+        };
+        while (!client.stopping) {
+          const node = client.anyNode();
+          const untilMs = client.nowMs + historyMs - 300;
+          const reader = await ask(node, async ({ keyspace }) => keyspace.service.begin({ level: "repeatable-read" }));
+          const before = await ask(node, () => reader.run([], { type: "read", keys: [key] }));
+          assert(before.type === "values", "a reader finds something", before);
+          while (client.nowMs < untilMs) {
+            await ask(client.anyNode(), ({ database }) => database.put("seen", client.nowMs));
+            await client.sleep(50);
           }
-        },
-        network: defaultNetwork,
-        faults: [
-          ...all.map((node) => jump(1_500 + 100 * node, node, 1)), // one of the nodes hands out the timestamps
-          ...all.map((node) => jump(3_500 + 100 * node, node, -2)),
-        ],
-      });
-      expect(readers).toBeGreaterThan(3);
-      expect(slowestMs).toBeLessThan(500);
-      expect(unknown).toBe(0);
-      expect(committed).toBeGreaterThan(100);
-      expect(tidyMs).toBeLessThan(5_000);
+          expect(await ask(node, () => reader.run([], { type: "read", keys: [key] }))).toEqual(before);
+          reader.abort();
+          readers++;
+        }
+      },
+      network: defaultNetwork,
+      faults: [
+        ...all.map((node) => jump(1_500 + 100 * node, node, 1)), // one of the nodes hands out the timestamps
+        ...all.map((node) => jump(3_500 + 100 * node, node, -2)),
+      ],
     });
+    expect(readers).toBeGreaterThan(3);
+    expect(slowestMs).toBeLessThan(500);
+    expect(unknown).toBe(0);
+    expect(committed).toBeGreaterThan(100);
+    expect(tidyMs).toBeLessThan(5_000);
+  });
 
-    test("timestamps never go back, even if the next node that hands them out is hours behind", async () => {
-      const seen: { readonly atMs: number; readonly us: number }[] = [];
-      const { committed, tidyMs } = await run(1, {
-        consensus,
-        durationMs: 6_000,
-        loads: ["bank", "counter"],
-        operations: async (client) => {
-          while (!client.stopping) {
-            const call = await client.call(client.anyNode(), ({ node }) => node.coordination.timestamps.next());
-            if (call.type === "response") {
-              const last = seen.at(-1)?.us ?? 0;
-              assert(call.value > last, "timestamps never go back", { last, next: call.value });
-              seen.push({ atMs: client.nowMs, us: call.value });
-            }
-            await client.sleep(10);
+  test("timestamps never go back, even if the next node that hands them out is hours behind", async () => {
+    const seen: { readonly atMs: number; readonly us: number }[] = [];
+    const { committed, tidyMs } = await run(1, {
+      consensus,
+      durationMs: 6_000,
+      loads: ["bank", "counter"],
+      operations: async (client) => {
+        while (!client.stopping) {
+          const call = await client.call(client.anyNode(), ({ node }) => node.coordination.timestamps.next());
+          if (call.type === "response") {
+            const last = seen.at(-1)?.us ?? 0;
+            assert(call.value > last, "timestamps never go back", { last, next: call.value });
+            seen.push({ atMs: client.nowMs, us: call.value });
           }
-        },
-        network: defaultNetwork,
-        faults: [
-          ...all.map((node) => jump(500, node, 1)),
-          ...all.flatMap((node): readonly Fault[] => {
-            const atMs = 500 + 1_500 * node;
-            const others = all.filter((other) => other !== node);
-            const crash: Fault = { type: "crash", atMs: atMs + 10, node, mode: "process", downMs: 400 };
-            return [...others.map((other) => jump(atMs, other, -2)), crash];
-          }),
-        ],
-      });
-      const [first, last] = [seen[0], seen.at(-1)];
-      assert(first !== undefined && last !== undefined, "timestamps were handed out");
-      // Timestamps rise faster than time while they follow a clock that is ahead. This shows that some node has read
-      // that clock.
-      expect(last.us - first.us).toBeGreaterThan(2_000 * (last.atMs - first.atMs));
-      expect(committed).toBeGreaterThan(100);
-      expect(tidyMs).toBeLessThan(5_000);
+          await client.sleep(10);
+        }
+      },
+      network: defaultNetwork,
+      faults: [
+        ...all.map((node) => jump(500, node, 1)),
+        ...all.flatMap((node): readonly Fault[] => {
+          const atMs = 500 + 1_500 * node;
+          const others = all.filter((other) => other !== node);
+          const crash: Fault = { type: "crash", atMs: atMs + 10, node, mode: "process", downMs: 400 };
+          return [...others.map((other) => jump(atMs, other, -2)), crash];
+        }),
+      ],
     });
-  },
-);
+    const [first, last] = [seen[0], seen.at(-1)];
+    assert(first !== undefined && last !== undefined, "timestamps were handed out");
+    // Timestamps rise faster than time while they follow a clock that is ahead. This shows that some node has read
+    // that clock.
+    expect(last.us - first.us).toBeGreaterThan(2_000 * (last.atMs - first.atMs));
+    expect(committed).toBeGreaterThan(100);
+    expect(tidyMs).toBeLessThan(5_000);
+  });
+});
 
 /**
  * Runs an operation on node 1.
@@ -686,7 +637,7 @@ async function splitAt(client: SimClient<KeyspaceNode>, keys: readonly Uint8Arra
   );
 }
 
-describe.skipIf(isAsked).each(upperLayerEngines)("fifty tablets on five nodes, on %s", (consensus) => {
+describe.each(upperLayerEngines)("fifty tablets on five nodes, on %s", (consensus) => {
   const numbered = (prefix: string, count: number): readonly string[] =>
     Array.from({ length: count }, (_, i) => prefix + String(i).padStart(2, "0"));
   /** Sorted, within the keys of all loads and beyond them. */
@@ -734,7 +685,7 @@ describe.skipIf(isAsked).each(upperLayerEngines)("fifty tablets on five nodes, o
   });
 });
 
-if (isLong && !isAsked) {
+if (isLong) {
   describe("seeds that have found a bug", () => {
     const few = { clients: 1, durationMs: 7_000 } as const;
     const found: readonly (readonly [number, string, KeyspaceRunOptions])[] = [

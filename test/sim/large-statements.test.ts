@@ -1,7 +1,6 @@
 /**
  * Large SQL statements on whole nodes (`lib/bulk-load.ts`): under random faults, splits, merges and moves, and with a
- * crash at each write and message of one transaction. To run one seed again:
- * `ALTHING_KEYSPACE_SEED=7 ALTHING_KEYSPACE_SEEDS=1 npx vitest run test/sim/large-statements.test.ts -t faults`.
+ * crash at each write and message of one transaction.
  */
 import { beforeAll, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
@@ -11,27 +10,29 @@ import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { isLong } from "../../src/sim/testing/engines.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
-import { type BulkTally, bulkLoad, bulkSizes } from "./lib/bulk-load.ts";
+import { bulkLoad, bulkSizes } from "./lib/bulk-load.ts";
 import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
-const firstSeed = Number(process.env["ALTHING_KEYSPACE_SEED"] ?? 1);
-const seeds = Number(process.env["ALTHING_KEYSPACE_SEEDS"] ?? (isLong ? 100 : 1));
 /** On a slow link such transactions would outlast the history. */
 const network = { link: defaultLink };
 
 beforeAll(loadParser);
 
-test("under faults, a large statement is atomic and its garbage is removed", async () => {
-  const tallies: BulkTally[] = [];
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+testSeeds(
+  "under faults, a large statement is atomic and its garbage is removed",
+  { usual: 1, long: 100 },
+  async (seed) => {
     const load = bulkLoad();
     const sizes = { batchSizes: bulkSizes(seed % 2 === 0 ? 1 : 600), writeBufferRowsMax: 1 + (seed % 3) };
     const options = { ...shapeOf(seed), ...sizes, network, durationMs: 6_000, loads: [load], clients: 3 };
     await runSimulation(keyspaceScenario(seed, { ...options, commitsMin: 20 }));
-    tallies.push(load.tally);
-  }
-  expect(tallies.some(({ committed, clearedRanges }) => committed > 0 && clearedRanges > 0)).toBe(true);
-});
+    return load.tally;
+  },
+  (tallies) => {
+    expect(tallies.some(({ committed, clearedRanges }) => committed > 0 && clearedRanges > 0)).toBe(true);
+  },
+);
 
 /** The table exists by then. */
 const UPDATE_AT_MS = 3_000;

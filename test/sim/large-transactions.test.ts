@@ -1,19 +1,16 @@
 /**
  * The keyspace on whole nodes under faults, with transactions that flush after one or two rows. So provisional runs meet
- * checkpoints, compaction, snapshots, splits, merges, moves, garbage collection, crashes and full disks. To run one
- * seed again: `ALTHING_KEYSPACE_SEED=7 npx vitest run test/sim/large-transactions.test.ts`.
+ * checkpoints, compaction, snapshots, splits, merges, moves, garbage collection, crashes and full disks.
  */
 import { expect, test } from "vitest";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
-import { isLong } from "../../src/sim/testing/engines.ts";
 import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
-const firstSeed = Number(process.env["ALTHING_KEYSPACE_SEED"] ?? 4);
-const seeds = Number(process.env["ALTHING_KEYSPACE_SEEDS"] ?? (isLong ? 100 : 3));
-
-test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
-  "large transactions keep the guarantees and leave no run behind, seed %i",
+testSeeds(
+  "large transactions keep the guarantees and leave no run behind",
+  { usual: [4, 5, 6], long: 100 },
   async (seed) => {
     const writeBufferRowsMax = seed % 3 === 0 ? 2 : 1;
     const scenario = keyspaceScenario(seed, {
@@ -23,8 +20,9 @@ test.each(Array.from({ length: seeds }, (_, i) => firstSeed + i))(
       writeBufferRowsMax,
     });
     await runSimulation(scenario);
-    expect(scenario.tally.flushedBytes).toBeGreaterThan(0);
+    return scenario.tally.flushedBytes;
   },
+  (counts) => expect(Math.min(...counts)).toBeGreaterThan(0),
 );
 
 test("an operator sees an open large transaction in the transaction list and in the metrics", async () => {

@@ -3,10 +3,10 @@ import { describe, expect, test } from "vitest";
 import { hasCode } from "../../src/base/errors.ts";
 import { supportedVersions } from "../../src/config/cluster-version.ts";
 import { MixedCluster } from "./lib/mixed-builds.ts";
+import { testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf } from "./lib/sql-load.ts";
 
 const NEWEST = supportedVersions.max;
-const SEEDS = process.env["ALTHING_LONG"] === "1" ? 200 : 12;
 
 const query = (cluster: MixedCluster, node: number, text: string): Promise<unknown> =>
   cluster.at(node, async ({ sql }) => {
@@ -114,9 +114,11 @@ test("version-floor/too-old-stops, version-floor/compatible-peers: an old node c
   });
 });
 
-test("cluster-version/floors-first: a node returns to the old build during the finalization", async () => {
-  const outcomes = new Set<string>();
-  for (let seed = 1; seed <= SEEDS; seed++) {
+testSeeds(
+  "cluster-version/floors-first: a node returns to the old build during the finalization",
+  { usual: 12, long: 200 },
+  async (seed) => {
+    const outcomes: string[] = [];
     await MixedCluster.run({ seed, builds: ["new", "new", "old"] }, async (cluster) => {
       const { client } = cluster;
       await reaches(cluster, 3, 1);
@@ -131,12 +133,15 @@ test("cluster-version/floors-first: a node returns to the old build during the f
         },
       );
       await downgrade;
-      outcomes.add(outcome);
+      outcomes.push(outcome);
       if (outcome === "unchanged") return await cluster.restart(3, "old");
       await cluster.until("the old build refuses", () => cluster.refusals.length > 0);
       await cluster.restart(3, "new");
       for (const node of [1, 2, 3]) await reaches(cluster, node, NEWEST); // the leader resumes
     });
-  }
-  expect([...outcomes].sort()).toEqual(["active", "pending", "unchanged"]);
-});
+    return outcomes;
+  },
+  (outcomes) => {
+    expect([...new Set(outcomes.flat())].sort()).toEqual(["active", "pending", "unchanged"]);
+  },
+);

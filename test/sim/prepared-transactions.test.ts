@@ -1,7 +1,5 @@
 /**
  * Prepared transactions on whole nodes: stories with one fault each, and a transaction manager under random faults.
- * To run more seeds, or one again: `ALTHING_SQL_SEED=300 ALTHING_SQL_SEEDS=20 npx vitest run
- * test/sim/prepared-transactions.test.ts`.
  */
 import { beforeAll, expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
@@ -10,7 +8,6 @@ import { containsKey } from "../../src/keyspace/key-range.ts";
 import type { KeyspaceAdmin } from "../../src/node/tablets/keyspace-admin.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
-import { isLong } from "../../src/sim/testing/engines.ts";
 import { SqlError } from "../../src/sql/sql-error.ts";
 import { PREPARED_NAMES } from "../../src/sql/storage/prepared-names.ts";
 import { storagePrefix, tableRange } from "../../src/sql/storage/row-keys.ts";
@@ -21,13 +18,11 @@ import { startOf } from "../../src/txn/transaction-id.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { preparedLoad } from "./lib/prepared-load.ts";
 import { story } from "./lib/read-stories.ts";
+import { testSeeds } from "./lib/seeds.ts";
 import { inSession, rowsOf } from "./lib/sql-load.ts";
 
 type Client = SimClient<KeyspaceNode>;
 
-const firstSeed = Number(process.env["ALTHING_SQL_SEED"] ?? 1);
-const count = Number(process.env["ALTHING_SQL_SEEDS"] ?? (isLong ? 60 : 2));
-const seeds = Array.from({ length: count }, (_, i) => firstSeed + i);
 const controller = { historyMs: 1_000 };
 
 beforeAll(loadParser);
@@ -171,9 +166,10 @@ test("prepared/record-outlives-runs: runs whose node died before the record are 
   });
 });
 
-test("lists that grow through prepared transactions", async () => {
-  let committed = 0;
-  for (const seed of seeds) {
+testSeeds(
+  "lists that grow through prepared transactions",
+  { usual: 2, long: 60 },
+  async (seed) => {
     const { level = "serializable", tuning, ...shape } = shapeOf(seed);
     const load = preparedLoad({ seed, level, repeatChance: 0.3 });
     const scenario = keyspaceScenario(seed, {
@@ -182,10 +178,8 @@ test("lists that grow through prepared transactions", async () => {
       catalogLeases: seed % 4 < 2 ? { checksMin: 1, pauseMs: 0, leaseMs: 1_500 } : {},
       ...(seed % 3 === 1 && { writeBufferRowsMax: 3 }),
     });
-    await runSimulation(scenario).catch((cause: unknown) => {
-      throw new Error(`Seed ${seed} failed: ${String(cause)}`, { cause });
-    });
-    committed += load.tally.committed;
-  }
-  expect(committed).toBeGreaterThan(0);
-});
+    await runSimulation(scenario);
+    return load.tally.committed;
+  },
+  (committed) => expect(Math.max(...committed)).toBeGreaterThan(0),
+);

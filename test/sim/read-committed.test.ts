@@ -1,15 +1,12 @@
 /**
  * READ COMMITTED on whole nodes: no transaction fails without a fault (isolation/no-retry), and none commits after
  * losing a lock (held-locks/first-grant).
- * To run more seeds, or one again: `ALTHING_SQL_SEED=300 ALTHING_SQL_SEEDS=20 npx vitest run
- * test/sim/read-committed.test.ts`.
  */
 import { beforeAll, describe, expect, test } from "vitest";
 import { Prng } from "../../src/base/prng.ts";
 import { drawNetwork } from "../../src/sim/faults/swarm.ts";
 import { defaultLink } from "../../src/sim/network/topology.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
-import { isLong } from "../../src/sim/testing/engines.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { type KeyspaceRunOptions, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import {
@@ -18,12 +15,9 @@ import {
   type WorkloadName,
   workloadNames,
 } from "./lib/read-committed-load.ts";
+import { sumOf, testSeeds } from "./lib/seeds.ts";
 
-const firstSeed = Number(process.env["ALTHING_SQL_SEED"] ?? 1);
-const count = Number(process.env["ALTHING_SQL_SEEDS"] ?? (isLong ? 40 : 2));
-const seeds = Array.from({ length: count }, (_, i) => firstSeed + i);
 const TRANSACTIONS_MIN = 20;
-const EXTRA_SEEDS_MAX = 10;
 
 beforeAll(loadParser);
 
@@ -53,9 +47,18 @@ async function run(seed: number, faults: Faults, workload: WorkloadName): Promis
 }
 
 describe.each(workloadNames)("%s", (workload) => {
-  test.each(seeds)("isolation/no-retry: without faults no transaction gets 40001 or 40P01, seed %i", async (seed) => {
-    expect((await run(seed, "none", workload)).transactions).toBeGreaterThan(TRANSACTIONS_MIN);
-  });
+  const busierThan =
+    (least: number) =>
+    (runs: readonly ReadCommittedTally[]): void => {
+      for (const { transactions } of runs) expect(transactions).toBeGreaterThan(least);
+    };
+
+  testSeeds(
+    "isolation/no-retry: without faults no transaction gets 40001 or 40P01",
+    { usual: 2, long: 40 },
+    (seed) => run(seed, "none", workload),
+    busierThan(TRANSACTIONS_MIN),
+  );
 
   // Not guaranteed for every seed: a reset can change a leader, which loses its locks (ADR 69).
   test.each([1, 2])(
@@ -65,19 +68,17 @@ describe.each(workloadNames)("%s", (workload) => {
     },
   );
 
-  test.each(isLong || firstSeed > 1 ? seeds : [3])(
-    "deadlock/confirmed-edge: network faults cause no 40P01, seed %i",
-    async (seed) => {
-      expect((await run(seed, "resets", workload)).transactions).toBeGreaterThan(TRANSACTIONS_MIN / 2);
-    },
+  testSeeds(
+    "deadlock/confirmed-edge: network faults cause no 40P01",
+    { usual: [3], long: 40 },
+    (seed) => run(seed, "resets", workload),
+    busierThan(TRANSACTIONS_MIN / 2),
   );
 
-  test("held-locks/first-grant: under faults, transactions that have lost a lock fail, and no update is lost", async () => {
-    let lostLocks = 0;
-    for (const seed of seeds) lostLocks += (await run(seed, "all", workload)).lostLocks;
-    // Whether a seed's faults hit a lock depends on every message before them, so continue until one does.
-    for (let extra = 0; lostLocks === 0 && extra < EXTRA_SEEDS_MAX; extra++)
-      lostLocks += (await run(firstSeed + count + extra, "all", workload)).lostLocks;
-    expect(lostLocks).toBeGreaterThan(0);
-  });
+  testSeeds(
+    "held-locks/first-grant: under faults, transactions that have lost a lock fail, and no update is lost",
+    { usual: 2, long: 40, further: 10 },
+    (seed) => run(seed, "all", workload),
+    (runs) => expect(sumOf(runs, ({ lostLocks }) => lostLocks)).toBeGreaterThan(0),
+  );
 });

@@ -11,6 +11,7 @@ import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { type KeyspaceNode, keyspaceScenario, shapeOf } from "./lib/keyspace-scenario.ts";
 import { story } from "./lib/read-stories.ts";
+import { testSeeds } from "./lib/seeds.ts";
 import { lead, toFirst } from "./lib/tablet-stories.ts";
 
 type Client = SimClient<KeyspaceNode>;
@@ -336,9 +337,7 @@ test("placement/no-stuck-copy: a repair whose target runs out of space continues
   });
 });
 
-const seeds = Array.from({ length: isLong ? 60 : 2 }, (_, i) => i + 1);
-
-test.each(seeds)("seed %i: the factor and the zones change under load and faults", async (seed) => {
+testSeeds("the factor and the zones change under load and faults", { usual: 2, long: 60 }, async (seed) => {
   const operations = async (client: Client): Promise<void> => {
     const { random } = client;
     while (!client.stopping) {
@@ -356,7 +355,7 @@ test.each(seeds)("seed %i: the factor and the zones change under load and faults
   expect(scenario.tally.committed).toBeGreaterThanOrEqual(20);
 });
 
-test.each(seeds.slice(0, isLong ? 20 : 1))("seed %i: a node dies during splits and merges", async (seed) => {
+testSeeds("a node dies during splits and merges", { usual: 1, long: 20 }, async (seed) => {
   const node = 2 + (seed % 4);
   const faults = [{ type: "crash", atMs: 3_000 + 137 * seed, node, mode: "power", downMs: 36_000 }] as const;
   const { consensus } = shapeOf(seed);

@@ -3,7 +3,7 @@
  * virtual time (access/revocation-notifies). The cluster is idle before and after it, so no other entry carries the
  * commit index to the followers. `src/server/access-limits.test.ts` checks that the sockets are closed.
  */
-import { expect, test } from "vitest";
+import { expect } from "vitest";
 import { ALL_ETCD_KEYS, type Permission } from "../../src/access/principal.ts";
 import type { Users } from "../../src/access/users.ts";
 import { utf8 } from "../../src/base/bytes.ts";
@@ -14,6 +14,7 @@ import { FRAME_HEADROOM, type StreamCall } from "../../src/protocols/grpc/method
 import { SessionPermissions } from "../../src/protocols/pg/sql-permissions.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
 const KINDS = ["observer", "session", "transaction", "watcher"];
 const permissions: readonly Permission[] = [
@@ -63,39 +64,41 @@ async function run<T>(client: SimClient<KvSimNode>, node: number, work: (node: K
   return result.value;
 }
 
-const seeds = Array.from({ length: process.env["ALTHING_LONG"] === "1" ? 30 : 1 }, (_, i) => i + 1);
-const runs = seeds.flatMap((seed) => [["raft", 3, seed] as const, ["paxos", 5, seed] as const]);
-
-test.each(runs)("%s with %i nodes, seed %i", async (consensus, nodes, seed) => {
-  const { scenario } = kvRun({ seed, nodes, consensus, durationMs: 40_000, staleReads: false, faults: "none" });
-  const numbers = Array.from({ length: nodes }, (_, i) => i + 1);
-  const seen: Record<string, readonly (readonly string[])[]> = {};
-  await runSimulation<KvSimNode>({
-    ...scenario,
-    clients: 1,
-    client: async (client) => {
-      for (const [i, [name, revoke]] of Object.entries(revocations).entries()) {
-        const { token } = await run(client, client.anyNode(), async (node) => {
-          const users = usersOf(node);
-          await users.roles.create({ name, permissions });
-          await users.create({ name, isAdmin: false, permissions: [], roles: [name] });
-          return await users.createToken(name, { description: "", expiresAtMs: undefined, permissions: undefined });
-        });
-        const ended = numbers.map((number) => ({ number, kinds: new Set<string>() }));
-        for (const { number, kinds } of ended)
-          await run(client, number, (node) => open(node, token, (kind) => kinds.add(kind)));
-        const snapshot = (): readonly (readonly string[])[] => ended.map(({ kinds }) => [...kinds].sort());
-        await client.sleep(8_000);
-        seen[`before ${name}`] = snapshot();
-        const second = client.sleep(1_000).then(snapshot); // from the request, not from its response
-        await run(client, 1 + ((seed + i) % nodes), (node) => revoke(usersOf(node), name));
-        seen[`after ${name}`] = await second;
-      }
-    },
+for (const [consensus, nodes] of [
+  ["raft", 3],
+  ["paxos", 5],
+] as const) {
+  testSeeds(`${consensus} with ${nodes} nodes`, { usual: 1, long: 30 }, async (seed) => {
+    const { scenario } = kvRun({ seed, nodes, consensus, durationMs: 40_000, staleReads: false, faults: "none" });
+    const numbers = Array.from({ length: nodes }, (_, i) => i + 1);
+    const seen: Record<string, readonly (readonly string[])[]> = {};
+    await runSimulation<KvSimNode>({
+      ...scenario,
+      clients: 1,
+      client: async (client) => {
+        for (const [i, [name, revoke]] of Object.entries(revocations).entries()) {
+          const { token } = await run(client, client.anyNode(), async (node) => {
+            const users = usersOf(node);
+            await users.roles.create({ name, permissions });
+            await users.create({ name, isAdmin: false, permissions: [], roles: [name] });
+            return await users.createToken(name, { description: "", expiresAtMs: undefined, permissions: undefined });
+          });
+          const ended = numbers.map((number) => ({ number, kinds: new Set<string>() }));
+          for (const { number, kinds } of ended)
+            await run(client, number, (node) => open(node, token, (kind) => kinds.add(kind)));
+          const snapshot = (): readonly (readonly string[])[] => ended.map(({ kinds }) => [...kinds].sort());
+          await client.sleep(8_000);
+          seen[`before ${name}`] = snapshot();
+          const second = client.sleep(1_000).then(snapshot); // from the request, not from its response
+          await run(client, 1 + ((seed + i) % nodes), (node) => revoke(usersOf(node), name));
+          seen[`after ${name}`] = await second;
+        }
+      },
+    });
+    const expected = Object.keys(revocations).flatMap((name) => [
+      [`before ${name}`, numbers.map(() => [])],
+      [`after ${name}`, numbers.map(() => KINDS)],
+    ]);
+    expect(seen).toEqual(Object.fromEntries(expected));
   });
-  const expected = Object.keys(revocations).flatMap((name) => [
-    [`before ${name}`, numbers.map(() => [])],
-    [`after ${name}`, numbers.map(() => KINDS)],
-  ]);
-  expect(seen).toEqual(Object.fromEntries(expected));
-});
+}

@@ -1,6 +1,6 @@
 /**
  * Sagas in programs with an embedded node, on whole nodes: each node leads the tablet of its entries (`src/saga/journals/home.ts`), and runs survive
- * their nodes. `SAGA_SEEDS=from:count npx vitest run test/sim/saga-homes.test.ts -t faults` runs other seeds.
+ * their nodes.
  */
 import { expect, it } from "vitest";
 import { assert } from "../../src/base/assert.ts";
@@ -19,10 +19,10 @@ import { homePart, key, scanned } from "../../src/saga/journals/journal-rows.ts"
 import { saga } from "../../src/saga/saga.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
-import { isLong } from "../../src/sim/testing/engines.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { configOf } from "./lib/keyspace-scenario.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
 const STEPS = 6;
 
@@ -155,36 +155,27 @@ it("each of four nodes leads the entries of its runs, also after its death, in w
   });
 }, 240_000);
 
-const [firstSeed = 1, count = isLong ? 200 : 2] = (process.env["SAGA_SEEDS"] ?? "")
-  .split(":")
-  .filter(Boolean)
-  .map(Number);
-
-it.each(Array.from({ length: count }, (_, index) => firstSeed + index))(
-  "no run is lost in faults while the homes are made, and later, seed %i",
-  async (seed) => {
-    const kinds = ["crash", "pause", "partition", "reset", "kill-at-write"] as const;
-    const faults = { kinds, meanGapMs: 1_200, electionMs: 1_000, folders: ["wal", "meta", "tablets", "groups.d"] };
-    const ids: string[] = [];
-    const effects = await simulate({ seed, nodes: 3, durationMs: 10_000, faults }, async (client) => {
-      for (let number = 0; !client.stopping; number++) {
-        const id = `r${number}`;
-        const call = await client.call(client.anyNode(), (program) => program.start(id), { timeoutMs: 300 });
-        if (call.type === "response") ids.push(id);
-        await client.sleep(client.random.below(300));
-      }
-      for (const id of ids) {
-        expect(await resultOf(client, client.anyNode(), id), id).toBe(STEPS);
-        const entries = await ask(client, client.anyNode(), ({ engine }) => engine.run(id).entries());
-        const types = Array.from({ length: STEPS }, () => ["step", "done"]).flat();
-        expect(
-          entries.map(({ type }) => type),
-          id,
-        ).toEqual([...types, "ended"]);
-      }
-    });
-    for (const id of ids)
-      expect([...(effects.get(id) ?? [])], id).toEqual(Array.from({ length: STEPS }, (_, step) => step));
-  },
-  240_000,
-);
+testSeeds("no run is lost in faults while the homes are made, and later", { usual: 2, long: 200 }, async (seed) => {
+  const kinds = ["crash", "pause", "partition", "reset", "kill-at-write"] as const;
+  const faults = { kinds, meanGapMs: 1_200, electionMs: 1_000, folders: ["wal", "meta", "tablets", "groups.d"] };
+  const ids: string[] = [];
+  const effects = await simulate({ seed, nodes: 3, durationMs: 10_000, faults }, async (client) => {
+    for (let number = 0; !client.stopping; number++) {
+      const id = `r${number}`;
+      const call = await client.call(client.anyNode(), (program) => program.start(id), { timeoutMs: 300 });
+      if (call.type === "response") ids.push(id);
+      await client.sleep(client.random.below(300));
+    }
+    for (const id of ids) {
+      expect(await resultOf(client, client.anyNode(), id), id).toBe(STEPS);
+      const entries = await ask(client, client.anyNode(), ({ engine }) => engine.run(id).entries());
+      const types = Array.from({ length: STEPS }, () => ["step", "done"]).flat();
+      expect(
+        entries.map(({ type }) => type),
+        id,
+      ).toEqual([...types, "ended"]);
+    }
+  });
+  for (const id of ids)
+    expect([...(effects.get(id) ?? [])], id).toEqual(Array.from({ length: STEPS }, (_, step) => step));
+});

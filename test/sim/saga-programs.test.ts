@@ -2,18 +2,24 @@
 import { it } from "vitest";
 import { journalKinds } from "../../src/saga/testing/saga-rig.ts";
 import { runProgramSeed, runProgramWithShutdowns } from "./lib/saga-programs.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 const LONG_MS = 4 * 3_600_000;
-const seeds = isLong ? { memory: 10_000, database: 100, postgres: 100 } : { memory: 100, database: 1, postgres: 1 };
 
-it.each(journalKinds)(
-  "sagas of any shape end as they should on the %s journal, despite crashes and cancellations",
-  async (journal) => {
-    for (let seed = 1; seed <= seeds[journal]; seed++) await runProgramSeed(seed, journal);
-  },
-  LONG_MS,
-);
+for (const journal of journalKinds) {
+  const seeds = journal === "memory" ? { usual: 100, long: 10_000 } : { usual: 1, long: 100 };
+  testSeeds(
+    `sagas of any shape end as they should on the ${journal} journal, despite crashes and cancellations`,
+    seeds,
+    (seed) => runProgramSeed(seed, journal),
+  );
+  testSeeds(
+    `saga-worker/graceful-shutdown: orderly shutdowns repeat no step or compensation of any saga on the ${journal} journal`,
+    seeds,
+    (seed) => runProgramWithShutdowns(seed, journal),
+  );
+}
 
 it(
   "saga-outcome/journal-order, saga-outcome/one-at-a-time: combinators of Promise have the same outcome after a death at any point",
@@ -23,14 +29,6 @@ it(
       if (!isLong && points > 80) continue;
       for (let at = 0; at < points; at++, tried++) await runProgramSeed(seed, "memory", at);
     }
-  },
-  LONG_MS,
-);
-
-it.each(journalKinds)(
-  "saga-worker/graceful-shutdown: orderly shutdowns repeat no step or compensation of any saga on the %s journal",
-  async (journal) => {
-    for (let seed = 1; seed <= seeds[journal]; seed++) await runProgramWithShutdowns(seed, journal);
   },
   LONG_MS,
 );

@@ -5,10 +5,10 @@
 import { expect, it } from "vitest";
 import { journalKinds } from "../../src/saga/testing/saga-rig.ts";
 import { faultsOf, runWaits } from "./lib/saga-waits.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 const LONG_MS = 4 * 3_600_000;
-const seeds = { memory: 15, database: 1, postgres: 1 };
 
 it(
   "saga-evict/no-lost-wake-up: all runs end, wherever a process dies",
@@ -20,10 +20,9 @@ it(
   LONG_MS,
 );
 
-it.each(journalKinds)(
-  "waiting runs survive several deaths and pauses, on the %s journal",
-  async (journal) => {
-    for (let seed = 1; seed <= (isLong ? 1_000 : seeds[journal]); seed++) await runWaits(seed, journal, faultsOf(seed));
-  },
-  LONG_MS,
-);
+for (const journal of journalKinds) {
+  const seeds = { usual: journal === "memory" ? 15 : 1, long: 1_000 };
+  testSeeds(`waiting runs survive several deaths and pauses, on the ${journal} journal`, seeds, (seed) =>
+    runWaits(seed, journal, faultsOf(seed)),
+  );
+}

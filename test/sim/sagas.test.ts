@@ -1,12 +1,13 @@
 /**
  * Sagas whose processes die at every write of the journal and at every call of a service, or stand still there for longer than their lease.
  * PostgreSQL is a real one, and time stands still while it works. `ALTHING_LONG=1` crashes every story at every point on every journal, and tries
- * 10,000 seeds on each. `SAGA_SEEDS=from:count npx vitest run test/sim/sagas.test.ts -t "several deaths"` runs other seeds.
+ * 10,000 seeds on each.
  */
 import { describe, expect, it } from "vitest";
 import { journalKinds } from "../../src/saga/testing/saga-rig.ts";
 import { runQueueSeed } from "./lib/saga-queues.ts";
 import { databaseStories, laterStories, runSagaSeed, runSagaStory, sagaStories } from "./lib/saga-stories.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
 const LONG_MS = 4 * 3_600_000;
@@ -47,29 +48,12 @@ it("saga-worker/idle-heartbeat: a run that begins after its processes have reste
   }
 }, 120_000);
 
-const queueSeeds = { memory: 40, database: 1, postgres: 1 };
-
-describe.each(journalKinds)("a queue on the %s journal", (journal) => {
-  const count = isLong ? 1_000 : queueSeeds[journal];
-  it(
-    `survives deaths and pauses, from ${count} seeds`,
-    async () => {
-      for (let seed = 1; seed <= count; seed++) await runQueueSeed(seed, journal);
-    },
-    LONG_MS,
+describe.each(journalKinds)("on the %s journal", (journal) => {
+  const [queues, sagas] = journal === "memory" ? [40, 110] : [1, 6];
+  testSeeds("a queue survives deaths and pauses", { usual: queues, long: 1_000 }, (seed) =>
+    runQueueSeed(seed, journal),
   );
-});
-
-const seeds = { memory: 110, database: 6, postgres: 6 };
-const [firstSeed = 1, chosenCount] = (process.env["SAGA_SEEDS"] ?? "").split(":").filter(Boolean).map(Number);
-
-describe.each(journalKinds)("sagas on the %s journal", (journal) => {
-  const count = chosenCount ?? (isLong ? 10_000 : seeds[journal]);
-  it(
-    `survive several deaths and pauses, from ${count} seeds`,
-    async () => {
-      for (let seed = firstSeed; seed < firstSeed + count; seed++) await runSagaSeed(seed, journal);
-    },
-    LONG_MS,
+  testSeeds("sagas survive several deaths and pauses", { usual: sagas, long: 10_000 }, (seed) =>
+    runSagaSeed(seed, journal),
   );
 });

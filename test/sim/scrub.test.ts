@@ -1,7 +1,7 @@
 /**
  * The scrub and the repair of single replicas (scrub/same-position, scrub/resumes, scrub/covers-all-keys,
  * replicas/damage-is-local, shared-engine/damage-has-owners). The scenario checks the clients' results, and at its end
- * that all replicas are equal. `ALTHING_SCRUB_SEEDS` sets the number of seeds.
+ * that all replicas are equal.
  */
 import { expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
@@ -19,13 +19,12 @@ import { runSimulation, type Scenario } from "../../src/sim/simulate.ts";
 import type { Engine, EngineOpener, EngineReader } from "../../src/storage/engine/engine.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { type KeyspaceNode, type KeyspaceRunOptions, keyspaceScenario } from "./lib/keyspace-scenario.ts";
+import { testSeeds } from "./lib/seeds.ts";
 import { lead } from "./lib/tablet-stories.ts";
 
 type Client = SimClient<KeyspaceNode>;
 /** `checksum`: reading the row fails. `silent`: it has another value, with a valid checksum. */
 type Damage = "checksum" | "silent";
-
-const SEEDS = Number(process.env["ALTHING_SCRUB_SEEDS"] ?? (process.env["ALTHING_LONG"] === "1" ? 200 : 2));
 
 /** The tablet engines of all nodes, in which rows can be damaged until they are overwritten or deleted. */
 class DamagedDisks {
@@ -221,9 +220,9 @@ test("a pass continues under the next leader, and covers a tablet that is split 
     expect(last).toMatchObject({ ...clean, rebuilt: 1 });
   }));
 
-test.for(Array.from({ length: SEEDS }, (_, i) => i + 1))(
-  "seed %i: corrupt rows and scrubs during transactions, splits, merges, moves and GC",
-  { timeout: 120_000 },
+testSeeds(
+  "corrupt rows and scrubs during transactions, splits, merges, moves and GC",
+  { usual: 2, long: 200 },
   async (seed) => {
     const disks = new DamagedDisks();
     const reasons: unknown[] = [];
@@ -258,6 +257,7 @@ test.for(Array.from({ length: SEEDS }, (_, i) => i + 1))(
       client: async (c) => await (c.number > clients ? saboteur(c) : others?.(c)),
     });
     expect(reasons).not.toContain("mismatch");
-    expect([reasons.length > 0, scenario.tally.committed > 0]).toEqual([true, true]);
+    return [reasons.length, scenario.tally.committed];
   },
+  (counts) => expect(counts.flat()).not.toContain(0),
 );

@@ -1,193 +1,195 @@
 /**
- * `npm run seeds -- --engine paxos --count 10000`: the long sweep of the group scenario. It runs all variants in turn,
- * in as many processes as there are cores. Progress and failures go to stderr, each failure with the command that
- * repeats it. Numbers for `docs/reliability.md` go to stdout. The exit code is 1 if a seed failed.
+ * `npm run seeds -- [options] [simulation…]` sweeps the seeded tests (`lib/seeds.ts`) of the named files, such as
+ * `keyspace` or `txn/locks`, or of all. The simulation with the least CPU time so far gets the next batch. A seed passes
+ * if all seeded tests of its file pass. Failures go to stderr with the command that repeats them, and a Markdown table
+ * to stdout. The exit code is 1 if a seed failed.
  *
- *   --engine NAME  raft (default) or paxos
  *   --from N       the first seed; default 1
- *   --count N      the number of seeds; default 1,000
- *   --seconds N    simulated seconds under faults in each run; default 20
+ *   --count N      the number of seeds of each simulation; default 10,000
+ *   --minutes N    start no batch after this time
  *   --jobs N       processes; default: all cores
+ *   --ledger FILE  record each batch there, and skip the seeds that have passed; failed ones run again
  */
-import { fork } from "node:child_process";
-import { availableParallelism } from "node:os";
-import { fileURLToPath } from "node:url";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { availableParallelism, tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { parseArgs } from "node:util";
-import type { NodeConfig } from "../../src/config/node-config.ts";
-import { runSimulation } from "../../src/sim/simulate.ts";
-import { groupScenario } from "../../src/sim/testing/group-scenario.ts";
-import { type GroupVariant, groupVariants, variantOptions } from "./lib/group-variants.ts";
+import type { JsonTestResults } from "vitest/node";
+import { root } from "../../scripts/lib/repository.ts";
+import { allTestFiles } from "../tiers.ts";
 
-type Engine = NodeConfig["consensus"];
+/** The CPU time that a batch aims at. Its process spends about three more seconds on starting. */
+const BATCH_MS = { min: 10_000, max: 120_000 } as const;
+const BATCH_SEEDS_MAX = 1_000;
+/** Ends a batch that loops forever. The load of the machine does not affect CPU time. */
+const CPU_SECONDS_MAX = 1_200;
 
-interface Run {
-  readonly seed: number;
-  readonly engine: Engine;
-  readonly durationMs: number;
+/** One line of the ledger. */
+interface Batch {
+  readonly file: string;
+  readonly passed: readonly number[];
+  readonly failed: readonly number[];
+  readonly cpuMs: number;
 }
 
-type Told =
-  | {
-      readonly type: "passed";
-      readonly faults: readonly string[];
-      readonly virtualMs: number;
-      readonly operations: number;
-    }
-  | { readonly type: "failed"; readonly seed: number; readonly message: string };
+class Simulation {
+  readonly file: string;
+  readonly name: string;
+  /** The latest result of each seed. */
+  readonly hasPassed = new Map<number, boolean>();
+  waiting: number[] = [];
+  running = 0;
+  cpuMs = 0;
+  #runs = 0;
 
-/** What a seed runs: its number decides the variant and the size, so the number identifies the run. */
-function shapeOf(seed: number): { readonly variant: GroupVariant; readonly nodes: number } {
-  const variant = groupVariants[seed % groupVariants.length] ?? "plain";
-  return { variant, nodes: Math.floor(seed / groupVariants.length) % 3 === 2 ? 5 : 3 };
-}
+  constructor(file: string) {
+    this.file = file;
+    this.name = file.replace(/^test\/(?:sim\/)?|\.test\.ts$/g, "");
+  }
 
-async function runOne({ seed, engine, durationMs }: Run): Promise<Told> {
-  const { variant, nodes } = shapeOf(seed);
-  const scenario = groupScenario(seed, { ...variantOptions(variant), nodes, durationMs, consensus: engine });
-  try {
-    const result = await runSimulation(scenario);
-    return {
-      type: "passed",
-      faults: result.faults.map((fault) => fault.type),
-      virtualMs: result.virtualMs,
-      operations: scenario.acknowledged.length,
-    };
-  } catch (error) {
-    const message = error instanceof Error ? error.message : String(error);
-    return { type: "failed", seed, message: message.slice(0, 600) };
+  get seedMs(): number {
+    return this.cpuMs / Math.max(1, this.#runs);
+  }
+
+  record({ passed, failed, cpuMs }: Batch): void {
+    for (const seed of passed) this.hasPassed.set(seed, true);
+    for (const seed of failed) this.hasPassed.set(seed, false);
+    this.#runs += passed.length + failed.length;
+    this.cpuMs += cpuMs;
+  }
+
+  /** Takes consecutive seeds for about `batchMs` of CPU time, or one if their cost is unknown. */
+  take(batchMs: number): readonly number[] {
+    const wanted = this.seedMs === 0 ? 1 : Math.min(BATCH_SEEDS_MAX, Math.round(batchMs / this.seedMs));
+    const first = this.waiting[0] ?? 0;
+    let count = 1;
+    while (count < wanted && this.waiting[count] === first + count) count++;
+    return this.waiting.splice(0, count);
   }
 }
 
-/** A worker process: it receives seeds and returns verdicts. */
-function work(): void {
-  process.on("message", (run: Run) => {
-    void runOne(run).then((told) => process.send?.(told));
+/** Runs consecutive seeds in one process. If the process fails outside of a test, bisection finds the seed. */
+async function* runSeeds(file: string, seeds: readonly number[]): AsyncGenerator<Batch> {
+  const { code, output, tests } = await vitest(file, `${seeds[0]}:${seeds.length}`);
+  const failed = new Set<number>();
+  const fail = (seed: number, why: string): void => {
+    failed.add(seed);
+    say(`FAILED ${file}, seed ${seed}: ${why}\n  again: ALTHING_SEEDS=${seed}:1 npx vitest run ${file}`);
+  };
+  const finished = tests.filter(({ status }) => status === "passed" || status === "failed");
+  const failures = finished.filter(({ status }) => status === "failed");
+  if (tests.length === 0 || finished.length < tests.length || (code !== 0 && failures.length === 0)) {
+    if (seeds.length > 1) {
+      yield* runSeeds(file, seeds.slice(0, seeds.length >> 1));
+      yield* runSeeds(file, seeds.slice(seeds.length >> 1));
+      return;
+    }
+    fail(seeds[0] ?? 0, `the process failed\n${output.slice(-2_000)}`);
+  }
+  for (const { fullName, failureMessages } of failures)
+    fail(Number(/(\d+)\]$/.exec(fullName)?.[1]), `${fullName}\n${failureMessages?.[0]?.slice(0, 800)}`);
+  const cpuMs = finished.reduce((sum, { meta }) => sum + ("cpuMs" in meta ? Number(meta.cpuMs) : 0), 0);
+  yield { file, passed: seeds.filter((seed) => !failed.has(seed)), failed: [...failed], cpuMs: Math.round(cpuMs) };
+}
+
+async function vitest(file: string, seeds: string) {
+  const directory = mkdtempSync(join(tmpdir(), "althing-seeds-"));
+  const path = join(directory, "report.json");
+  const command = [process.execPath, "node_modules/vitest/vitest.mjs", "run", file];
+  const options = ["--reporter=dot", "--reporter=json", `--outputFile.json=${path}`];
+  const child = spawn("sh", ["-c", `ulimit -t ${CPU_SECONDS_MAX}; exec "$@" 2>&1`, "sh", ...command, ...options], {
+    cwd: root,
+    env: { ...process.env, ALTHING_SEEDS: seeds, NO_COLOR: "1" },
+    stdio: ["ignore", "pipe", "inherit"],
   });
-  process.on("disconnect", () => process.exit(0));
+  const [output] = await Promise.all([text(child.stdout), once(child, "exit")]);
+  const report = existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as JsonTestResults) : undefined; // vitest's
+  rmSync(directory, { recursive: true });
+  const all = report?.testResults.flatMap(({ assertionResults }) => assertionResults) ?? [];
+  return { code: child.exitCode, output, tests: all.filter(({ title }) => /\[seed \d+\]$/.test(title)) };
 }
 
-class Sweep {
-  readonly #engine: Engine;
-  readonly #durationMs: number;
-  readonly #end: number;
-  readonly #from: number;
-  #next: number;
-  #passed = 0;
-  #failed = 0;
-  #virtualMs = 0;
-  #operations = 0;
-  readonly #faults = new Map<string, number>();
-  readonly #startedMs = performance.now();
+function simulationsOf(names: readonly string[]): readonly Simulation[] {
+  const all = allTestFiles()
+    .filter((file) => file.startsWith("test/") && /\btestSeeds\(/.test(readFileSync(join(root, file), "utf8")))
+    .map((file) => new Simulation(file));
+  const unknown = names.find((name) => !all.some((one) => one.name === name));
+  if (unknown !== undefined)
+    throw new Error(`Cannot sweep ${unknown}: the simulations are ${all.map(({ name }) => name).join(", ")}`);
+  return all.filter(({ name }) => names.length === 0 || names.includes(name));
+}
 
-  constructor(options: { engine: Engine; from: number; count: number; durationMs: number }) {
-    this.#engine = options.engine;
-    this.#durationMs = options.durationMs;
-    this.#from = options.from;
-    this.#next = options.from;
-    this.#end = options.from + options.count;
-  }
-
-  get failed(): number {
-    return this.#failed;
-  }
-
-  /**
-   * Runs one worker process until no seed is left. A worker that dies ends the sweep, because that is a failure too.
-   */
-  run(): Promise<void> {
-    const child = fork(fileURLToPath(import.meta.url), ["--worker"], { stdio: ["ignore", "ignore", "inherit", "ipc"] });
-    return new Promise((resolve, reject) => {
-      const give = (): void => {
-        if (this.#next >= this.#end) {
-          child.disconnect();
-          resolve();
-          return;
-        }
-        child.send({ seed: this.#next++, engine: this.#engine, durationMs: this.#durationMs } satisfies Run);
-      };
-      child.on("message", (told: Told) => {
-        this.#take(told);
-        give();
-      });
-      child.on("exit", (code) => {
-        if (code !== 0) reject(new Error(`a worker ended with ${code}, near seed ${this.#next}`));
-      });
-      give();
-    });
-  }
-
-  #take(told: Told): void {
-    if (told.type === "failed") {
-      this.#failed++;
-      const { variant, nodes } = shapeOf(told.seed);
-      const again = `npm run seeds -- --engine ${this.#engine} --from ${told.seed} --count 1 --seconds ${this.#durationMs / 1000}`;
-      process.stderr.write(`seed ${told.seed} (${variant}, ${nodes} nodes): ${told.message}\n  again: ${again}\n`);
-    } else {
-      this.#passed++;
-      this.#virtualMs += told.virtualMs;
-      this.#operations += told.operations;
-      for (const fault of told.faults) this.#faults.set(fault, (this.#faults.get(fault) ?? 0) + 1);
-    }
-    const done = this.#passed + this.#failed;
-    if (done % 100 === 0) {
-      const left = ((performance.now() - this.#startedMs) / done) * (this.#end - this.#from - done);
-      process.stderr.write(
-        `${done} of ${this.#end - this.#from}, ${this.#failed} failed, ${Math.ceil(left / 60_000)} min left\n`,
-      );
-    }
-  }
-
-  summary(): string {
-    const faults = [...this.#faults].sort((a, b) => b[1] - a[1]);
-    const total = faults.reduce((sum, [, count]) => sum + count, 0);
-    const hours = (this.#virtualMs / 3_600_000).toFixed(1);
-    const minutes = ((performance.now() - this.#startedMs) / 60_000).toFixed(1);
-    return [
-      `${this.#engine}: seeds ${this.#from} to ${this.#end - 1}, ${this.#passed} passed, ${this.#failed} failed, in ${minutes} minutes`,
-      `${hours} simulated hours, ${this.#operations.toLocaleString("en")} acknowledged appends, ${total.toLocaleString("en")} faults:`,
-      `  ${faults.map(([name, count]) => `${name} ${count.toLocaleString("en")}`).join(", ")}`,
-      "",
-    ].join("\n");
-  }
+function table(simulations: readonly Simulation[]): string {
+  const rows = simulations.map(({ name, hasPassed, seedMs }) => {
+    const failed = [...hasPassed].flatMap(([seed, isPassed]) => (isPassed ? [] : [seed]));
+    const which = failed.length === 0 ? "" : ` (${failed.slice(0, 10).join(", ")}${failed.length > 10 ? ", …" : ""})`;
+    const passed = (hasPassed.size - failed.length).toLocaleString("en");
+    return `| ${name} | ${passed} | ${failed.length}${which} | ${(seedMs / 1_000).toFixed(2)} |\n`;
+  });
+  return `| Simulation | Seeds passed | Failed | CPU seconds per seed |\n|---|--:|--:|--:|\n${rows.join("")}`;
 }
 
 async function main(): Promise<void> {
-  const { values } = parseArgs({
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
     options: {
-      engine: { type: "string", default: "raft" },
       from: { type: "string", default: "1" },
-      count: { type: "string", default: "1000" },
-      seconds: { type: "string", default: "20" },
+      count: { type: "string", default: "10000" },
+      minutes: { type: "string" },
       jobs: { type: "string", default: String(availableParallelism()) },
+      ledger: { type: "string" },
     },
   });
-  const { engine } = values;
-  if (engine !== "raft" && engine !== "paxos")
-    throw new Error(`Cannot sweep ${engine}: the engines are raft and paxos`);
-  const sweep = new Sweep({
-    engine,
-    from: whole("from", values.from),
-    count: whole("count", values.count),
-    durationMs: whole("seconds", values.seconds) * 1_000,
-  });
-  await Promise.all(Array.from({ length: whole("jobs", values.jobs) }, () => sweep.run()));
-  process.stdout.write(sweep.summary());
-  if (sweep.failed > 0) process.exitCode = 1;
+  const [from, count, jobs] = [whole("from", values.from), whole("count", values.count), whole("jobs", values.jobs)];
+  const { ledger, minutes } = values;
+  const endMs = minutes === undefined ? Infinity : performance.now() + whole("minutes", minutes) * 60_000;
+  const simulations = simulationsOf(positionals);
+  const lines = ledger !== undefined && existsSync(ledger) ? (readFileSync(ledger, "utf8").match(/.+/g) ?? []) : [];
+  const batches = lines.map((line) => JSON.parse(line) as Batch); // written below
+  for (const one of simulations) {
+    for (const batch of batches) if (batch.file === one.file) one.record(batch);
+    one.waiting = Array.from({ length: count }, (_, i) => from + i).filter((seed) => one.hasPassed.get(seed) !== true);
+  }
+
+  const work = async (): Promise<void> => {
+    while (performance.now() < endMs) {
+      const open = simulations.filter(({ waiting }) => waiting.length > 0);
+      const [next] = open.sort((a, b) => a.running - b.running || a.cpuMs - b.cpuMs);
+      if (next === undefined) return;
+      // Batches shrink toward the end, so that the shares stay equal.
+      const shareMs = ((endMs - performance.now()) * jobs) / open.length;
+      const seeds = next.take(Math.min(BATCH_MS.max, Math.max(BATCH_MS.min, shareMs / 2)));
+      next.running++;
+      for await (const batch of runSeeds(next.file, seeds)) {
+        next.record(batch);
+        if (ledger !== undefined) appendFileSync(ledger, `${JSON.stringify(batch)}\n`);
+      }
+      next.running--;
+      say(`${next.name}: ran seeds ${seeds[0]} to ${seeds.at(-1)}`);
+    }
+  };
+  await Promise.all(Array.from({ length: jobs }, work));
+  process.stdout.write(table(simulations));
+  if (simulations.some(({ hasPassed }) => [...hasPassed.values()].includes(false))) process.exitCode = 1;
 }
 
-function whole(name: string, text: string): number {
-  const value = Number(text);
+function whole(name: string, given: string): number {
+  const value = Number(given);
   if (!Number.isSafeInteger(value) || value < 1)
-    throw new Error(`Cannot read --${name}: ${text} is not an integer of at least 1`);
+    throw new Error(`Cannot read --${name}: ${given} is not an integer of at least 1`);
   return value;
 }
 
-if (process.argv.includes("--worker")) work();
-else if (import.meta.main) {
-  try {
-    await main();
-  } catch (error) {
-    process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);
-    process.exitCode = 1;
-  }
+function say(line: string): void {
+  process.stderr.write(`${line}\n`);
+}
+
+try {
+  await main();
+} catch (error) {
+  say(error instanceof Error ? error.message : String(error));
+  process.exitCode = 1;
 }

@@ -6,13 +6,14 @@ import type { SimClient } from "../../src/sim/sim-client.ts";
 import type { KeyspaceNode } from "./lib/keyspace-scenario.ts";
 import { MixedCluster } from "./lib/mixed-builds.ts";
 import { splitAndGather, story } from "./lib/read-stories.ts";
+import { testSeeds } from "./lib/seeds.ts";
 import { openSession, rowsOf } from "./lib/sql-load.ts";
 import { lead, toFirst } from "./lib/tablet-stories.ts";
 
 type Client = SimClient<KeyspaceNode>;
 
 /** lock-gate/leases-pass: in seed 20 a new oracle's clock is far ahead, so catalog leases lapse during the drain. */
-const SEEDS = process.env["ALTHING_LONG"] === "1" ? Array.from({ length: 20 }, (_, i) => i + 1) : [20];
+const seeds = { usual: [20], long: 20 };
 const GRACE_MS = 15_000;
 
 async function at<T>(client: Client, node: number, work: (node: KeyspaceNode) => Promise<T>): Promise<T> {
@@ -107,8 +108,8 @@ test("tablet-control/live-successor: no write waits for a preferred leader that 
   });
 });
 
-test.each(["raft", "paxos"] as const)("a rolling restart on %s fails no SQL transaction", async (consensus) => {
-  for (const seed of SEEDS) {
+for (const consensus of ["raft", "paxos"] as const) {
+  testSeeds(`a rolling restart on ${consensus} fails no SQL transaction`, seeds, async (seed) => {
     await MixedCluster.run({ seed, consensus, builds: ["new", "new", "new"] }, async (cluster) => {
       const run = (node: number, ...statements: readonly string[]): Promise<void> =>
         cluster.at(node, async ({ sql }) => {
@@ -124,7 +125,7 @@ test.each(["raft", "paxos"] as const)("a rolling restart on %s fails no SQL tran
           while (!isRestarted) await run(((number + (id % 2)) % 3) + 1, ...statements);
         };
         const restart = async (): Promise<void> => {
-          await cluster.client.sleep(1_000 + 500 * seed);
+          await cluster.client.sleep(1_000 + 500 * (seed % 21));
           await cluster.at(number, async ({ node }) => {
             await node.beginShutdown();
             await node.keyspace?.handOver(GRACE_MS);
@@ -135,5 +136,5 @@ test.each(["raft", "paxos"] as const)("a rolling restart on %s fails no SQL tran
         await Promise.all([restart(), ...[0, 1, 2, 3].map(write)]);
       }
     });
-  }
-});
+  });
+}

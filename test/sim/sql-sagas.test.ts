@@ -1,9 +1,8 @@
 /**
  * SQL transactions start and signal sagas whose steps are SQL transactions, on three nodes that crash, pause and lose
- * their links. Each node is also a worker. `SAGA_SEEDS=from:count npx vitest run test/sim/sql-sagas.test.ts` runs other
- * seeds.
+ * their links. Each node is also a worker.
  */
-import { beforeAll, expect, it } from "vitest";
+import { beforeAll, expect } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { openSql } from "../../src/client/sql/sql.ts";
 import type { Sql } from "../../src/database/sql-api.ts";
@@ -18,12 +17,12 @@ import { saga } from "../../src/saga/saga.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
 import { simTimeZones } from "../../src/sim/sim-time-zones.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
-import { isLong } from "../../src/sim/testing/engines.ts";
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { LocalSqlServer } from "../../src/sql/session/sql-server.ts";
 import { loadParser } from "../../src/sql/syntax/parse-statement.ts";
 import { memoryEngineOpener } from "../../src/storage/engine/memory-engine.ts";
 import { configOf } from "./lib/keyspace-scenario.ts";
+import { testSeeds } from "./lib/seeds.ts";
 
 const NODES = 3;
 const SCHEMA = `
@@ -147,15 +146,11 @@ async function work(client: Client): Promise<number> {
   return rows.length;
 }
 
-const [firstSeed = 1, count = isLong ? 200 : 1] = (process.env["SAGA_SEEDS"] ?? "")
-  .split(":")
-  .filter(Boolean)
-  .map(Number);
-
 beforeAll(() => loadParser());
 
-it.each(Array.from({ length: count }, (_, index) => firstSeed + index))(
-  "committed rows, started runs and the effects of their steps correspond one to one, seed %i",
+testSeeds(
+  "committed rows, started runs and the effects of their steps correspond one to one",
+  { usual: 1, long: 200 },
   async (seed) => {
     const kinds = ["crash", "pause", "partition", "reset", "kill-at-write"] as const;
     let orders = 0;
@@ -168,6 +163,7 @@ it.each(Array.from({ length: count }, (_, index) => firstSeed + index))(
         orders = await work(client);
       },
     });
-    expect(orders).toBeGreaterThanOrEqual(3);
+    return orders;
   },
+  (counts) => expect(Math.min(...counts)).toBeGreaterThanOrEqual(3),
 );

@@ -2,7 +2,7 @@
  * Transaction managers inside whole simulated nodes, which crash, pause, are partitioned and lose their disks. The
  * decision log is their own replicated keyspace. `ALTHING_LONG=1` tries 100 seeds.
  */
-import { expect, it } from "vitest";
+import { expect } from "vitest";
 import { AlthingError } from "../../src/base/errors.ts";
 import { sleep } from "../../src/ports/clock.ts";
 import { SimRandom } from "../../src/sim/sim-random.ts";
@@ -11,6 +11,7 @@ import { Manager } from "../../src/tm/manager.ts";
 import type { Resource } from "../../src/tm/resource.ts";
 import type { Client, DatabaseNode, Load } from "./lib/keyspace-loads.ts";
 import { type KeyspaceNode, keyspaceFaults, keyspaceScenario } from "./lib/keyspace-scenario.ts";
+import { testSeeds } from "./lib/seeds.ts";
 import { type Attempt, checkAttempts, claimOf, type ModelClient, ModelDatabase } from "./lib/tm-databases.ts";
 
 type NodeManager = Manager<Readonly<Record<string, Resource<ModelClient>>>>;
@@ -70,10 +71,9 @@ function transfers(): Load {
   };
 }
 
-const seeds = Array.from({ length: process.env["ALTHING_LONG"] === "1" ? 100 : 1 }, (_, index) => index + 1);
-
-it.each(seeds)(
-  "transactions have one outcome while the nodes of their managers fail: seed %i",
+testSeeds(
+  "transactions have one outcome while the nodes of their managers fail",
+  { usual: 1, long: 100 },
   async (seed) => {
     const scenario = keyspaceScenario(seed, {
       consensus: seed % 2 === 1 ? "raft" : "paxos",
@@ -86,5 +86,4 @@ it.each(seeds)(
     await runSimulation(scenario);
     expect(scenario.tally.committed).toBeGreaterThanOrEqual(20);
   },
-  120_000,
 );

@@ -1,8 +1,9 @@
 /**
  * Transaction managers under a fault at every point of a story, and under random faults from seeds. `ALTHING_LONG=1`
- * tries every type of fault in every story, and 5,000 seeds. `TM_SEEDS=from:count` runs other seeds.
+ * tries every type of fault in every story, and 5,000 seeds.
  */
 import { describe, expect, it } from "vitest";
+import { testSeeds } from "./lib/seeds.ts";
 import { type Fault, faultTypes, type Member, TmWorld, type Transfer } from "./lib/tm-world.ts";
 
 const isLong = process.env["ALTHING_LONG"] === "1";
@@ -127,25 +128,20 @@ async function runSeed(seed: number): Promise<TmWorld> {
   return world;
 }
 
-const [firstSeed = 1, count = isLong ? 5_000 : 15] = (process.env["TM_SEEDS"] ?? "")
-  .split(":")
-  .filter(Boolean)
-  .map(Number);
-
-it(
-  `concurrent transactions of managers with different resources survive random faults, from ${count} seeds`,
-  async () => {
-    const seen = new Set<string>();
-    for (let seed = firstSeed; seed < firstSeed + count; seed++) {
-      const world = await runSeed(seed).catch((cause: unknown) => {
-        throw new Error(`TM_SEEDS=${seed}:1 fails: ${String(cause)}`, { cause });
-      });
-      for (const { type } of world.events) seen.add(type);
-      for (const { reports } of world.attempts) for (const outcome of reports) seen.add(outcome);
-    }
-    const expected = ["committed", "aborted", "pending", "manager-expired", "epoch-lost", "branch-recovered"];
-    if (count >= 15) expect([...seen]).toEqual(expect.arrayContaining(expected));
+testSeeds(
+  "concurrent transactions of managers with different resources survive random faults",
+  { usual: 15, long: 5_000 },
+  async (seed) => {
+    const { events, attempts } = await runSeed(seed);
+    const seen = new Set<string>([
+      ...events.map(({ type }) => type),
+      ...attempts.flatMap(({ reports }) => [...reports]),
+    ]);
     expect(seen).not.toContain("orphan-found");
+    return [...seen];
   },
-  LONG_MS,
+  (seen) => {
+    const expected = ["committed", "aborted", "pending", "manager-expired", "epoch-lost", "branch-recovered"];
+    expect(seen.flat()).toEqual(expect.arrayContaining(expected));
+  },
 );

@@ -15,6 +15,7 @@ import { runSimulation, type SimulationResult } from "../../src/sim/simulate.ts"
 import { nodeSimHost } from "../../src/sim/testing/sim-host.ts";
 import { Wal } from "../../src/storage/wal/wal.ts";
 import type { WalRecovery } from "../../src/storage/wal/write-ahead-log.ts";
+import { sumOf, testSeeds } from "./lib/seeds.ts";
 
 const GROUPS = [groupId(1), groupId(2), groupId(3)];
 
@@ -234,22 +235,27 @@ function run(
 }
 
 describe("the write-ahead log on the simulated disk", () => {
-  it("recovers all that was acknowledged, over 40 seeds of crashes and disk faults", async () => {
-    const reached = { recoveries: 0, torn: 0, flushes: 0, syncFailures: 0, full: 0 };
-    for (let seed = 1; seed <= 40; seed++) {
-      const { result, oracle } = await run(seed);
-      reached.recoveries += oracle.recoveries;
-      reached.torn += oracle.torn;
-      reached.flushes += oracle.flushes;
-      reached.syncFailures += result.trace.counts.get("sync-failed") ?? 0;
-      reached.full += result.trace.counts.get("fault-full-disk") ?? 0;
-    }
-    expect(reached.recoveries).toBeGreaterThan(100);
-    expect(reached.torn).toBeGreaterThan(5);
-    expect(reached.flushes).toBeGreaterThan(5_000);
-    expect(reached.syncFailures).toBeGreaterThan(5);
-    expect(reached.full).toBeGreaterThan(5);
-  });
+  testSeeds(
+    "recovers all that was acknowledged, under crashes and disk faults",
+    { usual: 40 },
+    async (seed) => {
+      const {
+        result,
+        oracle: { recoveries, torn, flushes },
+      } = await run(seed);
+      return { recoveries, torn, flushes, counts: result.trace.counts };
+    },
+    (runs) => {
+      expect(sumOf(runs, ({ recoveries }) => recoveries)).toBeGreaterThan(100);
+      expect(sumOf(runs, ({ torn }) => torn)).toBeGreaterThan(5);
+      expect(sumOf(runs, ({ flushes }) => flushes)).toBeGreaterThan(5_000);
+      for (const type of ["sync-failed", "fault-full-disk"])
+        expect(
+          sumOf(runs, ({ counts }) => counts.get(type) ?? 0),
+          type,
+        ).toBeGreaterThan(5);
+    },
+  );
 
   it("detects a log that acknowledges before its data are durable", async () => {
     let failure = "";

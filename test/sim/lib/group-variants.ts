@@ -5,11 +5,20 @@
 import type { SimClient } from "../../../src/sim/sim-client.ts";
 import type { GroupNode, GroupScenarioOptions } from "../../../src/sim/testing/group-scenario.ts";
 
-/** Long sweeps choose from this list by position. So the meaning of a seed depends on its order. */
-export const groupVariants = ["plain", "snapshots", "leases", "sessions", "storm"] as const;
-/** These run only by name. */
-export const furtherVariants = ["kills", "moves", "flutter", "crowd", "lags"] as const;
-export type GroupVariant = (typeof groupVariants)[number] | (typeof furtherVariants)[number];
+/** Sweeps choose from this list by position. So the meaning of a seed depends on its order. */
+export const groupVariants = [
+  "plain",
+  "snapshots",
+  "leases",
+  "sessions",
+  "storm",
+  "kills",
+  "moves",
+  "flutter",
+  "crowd",
+  "lags",
+] as const;
+export type GroupVariant = (typeof groupVariants)[number];
 
 /** Repeatedly transfers the leadership to the node that it calls. */
 async function usurp(c: SimClient<GroupNode>): Promise<void> {

@@ -2,20 +2,19 @@
  * What row locks guarantee at READ COMMITTED, where nothing else is validated: under many faults, with leaders that are
  * lost often.
  */
-import { expect, it } from "vitest";
+import { expect } from "vitest";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { allFaults } from "../../../src/txn/testing/faults.ts";
 import { orRollBack, read, scan, undone, write } from "../../../src/txn/testing/programs.ts";
 import type { TxnWorld } from "../../../src/txn/testing/txn-world.ts";
 import type { Program } from "../../../src/txn/testing/world-gateway.ts";
+import { sumOf, testSeeds } from "../lib/seeds.ts";
 import { keepBusy } from "./histories.ts";
 import { prepare, worldOf } from "./loads.ts";
 import { type Form, forms } from "./rig.ts";
 
-const seeds = Number(process.env["ALTHING_TXN_SEEDS"] ?? 8);
-const firstSeed = Number(process.env["ALTHING_TXN_SEED"] ?? 1);
-const eachSeed = Array.from({ length: seeds }, (_, i) => firstSeed + i);
+const seeds = { usual: 8 };
 const faults = { ...allFaults, leaderLoss: 0.3, stall: 0.05, stallMs: 400 };
 
 /** Increments two counters that are protected by the lock of a third key. */
@@ -115,16 +114,28 @@ function runFamilies(seed: number, form: Form): number {
   return born;
 }
 
+const madeProgress = (counts: readonly number[]): void =>
+  expect(sumOf(counts, Number)).toBeGreaterThan(counts.length * 20);
+
 for (const form of forms) {
-  it(`${form}: no update is lost that was made under a lock`, () => {
-    expect(eachSeed.reduce((sum, seed) => sum + runMutex(seed, form), 0)).toBeGreaterThan(seeds * 20);
-  });
+  testSeeds(
+    `${form}: no update is lost that was made under a lock`,
+    seeds,
+    (seed) => runMutex(seed, form),
+    madeProgress,
+  );
 
-  it(`${form}: held-locks/first-grant, lock-table/unlock-epoch, commit/one-attempt: nor under a lock that was upgraded and downgraded, with patient commits`, () => {
-    expect(eachSeed.reduce((sum, seed) => sum + runMutex(seed, form, true), 0)).toBeGreaterThan(seeds * 20);
-  });
+  testSeeds(
+    `${form}: held-locks/first-grant, lock-table/unlock-epoch, commit/one-attempt: nor under a lock that was upgraded and downgraded, with patient commits`,
+    seeds,
+    (seed) => runMutex(seed, form, true),
+    madeProgress,
+  );
 
-  it(`${form}: a row that is locked with key-share still exists when the transaction commits`, () => {
-    expect(eachSeed.reduce((sum, seed) => sum + runFamilies(seed, form), 0)).toBeGreaterThan(seeds * 20);
-  });
+  testSeeds(
+    `${form}: a row that is locked with key-share still exists when the transaction commits`,
+    seeds,
+    (seed) => runFamilies(seed, form),
+    madeProgress,
+  );
 }

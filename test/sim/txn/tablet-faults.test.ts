@@ -1,7 +1,6 @@
 /**
  * Tablets with real groups under random faults: nodes crash, are suspended or cut off, and have slow disks. Clients
- * read, commit, and prepare in two tablets, and some stop in the middle. To repeat one run: `TABLETS_RUN=raft:3 npx
- * vitest run test/sim/txn/tablet-faults.test.ts`.
+ * read, commit, and prepare in two tablets, and some stop in the middle.
  *
  * Checked at the end:
  *
@@ -13,7 +12,7 @@
  *   recovery/decide-first).
  * - There are no intents.
  */
-import { expect, test } from "vitest";
+import { expect } from "vitest";
 import { assert } from "../../../src/base/assert.ts";
 import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { TIMESTAMP_ZERO, type Timestamp } from "../../../src/base/timestamp.ts";
@@ -25,6 +24,7 @@ import { valueOf } from "../../../src/txn/tablet/stored-value.ts";
 import type { Decision, TabletRequest, TabletResponse, TabletWork } from "../../../src/txn/tablet-protocol.ts";
 import { TabletCluster, type TabletClusterNode } from "../../../src/txn/testing/tablet-cluster.ts";
 import { transactionId } from "../../../src/txn/transaction-id.ts";
+import { testSeeds } from "../lib/seeds.ts";
 
 type Client = SimClient<TabletClusterNode>;
 
@@ -172,32 +172,31 @@ function writing(key: string, value: string): TabletWork {
   return { writes, locks: [], absent: [], reads: [], snapshot: TIMESTAMP_ZERO };
 }
 
-async function run(consensus: ConsensusEngine, seed: number): Promise<void> {
+async function run(consensus: ConsensusEngine, seed: number): Promise<{ reads: number; committed: number }> {
   const run = new Run(consensus);
-  try {
-    await runSimulation(
-      run.cluster.scenario(seed, {
-        durationMs: 12_000,
-        clients: CLIENTS,
-        client: (c) => run.client(c),
-        clientOptions: { timeoutMs: TIMEOUT_MS },
-        faults: { kinds: FAULTS, meanGapMs: 900, electionMs: 1_000 },
-        check: () => run.check(),
-      }),
-    );
-  } catch (cause) {
-    throw new Error(`TABLETS_RUN=${consensus}:${seed} failed`, { cause });
-  }
-  const count = (outcome: Outcome): number => run.writes.filter((write) => write.outcome === outcome).length;
-  expect(run.reads.length).toBeGreaterThan(50);
-  expect(count("committed")).toBeGreaterThan(10);
+  await runSimulation(
+    run.cluster.scenario(seed, {
+      durationMs: 12_000,
+      clients: CLIENTS,
+      client: (c) => run.client(c),
+      clientOptions: { timeoutMs: TIMEOUT_MS },
+      faults: { kinds: FAULTS, meanGapMs: 900, electionMs: 1_000 },
+      check: () => run.check(),
+    }),
+  );
+  return { reads: run.reads.length, committed: run.writes.filter(({ outcome }) => outcome === "committed").length };
 }
 
-const chosen = process.env["TABLETS_RUN"]?.split(":");
-const engines = chosen === undefined ? consensusEngines : consensusEngines.filter((engine) => engine === chosen[0]);
-const seeds = chosen === undefined ? [2, 5, 6] : [Number(chosen[1])];
-
-test.each(engines.flatMap((engine) => seeds.map((seed) => [engine, seed] as const)))(
-  "tablets on %s keep all promises under faults: seed %i",
-  (engine, seed) => run(engine, seed),
-);
+for (const engine of consensusEngines) {
+  testSeeds(
+    `tablets on ${engine} keep all promises under faults`,
+    { usual: [2, 5, 6] },
+    (seed) => run(engine, seed),
+    (runs) => {
+      for (const { reads, committed } of runs) {
+        expect(reads).toBeGreaterThan(50);
+        expect(committed).toBeGreaterThan(10);
+      }
+    },
+  );
+}

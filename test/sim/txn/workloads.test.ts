@@ -1,60 +1,72 @@
 /** Workloads that each show one anomaly, over tablets that are split and lose their leaders. */
-import { describe, expect, it } from "vitest";
+import { describe, expect } from "vitest";
 import { allFaults } from "../../../src/txn/testing/faults.ts";
 import { read, readAll, write } from "../../../src/txn/testing/programs.ts";
 import type { Program } from "../../../src/txn/testing/world-gateway.ts";
 import type { IsolationLevel } from "../../../src/txn/transaction-service.ts";
+import { sumOf, testSeeds } from "../lib/seeds.ts";
 import { keepBusy } from "./histories.ts";
 import { prepare, runBank, runJournal, runMeters, runNames, worldOf } from "./loads.ts";
 import { type Form, forms } from "./rig.ts";
 
-const seeds = Number(process.env["ALTHING_TXN_SEEDS"] ?? 8);
-const firstSeed = Number(process.env["ALTHING_TXN_SEED"] ?? 1);
-
-const eachSeed = <T>(run: (seed: number) => T): readonly T[] =>
-  Array.from({ length: seeds }, (_, i) => run(firstSeed + i));
-const sumOf = (counts: readonly number[]): number => counts.reduce((sum, count) => sum + count, 0);
+const seeds = { usual: 8 };
 
 describe("bank", () => {
   for (const form of forms) {
     for (const level of ["serializable", "repeatable-read", "read-committed"] as const) {
-      it(`${form}: every scan finds the same sum, at ${level}`, () => {
-        const runs = eachSeed((seed) => runBank({ seed, form, level }));
-        expect(sumOf(runs.map(({ sums }) => sums))).toBeGreaterThan(seeds * 10);
-        expect(sumOf(runs.map(({ moved }) => moved))).toBeGreaterThan(seeds * 10);
-      });
+      testSeeds(
+        `${form}: every scan finds the same sum, at ${level}`,
+        seeds,
+        (seed) => runBank({ seed, form, level }),
+        (runs) => {
+          expect(sumOf(runs, ({ sums }) => sums)).toBeGreaterThan(runs.length * 10);
+          expect(sumOf(runs, ({ moved }) => moved)).toBeGreaterThan(runs.length * 10);
+        },
+      );
     }
   }
 });
 
 describe("journal", () => {
   for (const form of forms) {
-    it(`${form}: each line has two sides and a number of its own, though there was no row to lock`, () => {
-      const runs = eachSeed((seed) => runJournal({ seed, form, level: "serializable" }));
-      expect(sumOf(runs.map(({ lines }) => lines))).toBeGreaterThan(seeds * 5);
-      expect(sumOf(runs.map(({ readings }) => readings))).toBeGreaterThan(seeds * 10);
-    });
+    testSeeds(
+      `${form}: each line has two sides and a number of its own, though there was no row to lock`,
+      seeds,
+      (seed) => runJournal({ seed, form, level: "serializable" }),
+      (runs) => {
+        expect(sumOf(runs, ({ lines }) => lines)).toBeGreaterThan(runs.length * 5);
+        expect(sumOf(runs, ({ readings }) => readings)).toBeGreaterThan(runs.length * 10);
+      },
+    );
   }
 });
 
 describe("names", () => {
   for (const form of forms) {
-    it(`${form}: each name has one owner, at read-committed too`, () => {
-      const runs = eachSeed((seed) => runNames({ seed, form, level: "read-committed" }));
-      expect(sumOf(runs.map(({ given }) => given))).toBeGreaterThan(seeds * 10);
-    });
+    testSeeds(
+      `${form}: each name has one owner, at read-committed too`,
+      seeds,
+      (seed) => runNames({ seed, form, level: "read-committed" }),
+      (runs) => {
+        expect(sumOf(runs, ({ given }) => given)).toBeGreaterThan(runs.length * 10);
+      },
+    );
   }
 });
 
 describe("meters", () => {
   for (const form of forms) {
     for (const level of ["serializable", "repeatable-read", "read-committed"] as const) {
-      it(`${form}: no client reads less than was reported before, at ${level}`, () => {
-        const faults = { ...allFaults, leaderLoss: 0.15, deposed: 1 };
-        const runs = eachSeed((seed) => runMeters({ seed, form, level, faults }));
-        expect(sumOf(runs.map(({ steps }) => steps))).toBeGreaterThan(seeds * 10);
-        expect(sumOf(runs.map(({ readings }) => readings))).toBeGreaterThan(seeds * 10);
-      });
+      const faults = { ...allFaults, leaderLoss: 0.15, deposed: 1 };
+      testSeeds(
+        `${form}: no client reads less than was reported before, at ${level}`,
+        seeds,
+        (seed) => runMeters({ seed, form, level, faults }),
+        (runs) => {
+          expect(sumOf(runs, ({ steps }) => steps)).toBeGreaterThan(runs.length * 10);
+          expect(sumOf(runs, ({ readings }) => readings)).toBeGreaterThan(runs.length * 10);
+        },
+      );
     }
   }
 });
@@ -67,53 +79,58 @@ function* goHome(me: string, other: string): Program {
 }
 
 describe("write skew", () => {
-  const runPairs = (level: IsolationLevel, form: Form): number => {
+  const runPairs = (level: IsolationLevel, form: Form, seed: number): number => {
     let both = 0;
-    for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-      const world = worldOf({ seed, form, level, splits: ["b"] });
-      const pairs = 12;
-      prepare(
-        world,
-        Object.fromEntries(
-          Array.from({ length: pairs }, (_, i) => [[`a${i}`, 1] as const, [`b${i}`, 1] as const]).flat(),
-        ),
-      );
-      let made = 0;
-      keepBusy(world, { clients: 4, count: pairs * 2, forMs: 30_000 }, () => {
-        const i = made++;
-        const pair = i >> 1;
-        const [me, other] = i % 2 === 0 ? [`a${pair}`, `b${pair}`] : [`b${pair}`, `a${pair}`];
-        return { program: goHome(me, other), ended: () => {} };
-      });
-      world.settle();
-      let values: readonly unknown[] = [];
-      const keys = Array.from({ length: pairs }, (_, i) => [`a${i}`, `b${i}`]).flat();
-      world.gateways[1]?.run(
-        readAll(keys, (found) => {
-          values = found;
-        }),
-        () => {},
-      );
-      world.run(world.nowMs + 5_000, () => values.length > 0);
-      for (let i = 0; i < values.length; i += 2) if (values[i] === 0 && values[i + 1] === 0) both++;
-    }
+    const world = worldOf({ seed, form, level, splits: ["b"] });
+    const pairs = 12;
+    prepare(
+      world,
+      Object.fromEntries(
+        Array.from({ length: pairs }, (_, i) => [[`a${i}`, 1] as const, [`b${i}`, 1] as const]).flat(),
+      ),
+    );
+    let made = 0;
+    keepBusy(world, { clients: 4, count: pairs * 2, forMs: 30_000 }, () => {
+      const i = made++;
+      const pair = i >> 1;
+      const [me, other] = i % 2 === 0 ? [`a${pair}`, `b${pair}`] : [`b${pair}`, `a${pair}`];
+      return { program: goHome(me, other), ended: () => {} };
+    });
+    world.settle();
+    let values: readonly unknown[] = [];
+    const keys = Array.from({ length: pairs }, (_, i) => [`a${i}`, `b${i}`]).flat();
+    world.gateways[1]?.run(
+      readAll(keys, (found) => {
+        values = found;
+      }),
+      () => {},
+    );
+    world.run(world.nowMs + 5_000, () => values.length > 0);
+    for (let i = 0; i < values.length; i += 2) if (values[i] === 0 && values[i + 1] === 0) both++;
     return both;
   };
 
   for (const form of forms) {
-    it(`${form}: SERIALIZABLE prevents it; REPEATABLE READ does not, as documented`, () => {
-      expect(runPairs("serializable", form)).toBe(0);
-      expect(runPairs("repeatable-read", form)).toBeGreaterThan(0);
-    });
+    testSeeds(
+      `${form}: SERIALIZABLE prevents it; REPEATABLE READ does not, as documented`,
+      seeds,
+      (seed) => {
+        expect(runPairs("serializable", form, seed)).toBe(0);
+        return runPairs("repeatable-read", form, seed);
+      },
+      (anomalies) => expect(Math.max(...anomalies)).toBeGreaterThan(0),
+    );
   }
 });
 
 describe("causal reverse and long fork", () => {
   for (const form of forms) {
     for (const level of ["serializable", "repeatable-read"] as const) {
-      it(`${form}: a reader that sees a write also sees all that were committed before it began, at ${level}`, () => {
-        let checked = 0;
-        for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+      testSeeds(
+        `${form}: a reader that sees a write also sees all that were committed before it began, at ${level}`,
+        seeds,
+        (seed) => {
+          let checked = 0;
           const world = worldOf({ seed, form, level, splits: ["k06", "k12", "k18"] });
           const writes: { readonly key: string; readonly begun: number; ended: number }[] = [];
           let moment = 0;
@@ -169,9 +186,12 @@ describe("causal reverse and long fork", () => {
               expect(onlyA && onlyB, `seed ${seed}: two snapshots that fork`).toBe(false);
             }
           }
-        }
-        expect(checked).toBeGreaterThan(seeds * 20);
-      });
+          return checked;
+        },
+        (runs) => {
+          expect(sumOf(runs, Number)).toBeGreaterThan(runs.length * 20);
+        },
+      );
     }
   }
 });
