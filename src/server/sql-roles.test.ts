@@ -286,7 +286,7 @@ test("session-roles/applied-everywhere: a commit waits until another node has ca
   const peer = new LazySqlServer(options as SqlServerOptions); // it is never loaded
   const server = memory.newServer(2, {
     roles,
-    queryPeers: async (it) => [{ node: 3, reports: await peer.answer(it) }],
+    queryPeers: async (it) => [{ node: 3, reports: await peer.report(it) }],
   });
   await (await memory.connect(server)).run("create role prompt");
   expect(lagging.role("prompt")).toBeDefined();

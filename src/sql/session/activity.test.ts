@@ -12,7 +12,7 @@ async function setUp() {
   const nodeOf = (node: number, peer: number): LocalSqlServer =>
     memory.newServer(node, {
       queryPeers: (request: ActivityRequest) => {
-        const reports = silent.has(peer) ? undefined : overJson((peer === 2 ? here : there).answer(overJson(request)));
+        const reports = silent.has(peer) ? undefined : overJson((peer === 2 ? here : there).report(overJson(request)));
         return Promise.resolve([{ node: peer, reports }]);
       },
     });

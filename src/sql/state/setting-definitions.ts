@@ -67,7 +67,7 @@ function define(name: string, kind: Kind, value: string, description = "Has no e
 /** The version reported to clients. Its catalogs and behaviour are the reference. */
 export const serverVersion = "15.0";
 
-const extensionSettings = availableExtensions.flatMap(({ settings = [] }) => settings);
+export const extensionSettings: readonly Definition[] = availableExtensions.flatMap(({ settings = [] }) => settings);
 
 /** The settings that Althing uses, and those that clients routinely set at startup but that have no effect here. */
 export const settingDefinitions: readonly Definition[] = [

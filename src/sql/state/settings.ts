@@ -16,6 +16,7 @@ import { configurationSetting } from "../values/text-search/search-objects.ts";
 import type { ValueSettings } from "../values/value-environment.ts";
 import {
   type Definition,
+  extensionSettings,
   FROM_CLUSTER,
   onlyValues,
   PREPARED_MAX,
@@ -173,7 +174,7 @@ export class SessionSettings {
     // Names with a dot are custom application settings: `SET app.tenant = '7'`.
     if (definition === undefined && !key.includes(".")) throw unknownSetting(name);
     if (definition === undefined && key.startsWith("althing.")) {
-      const known = [...byName.keys()].filter((other) => other.startsWith("althing."));
+      const known = [...settingsByName.keys()].filter((other) => other.startsWith("althing."));
       throw new SqlError("42602", `invalid configuration parameter name "${name}"`, {
         detail: '"althing" is a reserved prefix.',
         hint: `The settings with this prefix are ${known.join(", ")}.`,
