@@ -64,7 +64,7 @@ export const errorCodes: {
   "object-too-large": "REQUEST_TOO_LARGE",
   /** A condition such as `ifMatch` is not true. */
   "precondition-failed": "CHECK_FAILED",
-  /** The client's copy is up to date: `ifNoneMatch`, `ifModifiedSince` of a read. */
+  /** The client's copy is up to date: `ifNoneMatch`, `ifModifiedSinceMs` of a read. */
   "not-modified": "CHECK_FAILED",
   "invalid-part": "REQUEST_INVALID",
   "invalid-part-order": "REQUEST_INVALID",

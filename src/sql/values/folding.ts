@@ -1,6 +1,6 @@
 /**
  * Constant folding within the budget. Planning cannot pause, and plans are cached for all sessions, so large values are
- * left to execution (`oncePerRun` in `query/run/compile-expression.ts`).
+ * left to execution (`oncePerExecution` in `query/run/compile-expression.ts`).
  */
 
 import { BATCH_BYTES, type Budget, StepTooLong } from "../budget/budget.ts";

@@ -96,7 +96,7 @@ export interface TabletStatus {
   readonly locks: number;
   readonly waiting: number;
   readonly inFlight: number;
-  /** Writes that are prepared and not resolved, up to `INTENTS_SEEN_MAX`. */
+  /** Writes that are prepared and not resolved, up to the limit of `transaction-list.ts`. */
   readonly intents: number;
   /** How many of their transactions have a record here that says STAGING. */
   readonly staging: number;
