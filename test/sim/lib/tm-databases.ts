@@ -121,7 +121,7 @@ export interface Attempt {
 
 /** What an error of `tm.run` claims about the transaction. */
 export function claimOf(error: unknown): Outcome {
-  if (error instanceof TransactionInDoubt) return error.isCommitted ? "committed" : "pending";
+  if (error instanceof TransactionInDoubt) return error.committed ? "committed" : "pending";
   if (error instanceof TransactionHeuristic) return "heuristic";
   assert(error instanceof TransactionAborted, "an error of tm.run is one of its three", { error: String(error) });
   return "aborted";
