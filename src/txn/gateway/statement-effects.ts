@@ -1,4 +1,7 @@
-/** The effects of a running statement, which its transaction executes. */
+/**
+ * The effects of a running statement, which its transaction executes.
+ * Source  Berenson et al. 1995, section 4.2 (a statement reads at a snapshot, whose timestamp it requests).
+ */
 import type { SendEffect } from "../retried-request.ts";
 import type { StatementResult, TransactionOutcome } from "../transaction-service.ts";
 import type { StatementEnd } from "./locked-read-run.ts";
