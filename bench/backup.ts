@@ -1,4 +1,7 @@
-/** `npm run bench backup`: backups and restores beside `pg_dump -Fc` and `pg_restore`, and the latency of clients. */
+/**
+ * `npm run bench backup`: backups and restores compared with `pg_dump -Fc` and `pg_restore`, and the latency of
+ * clients.
+ */
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,7 @@
-/** `npm run bench connections`: what a crowd of idle connections, coming and going at once, does to another client. See `README.md`. */
+/**
+ * `npm run bench connections`: what a crowd of idle connections, coming and going at the same time, does to another
+ * client. See `README.md`.
+ */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
@@ -19,7 +22,9 @@ export async function benchConnections(args: readonly string[]): Promise<void> {
   await using cluster = await Cluster.start(althingSpec({ preferBuilt: true }), { ports: await freePorts(2) });
   const { endpoint } = await until("a leader", 10_000, () => cluster.leader());
   const kv = new KvClient(endpoint);
-  process.stdout.write(`| Worst read of another client, ms | while ${values.count} come | when they go at once |\n`);
+  process.stdout.write(
+    `| Worst read of another client, ms | while ${values.count} come | when they all disconnect |\n`,
+  );
   process.stdout.write("|---|--:|--:|\n");
   try {
     for (const kind of Object.keys(crowdKinds)) {
@@ -45,7 +50,7 @@ async function worstReadMs(kv: KvClient, work: Promise<unknown>): Promise<number
   do {
     const startMs = performance.now();
     const outcome = await kv.get("key");
-    if (outcome.type !== "done") throw new Error(`Cannot read beside the crowd: ${outcome.reason}`);
+    if (outcome.type !== "done") throw new Error(`Cannot read during the connection load: ${outcome.reason}`);
     worstMs = Math.max(worstMs, performance.now() - startMs);
   } while (!(await Promise.race([done, sleep(2)])));
   return worstMs;

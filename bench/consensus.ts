@@ -2,7 +2,7 @@
  * `npm run bench consensus [--rounds N] [--seconds N] [--part cores|simulated|processes]`: compares Raft and Paxos. See
  * `README.md`.
  *
- * - `cores`: three cores in one process; every frame arrives and every record is durable at once. Measures the cost of
+ * - `cores`: three cores in one process; every frame arrives and every record is durable immediately. Measures the cost of
  *   the protocol itself.
  * - `simulated`: whole groups in the simulator, in simulated time: without faults, with 1 % of the frames lost, with one
  *   slow disk, and with both.

@@ -1,6 +1,6 @@
 /**
- * `npm run bench console`: how fast the console answers a person, what a viewer costs the nodes, and the frames of the laboratory. See `README.md`.
- * Results go to stdout and `bench/results/`; progress goes to stderr.
+ * `npm run bench console`: how fast the console serves a person, what a viewer costs the nodes, and the frames of the
+ * laboratory. See `README.md`. Results go to stdout and `bench/results/`; progress goes to stderr.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

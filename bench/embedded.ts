@@ -23,7 +23,7 @@ const jobs: readonly Omit<EmbeddedJob, "seconds">[] = [
 ];
 const modes = ["thread", "local"] as const;
 
-/** Fails if an answer was wrong. */
+/** Fails if a response was wrong. */
 export async function benchEmbedded(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],

@@ -1,6 +1,6 @@
 /**
- * `npm run bench fs`: files through S3, on three nodes, beside SeaweedFS in the same run. See `README.md`. Results go to stdout and
- * `bench/results/`; progress goes to stderr.
+ * `npm run bench fs`: files through S3, on three nodes, compared with SeaweedFS in the same run. See `README.md`.
+ * Results go to stdout and `bench/results/`; progress goes to stderr.
  */
 import { createHash } from "node:crypto";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -64,7 +64,10 @@ interface Contestant {
   readonly largeCpuMs: Record<string, number[]>;
 }
 
-/** Runs the benchmark with the arguments of the command line. Fails with a message if a request was not answered correctly. */
+/**
+ * Runs the benchmark with the arguments of the command line. Fails with a message if a request was not served
+ * correctly.
+ */
 export async function benchFs(args: readonly string[]): Promise<void> {
   const options = parse(args);
   if (isInMemory(options.folder)) {
@@ -145,8 +148,8 @@ async function createBucket(generator: S3Generator, { endpoints, key }: S3System
 }
 
 /**
- * Round 0 is a warm-up and does not count, because code is still being compiled. In every second round the other system goes first. Returns what
- * limits a large PUT.
+ * Round 0 is a warm-up and does not count, because code is still being compiled. In every second round the other system
+ * goes first. Returns what limits a large PUT.
  */
 async function runRounds(
   generator: S3Generator,

@@ -1,8 +1,8 @@
 /**
  * The cost of a transaction at its gateway: `node bench/gateway.ts [transactions] [concurrent] [name]`. The tablets are
- * fakes that accept everything at once, and the timestamp oracle is a counter, so only the gateway is measured. Keys
- * have 26 bytes, values 100. Rates are per second of this thread's CPU time. `node --cpu-prof bench/gateway.ts 300000
- * 64 "commit, 1 write"` shows where the time goes.
+ * fakes that accept everything immediately, and the timestamp oracle is a counter, so only the gateway is measured.
+ * Keys have 26 bytes, values 100. Rates are per second of this thread's CPU time. `node --cpu-prof bench/gateway.ts
+ * 300000 64 "commit, 1 write"` shows where the time goes.
  */
 import { type Timestamp, timestamp } from "../src/base/timestamp.ts";
 import { openDatabase } from "../src/database/database.ts";
@@ -21,7 +21,7 @@ const SPLIT = encoder.encode("bench/table/row/5");
 const low: TabletLocation = { tablet: "1", range: { from: new Uint8Array(0), to: SPLIT } };
 const high: TabletLocation = { tablet: "2", range: { from: SPLIT, to: undefined } };
 
-/** Delivers all answers of one turn together, like the answers in one read from a connection. */
+/** Delivers all responses of one event-loop iteration together, like the responses in one read from a connection. */
 class InstantLink implements TabletLink {
   readonly routing: Routing = {
     at: (key) => ((key[16] ?? 0) >= 0x35 ? high : low),

@@ -1,6 +1,6 @@
 /**
- * The upper limit for every gRPC number of a node: a stand-alone server that answers `etcdserverpb.KV/Put` at once with
- * a constant. It uses the listener and the gRPC server of the real protocol server, and nothing else. Load it with
+ * The upper limit for every gRPC number of a node: a stand-alone server that serves `etcdserverpb.KV/Put` immediately
+ * with a constant. It uses the listener and the gRPC server of the real protocol server, and nothing else. Load it with
  * h2load:
  *
  *     node bench/grpc-echo.ts --port 7411 --put /tmp/put.bin

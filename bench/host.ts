@@ -1,6 +1,6 @@
 /**
  * The cost of the ports on this machine: log writes with their sync, frames through a loopback connection, LMDB. Prints
- * a table and keeps no files. `node bench/host.ts [folder]`; the folder decides which disk is measured.
+ * a table and keeps no files. `node bench/host.ts [directory]`; the directory decides which disk is measured.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

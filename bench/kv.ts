@@ -91,7 +91,7 @@ async function runRounds(contestants: readonly Contestant[], options: Options): 
         (contestant.latenciesMs[variant.name] ??= []).push(result.meanLatencyMs);
         const rate = Math.round(result.requestsPerSecond);
         say(
-          `round ${round} ${contestant.spec.name}: ${variant.name}: ${rate}/s, ${result.sampled} sampled answers good`,
+          `round ${round} ${contestant.spec.name}: ${variant.name}: ${rate}/s, ${result.sampled} sampled responses correct`,
         );
       }
     }

@@ -1,6 +1,6 @@
 /**
- * `npm run bench mapreduce`: jobs on this machine, beside the usual programs in the same run. See `README.md`. Results go to stdout and
- * `bench/results/`; progress goes to stderr.
+ * `npm run bench mapreduce`: jobs on this machine, compared with the usual programs in the same run. See `README.md`.
+ * Results go to stdout and `bench/results/`; progress goes to stderr.
  *
  * Each result is compared with that of the other programs: a wrong one ends the benchmark.
  */

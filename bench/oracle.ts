@@ -1,7 +1,7 @@
 /**
  * How many timestamps a cluster can hand out: `node bench/oracle.ts [--rounds N] [--seconds N] [--consensus raft|paxos]
  * [--lease]`. There are three processes with fsync, on loopback. The callers are in the nodes' processes, like the
- * layers above the oracle, and each makes its next call as soon as it has an answer. Servers and callers share the
+ * layers above the oracle, and each makes its next call as soon as it has a response. Servers and callers share the
  * machine.
  *
  * After each load, one more timestamp is taken on another node. It must be higher than all those of the load.

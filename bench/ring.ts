@@ -87,7 +87,7 @@ function perSecond(run: () => number, operations: number): number {
     sink += run();
     rounds++;
   }
-  if (Number.isNaN(sink)) throw new Error("Cannot measure: an answer was no node");
+  if (Number.isNaN(sink)) throw new Error("Cannot measure: a result was not a node");
   return (rounds * operations) / (now - start) / 1_000;
 }
 

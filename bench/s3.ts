@@ -1,7 +1,8 @@
 /**
- * What a request of S3 costs in one process, without sockets, the log and consensus: `node bench/s3.ts [keys] [seconds] [measure]`. Requests are read, checked and
- * answered as on a node; their rows lie in a tablet over LMDB. 21 PUTs and GETs of 1 KiB are under way at a time, and `keys` are listed, 1,000 a page. Times
- * are CPU time of this thread, so other work on the machine counts little: the median and the best of all rounds.
+ * What a request of S3 costs in one process, without sockets, the log and consensus: `node bench/s3.ts [keys] [seconds]
+ * [measure]`. Requests are read, checked and handled as on a node; their rows lie in a tablet over LMDB. 21 PUTs and
+ * GETs of 1 KiB are under way at a time, and `keys` are listed, 1,000 a page. Times are CPU time of this thread, so
+ * other work on the machine counts little: the median and the best of all rounds.
  */
 import { createHash } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -34,7 +35,10 @@ import { EMPTY_SHA256, S3Signer, sha256Hex } from "./lib/s3-signer.ts";
 
 const KEYS = Number(process.argv[2] ?? 20_000);
 const SECONDS = Number(process.argv[3] ?? 5);
-/** Only measures with this in their names, for example `GET`, are repeated. The others run once, because they fill the store. */
+/**
+ * Only measures with this in their names, for example `GET`, are repeated. The others run once, because they fill the
+ * store.
+ */
 const ONLY = process.argv[4] ?? "";
 const CLIENTS = 21;
 const OBJECTS = 2_100;
@@ -51,7 +55,9 @@ const store = new TabletStore({
   clock,
 });
 
-/** A tablet whose log takes everything at once. Requests and answers go through their encodings, as between nodes. */
+/**
+ * A tablet whose log takes everything immediately. Requests and responses go through their encodings, as between nodes.
+ */
 class OneTablet implements TabletLink {
   readonly routing: Routing = {
     at: () => ({ tablet: "1000", range: EVERY_KEY }),
@@ -98,7 +104,8 @@ class OneTablet implements TabletLink {
     if (request.type !== "one-phase-commit") {
       const event = { type: "request", id: ++this.#requests, request, nowMs: clock.monotonicMs() } as const;
       const [effect] = this.#leader.step(event);
-      if (effect?.type !== "response") throw new Error(`Cannot measure: the tablet does not answer ${request.type}`);
+      if (effect?.type !== "response")
+        throw new Error(`Cannot measure: the tablet does not respond to ${request.type}`);
       return effect.response;
     }
     for (const { key, value } of request.work.writes) {
@@ -155,7 +162,7 @@ function requestOf(method: "PUT" | "GET", path: string, query = {}, body: Buffer
   return Buffer.concat([Buffer.from(head), body]);
 }
 
-/** Returns the text of the answer, or "" for the bytes of an object. */
+/** Returns the text of the response, or "" for the bytes of an object. */
 async function exchange(bytes: Buffer): Promise<string> {
   const request = readShortRequest(bytes);
   if (typeof request === "string") throw new Error(`Cannot measure: the request is ${request}`);
@@ -171,7 +178,7 @@ async function exchange(bytes: Buffer): Promise<string> {
     address: "127.0.0.1",
     isEncrypted: false,
   });
-  if (status !== 200) throw new Error(`Cannot measure: ${request.method} ${request.url} was answered with ${status}`);
+  if (status !== 200) throw new Error(`Cannot measure: ${request.method} ${request.url} returned ${status}`);
   if (typeof body === "string") return body;
   if (body instanceof Uint8Array) return "";
   let byteCount = 0;

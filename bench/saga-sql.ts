@@ -1,6 +1,6 @@
 /**
- * `npm run bench saga-sql`: what it costs to combine sagas and SQL, beside the transaction steps of DBOS Transact in the
- * same run. See `README.md`. Results go to stdout; progress goes to stderr.
+ * `npm run bench saga-sql`: what it costs to combine sagas and SQL, compared with the transaction steps of DBOS
+ * Transact in the same run. See `README.md`. Results go to stdout; progress goes to stderr.
  */
 import { chmodSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,6 +1,6 @@
 /**
- * `npm run bench saga`: sagas on Althing's nodes and on PostgreSQL, beside DBOS Transact and Restate in the same run. See `README.md`. Results go
- * to stdout and `bench/results/`; progress goes to stderr.
+ * `npm run bench saga`: sagas on Althing's nodes and on PostgreSQL, compared with DBOS Transact and Restate in the same
+ * run. See `README.md`. Results go to stdout and `bench/results/`; progress goes to stderr.
  */
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -125,7 +125,10 @@ export async function benchSaga(args: readonly string[]): Promise<void> {
   }
 }
 
-/** The servers of one system and its process. They are recreated after a failed part, whose leftovers would disturb the next one. */
+/**
+ * The servers of one system and its process. They are recreated after a failed part, whose leftovers would disturb the
+ * next one.
+ */
 class Trial {
   readonly failures: string[] = [];
   readonly #open: () => Promise<SagaSystem>;

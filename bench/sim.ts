@@ -1,7 +1,7 @@
 /**
  * `npm run bench sim [--seconds N]`: the speed of the simulator, in events per second, and in simulated seconds per
  * second of CPU time (of all threads, so that a busy machine does not change the number) and of real time. There
- * are two kinds of nodes. A minimal replication path (the leader sends, all nodes write and sync, a majority answers)
+ * are two kinds of nodes. A minimal replication path (the leader sends, all nodes write and sync, a majority responds)
  * shows the cost of the simulator itself. Complete production nodes have clients that put and get.
  */
 import { parseArgs } from "node:util";

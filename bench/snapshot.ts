@@ -1,6 +1,6 @@
 /**
- * `npm run bench snapshot`: a node that was down gets the whole state from the leader, while a client writes to the leader.
- * See `README.md`.
+ * `npm run bench snapshot`: a node that was down gets the whole state from the leader, while a client writes to the
+ * leader. See `README.md`.
  */
 import { loadavg } from "node:os";
 import { parseArgs } from "node:util";

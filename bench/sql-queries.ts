@@ -1,6 +1,7 @@
 /**
- * `node bench/sql-queries.ts`: what SQL's query engine adds to storage, in one thread: planning, one point read of a prepared statement, and a row of
- * larger queries. Stored rows come from memory at once. Times are CPU times of this process, so that other load on the machine hardly counts.
+ * `node bench/sql-queries.ts`: what SQL's query engine adds to storage, in one thread: planning, one point read of a
+ * prepared statement, and a row of larger queries. Stored rows come from memory immediately. Times are CPU times of
+ * this process, so that other load on the machine hardly counts.
  */
 import { MemoryTables } from "../src/sql/query/testing/memory-tables.ts";
 import { planText } from "../src/sql/query/testing/run-query.ts";
@@ -29,7 +30,7 @@ const tables = new MemoryTables([
 const stored: StoredRow[] = [];
 for await (const page of tables.scan({ from: new Uint8Array(0), to: undefined })) stored.push(...page);
 
-/** Answers at once, so that only the engine's own work is measured. */
+/** Responds immediately, so that only the engine's own work is measured. */
 const reads: StatementReads = {
   get: (keys) => Promise.resolve(keys.map(() => stored[7]?.[1])),
   firstPages: ({ scans }) => scans.map(() => undefined),

@@ -1,6 +1,7 @@
 /**
- * `node bench/sql-reads.ts [rows]`: CPU time of a node's thread for one prepared statement over PostgreSQL's protocol, and for a row of a large scan. The
- * clients run in another thread, so other load on the machine hardly counts. With `--cpu-prof` the profile shows the node alone.
+ * `node bench/sql-reads.ts [rows]`: CPU time of a node's thread for one prepared statement over PostgreSQL's protocol,
+ * and for a row of a large scan. The clients run in another thread, so other load on the machine hardly counts. With
+ * `--cpu-prof` the profile shows the node alone.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { connect, type Socket } from "node:net";
@@ -15,7 +16,7 @@ interface Job {
   readonly clients: number;
   readonly count: number;
   readonly rows: number;
-  /** How long a client waits before its next call. Meanwhile the caches of the processor forget the node. */
+  /** How long a client waits before its next call. Meanwhile the caches of the CPU forget the node. */
   readonly restMs?: number;
 }
 
@@ -48,7 +49,7 @@ class Client {
 
   constructor(port: number) {
     this.#socket = connect({ port, host: "127.0.0.1", noDelay: true });
-    // `ReadyForQuery` is the last message of each answer, and has six bytes.
+    // `ReadyForQuery` is the last message of each response, and has six bytes.
     this.#socket.on("data", (bytes) => {
       if (bytes.includes("ERROR")) throw new Error(bytes.toString("latin1"));
       if (bytes.length >= 6 && bytes[bytes.length - 6] === 0x5a && bytes[bytes.length - 2] === 5) this.#ready();

@@ -1,7 +1,8 @@
 /**
- * `node bench/sql-transactions.ts [--clients 1] [--transactions 4000] [--script tpcb|simple|select] [--profile file]`: what a small transaction of SQL costs a
- * node: CPU time, syncs of the log, and time that it waits for. One node on this machine's disk, with its clients in the same process and without
- * sockets. CPU times hardly depend on other load of the machine, so compare those.
+ * `node bench/sql-transactions.ts [--clients 1] [--transactions 4000] [--script tpcb|simple|select] [--profile file]`:
+ * what a small transaction of SQL costs a node: CPU time, syncs of the log, and time that it waits for. One node on
+ * this machine's disk, with its clients in the same process and without sockets. CPU times hardly depend on other load
+ * of the machine, so compare those.
  */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";

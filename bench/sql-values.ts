@@ -1,7 +1,8 @@
 /**
- * `node bench/sql-values.ts`: what a row costs below SQL's executor, in one thread and without storage: encoding, decoding of some columns, a filter
- * and a sum over them, as `select sum(price * quantity) from items where region = 'north' and quantity > 5` would do it.
- * Times are CPU times of this process, so that other load on the machine hardly counts.
+ * `node bench/sql-values.ts`: what a row costs below SQL's executor, in one thread and without storage: encoding,
+ * decoding of some columns, a filter and a sum over them, as `select sum(price * quantity) from items where region =
+ * 'north' and quantity > 5` would do it. Times are CPU times of this process, so that other load on the machine hardly
+ * counts.
  */
 import { resolveFunction, resolveOperator } from "../src/sql/functions/function-resolution.ts";
 import type { ResolvedAggregate } from "../src/sql/functions/resolved-call.ts";

@@ -1,6 +1,7 @@
 /**
- * `npm run bench start`: the CPU time of a new node from its first instruction until it is ready; with `--cluster` the time
- * until a cluster that lost all its nodes can write again; with `--memory` that of `start({ memory: true })`. See `README.md`.
+ * `npm run bench start`: the CPU time of a new node from its first instruction until it is ready; with `--cluster` the
+ * time until a cluster that lost all its nodes can write again; with `--memory` that of `start({ memory: true })`. See
+ * `README.md`.
  */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -73,7 +74,9 @@ const MEMORY_START = `
   console.log(JSON.stringify(times.slice(1).map((time, i) => Math.round(time - times[i]))));
 `;
 
-/** The built package, each time in a new process. The first run fills the cache of the file system and does not count. */
+/**
+ * The built package, each time in a new process. The first run fills the cache of the file system and does not count.
+ */
 function benchMemoryStart(runs: number): void {
   const run = (): readonly number[] =>
     JSON.parse(
@@ -102,7 +105,7 @@ async function benchClusterRestart(runs: number): Promise<void> {
 
 interface StartCpu {
   readonly readyMs: number;
-  /** Until a client has got the answer to its first write. Shows whether work was only moved behind `ready`. */
+  /** Until a client has got the response to its first write. Shows whether work was only moved behind `ready`. */
   readonly writtenMs: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * `npm run bench steadiness`: what large requests on the leader do to small ones, and to its office, beside Debian's etcd in
- * the same run. See `README.md`.
+ * `npm run bench steadiness`: what large requests on the leader do to small ones, and to its leadership, compared with
+ * Debian's etcd in the same run. See `README.md`.
  */
 import { loadavg } from "node:os";
 import { parseArgs } from "node:util";

@@ -1,8 +1,8 @@
 /**
  * How fast one tablet with three replicas handles transactions and reads: `node bench/tablet-server.ts [seconds]
  * [callers] [what]`. The three nodes share this thread. Their logs and network are in memory, and their tablets in
- * LMDB, so only computation is measured, including that of the callers. Requests and answers are encoded and decoded as
- * between real nodes. Keys have 26 bytes, values 100. Rates are per second of this thread's CPU time; `--cpu-prof`
+ * LMDB, so only computation is measured, including that of the callers. Requests and responses are encoded and decoded
+ * as between real nodes. Keys have 26 bytes, values 100. Rates are per second of this thread's CPU time; `--cpu-prof`
  * shows where it goes.
  */
 import { mkdtempSync, rmSync } from "node:fs";
@@ -95,7 +95,7 @@ const workOf = (i: number): TabletWork => {
   return { writes, locks: [], absent: [], reads: [], snapshot: TIMESTAMP_ZERO };
 };
 
-/** What a caller does repeatedly. Each step gets the answer to the step before. */
+/** What a caller does repeatedly. Each step gets the response to the step before. */
 type Story = (i: number) => Generator<TabletRequest, void, TabletResponse>;
 
 const stories: Readonly<Record<string, Story>> = {

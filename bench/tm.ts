@@ -1,6 +1,6 @@
 /**
- * `npm run bench tm`: two-phase commit over two PostgreSQL servers, beside loops that log no decision, and the time for
- * which a dead coordinator's locks stay. See `README.md`. Results go to stdout; progress goes to stderr.
+ * `npm run bench tm`: two-phase commit over two PostgreSQL servers, compared with loops that log no decision, and the
+ * time for which a dead coordinator's locks stay. See `README.md`. Results go to stdout; progress goes to stderr.
  */
 import { chmodSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

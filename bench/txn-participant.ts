@@ -1,7 +1,7 @@
 /**
  * How fast one tablet evaluates and applies transactions on one core: `node bench/txn-participant.ts [commits] [keys]`.
  * A leader and its replica use the store of a real node (with the engine in memory), without a network or a log:
- * encode, evaluate, apply, answer. Keys have 26 bytes, values 100. Rates are per second of this thread's CPU time.
+ * encode, evaluate, apply, respond. Keys have 26 bytes, values 100. Rates are per second of this thread's CPU time.
  */
 
 import { groupId, logIndex, sessionId, term } from "../src/base/ids.ts";

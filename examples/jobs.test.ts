@@ -1,4 +1,4 @@
-/** The jobs of this folder do what their first lines say, also as a program of its own. */
+/** The jobs of this directory do what their first lines say, also as a program of its own. */
 import { execFileSync } from "node:child_process";
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

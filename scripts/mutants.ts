@@ -105,7 +105,7 @@ async function main(): Promise<void> {
     workers: positive(values.workers, WORKERS, "workers"),
     baseline: isWhole,
     ledger: values.ledger,
-    tell: (line) => {
+    report: (line) => {
       if (/^[✓✗]/.test(line)) done++;
       process.stderr.write(`${String(done).padStart(3)}/${chosen.length} ${line}\n`);
     },
@@ -144,7 +144,9 @@ function report(result: GateResult, asJson: boolean): void {
   }
   const disturbed = baseline.filter(({ verdict }) => verdict.type !== "survived");
   for (const { engine, verdict } of disturbed) {
-    process.stderr.write(`✗ Cannot hunt: with nothing broken a run of ${engine} fails: ${JSON.stringify(verdict)}\n`);
+    process.stderr.write(
+      `✗ Cannot run the gate: a run of ${engine} fails without a mutant: ${JSON.stringify(verdict)}\n`,
+    );
   }
   const hunted = [...new Set(results.map(({ mutant }) => mutant.engine))];
   const parts = hunted.map((engine) => `${engine}: ${summary(results.filter((r) => r.mutant.engine === engine))}`);

@@ -33,7 +33,7 @@ const subscription = (bank: FakeBank) =>
   });
 
 describe("rehearse()", () => {
-  it("lets months pass at once", async () => {
+  it("lets months pass in one step", async () => {
     const end = await rehearse(subscription(new FakeBank()), 12);
     expect(end).toMatchObject({ status: "completed", output: 12, reason: undefined });
     expect(end.durationMs).toBeGreaterThanOrEqual(12 * 30 * DAY_MS);
@@ -56,7 +56,7 @@ describe("rehearse()", () => {
       reason: expect.stringContaining("TypeError: no"),
     });
   });
-  it("waits for real work, and does not wait for ever", async () => {
+  it("waits for real work, and does not wait forever", async () => {
     const slow = saga("slow", (ctx) =>
       ctx.step(
         "ask",

@@ -1,6 +1,6 @@
 /**
- * How long a cluster that loses all its nodes at once accepts no write. All processes are killed with `kill -9` and started
- * again. One client per node then tries to write until the first write is acknowledged.
+ * How long a cluster that loses all its nodes at the same time accepts no write. All processes are killed with `kill
+ * -9` and started again. One client per node then tries to write until the first write is acknowledged.
  */
 import type { Cluster } from "../../test/e2e/lib/cluster.ts";
 import { KvClient } from "../../test/e2e/lib/kv-client.ts";

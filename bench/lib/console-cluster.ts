@@ -80,7 +80,7 @@ export class ConsoleCluster {
   /** Asks a node, until it says yes. Everything that is asked here may be done twice. */
   async ask<T>(path: string, body?: object, node = 1): Promise<T> {
     const init = body === undefined ? {} : { method: "POST", body: JSON.stringify(body) };
-    return await until(`an answer to ${path}`, LIMIT_MS, async () => {
+    return await until(`a response to ${path}`, LIMIT_MS, async () => {
       const answer = await fetch(this.origin(node) + path, init).catch(() => undefined);
       const text = await answer?.text();
       return answer?.ok === true ? (JSON.parse(text ?? "") as T) : undefined;

@@ -1,4 +1,7 @@
-/** `node crowd.ts HOST:PORT KIND COUNT`: opens connections, prints a line, and keeps them until it is killed or its input ends. */
+/**
+ * `node crowd.ts HOST:PORT KIND COUNT`: opens connections, prints a line, and keeps them until it is killed or its
+ * input ends.
+ */
 import { connect } from "node:net";
 import { crowdKinds } from "./crowd-kinds.ts";
 

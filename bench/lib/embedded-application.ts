@@ -1,4 +1,6 @@
-/** An application with a node inside, for `bench/embedded.ts`. It runs the jobs of its parent and checks the answers. */
+/**
+ * An application with a node inside, for `bench/embedded.ts`. It runs the jobs of its parent and checks the responses.
+ */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

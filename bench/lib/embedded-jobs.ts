@@ -1,4 +1,4 @@
-/** The requests of `bench/embedded.ts` to the process of a node, and the answers. */
+/** The requests of `bench/embedded.ts` to the process of a node, and the responses. */
 export interface EmbeddedJob {
   readonly type: "put" | "get" | "db-put" | "db-get";
   readonly callers: number;

@@ -1,4 +1,6 @@
-/** The erasure coding part of `npm run bench fs`: the space that 4+2 uses on six nodes, and reads with two of them down. */
+/**
+ * The erasure coding part of `npm run bench fs`: the space that 4+2 uses on six nodes, and reads with two of them down.
+ */
 import { statSync } from "node:fs";
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";

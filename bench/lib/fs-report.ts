@@ -25,7 +25,10 @@ export interface SystemResult {
 
 /** What limits a large PUT, in megabytes a second. */
 export interface Ceilings {
-  /** As many plain writers as there are copies, each with all bytes. They replace their files, and so get back the pages that they have just freed. */
+  /**
+   * As many plain writers as there are copies, each with all bytes. They replace their files, and so get back the pages
+   * that they have just freed.
+   */
   readonly writers: readonly number[];
   /** The same with new files, as a store has to write them. */
   readonly newFileWriters: readonly number[];
@@ -74,7 +77,7 @@ export interface FsResult extends Ceilings {
   /** In the order of `systems`. Empty: not measured. */
   readonly mounts: readonly MountResult[];
   readonly lostTerms: number;
-  /** Requests that were answered with 500 or 503 and sent again. */
+  /** Requests that were handled with 500 or 503 and sent again. */
   readonly repeated: number;
 }
 

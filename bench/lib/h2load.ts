@@ -25,7 +25,7 @@ export interface H2loadOptions {
 export interface H2loadReport {
   readonly requestsPerSecond: number;
   readonly succeeded: number;
-  /** The bytes of all answer bodies. */
+  /** The bytes of all response bodies. */
   readonly dataBytes: number;
   readonly meanLatencyMs: number;
   readonly maxLatencyMs: number;
@@ -61,7 +61,7 @@ export async function runH2load(options: H2loadOptions): Promise<H2loadReport> {
   }
 }
 
-/** Reads a report. Fails unless all `requests` were answered with 2xx. */
+/** Reads a report. Fails unless all `requests` were handled with 2xx. */
 export function parseH2load(output: string, requests: number): H2loadReport {
   const field = (what: string, pattern: RegExp): string => {
     const found = pattern.exec(output)?.[1];

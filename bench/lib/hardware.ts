@@ -29,12 +29,12 @@ export function hardware(folder: string): Hardware {
   };
 }
 
-/** True if the folder is on a file system in memory. */
+/** True if the directory is on a file system in memory. */
 export function isInMemory(folder: string): boolean {
   return memoryFileSystems.has(statfsSync(folder).type);
 }
 
-/** The longest mount point above the folder, from proc(5)'s list of mounts. */
+/** The longest mount point above the directory, from proc(5)'s list of mounts. */
 function diskOf(folder: string): string {
   const mounts = readFileSync("/proc/self/mounts", "utf8")
     .split("\n")

@@ -1,6 +1,6 @@
 /**
- * One keep-alive connection of a load generator: sends prepared bytes, and reads the answer to its end. It does as little as possible, because it
- * shares the processor with the servers.
+ * One keep-alive connection of a load generator: sends prepared bytes, and reads the response to its end. It does as
+ * little as possible, because it shares the CPU with the servers.
  * Source  RFC 9112, sections 6 (length of a message) and 7.1 (chunks).
  */
 import { connect, type Socket } from "node:net";
@@ -49,7 +49,10 @@ export class HttpConnection {
     });
   }
 
-  /** Sends a request whose body is in `parts`, no faster than the server takes it. Fails if the answer comes before the whole request is sent. */
+  /**
+   * Sends a request whose body is in `parts`, no faster than the server takes it. Fails if the response comes before
+   * the whole request is sent.
+   */
   exchange(parts: Iterable<Uint8Array>, onBody: Waiting["onBody"]): Promise<HttpAnswer> {
     return new Promise((resolve, reject) => {
       this.#waiting = { onBody, resolve, reject };
@@ -101,7 +104,10 @@ export class HttpConnection {
     return all.subarray(end + HEAD_END.length);
   }
 
-  /** `\r\n` after the last chunk, the size of the next one in hexadecimal digits, `\r\n`. Size 0 ends the body, without trailers. */
+  /**
+   * `\r\n` after the last chunk, the size of the next one in hexadecimal digits, `\r\n`. Size 0 ends the body, without
+   * trailers.
+   */
   #readChunkLine(bytes: Buffer): Buffer {
     const all = Buffer.concat([this.#rest, bytes]);
     const match = /^(?:\r\n)?([0-9a-f]+)[^\r]*\r\n/i.exec(all.toString("latin1", 0, 64));

@@ -1,4 +1,7 @@
-/** The inputs of `npm run bench mapreduce`, made from a seed. Everything is put together as bytes, because a gigabyte of strings would take longer than the jobs. */
+/**
+ * The inputs of `npm run bench mapreduce`, made from a seed. Everything is put together as bytes, because a gigabyte of
+ * strings would take longer than the jobs.
+ */
 import { closeSync, openSync, writeFileSync, writeSync } from "node:fs";
 import { Prng } from "../../src/base/prng.ts";
 
@@ -26,7 +29,10 @@ const wordsOf = (count: number): readonly Uint8Array[] => {
   );
 };
 
-/** Lines of some 80 characters. Of 100,000 words the n-th is drawn about 1/n as often as the first (Zipf 1949), as in real text. */
+/**
+ * Lines of some 80 characters. Of 100,000 words the n-th is drawn about 1/n as often as the first (Zipf 1949), as in
+ * real text.
+ */
 export function writeText(file: DataFile): void {
   const words = wordsOf(100_000);
   write(file, (page, from, random) => {

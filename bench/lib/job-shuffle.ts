@@ -1,6 +1,7 @@
 /**
- * Whether a node should merge what its maps have emitted before reduces fetch it (ADR 35). The input of one reduce lies on a real node, and is fetched through
- * another one and merged: once as the maps have left it, and once merged into a run for each of three nodes before.
+ * Whether a node should merge what its maps have emitted before reduces fetch it (ADR 35). The input of one reduce lies
+ * on a real node, and is fetched through another one and merged: once as the maps have left it, and once merged into a
+ * run for each of three nodes before.
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -24,7 +25,10 @@ import { Cluster } from "../../test/e2e/lib/cluster.ts";
 import { freePorts } from "../../test/e2e/lib/free-ports.ts";
 import { type Cost, treeCpuMs } from "./process-cost.ts";
 
-/** Each leaves one run here. The first number warms up. A sort of 1 GB has 24 runs, and one of 20 GB has 450. No job has more than 2,000 maps. */
+/**
+ * Each leaves one run here. The first number warms up. A sort of 1 GB has 24 runs, and one of 20 GB has 450. No job has
+ * more than 2,000 maps.
+ */
 const MAPS = [100, 24, 450, 2_000];
 const NODES = 3;
 const RECORD_BYTES = 100;

@@ -1,8 +1,8 @@
 /**
- * The loads of the key-value benchmark, and the proof that each did its work. h2load only counts HTTP answers. So after
- * a put load the key's version must equal the number of requests, on every node. After a read load the size of all
- * answers must be that of as many correct ones. During both loads, calls of our own client must end with `grpc-status:
- * 0`.
+ * The loads of the key-value benchmark, and the proof that each did its work. h2load only counts HTTP responses. So
+ * after a put load the key's version must equal the number of requests, on every node. After a read load the size of
+ * all responses must be that of as many correct ones. During both loads, calls of our own client must end with
+ * `grpc-status: 0`.
  */
 import type { Cluster } from "../../test/e2e/lib/cluster.ts";
 import { methods, putRequest, rangeRequest } from "../../test/e2e/lib/etcd-messages.ts";
@@ -68,7 +68,7 @@ export async function runVariant(cluster: Cluster, variant: Variant, key: string
   return { ...report, sampled: sampled.count };
 }
 
-/** A value that tells to which key it belongs. */
+/** A value that shows to which key it belongs. */
 function valueFor(key: string): Buffer {
   const value = Buffer.alloc(VALUE_BYTES, "·");
   value.write(Buffer.byteLength(key) % 2 === 0 ? key : `${key} `);
@@ -100,12 +100,12 @@ async function verifyVersion(cluster: Cluster, key: string, value: Uint8Array, p
 
 /**
  * Nothing is written during a read load.
- * So all correct answers have the same length, and a failed one has no bytes at all.
+ * So all correct responses have the same length, and a failed one has no bytes at all.
  */
 function verifyBytes(report: H2loadReport, answerBytes: number): void {
   const expected = report.succeeded * answerBytes;
   if (report.dataBytes !== expected) {
-    throw new Error(`Cannot use the run: the answers have ${report.dataBytes} bytes, ${expected} were expected`);
+    throw new Error(`Cannot use the run: the responses have ${report.dataBytes} bytes, ${expected} were expected`);
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * How long clients cannot write after the leader was killed. One client per node writes in a loop to its node, with
- * default settings. When a call fails, it changes to the next node at once. The unavailability that a client sees is
- * the longest time between two successful answers around the kill.
+ * default settings. When a call fails, it changes to the next node immediately. The unavailability that a client sees
+ * is the longest time between two successful responds around the kill.
  */
 import type { Cluster } from "../../test/e2e/lib/cluster.ts";
 import { KvClient } from "../../test/e2e/lib/kv-client.ts";
@@ -12,7 +12,7 @@ const SETTLE_MS = 500;
 const RECOVERY_LIMIT_MS = 30_000;
 /**
  * A client's timeout for one call.
- * It is long, so that a node can hold the call during an election instead of refusing it.
+ * It is long, so that a node can hold the call during an election instead of rejecting it.
  */
 const CALL_TIMEOUT_MS = 5_000;
 const RETRY_PAUSE_MS = 5;
@@ -21,7 +21,10 @@ export interface KillResult {
   /** Milliseconds: for each kill, one value per client. */
   readonly gapsMs: readonly (readonly number[])[];
   readonly acknowledged: number;
-  /** Why there were fewer kills than asked for: the killed node did not come back in time. Then the writes were not read again. */
+  /**
+   * Why there were fewer kills than asked for: the killed node did not come back in time. Then the writes were not read
+   * again.
+   */
   readonly endedBy?: string | undefined;
 }
 
@@ -70,7 +73,7 @@ export async function killLeaders(
 
 class Writer {
   readonly acknowledged: Acknowledged[] = [];
-  /** The time of each answer, in milliseconds. */
+  /** The time of each response, in milliseconds. */
   readonly #successesMs: number[] = [];
   readonly #index: number;
   readonly #clients: readonly KvClient[];
@@ -89,10 +92,10 @@ class Writer {
   }
 
   longestGapAround(killedAt: number): number {
-    // From the last answer before the kill to the end of the list, so that a later gap through a second election counts
-    // too.
+    // From the last response before the kill to the end of the list, so that a later gap through a second election
+    // counts too.
     const after = this.#successesMs.findIndex((at) => at > killedAt);
-    if (after <= 0) throw new Error("Cannot measure: a client had no answer on both sides of the kill");
+    if (after <= 0) throw new Error("Cannot measure: a client had no response on both sides of the kill");
     let longest = 0;
     for (let i = after; i < this.#successesMs.length; i++) {
       longest = Math.max(longest, (this.#successesMs[i] ?? 0) - (this.#successesMs[i - 1] ?? 0));

@@ -1,4 +1,4 @@
-/** Programs for comparisons, from npm, in a folder of the benchmark: they are no dependencies. */
+/** Programs for comparisons, from npm, in a directory of the benchmark: they are no dependencies. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";

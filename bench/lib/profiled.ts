@@ -1,7 +1,7 @@
 /** A cluster whose nodes write CPU profiles. */
 import type { ClusterSpec } from "../../test/e2e/lib/cluster.ts";
 
-/** Each thread of each node writes its profile into the folder when the node is stopped. */
+/** Each thread of each node writes its profile into the directory when the node is stopped. */
 export function profiled(spec: ClusterSpec, folder: string): ClusterSpec {
   const flags = ["--cpu-prof", `--cpu-prof-dir=${folder}`];
   return {

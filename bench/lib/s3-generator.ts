@@ -6,7 +6,7 @@ import type { S3Job, S3Measure, S3Report } from "./s3-jobs.ts";
 export class S3Generator {
   readonly #child: ChildProcess = fork(new URL("./s3-load.ts", import.meta.url), { serialization: "advanced" });
 
-  /** Requests that were answered with 500 or 503 and sent again, by the endpoints of the system. */
+  /** Requests that were handled with 500 or 503 and sent again, by the endpoints of the system. */
   readonly repeated: Map<readonly string[], number> = new Map();
 
   /** Runs a job. `onStart` is called when all requests are ready, just before the first one is sent. */

@@ -15,7 +15,10 @@ export interface SmallObjects extends S3Target {
   readonly method: "PUT" | "GET";
   readonly connections: number;
   readonly requests: number;
-  /** `keyOf` says how they are named: PUT writes the objects from `first` on, GET reads `objects` of them again and again. */
+  /**
+   * `keyOf` says how they are named: PUT writes the objects from `first` on, GET reads `objects` of them again and
+   * again.
+   */
   readonly prefix: string;
   readonly first: number;
   readonly objects: number;
@@ -62,7 +65,7 @@ export interface S3Measure {
   readonly text: string;
 }
 
-/** What the generator tells: it can begin, or it has ended. */
+/** What the generator reports: it can begin, or it has ended. */
 export type S3Report =
   | { readonly type: "prepared" }
   | { readonly type: "done"; readonly measure: S3Measure; readonly repeated: number }

@@ -1,6 +1,6 @@
 /**
- * The load generator of `npm run bench fs`, a process of its own. It prepares and signs all requests of a job, says so, and begins when it is told
- * to. Every answer is checked: the status, and each byte of an object that is read.
+ * The load generator of `npm run bench fs`, a process of its own. It prepares and signs all requests of a job, says so,
+ * and begins when it is told to. Every response is checked: the status, and each byte of an object that is read.
  */
 import { createHash } from "node:crypto";
 import { open } from "node:fs/promises";
@@ -30,8 +30,8 @@ const TRY_MS = 100;
 let repeated = 0;
 
 /**
- * Repeats a request after the answers 500 and 503, as the SDKs of S3 do: on a busy machine a group may lose its leader. `begin` makes what takes the
- * body of an answer.
+ * Repeats a request after the responses 500 and 503, as the SDKs of S3 do: on a busy machine a group may lose its
+ * leader. `begin` makes what takes the body of a response.
  */
 async function exchange(
   connection: HttpConnection,
@@ -106,10 +106,10 @@ async function prepareSmall(job: SmallObjects): Promise<() => Promise<S3Measure>
         },
       );
       tookMs.push(performance.now() - beganMs);
-      if (status !== 200) throw new Error(`${method} answered ${status}: ${head} ${answered.toString()}`);
+      if (status !== 200) throw new Error(`${method} returned ${status}: ${head} ${answered.toString()}`);
       const expected = isPut ? 0 : bytes;
       const isRight = length === expected && (isPut || contentOf(indexOf(i % requests.length), bytes).equals(answered));
-      if (!isRight) throw new Error(`${method} of object ${indexOf(i)} answered ${length} wrong bytes`);
+      if (!isRight) throw new Error(`${method} of object ${indexOf(i)} returned ${length} wrong bytes`);
     }
   };
   const next = endpoints.map((_, lane) => lane);
@@ -162,7 +162,7 @@ async function prepareLarge(job: LargeObject): Promise<() => Promise<S3Measure>>
     const ms = performance.now() - beganMs;
     connection.close();
     if (answer.status !== 200 || error !== "" || at !== (isPut ? 0 : bytes)) {
-      throw new Error(`${method} of ${bytes} bytes answered ${answer.status} with ${at} bytes: ${error}`);
+      throw new Error(`${method} of ${bytes} bytes returned ${answer.status} with ${at} bytes: ${error}`);
     }
     return { ms, p50Ms: ms, p99Ms: ms, text: "" };
   };
@@ -198,7 +198,7 @@ async function prepareText({ endpoints, bucket, key, method, query }: TextReques
     const ms = performance.now() - beganMs;
     const text = Buffer.concat(parts).toString();
     connection.close();
-    if (status !== 200) throw new Error(`${method} /${bucket} answered ${status}: ${text}`);
+    if (status !== 200) throw new Error(`${method} /${bucket} returned ${status}: ${text}`);
     return { ms, p50Ms: ms, p99Ms: ms, text };
   };
 }

@@ -48,7 +48,7 @@ export async function startAlthing(folder: string, options: StartOptions = {}): 
     folder,
   });
   const call = (path: string, body: object): Promise<unknown> =>
-    until(`an answer to ${path}`, CALL_LIMIT_MS, async () => {
+    until(`a response to ${path}`, CALL_LIMIT_MS, async () => {
       const response = await fetch(`http://${cluster.endpoints[0]}${API_PREFIX}${path}`, {
         method: "POST",
         headers: { "content-type": "application/json" },
@@ -57,7 +57,7 @@ export async function startAlthing(folder: string, options: StartOptions = {}): 
       const text = await response.text();
       if (response.ok) return JSON.parse(text) as unknown;
       if (text.includes('"retry":"safe"')) return undefined; // a group has no leader at the moment
-      throw new Error(`Cannot use the run: ${path} answered ${text}`);
+      throw new Error(`Cannot use the run: ${path} returned ${text}`);
     });
   await call("users", { name: "bench", admin: true });
   const key = (await call("users/bench/access-keys", {})) as S3Key; // `{"id","secret","user"}`
@@ -95,7 +95,9 @@ function termsIn(cluster: Cluster): ReadonlyMap<string, number> {
   return elections;
 }
 
-/** Groups that have lost a leader between two calls of `terms`. A group that is new since then had its first election. */
+/**
+ * Groups that have lost a leader between two calls of `terms`. A group that is new since then had its first election.
+ */
 export function lostTerms(before: ReadonlyMap<string, number>, after: ReadonlyMap<string, number>): number {
   return [...after].filter(([group, count]) => count > (before.get(group) ?? 1)).length;
 }

@@ -2,7 +2,10 @@
 import { existsSync } from "node:fs";
 import { type PeerOptions, type SagaPeer, STEP, TOGETHER } from "./saga-peer.ts";
 
-/** As built for the package if it is there, because a program does not start from TypeScript: removing types takes longer than everything else. */
+/**
+ * As built for the package if it is there, because a program does not start from TypeScript: removing types takes
+ * longer than everything else.
+ */
 const built = new URL("../../dist/saga.js", import.meta.url);
 const isBuilt = existsSync(built);
 const { connect } = (await import(

@@ -1,4 +1,7 @@
-/** The same sagas with DBOS Transact. Undoing is the program's own work there. Its npm package is installed by the benchmark. */
+/**
+ * The same sagas with DBOS Transact. Undoing is the program's own work there. Its npm package is installed by the
+ * benchmark.
+ */
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";

@@ -1,4 +1,7 @@
-/** What `npm run bench saga` asks of each engine, in the engine's own process: the same sagas, written as its manual writes them. */
+/**
+ * What `npm run bench saga` asks of each engine, in the engine's own process: the same sagas, written as its manual
+ * writes them.
+ */
 
 export interface SagaPeer {
   /** A run of so many steps, one after the other. Resolves with its result: how many steps there were. */
@@ -8,13 +11,15 @@ export interface SagaPeer {
   /** So many steps at the same time. Resolves with how many results came back. */
   fan(count: number): Promise<number>;
   /**
-   * One run: `alone` steps one after the other, then `together` of them a hundred at the same time, then `alone` steps one after the other. Each
-   * calls `stepped`. Resolves with how many steps there were.
+   * One run: `alone` steps one after the other, then `together` of them a hundred at the same time, then `alone` steps
+   * one after the other. Each calls `stepped`. Resolves with how many steps there were.
    */
   long(alone: number, together: number): Promise<number>;
-  /** Begins a run that does one step, waits until this time, and tells `woken`. Resolves when it is durable. */
+  /** Begins a run that does one step, waits until this time, and notifies `woken`. Resolves when it is durable. */
   sleep(id: string, untilMs: number): Promise<void>;
-  /** Begins a run of two steps. In a process that hangs, the second one never ends. Resolves when the run is durable. */
+  /**
+   * Begins a run of two steps. In a process that hangs, the second one never ends. Resolves when the run is durable.
+   */
   half(id: string): Promise<void>;
   /** Resolves with the result of a run that `half` has begun, here or in a process that was killed: 2. */
   end(id: string): Promise<number>;
@@ -24,7 +29,7 @@ export interface SagaPeer {
 export interface PeerOptions {
   /** Where the engine keeps its runs: the URL of a database or a server. */
   readonly url: string;
-  /** The folder in which the engine's npm packages are installed. Althing needs none. */
+  /** The directory in which the engine's npm packages are installed. Althing needs none. */
   readonly packages: string;
   /** A free port, for engines whose server calls the program. */
   readonly port: number;
@@ -53,9 +58,9 @@ export type SagaJob =
   /** Nothing happens for a while. */
   | { readonly type: "rest"; readonly forMs: number }
   | { readonly type: "sleep"; readonly runs: number; readonly inMs: number; readonly withinMs: number }
-  /** Answers when all hang. */
+  /** Responds when all hang. */
   | { readonly type: "hang"; readonly runs: number }
-  /** Answers when all have ended. */
+  /** Responds when all have ended. */
   | { readonly type: "end"; readonly runs: number };
 
 export interface SagaMeasure {

@@ -1,4 +1,7 @@
-/** One engine in a process of its own, with the programs that it runs. Its first argument is the engine, the second its options. */
+/**
+ * One engine in a process of its own, with the programs that it runs. Its first argument is the engine, the second its
+ * options.
+ */
 import { type PeerName, type PeerOptions, type SagaJob, type SagaMeasure, type SagaPeer } from "./saga-peer.ts";
 
 /** So many starts are under way at the same time, when a thousand runs are begun. */
@@ -124,5 +127,5 @@ async function spread(count: number, atOnce: number, run: (index: number) => Pro
 }
 
 function expect(wanted: number, got: number): void {
-  if (wanted !== got) throw new Error(`Cannot use the run: the answer is ${got}, and ${wanted} is right`);
+  if (wanted !== got) throw new Error(`Cannot use the run: the result is ${got}, and ${wanted} is right`);
 }

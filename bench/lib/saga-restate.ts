@@ -110,6 +110,6 @@ async function post(url: string, body: unknown, key?: string): Promise<unknown> 
   const text = body === undefined ? {} : { body: JSON.stringify(body) };
   const response = await fetch(url, { method: "POST", headers, ...text });
   const answer = await response.text();
-  if (!response.ok) throw new Error(`Cannot use Restate: ${url} answered ${response.status} ${answer}`);
+  if (!response.ok) throw new Error(`Cannot use Restate: ${url} returned ${response.status} ${answer}`);
   return answer === "" ? undefined : JSON.parse(answer);
 }

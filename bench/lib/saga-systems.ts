@@ -23,9 +23,12 @@ export interface SagaSystem {
   readonly peer: PeerName;
   readonly url: string;
   readonly packages: string;
-  /** On which its programs listen, if they do. The next process has the same one, because Restate looks for its runs there. */
+  /**
+   * On which its programs listen, if they do. The next process has the same one, because Restate looks for its runs
+   * there.
+   */
   readonly port: number;
-  /** A folder for the CPU profiles of Althing's nodes and of the processes that run the sagas. */
+  /** A directory for the CPU profiles of Althing's nodes and of the processes that run the sagas. */
   readonly profiles: string | undefined;
   /** The servers, without the process that runs the sagas. */
   readonly servers: () => readonly number[];
@@ -78,7 +81,7 @@ export async function restate(folder: string): Promise<SagaSystem> {
   const ingress = Math.max(...ports);
   const admin = ingress + 1; // as `saga-restate.ts` expects it
   const own = join(packages, "node_modules", "@restatedev");
-  // The program itself, for this processor: the one on the path starts it and would leave it behind.
+  // The program itself, for this CPU: the one on the path starts it and would leave it behind.
   const program = readdirSync(own).find((name) => name.startsWith("restate-server-")) ?? "restate-server";
   const server = new NodeProcess(
     {
@@ -144,7 +147,7 @@ export class SagaProcess {
   async do(job: SagaJob): Promise<SagaMeasure> {
     if (!this.#child.connected) throw endedError();
     const answer = this.#answer();
-    this.#child.send(job, () => undefined); // if it has just ended, the answer fails
+    this.#child.send(job, () => undefined); // if it has just ended, the response fails
     return await answer;
   }
 

@@ -1,4 +1,7 @@
-/** SeaweedFS as a peer: one master, three volume servers that each get a copy, and a filer that speaks S3. All with their defaults otherwise. */
+/**
+ * SeaweedFS as a peer: one master, three volume servers that each get a copy, and a filer that speaks S3. All with
+ * their defaults otherwise.
+ */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

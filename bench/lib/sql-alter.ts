@@ -1,4 +1,6 @@
-/** `npm run bench sql -- --only alter`: how long writers of a large table wait while it is rewritten or gets an index. */
+/**
+ * `npm run bench sql -- --only alter`: how long writers of a large table wait while it is rewritten or gets an index.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { copyLarge } from "./sql-large-table.ts";
 import { connectTo, type System } from "./sql-system.ts";
@@ -20,7 +22,7 @@ interface Waits {
   readonly longestMs: number;
 }
 
-/** Each update adds 1, so the sum tells whether one was lost or done twice. */
+/** Each update adds 1, so the sum shows whether one was lost or done twice. */
 async function beside(system: System, rows: number, statement: string | undefined): Promise<Waits> {
   await using client = await connectTo(system);
   const sum = async (): Promise<number> =>

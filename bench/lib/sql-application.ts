@@ -1,6 +1,6 @@
 /**
- * Statements as applications and their query builders send them: through `pg`, with parameters, not prepared, one at a time. Both systems get the same
- * values, and have to give the same rows.
+ * Statements as applications and their query builders send them: through `pg`, with parameters, not prepared, one at a
+ * time. Both systems get the same values, and have to give the same rows.
  */
 import { Prng } from "../../src/base/prng.ts";
 import { type PartContext, targetOf } from "./sql-report.ts";

@@ -1,6 +1,7 @@
 /**
- * The part of `npm run bench sql` about bad input. Each kind comes many times, from a client that holds the lock of a row and an open portal, and then
- * disappears. The memory of the servers must not grow with the number of times, and the lock must be free soon.
+ * The part of `npm run bench sql` about bad input. Each kind comes many times, from a client that holds the lock of a
+ * row and an open portal, and then disappears. The memory of the servers must not grow with the number of times, and
+ * the lock must be free soon.
  */
 import { connect } from "node:net";
 import {
@@ -19,7 +20,7 @@ import { connectTo, type System } from "./sql-system.ts";
 interface BadInput {
   readonly name: string;
   readonly bytes: () => readonly Uint8Array[];
-  /** In the answer. Absent: the client does not wait for one. */
+  /** In the response. Absent: the client does not wait for one. */
   readonly sqlState?: string;
   /** The client stays, and says nothing. */
   readonly stays?: boolean;
@@ -106,7 +107,7 @@ export async function badInputPage(system: System, times: number): Promise<strin
       const client = await busyClient(system);
       await new Promise((resolve) => client.socket.write(sent, resolve));
       const answer = sqlState === undefined ? "" : (await client.ready()).join(", ");
-      if (!answer.includes(sqlState ?? "")) throw new Error(`${name}: ${sqlState} is not in the answer ${answer}`);
+      if (!answer.includes(sqlState ?? "")) throw new Error(`${name}: ${sqlState} is not in the response ${answer}`);
       if (!stays) client.socket.destroy();
       const fromMs = performance.now();
       await other.query("select from locked for update");

@@ -1,4 +1,6 @@
-/** The part of `npm run bench sql` about one large table: loading it with COPY, adding it up, and small reads meanwhile. */
+/**
+ * The part of `npm run bench sql` about one large table: loading it with COPY, adding it up, and small reads meanwhile.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { termsOf } from "./sql-servers.ts";
 import { connectTo, copyIn, cpuMsOfSystem, type System } from "./sql-system.ts";
@@ -35,7 +37,10 @@ const heavy: readonly { readonly name: string; readonly sql: string }[] = [
   { name: "they get an index", sql: `CREATE INDEX ON large (name) WHERE id < ${SORTED_ROWS}` },
 ];
 const LINES_AT_ONCE = 10_000;
-/** A tablet that is in use goes to its preferred node 10 s after it got a leader, or after the load. That is no new term because of a query. */
+/**
+ * A tablet that is in use goes to its preferred node 10 s after it got a leader, or after the load. That is no new term
+ * because of a query.
+ */
 const HANDOVER_SECONDS = 13;
 const valueOf = (id: number): number => id % 1_000;
 

@@ -1,4 +1,7 @@
-/** The part of `npm run bench sql` about a node inside a program: the time until its first answer, and its memory when idle. */
+/**
+ * The part of `npm run bench sql` about a node inside a program: the time until its first response, and its memory when
+ * idle.
+ */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { root } from "../../scripts/lib/repository.ts";

@@ -1,4 +1,4 @@
-/** The orders of `npm run bench tx` to its node processes, and their answers. */
+/** The orders of `npm run bench tx` to its node processes, and their responses. */
 
 export interface TxnJob {
   /**
@@ -25,7 +25,7 @@ export interface TxnMeasure {
 
 export type TxnRequest =
   | TxnJob
-  /** Creates a tablet for each first part of the load's keys. Answers with the number of tablets. */
+  /** Creates a tablet for each first part of the load's keys. Responds with the number of tablets. */
   | { readonly type: "prepare"; readonly tablets: number }
   /** The nodes that lead the tablets, in order. */
   | { readonly type: "leaders" }

@@ -1,6 +1,6 @@
 /**
  * One process of `npm run bench tx`: a node embedded in an application, with clients in the same process. It gets
- * requests from its parent, and answers each.
+ * requests from its parent, and responds to each.
  */
 import { start } from "../../src/althing.ts";
 import type { InitialMember } from "../../src/config/node-config.ts";

@@ -308,7 +308,7 @@ test("recover/keeps-removed the new cluster rejects the removed nodes, and does 
   const old = await world.start(config);
   await world.settled(databaseOf(old).put("a", 0));
   await world.stop(old);
-  // As on a removed survivor that has heard of node 9 only from the list of a peer.
+  // As on a removed survivor that has learned of node 9 only from the list of a peer.
   const removed = new Map([1, 9].map((id) => [nodeId(id), logIndex(50)]));
   await new StoredIdentity(old.disk, await identityOn(old.disk)).storeRemoved(removed);
   const { disk } = await recovered(copyOf(old.disk), config.cluster);

@@ -144,7 +144,7 @@ test("restore/revision-bump: history has moved back, so the revisions of the old
           expect.objectContaining({ kvs: [expect.objectContaining({ value: utf8(value), modRevision })] });
         expect(read(0)).toEqual(found("new", 3)); // as it was written
         expect(now.revision).toBe(keepRevisions ? 5 : 5 + REVISIONS_SKIPPED);
-        expect(now.compactRevision).toBe(keepRevisions ? -1 : now.revision); // what a watch from 6 on is told
+        expect(now.compactRevision).toBe(keepRevisions ? -1 : now.revision); // what a watch from 6 on is informed
         if (keepRevisions) expect(read(2)).toEqual(found("old", 2));
         else expect(read(2)).toEqual(expect.objectContaining({ type: "error", error: "COMPACTED" }));
         expect(now.mvcc.recordCount).toBe(keepRevisions ? 4 : 1);

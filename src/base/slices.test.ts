@@ -15,7 +15,7 @@ test("SliceMeter.spend() is true once the slice is used up, until it is refilled
   expect([meter.isExhausted, meter.isTouched, meter.spend(99)]).toEqual([false, false, false]);
 });
 
-test("runToEnd() does all the work at once", () => {
+test("runToEnd() does all the work in one step", () => {
   const steps = function* (): Steps<number> {
     yield;
     yield;

@@ -142,7 +142,7 @@ describe("HttpInodes", () => {
     await expect(service.call("getattr", { bucket, file })).rejects.toMatchObject({ code: "UNREACHABLE" });
   });
 
-  it("fails at once if it has never reached a node", async () => {
+  it("fails immediately if it has never reached a node", async () => {
     const proxy = await Proxy.open();
     proxy.stop();
     const resolved = serviceAt([proxy.url], { timeoutMs: 3_600_000 }).call("resolve", { bucket, path: "" });

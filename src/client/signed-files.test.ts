@@ -1,4 +1,4 @@
-/** Rights over the file API: who signs with an access key may do what its user may, and strangers nothing. */
+/** Permissions over the file API: who signs with an access key may do what its user may, and strangers nothing. */
 
 import { PutBucketPolicyCommand } from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
@@ -115,7 +115,7 @@ test("a signature with another secret, for another body or from an unknown key i
   });
 });
 
-test("a key that this node has not heard of yet is accepted when it has caught up", async () => {
+test("a key that this node has not learned of yet is accepted when it has caught up", async () => {
   const key = { ...rig.admin, id: "AKIALATE" };
   const late = vi.spyOn(rig.users, "refresh");
   late.mockImplementationOnce(async () => void (await rig.users.createKey(key.user, key)));

@@ -262,7 +262,7 @@ describe("KV", () => {
     await expect(call("putBytes", PutRequest.encode({ key: b("k") }).slice())).rejects.toMatchObject({ grpc: 14 });
   });
 
-  test("rangeBytes() makes large answers in slices, stops when they are not wanted, and lets single keys pass", async () => {
+  test("rangeBytes() makes large responses in slices, stops when they are not wanted, and lets single keys pass", async () => {
     const f = open();
     for (let i = 0; i < 8; i++) await f.put(`k${i}`, "x".repeat(200_000));
     const answers = new Map<string, Uint8Array | string>();

@@ -1,5 +1,5 @@
 // A copy of the store that is found to be damaged while the node runs. The damage is reported once, and from then on
-// the copy answers nothing.
+// the copy returns nothing.
 import { describe, expect, test } from "vitest";
 import { equalBytes, utf8 } from "../base/bytes.ts";
 import type { AlthingError } from "../base/errors.ts";
@@ -85,7 +85,7 @@ describe("damage found by a read", () => {
     expect(f.store.damage?.details).toMatchObject({ what: "revision 3.0" });
   });
 
-  test("the copy answers no read any more, even of sound data (kv-store/stop-if-corrupt)", async () => {
+  test("the copy serves no read any more, even of sound data (kv-store/stop-if-corrupt)", async () => {
     const f = await rotten();
     await f.coordination.leases.grant(LeaseGrantRequest.make({ id: 9n, ttl: 100 }));
     await expect(get(f, "k3")).rejects.toEqual(corrupt);

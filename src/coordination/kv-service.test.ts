@@ -1,4 +1,4 @@
-// Answers that may be large. What the methods do is tested in `coordination.test.ts`.
+// Responses that may be large. What the methods do is tested in `coordination.test.ts`.
 import { expect, test } from "vitest";
 import { concatBytes, utf8 } from "../base/bytes.ts";
 import { simKernels } from "../sim/sim-kernels.ts";
@@ -29,7 +29,7 @@ async function filled(): Promise<Fixture> {
   return f;
 }
 
-/** A client with room for one large answer, which it never takes. */
+/** A client with space for one large response, which it never takes. */
 function lazy(): Responder & { readonly answers: Uint8Array[] } {
   const answers: Uint8Array[] = [];
   return {
@@ -40,7 +40,7 @@ function lazy(): Responder & { readonly answers: Uint8Array[] } {
   };
 }
 
-test("txnBytes() and deleteRangeBytes() give in pieces what the messages encode at once", async () => {
+test("txnBytes() and deleteRangeBytes() give in pieces what the messages encode in one step", async () => {
   const [one, other] = [await filled(), await filled()];
   const deletion = DeleteRangeRequest.make({ key: utf8("k5"), rangeEnd: utf8("l"), prevKv: true });
   const deleting: RequestOpInput = { request: { type: "requestDeleteRange", value: { ...keys, prevKv: true } } };
@@ -70,7 +70,7 @@ test.each([
   ["many single keys", singles, 0],
   ["a list and a write", [list, put], 1],
   ["many single keys and a write", [...singles, put], 1],
-])("of ten transactions with %s, only those are executed whose answers have room", async (_, success, writes) => {
+])("of ten transactions with %s, only those are executed whose responses have space", async (_, success, writes) => {
   const f = await filled();
   const before = f.store.revision;
   const client = lazy();
@@ -79,7 +79,7 @@ test.each([
   expect([client.answers.length, f.store.revision - before]).toEqual([1, writes]);
 });
 
-test("a short list is answered while there is no room for large answers", async () => {
+test("a short list is served while there is no space for large responses", async () => {
   const f = await filled();
   const failureOf = (limit: number): Promise<unknown> =>
     new Promise((resolve) => {

@@ -179,7 +179,7 @@ describe("a change of the leader", () => {
     expect(f.store.leases.size).toBe(0);
   });
 
-  test("a renewal is answered only after a proof of leadership", async () => {
+  test("a renewal is served only after a proof of leadership", async () => {
     const f = new LeaseFixture();
     await f.grant(1n, 10);
     f.group.readsHeld = true;
@@ -189,7 +189,7 @@ describe("a change of the leader", () => {
     });
     await f.clock.advance(1_000);
     expect(answered).toBeUndefined();
-    f.group.stepDown(); // the proof fails, so this leader does not answer
+    f.group.stepDown(); // the proof fails, so this leader does not respond
     f.group.readsHeld = false;
     await f.clock.advance(200);
     expect(answered).toBeUndefined();
@@ -251,7 +251,7 @@ describe("lease checkpoints", () => {
     expect(await f.left(1n)).toBe(60);
   });
 
-  test("a renewal withdraws the checkpoint before it is answered", async () => {
+  test("a renewal withdraws the checkpoint before it is acknowledged", async () => {
     const f = new LeaseFixture(options);
     await f.grant(1n, 100);
     await f.clock.advance(41_000);

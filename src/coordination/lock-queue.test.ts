@@ -55,13 +55,13 @@ describe("Lock", () => {
     expect(f.coordination.watches.counts).toEqual({ streams: 0, watchers: 0, unsynced: 0 });
   });
 
-  test("the same lease gets the lock again at once", async () => {
+  test("the same lease gets the lock again immediately", async () => {
     const f = await open();
     const first = await lock(f, 1);
     expect((await lock(f, 1)).key).toEqual(first.key);
   });
 
-  test("a waiting call whose lease ends is told at once, and others keep their places", async () => {
+  test("a waiting call whose lease ends is informed immediately, and others keep their places", async () => {
     const f = await open();
     await lock(f, 1);
     const second = expect(lock(f, 2)).rejects.toMatchObject({ message: "mutex: session is expired" });
@@ -151,7 +151,7 @@ describe("Lock", () => {
     const failing = expect(second).rejects.toMatchObject({ message: "mutex: session is expired" });
     await settle();
     await f.coordination.leases.revoke(LeaseRevokeRequest.make({ id: lease(2) }));
-    await failing; // at once: the holder still has the lock
+    await failing; // immediately: the holder still has the lock
     await unlock(f, 1);
   });
 

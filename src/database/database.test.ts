@@ -498,7 +498,7 @@ describe("snapshot()", () => {
 });
 
 describe("the caller's deadline", () => {
-  it("ends the transaction with ABORTED at once, whatever the function does; nothing has happened", async () => {
+  it("ends the transaction with ABORTED immediately, whatever the function does; nothing has happened", async () => {
     const cluster = new MemoryCluster();
     const { db } = cluster;
     const controller = new AbortController();

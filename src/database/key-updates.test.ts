@@ -1,4 +1,4 @@
-/** `db.update`. `database.test.ts` has the transactions that it stands on. */
+/** `db.update`. `database.test.ts` has the transactions that it depends on. */
 import { expect, test } from "vitest";
 import { MemoryCluster } from "./testing/memory-database.ts";
 import { byteValues } from "./value-codec.ts";
@@ -20,7 +20,7 @@ test("key-update/call-order: 600 updates of one key happen in the order of their
   expect(await cluster.until(cluster.db.update("counter", plusOne))).toBe(601);
 });
 
-test("updates of two processes, and transactions beside them, each get a number of their own", async () => {
+test("updates of two processes, and transactions concurrent with them, each get a number of their own", async () => {
   const cluster = new MemoryCluster();
   const other = cluster.databaseOf(cluster.newGateway());
   const inTransaction = (): Promise<number> =>
@@ -81,7 +81,7 @@ test("undefined deletes the key; a change that is async, or no function, is reje
   expect(await cluster.until(db.get("a"))).toBeUndefined();
 });
 
-test("all who wait for a lock that they never get are told, and later calls work", async () => {
+test("all who wait for a lock that they never get are informed, and later calls work", async () => {
   const cluster = new MemoryCluster();
   const { promise: isReleased, resolve: release } = Promise.withResolvers<void>();
   const holder = cluster.db.transaction(async (tx) => {

@@ -8,7 +8,7 @@ import { MemoryCluster } from "./testing/memory-database.ts";
 const KEYS = ["a", "h", "n", "t"];
 const UNAVAILABLE = { type: "unavailable", why: "a test" } as const;
 
-/** A program that reads a key only after news of it, or when nothing is watched. */
+/** A program that reads a key only after a notification of it, or when nothing is watched. */
 class Follower {
   readonly seen = new Map<string, unknown>();
   readonly news: KeyChange[] = [];

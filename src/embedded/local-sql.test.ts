@@ -1,4 +1,4 @@
-/** What programs do with `node.sql` beside one statement after the other. */
+/** What programs do with `node.sql` in addition to one statement after the other. */
 import { expect, test } from "vitest";
 import { openSql } from "../client/sql/sql.ts";
 import { NodeClock } from "../host/node-clock.ts";

@@ -100,7 +100,7 @@ async function responseOf(session: SqlSession, result: SqlResult): Promise<SqlRe
   }
 }
 
-/** The whole result is in memory at once, so it counts against the statement's budget. */
+/** The whole result is in memory immediately, so it counts against the statement's budget. */
 async function readRows({ environment }: SqlSession, result: RowsResult): Promise<SqlResponse["rows"]> {
   const rows: (readonly (string | null)[])[] = [];
   const { budget } = environment;

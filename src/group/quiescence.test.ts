@@ -13,7 +13,7 @@ import { Quiescence, type QuiescencePort } from "./quiescence.ts";
 
 const nothing = (): void => undefined;
 
-test("a postponed core hears of broken connections before any other input, and its time never goes back (quiescence/postponed-is-paused)", () => {
+test("a postponed core learns of broken connections before any other input, and its time never goes back (quiescence/postponed-is-paused)", () => {
   let nowMs = 0;
   const clock = { monotonicMs: () => ++nowMs, timer: () => ({ cancel: nothing }), afterIteration: nothing };
   const ports = { clock, observer: { observe: nothing } } as unknown as Ports;

@@ -146,7 +146,7 @@ describe("in a log of slots", () => {
     expect(await upTo([slot(7, RecordKind.start), slot(8)])).toBe(8);
   });
 
-  test("a damaged record of what is chosen still tells the index in its header", async () => {
+  test("a damaged record of what is chosen still shows the index in its header", async () => {
     const chosen = damaged(RecordKind.chosen, 2, 0);
     expect(await upTo([slot(1), slot(2), slot(4)], [chosen])).toBeUndefined();
     expect(await upTo([slot(2), slot(4)], [chosen])).toBe(4);

@@ -1,4 +1,4 @@
-/** Applying entries: what the node's own proposer is told, and the meta that is saved with a state. */
+/** Applying entries: what the node's own proposer is informed, and the meta that is saved with a state. */
 import { crc32 } from "node:zlib";
 import { describe, expect, test } from "vitest";
 import { BytesError, concatBytes, EMPTY_BYTES } from "../base/bytes.ts";

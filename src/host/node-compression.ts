@@ -13,6 +13,6 @@ export const nodeCompression: Compression = {
   crc32: (bytes) => zlib.crc32(bytes),
   pack: (codec, bytes) => codecs[codec].pack(bytes),
   unpack: (codec, bytes, bytesMax) =>
-    // With room for the whole result, zlib needs one trip to the pool and no copy.
+    // With space for the whole result, zlib needs one trip to the pool and no copy.
     codecs[codec].unpack(bytes, { maxOutputLength: Math.max(1, bytesMax), chunkSize: bytesMax + 64 }),
 };

@@ -43,7 +43,7 @@ test("executor/exits-with-parent what a function has started ends with the proce
   }
 }, 40_000);
 
-test("executor/no-leftover-files beside a node, an attempt leaves nothing but the runs that the node keeps", async () => {
+test("executor/no-leftover-files with a node, an attempt leaves nothing but the runs that the node keeps", async () => {
   const directory = await mkdtemp(join(tmpdir(), "althing-executor-"));
   const program = join(directory, "count.mjs");
   const code = `import { job, lines, sum } from "althing/mapreduce";

@@ -124,7 +124,7 @@ test("job-journal/single-heir job-journal/write-ahead one of two processes gets 
   expect(journals.flatMap((journal) => journal.logOf(0).entries)).toEqual([entry]);
 });
 
-test("job-directory/resumable job-journal/not-synced a folder with a journal is kept from other jobs, but not for ever", async () => {
+test("job-directory/resumable job-journal/not-synced a folder with a journal is kept from other jobs, but not forever", async () => {
   for (const name of ["job-new", "job-old", "job-used"]) await leave(name);
   for (const name of ["job-old", "job-used"]) await utimes(join(path(name), ".kept"), 1, 1);
   markResumable(path("job-used"), "output");

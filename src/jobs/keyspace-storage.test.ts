@@ -1,5 +1,5 @@
 /**
- * Rows as the input of jobs, with a cluster that does not answer. With one that does:
+ * Rows as the input of jobs, with a cluster that does not respond. With one that does:
  * `test/e2e/jobs/jobs-cluster.test.ts`.
  */
 import { once } from "node:events";
@@ -8,7 +8,7 @@ import type { AddressInfo } from "node:net";
 import { expect, test } from "vitest";
 import { KeyspaceStorage } from "./keyspace-storage.ts";
 
-test("a cluster that does not answer at first is retried, and ends no process", async () => {
+test("a cluster that does not respond at first is retried, and ends no process", async () => {
   let calls = 0;
   const server = createServer((_, response) => {
     calls++;

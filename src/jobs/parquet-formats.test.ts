@@ -1,4 +1,4 @@
-/** Parquet in jobs: splits, conditions and output rows inline, and whole jobs in real processes beside DuckDB. */
+/** Parquet in jobs: splits, conditions and output rows inline, and whole jobs in real processes compared with DuckDB. */
 import { existsSync } from "node:fs";
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

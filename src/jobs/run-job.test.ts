@@ -278,7 +278,7 @@ test("side-files/same-bytes named outputs are folders of the output, and functio
   });
 });
 
-test("job-directory/owner-exited a job removes what killed ones have left beside it, and nothing of those that run", async () => {
+test("job-directory/owner-exited a job removes what killed ones have left next to it, and nothing of those that run", async () => {
   const place = join(directory, "shared");
   const dead = spawnSync("true").pid;
   const here = await machine();

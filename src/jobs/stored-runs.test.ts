@@ -1,4 +1,4 @@
-/** Runs on the disk of a node, from a map to a reduce beside it. Other nodes: `test/e2e/jobs/jobs-cluster.test.ts`. */
+/** Runs on the disk of a node, from a map to a reduce with it. Other nodes: `test/e2e/jobs/jobs-cluster.test.ts`. */
 import { once } from "node:events";
 import {
   existsSync,

@@ -29,7 +29,7 @@ async function withDeletions(
   return { store, open, rows: () => [...engine.range(EVERY_KEY)].length };
 }
 
-test("a checkpoint without room for the old versions of deleted rows waits for the horizon, and then removes them", async () => {
+test("a checkpoint without space for the old versions of deleted rows waits for the horizon, and then removes them", async () => {
   const { store, rows } = await withDeletions(3_000);
   const before = rows();
   await expect(store.durable.checkpoint(meta)).rejects.toMatchObject({ code: "DISK_FULL" });

@@ -51,7 +51,7 @@ const keyRange: fc.Arbitrary<KeyRange> = fc.record({ from: shortKey, to: fc.opti
 
 describe("timestamp", () => {
   const anyTimestamp = fc.maxSafeNat().map(timestamp);
-  test("both encodings give back the timestamp, and sort ascending and descending", () => {
+  test("both encodings return the timestamp, and sort ascending and descending", () => {
     fc.assert(
       fc.property(anyTimestamp, anyTimestamp, (a, b) => {
         const form = (put: typeof putTimestamp, value: typeof a): Uint8Array => {

@@ -95,7 +95,7 @@ const shape = (records: TabletRecords): string =>
     .join(" ");
 
 describe("TabletMap", () => {
-  test("before the keyspace was created it answers with one tablet for all keys, on no node", () => {
+  test("before the keyspace was created it responds with one tablet for all keys, on no node", () => {
     const map = TabletMap.from(new Records());
     expect(map.isBootstrapped).toBe(false);
     expect(map.descriptors).toEqual([]);

@@ -18,7 +18,7 @@ const tasks: readonly TaskSpec[] = [
   { key: "reduce-1", phase: "reduce", nodes: [] },
 ];
 
-/** A master with its log, and what it has told executors. */
+/** A master with its log, and what it has sent executors. */
 class Master {
   readonly log: JobEntry[] = [];
   readonly started: (JobEffect & { readonly type: "start" })[] = [];

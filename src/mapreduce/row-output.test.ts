@@ -31,7 +31,7 @@ class Rows {
   readonly cluster = new MemoryCluster();
   /** What a reader has seen after each transaction: so many rows, and the pointer. */
   readonly seen: string[] = [];
-  /** The answer to the transaction with this number is lost. */
+  /** The response to the transaction with this number is lost. */
   failsAt = 0;
 
   readonly transact: Transact = async (work) => {

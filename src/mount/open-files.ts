@@ -42,7 +42,7 @@ export class OpenFile implements OpenState {
   isKept = false;
   /** Handles that are open, or still being released. */
   users = 0;
-  /** The failure of a write-back that no application has been told of. */
+  /** The failure of a write-back that no application has been informed of. */
   unreportedError: ErrnoName | undefined;
   /** The ETag when it was opened or last reported to subscribers. Undefined: it is new. */
   reportedEtag: string | undefined;
@@ -283,7 +283,7 @@ export class OpenFiles {
     };
   }
 
-  /** Tells the bucket's subscribers that the last writer has closed a changed file. */
+  /** Notifies the bucket's subscribers that the last writer has closed a changed file. */
   async #reportClose(file: OpenFile): Promise<void> {
     const { inode, handles } = file;
     const isChanged = file.reportedEtag !== inode.attributes.etag;

@@ -12,7 +12,7 @@ import { markJoined } from "./data-directory.ts";
 import { clusterId, NodeRuntime } from "./node-runtime.ts";
 
 class MarkedDisk extends FakeDisk {
-  /** While true, there is only room in the log. */
+  /** While true, there is only space in the log. */
   isFull = false;
   refused = 0;
 

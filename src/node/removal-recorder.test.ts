@@ -150,7 +150,7 @@ test("peers/removed-list-spreads an acceptor, which has no directory, excludes a
   await cluster.start(4);
   await cluster.clock.advance(2_000);
   expect(cluster.node(4).group.members).toHaveLength(4);
-  await cluster.stop(4); // otherwise it would learn of its removal, and tell the acceptor itself
+  await cluster.stop(4); // otherwise it would learn of its removal, and notify the acceptor itself
   await cluster.remove(4, 1);
   expect(await cluster.stored(3)).toEqual([4]);
   await cluster.stop(1, 2, 3);

@@ -83,7 +83,7 @@ async function closed({ clock }: Site, node: AlthingNode): Promise<void> {
 }
 
 describe("a single node whose store is damaged", () => {
-  test("reports it, answers no request, stops with the reason, and changes nothing on disk, also when it starts again", async () => {
+  test("reports it, serves no request, stops with the reason, and changes nothing on disk, also when it starts again", async () => {
     const disk = new FakeDisk();
     const site = await withValue(disk);
     const { node, clock, observer, engines } = site;

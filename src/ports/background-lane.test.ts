@@ -44,7 +44,7 @@ class Rig {
   }
 }
 
-test("run() does small jobs at once, as long as the turn has a slice left (lane/one-slice-per-turn)", () => {
+test("run() does small jobs immediately, as long as the turn has a slice left (lane/one-slice-per-turn)", () => {
   const rig = new Rig();
   rig.start("a", 1, 40);
   rig.start("b", 1, 70);

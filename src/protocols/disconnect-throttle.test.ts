@@ -1,4 +1,4 @@
-/** Many clients that hang up at once are handled over many turns. */
+/** Many clients that hang up at the same time are handled over many turns. */
 import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";

@@ -11,7 +11,7 @@
  * listener/tls-required. A connection that needs TLS reaches no server without it. The one exception is PostgreSQL's
  *     CancelRequest, which libpq before version 17 never encrypts.
  * listener/nothing-before-tls. After PostgreSQL's SSLRequest only a TLS handshake may follow. So bytes that an attacker
- *     has appended to it are never taken for part of the encrypted session (CVE-2021-23214).
+ *     has appended to it are never mistaken for part of the encrypted session (CVE-2021-23214).
  * listener/input-first. The kernel resets a connection that is closed with unread data, and those that still wait to
  *     be accepted when the port closes. So a draining listener processes pending input immediately before either step.
  */

@@ -38,7 +38,7 @@ describe("BoundedLoads", () => {
     const bounded = new BoundedLoads(ring, { epsilon: 50 });
     for (let i = 0; i < 500; i++) expect(bounded.acquire(mix(i))).toBe(ring.locate(mix(i)));
   });
-  it("places a popular key on the next node with room", () => {
+  it("places a popular key on the next node with capacity", () => {
     const bounded = new BoundedLoads(new Ring({ nodes: someNodes(4) }), { epsilon: 0.1 });
     const nodes = Array.from({ length: 400 }, () => bounded.acquire(7));
     for (let node = 0; node < 4; node++) {

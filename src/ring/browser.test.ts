@@ -30,7 +30,7 @@ const program = `
 `;
 
 describe("althing/ring", () => {
-  it("gives the same answers in a browser as here", async () => {
+  it("gives the same results in a browser as here", async () => {
     const code = await bundle();
     const nodes = someNodes(9, 3);
     const keys = ["a", "user:7", "猫", "0123456789abcdef0123"];

@@ -28,7 +28,7 @@ const golden: Readonly<Record<string, readonly [plain: string, weighted: string]
   anchor: ["5b024afe", "74204c7b"],
 };
 
-describe("golden answers, which no library can change (3FS's SHUFFLE_METHOD)", () => {
+describe("golden results, which no library can change (3FS's SHUFFLE_METHOD)", () => {
   it("are those of hash version 1", () => {
     expect(HASH_VERSION).toBe(1);
     expect(["", "a", "user:7", "猫", "0123456789abcdef0123"].map((key) => hashKey(key, 7))).toEqual([

@@ -71,7 +71,7 @@ describe("Ketama", () => {
     expect(ring.getN("key", 2)).toEqual(["a:1", "b:1"]);
     expect(ring.getN("key", 2, { spread: "none" })).toEqual(["a:1", "b:1"]);
   });
-  it("gives the same answers from a snapshot", () => {
+  it("gives the same results from a snapshot", () => {
     const ring = new Ketama({ nodes: ["a:1", "b:1", "c:1"].map((id) => ({ id })) });
     const again = Ketama.from(ring.snapshot());
     expect(keys.map((key) => again.get(key))).toEqual(keys.map((key) => ring.get(key)));

@@ -37,7 +37,7 @@ it("rejects a version that PostgreSQL's integer cannot hold", () => {
   expect(() => saga("late", { version: 202_612_251_200 }, other.run)).toThrow(/from 1 to 2147483647/);
 });
 
-describe("parks a run at once, because no other attempt would help", () => {
+describe("parks a run immediately, because no other attempt would help", () => {
   const circle: Record<string, never> = {};
   Object.assign(circle, { circle });
 

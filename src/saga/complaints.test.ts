@@ -190,7 +190,7 @@ it("an operator is notified when the attempts of a step are over, and why (resta
   expect(rig.events).toContainEqual({ type: "run-ended", run: run.id, saga: "call", status: "aborted", reason });
 });
 
-it("a step that waits for its own run is told so, and the run is parked (restate 5196)", async () => {
+it("a step that waits for its own run gets an error, and the run is parked (restate 5196)", async () => {
   const rig = new SagaRig();
   const selfish = saga("selfish", (ctx) => ctx.step("wait", () => engine.run(ctx.run).result()));
   rig.services = { attempts: attemptScope };

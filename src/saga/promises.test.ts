@@ -196,7 +196,7 @@ it("a run does not begin with a wrong input, or under the id of another saga's r
 });
 
 describe("a step that begins another step", () => {
-  it("is told so, because no replay would request it after a crash", async () => {
+  it("gets an error, because no replay would request it after a crash", async () => {
     const rig = new SagaRig();
     rig.services = { attempts: attemptScope };
     const nested = saga("nested", (ctx) => ctx.step("outer", () => ctx.step("inner", () => 1)));

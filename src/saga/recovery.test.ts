@@ -202,7 +202,7 @@ it("a program that catches its cancellation and tries again does not stop its pr
 });
 
 describe("saga/pivot: a pivot", () => {
-  it("that is in flight is waited for when a step beside it fails", async () => {
+  it("that is in flight is waited for when a step concurrent with it fails", async () => {
     const rig = new SagaRig();
     const undone: string[] = [];
     const pay = () => new Promise<void>((resolve) => void rig.clock.timer(300, resolve));

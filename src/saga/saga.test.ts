@@ -235,7 +235,7 @@ describe("ctx.tx()", () => {
       return seat;
     });
     let isDead = false;
-    // It dies with the transaction: the journal never hears of its end.
+    // It dies with the transaction: the journal never learns of its end.
     const first = await rig.engine([book], { onAttempt: (at) => void (isDead ||= at === "end") }, (journal) =>
       dying(journal, () => isDead),
     );
@@ -274,7 +274,7 @@ describe.each(journalKinds)("old runs on the %s journal", (kind) => {
   });
 });
 
-/** The process behind it dies when `isDead` turns true: none of its calls has an answer any more. */
+/** The process behind it dies when `isDead` turns true: none of its calls has a response any more. */
 function dying<T extends object>(target: T, isDead: () => boolean): T {
   return new Proxy(target, {
     get: (on, name) => {

@@ -8,7 +8,7 @@ import { createFirstAdministrator } from "./first-administrator.ts";
 function cluster() {
   const [directory, ports] = [new MapDirectory(), fakePorts({ kernels: nodeKernels })];
   const users = new StoredUsers({ directory, ports, clusterSecret: () => new Uint8Array(32) });
-  /** Starts two nodes at once, and returns the users afterwards. */
+  /** Starts two nodes at the same time, and returns the users afterwards. */
   const start = async (): Promise<unknown> => {
     const node = { users, directory, hasLeader: () => true };
     const tasks = [1, 2].map(() => createFirstAdministrator({ name: "admin" }, node, ports));

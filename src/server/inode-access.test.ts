@@ -222,7 +222,7 @@ describe("permissions", () => {
     await objects.changeBucket(bucket, (old) => ({ ...old, documents }));
   });
 
-  test("replay/own-session: nobody uses the session of another user, or in another bucket", async () => {
+  test("replay/own-session: no client uses the session of another user, or in another bucket", async () => {
     await node.administer("files/create-bucket", { bucket: "other" });
     const [file, session] = [await ref("anna/a"), root.session.id];
     const change = { bucket, session, slot: 0, sequence: 1e6 };

@@ -131,7 +131,7 @@ describe("more connections than the node may have", () => {
 });
 
 describe("a cluster that is too slow for its clients", () => {
-  it("ends neither their connection nor the watch beside their calls, however often they give up", async () => {
+  it("ends neither their connection nor the watch concurrent with their calls, however often they give up", async () => {
     const client = new GrpcClient(server.address);
     const watch = client.call("/etcdserverpb.Watch/Watch", {
       chunks: [
@@ -142,13 +142,13 @@ describe("a cluster that is too slow for its clients", () => {
       timeoutMs: 20_000,
     });
     await expect.poll(() => store.watchStats.open).toBe(1);
-    const lock = frame(m.LockRequest.encode({ name: Buffer.from("taken") })); // never answered
+    const lock = frame(m.LockRequest.encode({ name: Buffer.from("taken") })); // never handled
     for (let round = 0; round < 9; round++) {
       const calls = Array.from({ length: 150 }, (_, i) =>
         client.call("/v3lockpb.Lock/Lock", {
           chunks: [lock],
           timeoutMs: 150,
-          // Half of the clients tell the server their deadline. Then the answer and the reset cross each other.
+          // Half of the clients tell the server their deadline. Then the response and the reset cross each other.
           headers: i % 2 === 0 ? { "grpc-timeout": "150m" } : {},
         }),
       );

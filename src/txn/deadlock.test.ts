@@ -1,5 +1,5 @@
 /**
- * Deadlock detection between gateways whose messages arrive at once. With real locks:
+ * Deadlock detection between gateways whose messages arrive immediately. With real locks:
  * `test/sim/txn/statements.test.ts`.
  */
 import { describe, expect, it } from "vitest";

@@ -12,7 +12,7 @@ const keys = (from: string, to: string | undefined, settled: number): SettledKey
   settled: timestamp(settled),
 });
 
-/** The `forget` timestamp after these rounds of answers. */
+/** The `forget` timestamp after these rounds of responses. */
 function forgetAfter(...rounds: readonly (readonly SettledKeys[])[]): number | undefined {
   const safePoint = new GcSafePoint(0);
   for (const responses of rounds) {
@@ -23,7 +23,7 @@ function forgetAfter(...rounds: readonly (readonly SettledKeys[])[]): number | u
 }
 
 describe("safe-point/covers-all-keys: a record is deleted when its transaction has no intent on any key", () => {
-  test("up to the lowest answer of all tablets, in any order", () => {
+  test("up to the lowest response of all tablets, in any order", () => {
     expect(forgetAfter()).toBe(0);
     expect(forgetAfter([keys("m", undefined, 30), keys("", "c", 50), keys("c", "m", 40)])).toBe(30);
   });
@@ -35,7 +35,7 @@ describe("safe-point/covers-all-keys: a record is deleted when its transaction h
     expect(forgetAfter([keys("", "c", 30), keys("c", "m", 30)])).toBe(0);
   });
 
-  test("of two answers for the same keys the lower one counts, and the result never goes back", () => {
+  test("of two responses for the same keys the lower one counts, and the result never goes back", () => {
     const whole = [keys("", undefined, 40)];
     expect(forgetAfter([keys("", "t", 40), keys("c", "m", 20), keys("m", undefined, 30)])).toBe(20);
     expect(forgetAfter(whole, [keys("", undefined, 10)])).toBe(40);
@@ -71,14 +71,14 @@ test("a long history keeps a bounded number of samples, and the horizon follows 
   }
 });
 
-describe("safe-point/settled: a tablet's answer for its keys stays true", () => {
+describe("safe-point/settled: a tablet's response for its keys stays true", () => {
   const collect = (rig: TabletRig, horizon: Timestamp): SettledKeys => {
     const result = rig.execute({ type: "collect", horizon, forget: TIMESTAMP_ZERO });
     assert(result.type === "collected", "a tablet answers", result);
     return result;
   };
 
-  test("no older transaction can prepare later, so a replica that is behind may answer too", () => {
+  test("no older transaction can prepare later, so a replica that is behind may respond too", () => {
     const rig = new TabletRig();
     const [early, later] = [rig.begin(), rig.begin()];
     rig.prepare(early, { writes: [writeOf("a", "1")] });
@@ -93,7 +93,7 @@ describe("safe-point/settled: a tablet's answer for its keys stays true", () => 
     expect(rig.response(refused)).toMatchObject({ type: "no" });
   });
 
-  test("after a split a tablet answers for its own half", () => {
+  test("after a split a tablet responds for its own half", () => {
     const rig = new TabletRig();
     expect(collect(rig, rig.now()).range).toEqual({ from: utf8(""), to: undefined });
     rig.execute({ type: "split", at: utf8("m"), child: groupId(2), epoch: 2, meta: utf8("") });

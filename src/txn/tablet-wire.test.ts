@@ -288,7 +288,7 @@ describe("encodeRequest()", () => {
     expect(decodeRequest(encodeRequest(lockFor(Number.POSITIVE_INFINITY)))).toEqual(lockFor(Number.MAX_SAFE_INTEGER));
   });
 
-  test("reserves enough bytes at once, and does not copy values when it decodes", () => {
+  test("reserves enough bytes immediately, and does not copy values when it decodes", () => {
     const written: Write = { key: new Uint8Array(26), value: new Uint8Array(100_000), strength: "update" };
     const work: TabletWork = { writes: [written], locks: [], absent: [], reads: [], snapshot: TIMESTAMP_ZERO };
     const bytes = encodeRequest({ type: "one-phase-commit", transaction, at: timestamp(9), work });

@@ -5,7 +5,7 @@
  *
  * fuzz/survivable-faults. The faults stay within what cores must survive. Disks lose only what was not synced. One node
  *     at a time may have one damaged record, an entry or a vote, and its host knows it. Runs with `wipes` also lose
- *     whole data directories (`fuzz-directories.ts`), but harm fewer than a quorum of the voters at once.
+ *     whole data directories (`fuzz-directories.ts`), but harm fewer than a quorum of the voters at the same time.
  * fuzz/deterministic. All random numbers come from the seed, also those of the cores. So a seed always gives the same
  *     run.
  */
@@ -34,7 +34,7 @@ export interface FuzzOptions {
   readonly nodes: number;
   readonly steps: number;
   readonly leaseMs?: number;
-  /** Old messages arrive again, replaced leaders get reads, all lose the leader at once, learners come and go. */
+  /** Old messages arrive again, replaced leaders get reads, all lose the leader at the same time, learners come and go. */
   readonly storm?: boolean;
   /** Members change; records are damaged. Off for quorums that belong to fixed voters or need every voter. */
   readonly changes?: boolean;
@@ -452,7 +452,7 @@ class FuzzRun {
     for (const id of ids) if (!this.#cluster.machines.has(id)) this.#cluster.add(id);
   }
 
-  /** All faults end. There must soon be a leader, all members at the same index, and answers to a write and a read. */
+  /** All faults end. There must soon be a leader, all members at the same index, and serves to a write and a read. */
   #heal(): void {
     const cluster = this.#cluster;
     cluster.heal();

@@ -7,18 +7,18 @@
  *             commits others and perhaps trims its log. Then all meet again
  *   usurper   a voter loses the leader, or is asked to replace it. Then the leader is cut off, and still gets reads
  *   split     during a change of members the old and the new ones lose each other, and both sides try to continue
- *   rotten    a follower loses a record that it acknowledged, gets old messages again, and is asked for its vote
+ *   corrupt    a follower loses a record that it acknowledged, gets old messages again, and is asked for its vote
  *   relay     leaders follow each other quickly, and each reaches only some of the others
  *
  * These run only on request (`only`):
  *
  *   veteran   a leader is cut off and collects many entries that cannot be committed. Another one commits a few, and is
  *             gone when the first comes back. The longer log is the older one and must not win (paper, section 5.4.1)
- *   relapse   a leader crashes and loses its proposals, leads again and proposes others. Then it gets old answers
+ *   relapse   a leader crashes and loses its proposals, leads again and proposes others. Then it gets old responses
  *   heir      a voter has lost the leader, and campaigns. The others restart, so they may forget the leader's lease
- *   rivals    all campaign at once on a slow network. Voters restart, perhaps without their last vote, and get the same
+ *   rivals    all campaign at the same time on a slow network. Voters restart, perhaps without their last vote, and get the same
  *             requests again
- *   echo      a leader was replaced and does not know it. It gets reads, and late answers to its old heartbeats
+ *   echo      a leader was replaced and does not know it. It gets reads, and late responses to its old heartbeats
  *   absence   a follower is away for long, and must not end the leadership when it returns. Then the leader is cut off,
  *             and must step down
  *   exodus    a leader replaces all other members. The old ones miss the change, but not the entries before it
@@ -222,7 +222,7 @@ class StoryRun {
     }
     if (isPaused) {
       this.#cluster.paused.delete(leader);
-      if (prng.chance(0.5)) this.#readAt(leader); // before a tick tells it that time has passed
+      if (prng.chance(0.5)) this.#readAt(leader); // before a tick notifies it that time has passed
       this.#cluster.resume(leader);
       this.#readAt(leader);
       this.#run(prng.below(20));
@@ -306,7 +306,7 @@ class StoryRun {
       const partners = this.#alive.filter((id) => id !== leader && prng.chance(0.4));
       this.#partition([leader, ...partners]);
       this.#propose(leader, prng.between(1, 4));
-      this.#replay(leader, prng.below(8)); // answers from an earlier term in which it led
+      this.#replay(leader, prng.below(8)); // responses from an earlier term in which it led
       this.#run(prng.below(12));
       this.#disturb(leader);
       this.#cluster.heal();
@@ -362,7 +362,7 @@ class StoryRun {
     const others = prng.shuffle(this.#alive.filter((id) => id !== leader && id !== partner));
     this.#partition([leader, partner, ...others.slice(0, helpers - 1)]);
     for (let i = 0; i < 20 && !this.#leaders.includes(leader); i++) this.#run(ELECTION_MS / 4);
-    if (prng.chance(0.7)) cluster.cut(leader, partner); // only old answers reach it
+    if (prng.chance(0.7)) cluster.cut(leader, partner); // only old responses reach it
     this.#propose(leader, prng.between(1, 4));
     for (const flight of answers) cluster.deliver(flight, true);
     this.#run(prng.below(30));
@@ -432,7 +432,7 @@ class StoryRun {
     const cluster = this.#cluster;
     const others = this.#alive.filter((id) => id !== leader);
     for (const id of others) cluster.hold(id, leader);
-    this.#run(prng.between(HEARTBEAT_MS, 4 * HEARTBEAT_MS)); // its heartbeats arrive, and the answers wait
+    this.#run(prng.between(HEARTBEAT_MS, 4 * HEARTBEAT_MS)); // its heartbeats arrive, and the responses wait
     for (const id of others) {
       cluster.cut(leader, id);
       if (cluster.machine(id).core !== undefined) cluster.input(id, { type: "peer-lost", peer: leader });
@@ -441,7 +441,7 @@ class StoryRun {
       const late = cluster.flights.filter((flight) => flight.to === leader && cluster.isHeld(flight.from, leader));
       for (const flight of late.slice(0, most)) cluster.deliver(flight);
     };
-    // With leases, the others campaign later. The old answers may come meanwhile, and must not extend the lease.
+    // With leases, the others campaign later. The old responses may come meanwhile, and must not extend the lease.
     const hasLeases = (this.#options.leaseMs ?? 0) > 0;
     const timeoutMs = hasLeases ? 3 * ELECTION_MS : ELECTION_MS;
     const answerMs = hasLeases ? prng.between(ELECTION_MS / 2, ELECTION_MS) : Number.POSITIVE_INFINITY;
@@ -509,7 +509,7 @@ class StoryRun {
       (id) => findMember(configuration, id) === undefined,
     );
     this.#propose(leader, prng.between(1, 3));
-    for (const id of left) cluster.cut(leader, id); // messages in flight still arrive, and are answered
+    for (const id of left) cluster.cut(leader, id); // messages in flight still arrive, and are handled
     const draw = (): Member[] =>
       [leader, ...prng.shuffle([...newcomers]).slice(0, prng.between(1, 3))].map((id) => fuzzMember(id));
     if (cluster.change(leader, draw()).type !== "accepted") return cluster.heal();
@@ -753,7 +753,7 @@ class StoryRun {
     }
   }
 
-  /** Restarts a node, at once or after a time in which no write is completed. Or does nothing. */
+  /** Restarts a node, immediately or after a time in which no write is completed. Or does nothing. */
   #disturb(id: NodeId): void {
     const cluster = this.#cluster;
     const machine = cluster.machine(id);

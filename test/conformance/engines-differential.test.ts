@@ -2,7 +2,7 @@
  * Runs the same clients with the same faults on Raft and on Paxos, both from one seed. Both histories must be
  * linearizable, and all nodes of both must end in the same state.
  *
- * Four clients write, each to its own key, and read all keys. A client repeats a write that gets no answer, and a
+ * Four clients write, each to its own key, and read all keys. A client repeats a write that gets no response, and a
  * repeated write is executed once, as with the sessions of `group/`. So the last value of a key does not depend on how
  * an engine orders the commands of different clients. A difference means that a command was lost, repeated or
  * reordered.

@@ -9,7 +9,7 @@
  *
  * The leaders' hosts do what they do in production (`reconcileMembers`): they bind every member to its directory before
  * the first command. A member that comes with another directory becomes a learner, and a voter again when it has caught
- * up. The governor of the simulator limits how many nodes are harmed at once.
+ * up. The governor of the simulator limits how many nodes are harmed at the same time.
  */
 import { assert } from "../../src/base/assert.ts";
 import { incarnation, logIndex, type NodeId, term } from "../../src/base/ids.ts";

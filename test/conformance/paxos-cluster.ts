@@ -420,7 +420,7 @@ export class PaxosCluster {
     return true;
   }
 
-  /** Time passes without faults: writes are completed and messages arrive at once. */
+  /** Time passes without faults: writes are completed and messages arrive immediately. */
   run(ms: number): void {
     const endMs = this.nowMs + ms;
     for (;;) {

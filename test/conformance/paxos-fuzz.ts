@@ -258,7 +258,7 @@ class PaxosRun {
     return acceptors.has(id) ? { ...member, incarnation: 2, acceptor: true } : { ...member, incarnation: 2 };
   }
 
-  /** All faults end. There must soon be a leader, all members at the same index, and answers to a write and a read. */
+  /** All faults end. There must soon be a leader, all members at the same index, and serves to a write and a read. */
   #heal(): void {
     const cluster = this.#cluster;
     cluster.cut.clear();

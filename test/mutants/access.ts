@@ -27,7 +27,7 @@ export const accessMutants: readonly Mutant[] = [
         replace: "expect: [{ name, version: before?.version ?? 0 }],",
       },
     ],
-    why: "a key that is made while its user is removed brings the user back",
+    why: "a key that is created while its user is removed brings the user back",
   },
   {
     name: "no-users-for-ever",

@@ -8,7 +8,7 @@ export const availabilityMutants: readonly Mutant[] = [
     invariant: "relay/no-gaps",
     test: "src/group/peers/relay.test.ts",
     edits: [{ file: "src/group/peers/relay.ts", find: "from.onClose = () => to.close();", replace: "" }],
-    why: "a node continues to send into a tunnel that leads nowhere, and is not told that frames were lost",
+    why: "a node continues to send into a tunnel that leads nowhere, and is not informed that frames were lost",
   },
   {
     name: "relay-offers-its-target-as-origin",

@@ -54,7 +54,7 @@ export const catalogLeaseMutants: readonly Mutant[] = [
     "lease-covers-later-timestamps",
     "catalog-lease/covers-timestamp",
     { file: lease, find: "if (at <= this.#grant.until) return true;", replace: "return true;" },
-    "a node whose clock stood still reads with a catalog that has been replaced",
+    "a node whose clock has stopped reads with a catalog that has been replaced",
     leaseTest,
   ),
   mutant(
@@ -65,7 +65,7 @@ export const catalogLeaseMutants: readonly Mutant[] = [
       find: "isOverdue ? await this.#advanceOracle(at, until) : at",
       replace: "isOverdue ? until + 1 : at",
     },
-    "while the oracle stands still, DDL commits at a timestamp that a lease still covers",
+    "while the oracle is stalled, DDL commits at a timestamp that a lease still covers",
     leaseTest,
   ),
   mutant(

@@ -1,6 +1,6 @@
 /**
- * The code that a result of the gate speaks of: what a hunt of one engine runs, and the bug itself. A change anywhere else
- * leaves what was found true.
+ * The code that a result of the gate speaks of: what a hunt of one engine runs, and the bug itself. A change anywhere
+ * else leaves what was found true.
  */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -21,7 +21,10 @@ const engineModules: Readonly<Partial<Record<Engine, readonly string[]>>> = {
   saga: ["test/sim/lib/saga-stories.ts"],
 };
 
-/** A digest of all that decides how the hunt of an engine, or a test, ends with these edits made in the folder's copy. */
+/**
+ * A digest of all that decides how the hunt of an engine, or a test, ends with these edits made in the directory's
+ * copy.
+ */
 export function codeOf(folder: string, engine: Engine, edits: readonly Edit[] = [], test?: string): string {
   const hash = createHash("sha256");
   const own = test === undefined ? (engineModules[engine] ?? []) : [test];
@@ -32,8 +35,8 @@ export function codeOf(folder: string, engine: Engine, edits: readonly Edit[] = 
 }
 
 /**
- * Modules of the folder that a process loads when it begins with `starts`, sorted, with their text. Neither imports of types
- * count nor those that a module makes later, if it makes them at all.
+ * Modules of the directory that a process loads when it begins with `starts`, sorted, with their text. Neither imports
+ * of types count nor those that a module makes later, if it makes them at all.
  */
 export function loadedBy(folder: string, starts: readonly string[]): ReadonlyMap<string, string> {
   const loaded = new Map<string, string>();

@@ -1,6 +1,6 @@
 /**
- * The control of the experiment: attempts on the whole copy, one after the other in one process that stays. Most take less time
- * than Node.js needs to start.
+ * The control of the experiment: attempts on the whole copy, one after the other in one process that stays. Most take
+ * less time than Node.js needs to start.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { join } from "node:path";

@@ -12,7 +12,7 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       { file: "src/node/files/disks/disk-mover.ts", find: "await this.#blobs.readFrom(other, id);", replace: "" },
     ],
-    why: "the intact copy of a blob is deleted in favour of a rotten one",
+    why: "the intact copy of a blob is deleted in favour of a corrupt one",
   },
   {
     name: "empty-mount-point-used",

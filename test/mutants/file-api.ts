@@ -25,7 +25,7 @@ export const fileApiMutants: readonly Mutant[] = [
     invariant: "http-files/idempotent-retries",
     test: ofClient,
     edits: [{ file: client, find: "(request, !conditional)", replace: "(request, conditional || !conditional)" }],
-    why: "a write that happened is told to have failed, because its repetition finds its own result",
+    why: "a write that happened is reported as failed, because its retry finds its own result",
   },
   {
     name: "digest-not-compared",

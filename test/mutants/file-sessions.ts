@@ -28,7 +28,7 @@ export const fileSessionMutants: readonly Mutant[] = [
     invariant: "replay/final-rejection",
     test: ofSessions,
     edits: [{ file: inodes, find: "|| !isFinalRejection(error)) throw", replace: "|| isFinalRejection(error)) throw" }],
-    why: "a stalled node creates a file after the client was told that this has failed",
+    why: "a stalled node creates a file after the client was informed that this has failed",
   },
   {
     name: "unknown-change-not-cancelled",

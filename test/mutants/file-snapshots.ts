@@ -125,7 +125,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
         replace: "snapshots.every((number) => live.has(number))",
       },
     ],
-    why: "removing one snapshot takes files from the others",
+    why: "removing one snapshot deletes files from the others",
   },
   {
     name: "released-although-kept",
@@ -153,7 +153,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
         replace: "const row = { ...newest, lineage };",
       },
     ],
-    why: "deleting a file that was appended to takes the bytes that a snapshot has of it",
+    why: "deleting a file that was appended to deletes the bytes that a snapshot has of it",
   },
   {
     name: "snapshots-not-counted",
@@ -167,7 +167,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
         replace: 'else if (successor === "none") await this.#countRemoved',
       },
     ],
-    why: "with a snapshot, a bucket fills the disks far beyond its quota, and ends with less than nothing",
+    why: "with a snapshot, a bucket fills the disks far beyond its quota, and ends with a negative usage",
   },
   {
     name: "trash-without-contents",
@@ -181,7 +181,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
         replace: "versions.removeNewest(work, target, found)",
       },
     ],
-    why: "deleted files are listed in the trash, and cannot be read when they are brought back",
+    why: "deleted files are listed in the trash, and cannot be read after a restore",
   },
   {
     name: "emptied-trash-still-counted",
@@ -195,7 +195,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "a bucket with a trash is full one day, with nothing in it",
+    why: "a bucket with a trash reaches its quota although it is empty",
   },
   {
     name: "stored-meanwhile-and-counted-twice",
@@ -209,7 +209,7 @@ export const fileSnapshotMutants: readonly Mutant[] = [
         replace: "await this.usage(snapshot, root, folder)",
       },
     ],
-    why: "files that are stored while a folder gets its quota count twice, for ever",
+    why: "files that are stored while a folder gets its quota count twice, forever",
   },
   {
     name: "renamed-folder-escapes-a-quota",

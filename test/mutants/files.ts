@@ -1,4 +1,4 @@
-/** Bugs that lose the bytes of files, or keep them for ever. Stores of other people had most of them. */
+/** Bugs that lose the bytes of files, or keep them forever. Stores of other people had most of them. */
 import type { Mutant } from "./mutant.ts";
 
 const contents = "src/fs/contents/contents.test.ts";
@@ -46,7 +46,7 @@ export const filesMutants: readonly Mutant[] = [
         replace: "await Promise.resolve();",
       },
     ],
-    why: "an object gets its name while its last blobs are on their way, and perhaps they never arrive",
+    why: "an object is committed while its last blobs are in flight, and may never arrive",
   },
   {
     name: "deleted-before-the-last-copy-arrives",
@@ -116,7 +116,7 @@ export const filesMutants: readonly Mutant[] = [
         replace: "const busy = new Set<Release>();",
       },
     ],
-    why: "a download breaks off when a client deletes or replaces the file",
+    why: "a download fails when a client deletes or replaces the file",
   },
   {
     name: "replaced-writer-still-commits",
@@ -130,7 +130,7 @@ export const filesMutants: readonly Mutant[] = [
         replace: "if (ended !== undefined) return;\n  if (required.length > 0) return;",
       },
     ],
-    why: "a process that hung gives a name to blobs that the audit has deleted: a file without contents",
+    why: "a stalled process commits an object with blobs that the audit has deleted: a file without contents",
   },
   {
     name: "old-writers-live-on",
@@ -158,7 +158,7 @@ export const filesMutants: readonly Mutant[] = [
         replace: "before.has(id.session)",
       },
     ],
-    why: "the audit deletes blobs of uploads that are under way, and they are committed a moment later",
+    why: "the audit deletes blobs of uploads in progress, which then commit",
   },
   {
     name: "deleted-by-an-outdated-audit",
@@ -172,7 +172,7 @@ export const filesMutants: readonly Mutant[] = [
         replace: "if (options.version() < version) {",
       },
     ],
-    why: "copies that have just moved here are not in the audit's notes, and are taken for garbage",
+    why: "copies that have just moved here are not in the audit's list, and are mistaken for garbage",
   },
   {
     name: "new-writer-unknown-to-the-audit",

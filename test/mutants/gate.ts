@@ -1,5 +1,5 @@
 /**
- * The mutation gate: each mutant is made, hunted for a budget, and must be found.
+ * The mutation gate: each mutant is applied, and a run must detect it within a budget of CPU time.
  *
  * gate/control-run. An attempt that finds a mutant passes without it: it is repeated on an unmodified copy.
  * gate/clean-baseline. Before a run of all mutants, each engine spends its whole budget on an unmodified copy, and must
@@ -23,8 +23,8 @@ export interface GateOptions {
   readonly baseline: boolean;
   /** Results of earlier runs on the same code are taken from here, and new ones are noted. */
   readonly ledger: string | undefined;
-  /** Told of each result as it comes. */
-  readonly tell: (line: string) => void;
+  /** Called with each result. */
+  readonly report: (line: string) => void;
 }
 
 export interface MutantResult {
@@ -48,9 +48,9 @@ export const hasPassed = ({ results, baseline }: GateResult): boolean =>
 
 export class Gate {
   readonly #options: GateOptions;
-  readonly #workshop = new MutantWorkspace();
+  readonly #workspace = new MutantWorkspace();
   readonly #hunter = new Hunter();
-  readonly #control = new Control(this.#workshop.clean);
+  readonly #control = new Control(this.#workspace.clean);
   readonly #ledger: ResultLog | undefined;
 
   constructor(options: GateOptions) {
@@ -64,27 +64,27 @@ export class Gate {
     // A test that a mutant names runs on the unmodified copy anyway (gate/control-run).
     const engines = baseline ? [...new Set(mutants.flatMap((m) => (m.test === undefined ? [m.engine] : [])))] : [];
     const clean: GateResult["baseline"][number][] = [];
-    await shareOut(engines, workers, async (engine) => {
-      const { verdict } = await this.#once(engine, codeOf(this.#workshop.clean, engine), async () => ({
+    await forEachConcurrently(engines, workers, async (engine) => {
+      const { verdict } = await this.#once(engine, codeOf(this.#workspace.clean, engine), async () => ({
         of: engine,
-        verdict: await this.#hunter.hunt(this.#workshop.clean, engine, this.#options.budgetSeconds),
+        verdict: await this.#hunter.hunt(this.#workspace.clean, engine, this.#options.budgetSeconds),
       }));
       clean.push({ engine, verdict });
-      this.#options.tell(`${engine}, nothing broken: ${describe(verdict)}`);
+      this.#options.report(`${engine}, without a mutant: ${describe(verdict)}`);
     });
     if (clean.some(({ verdict }) => verdict.type !== "survived")) return { results: [], baseline: clean };
 
     const results = new Map<Mutant, MutantResult>();
-    const benches = Array.from({ length: Math.min(workers, mutants.length) }, () => this.#workshop.bench());
-    await shareOut(mutants, workers, async (mutant) => {
+    const benches = Array.from({ length: Math.min(workers, mutants.length) }, () => this.#workspace.bench());
+    await forEachConcurrently(mutants, workers, async (mutant) => {
       const bench = benches.pop();
       if (bench === undefined) throw new Error("Cannot hunt: there are fewer copies than workers");
-      const code = codeOf(this.#workshop.clean, mutant.engine, mutant.edits, mutant.test);
+      const code = codeOf(this.#workspace.clean, mutant.engine, mutant.edits, mutant.test);
       const { verdict, unproven } = await this.#once(mutant.name, code, () => this.#hunt(mutant, bench));
       const result: MutantResult = { mutant, verdict, unproven };
       benches.push(bench);
       results.set(mutant, result);
-      this.#options.tell(
+      this.#options.report(
         `${isKilled(result) ? "✓" : "✗"} ${mutant.name}: ${describe(result.verdict)}${result.unproven ?? ""}`,
       );
     });
@@ -110,7 +110,11 @@ export class Gate {
     restore();
     if (verdict.type !== "killed") return { of, verdict };
     const found = await this.#control.attempt(verdict.attempt);
-    return { of, verdict, unproven: found === undefined ? undefined : `, and so without it: ${shorten(found)}` };
+    return {
+      of,
+      verdict,
+      unproven: found === undefined ? undefined : `, but it also fails without the mutant: ${shorten(found)}`,
+    };
   }
 
   /** Repeats the attempt that found the mutant in older code (result-log/hint). */
@@ -124,12 +128,16 @@ export class Gate {
   close(): void {
     this.#hunter.close();
     this.#control.close();
-    this.#workshop.close();
+    this.#workspace.close();
   }
 }
 
-/** Gives out the items one by one; at most `workers` are worked on at once. */
-async function shareOut<T>(items: readonly T[], workers: number, work: (item: T) => Promise<void>): Promise<void> {
+/** Processes the items in order, at most `workers` of them concurrently. */
+async function forEachConcurrently<T>(
+  items: readonly T[],
+  workers: number,
+  work: (item: T) => Promise<void>,
+): Promise<void> {
   const waiting = [...items];
   const lane = async (): Promise<void> => {
     for (let item = waiting.shift(); item !== undefined; item = waiting.shift()) await work(item);

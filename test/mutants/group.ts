@@ -86,7 +86,7 @@ export const groupMutants: readonly Mutant[] = [
         replace: "if (position >= this.#head + this.#sent) {",
       },
     ],
-    why: "a command that left once and waits to be sent again is said to be rejected, and is executed",
+    why: "a command that left once and waits to be sent again is reported as rejected, and is executed",
   },
   {
     name: "answers-of-a-snapshot-passed-over",
@@ -99,7 +99,7 @@ export const groupMutants: readonly Mutant[] = [
         replace: "while (this.#base <= executedUpTo && this.pendingCommands < 0) {",
       },
     ],
-    why: "results that came with a snapshot are not told, and the line never moves again",
+    why: "results that came with a snapshot are not reported, and the queue is blocked permanently",
   },
   {
     name: "answered-with-another-result",
@@ -112,7 +112,7 @@ export const groupMutants: readonly Mutant[] = [
         replace: "return { value: session.results[0] as Result };",
       },
     ],
-    why: "after a snapshot a command is answered with the result of an earlier one",
+    why: "after a snapshot a command is served with the result of an earlier one",
   },
   {
     name: "durable-told-before-the-sync",
@@ -126,7 +126,7 @@ export const groupMutants: readonly Mutant[] = [
           "this.settings.wal.flush().catch((error: unknown) => this.failed(error));\n    Promise.resolve().then(",
       },
     ],
-    why: "the core is told that its records are durable while they are being written",
+    why: "the core is informed that its records are durable while they are being written",
   },
   {
     name: "durable-told-for-later-records",
@@ -140,7 +140,7 @@ export const groupMutants: readonly Mutant[] = [
           'this.#flushedTicket = ticket;\n          if (this.#closed) return;\n          this.step({ type: "durable", ticket: this.#lastTicket });',
       },
     ],
-    why: "one sync vouches for what was appended while it ran",
+    why: "a sync counts for records that were appended while it ran",
   },
   {
     name: "failed-sync-counts-as-done",
@@ -293,7 +293,7 @@ export const groupMutants: readonly Mutant[] = [
         replace: "} else if (index >= 0 * applied) {",
       },
     ],
-    why: "a read is answered from a replica that has not applied up to the read index",
+    why: "a read is served from a replica that has not applied up to the read index",
   },
   {
     name: "read-joins-a-request-under-way",
@@ -307,7 +307,7 @@ export const groupMutants: readonly Mutant[] = [
           "add(reader: Reader): void {\n    const [context, round] = [...this.#rounds].at(-1) ?? [];\n    if (context !== undefined && round !== undefined) {\n      this.#rounds.set(context, { ...round, readers: [...round.readers, reader] });\n      return;\n    }\n    this.#waiting.push(reader);",
       },
     ],
-    why: "a read rides on a request that was sent before it came",
+    why: "a read uses a read index that was requested before it arrived",
   },
   {
     name: "lease-read-before-applied",
@@ -334,7 +334,7 @@ export const groupMutants: readonly Mutant[] = [
           'if (this.#driver.isLeader) this.#requestFromCore(from, context);\n    else this.#driver.send(from, { type: "read-grant", context, index: this.#state.applied });',
       },
     ],
-    why: "a node that does not lead any more grants reads of what it has",
+    why: "a former leader grants reads of its stale state",
   },
   {
     name: "stranger-not-marked",
@@ -417,7 +417,7 @@ export const groupMutants: readonly Mutant[] = [
         replace: "if (peer.bootId !== bootId || bootId > 0) return;",
       },
     ],
-    why: "a peer that has started again with less is taken to hold what it held before, and never gets it back",
+    why: "a peer that restarts with a shorter log is assumed to have its old entries, and never receives them",
   },
   {
     name: "lost-record-not-reported",
@@ -440,6 +440,6 @@ export const groupMutants: readonly Mutant[] = [
         replace: "assert(this.log.chosen >= 0 || recovered.damagedUpTo === undefined,",
       },
     ],
-    why: "a log that lost what it had acknowledged passes for a whole one, and votes",
+    why: "a log that lost what it had acknowledged is mistaken for a complete one, and votes",
   },
 ];

@@ -1,6 +1,6 @@
 /**
- * One hunt, a process of its own beside the code that it runs: attempts in order until one fails or the budget is used up.
- * `node test/mutants/hunt.ts ENGINE CPU_SECONDS`, or `node test/mutants/hunt.ts --attempt NAME` for a single one.
+ * One hunt, a process of its own next to the code that it runs: attempts in order until one fails or the budget is used
+ * up. `node test/mutants/hunt.ts ENGINE CPU_SECONDS`, or `node test/mutants/hunt.ts --attempt NAME` for a single one.
  *
  * Each attempt is named on stdout before it begins (`try NAME`), so that the parent process knows which one hangs.
  * The last line is the verdict as JSON. The budget is CPU time: a busy machine makes a hunt longer, not weaker.

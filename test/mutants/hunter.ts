@@ -1,15 +1,15 @@
 /**
- * Starts hunts (`hunt.ts`) as processes and waits for their verdicts. A hunt that hangs is a verdict too: its attempt never
- * ended, in a loop or because nothing was left to do.
+ * Starts hunts (`hunt.ts`) as processes and waits for their verdicts. A hunt that hangs is a verdict too: its attempt
+ * never ended, in a loop or because nothing was left to do.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
 import type { HuntVerdict } from "./hunt.ts";
 import type { Engine } from "./mutant.ts";
 
-/** An attempt takes about a second of a processor; on a busy machine a few. */
+/** An attempt takes about a second of a CPU; on a busy machine a few. */
 const ATTEMPT_LIMIT_MS = 90_000;
-/** Beside the code of a copy, and gone with it. */
+/** Next to the code of a copy, and gone with it. */
 const COMPILED = ".compiled";
 
 export class Hunter {
@@ -30,8 +30,8 @@ export class Hunter {
   }
 
   #run(folder: string, args: readonly string[]): Promise<HuntVerdict> {
-    // Most of a short hunt is its start. What was compiled is used again only where the text is still the same; were that ever
-    // wrong, a mutant would survive, and not be taken for found.
+    // Most of a short hunt is its start. What was compiled is used again only where the text is still the same; were
+    // that ever wrong, a mutant would survive, and not be reported as killed.
     const env = { ...process.env, NODE_COMPILE_CACHE: join(folder, COMPILED) };
     const child = spawn(process.execPath, [join(folder, "test/mutants/hunt.ts"), ...args], {
       cwd: folder,
@@ -81,7 +81,7 @@ export class Hunter {
         const cpuSeconds = (performance.now() - startedMs) / 1_000;
         const UNSETTLED = 13; // Node's: the main module waits for what can never come
         if (current !== "" && (isEndless || code === UNSETTLED)) {
-          const caught = isEndless ? "the run does not end" : "the run waits for what never comes";
+          const caught = isEndless ? "the run does not end" : "the run is deadlocked";
           return resolve({ type: "killed", attempts, cpuSeconds, attempt: current, caught });
         }
         resolve({

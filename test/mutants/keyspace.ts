@@ -1,4 +1,7 @@
-/** Bugs of a tablet's store: what reads see of layers and engine, what a crash leaves, what goes as garbage, what a neighbour takes over. */
+/**
+ * Bugs of a tablet's store: what reads see of layers and engine, what a crash leaves, what goes as garbage, what a
+ * neighbour takes over.
+ */
 import type { Mutant } from "./mutant.ts";
 
 const store = "src/keyspace/tablet-store.ts";
@@ -19,7 +22,7 @@ export const keyspaceMutants: readonly Mutant[] = [
           "const written = this.#engine.writeCheckpoint(batch);\n      for (const piece of pieces) piece.unfreeze({ isSaved: true });\n      this.#view = this.#newView();\n      await written;",
       },
     ],
-    why: "for the time of a checkpoint's write its rows are nowhere",
+    why: "rows are invisible while a checkpoint writes them",
   },
   {
     name: "garbage-up-to-the-present-horizon",
@@ -39,7 +42,7 @@ export const keyspaceMutants: readonly Mutant[] = [
     engine: "txn",
     invariant: "gc-pass/marker-last",
     edits: [{ file: garbage, find: "if (port.isBeingWritten(run.key)) return;", replace: "" }],
-    why: "its removal hits what the checkpoint puts in the same place",
+    why: "a removal deletes what the checkpoint writes under the same key",
   },
   {
     name: "removed-row-shows-through",

@@ -1,6 +1,6 @@
 /**
- * What hunts a mutant: runs from a seed with checks of safety and progress, cheapest first. An attempt has a name that is
- * all it takes to run it again.
+ * What hunts a mutant: runs from a seed with checks of safety and progress, cheapest first. An attempt has a name that
+ * is all it takes to run it again.
  *
  *   raft/fuzz:5:17          random steps of five bare cores, seed 17       `test/conformance/core-fuzz.ts`
  *   raft/lease:3:17         the same with leases
@@ -14,10 +14,10 @@
  *   wal/rot:17              the log alone on simulated disks               `test/sim/lib/wal-scenario.ts`
  *   oracle/lease:3:17       timestamps of whole nodes                      `test/sim/lib/timestamp-oracle-scenario.ts`
  *   txn/bank:staged:17      transactions over pretend logs and a network   `test/sim/txn/seeded-runs.ts`
- *   txn/store:17            a node's tablets on a disk, beside their twins
+ *   txn/store:17            a node's tablets on a disk, compared with their twins
  *   node/keyspace:17        whole nodes with many tablets                  `test/sim/lib/keyspace-scenario.ts`
  *   node/split:raft:17      a split that comes late                        `test/sim/lib/tablet-stories.ts`
- *   node/claims:17          uploads of new names on all nodes at once      `test/sim/lib/file-claims.ts`
+ *   node/claims:17          uploads of new names on all nodes at the same time      `test/sim/lib/file-claims.ts`
  *   node/deposed:17         SQL at a leader that has been replaced         `test/sim/lib/deposed-leader.ts`
  *   node/catalog:17         DDL and DML under catalog leases               `test/sim/lib/catalog-load.ts`
  *   saga/story:17           sagas whose processes die and stand still      `test/sim/lib/saga-stories.ts`
@@ -45,7 +45,10 @@ const STEPS = 300;
 const LEASE_MS = 90;
 const GROUP_MS = 20_000;
 const KEYSPACE_MS = 6_000;
-/** Rounds of cores, or logs, alone before the first whole group, and between two rounds of groups: most bugs need no more. */
+/**
+ * Rounds of cores, or logs, alone before the first whole group, and between two rounds of groups: most bugs need no
+ * more.
+ */
 const ROUNDS_BEFORE_GROUPS = 8;
 const ROUNDS_A_GROUP = 6;
 
@@ -172,8 +175,8 @@ const rareHostRuns = [
 ] as const;
 
 /**
- * The rare ones, then every kind of run on one of the engines, and in the next round on the other: some bugs of a host need gaps,
- * which Raft has not.
+ * The rare ones, then every kind of run on one of the engines, and in the next round on the other: some bugs of a host
+ * need gaps, which Raft has not.
  */
 function* hostRound(seed: number): Generator<string> {
   for (const run of rareHostRuns) yield `${run}:${1_000 + seed}`;

@@ -127,7 +127,7 @@ export const largeTransactionMutants: readonly Mutant[] = [
     test: "src/keyspace/runs/tablet-compaction.test.ts",
     invariant: "segment-store/scrubs-used-only",
     edits: [{ file: "src/keyspace/runs/segment-store.ts", find: "isUsed(id) && first <", replace: "first <" }],
-    why: "a node takes a deleted segment for damage, and discards all its replicas",
+    why: "a node mistakes a deleted segment for damage, and discards all its replicas",
   },
   {
     name: "temporary-files-use-reserve",

@@ -1,4 +1,6 @@
-/** Bugs of row locks at READ COMMITTED, and bugs at the boundaries of batches in transactions and in the writes of SQL. */
+/**
+ * Bugs of row locks at READ COMMITTED, and bugs at the boundaries of batches in transactions and in the writes of SQL.
+ */
 import type { Mutant } from "./mutant.ts";
 
 const validation = "src/txn/tablet/validation.test.ts";
@@ -195,7 +197,7 @@ export const lockAndBatchMutants: readonly Mutant[] = [
         replace: "if (seen > before.seen)",
       },
     ],
-    why: "a write during the loss of a lock is taken for one that has passed",
+    why: "a write during the loss of a lock is mistaken for one that has passed",
   },
   {
     name: "later-locks-kept-while-waiting",

@@ -1,4 +1,7 @@
-/** Bugs of MapReduce: records lost or doubled between splits, runs and groups, and outputs that are mixed from several attempts. */
+/**
+ * Bugs of MapReduce: records lost or doubled between splits, runs and groups, and outputs that are mixed from several
+ * attempts.
+ */
 import type { Mutant } from "./mutant.ts";
 
 const formats = "src/mapreduce/formats/formats.test.ts";
@@ -186,7 +189,7 @@ export const mapreduceMutants: readonly Mutant[] = [
         replace: 'this.#end({ type: "cancelled" });',
       },
     ],
-    why: "a job says that it has no output, and the output appears",
+    why: "a job reports no output, and the output appears",
   },
   {
     name: "attempts-outlive-their-job",
@@ -340,7 +343,7 @@ export const mapreduceMutants: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "maps that have run again are thrown away, because a reduce that was stopped tells late of the node",
+    why: "maps that have run again are discarded, because a reduce that was stopped reports late of the node",
   },
   {
     name: "lost-outputs-for-ever",
@@ -354,7 +357,7 @@ export const mapreduceMutants: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "with a disk that forgets, a job runs the same maps again until an operator cancels it",
+    why: "with a disk that loses files, a job runs the same maps again until an operator cancels it",
   },
   {
     name: "named-records-of-a-bad-one",
@@ -401,7 +404,7 @@ export const mapreduceMutants: readonly Mutant[] = [
         replace: "if (response.at >= 0) return response;",
       },
     ],
-    why: "a job over all rows counts some twice and others not at all, because each task reads another moment",
+    why: "a job over all rows counts some twice and others not at all, because each task reads another snapshot",
   },
   {
     name: "held-versions-removed",

@@ -1,6 +1,7 @@
 /**
- * Copies of the repository to break: one that stays whole, and one a worker in which one mutant at a time is made. Tests and
- * product run unbuilt, so a copy of `src` and `test` is all it takes; nothing is ever written to the repository itself.
+ * Copies of the repository to break: one that stays whole, and one a worker in which one mutant at a time is made.
+ * Tests and product run unbuilt, so a copy of `src` and `test` is all it takes; nothing is ever written to the
+ * repository itself.
  */
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

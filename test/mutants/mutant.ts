@@ -6,8 +6,8 @@
 
 /**
  * `host`: what drives a core, in `src/group`; `oracle`: the timestamps of `src/coordination`; `txn`: transactions over
- * tablets, and the tablets' stores; `node`: whole nodes with many tablets. The engine decides which runs hunt a mutant (`killers.ts`).
- * `saga`: sagas whose processes die. `unit`: a test beside the code has to see it.
+ * tablets, and the tablets' stores; `node`: whole nodes with many tablets. The engine decides which runs hunt a mutant
+ * (`killers.ts`). `saga`: sagas whose processes die. `unit`: a test next to the code has to see it.
  */
 export const engines = ["raft", "paxos", "host", "wal", "oracle", "txn", "node", "saga", "unit"] as const;
 export type Engine = (typeof engines)[number];
@@ -29,7 +29,7 @@ export interface Mutant {
   /** The name of the invariant that it breaks: `raft/commit-own-term`. */
   readonly invariant: string;
   /**
-   * More than one where a second line of defence stands behind the first, usually an assertion: the bug must show in what
+   * More than one where a second line of defence is behind the first, usually an assertion: the bug must show in what
    * the cluster does.
    */
   readonly edits: readonly Edit[];

@@ -22,14 +22,14 @@ export const nodeMutants: readonly Mutant[] = [
           '      if (error.code === "MEMBERSHIP_REJECTED") throw new AlthingError("CLOSED", error.message);\n      this.#task.reportError(error, { tablet });',
       },
     ],
-    why: "a node tries for ever to open a tablet that it has given up, and looks after no other one",
+    why: "a node tries forever to open a tablet that it has given up, and opens no other one",
   },
   {
     name: "guessed-new-key-not-checked",
     engine: "node",
     invariant: "guessed-read/validated-at-commit",
     edits: [{ file: guessed, find: 'isNew: trace.unknown.has(names[i] ?? "")', replace: "isNew: false" }],
-    why: "an upload replaces an object that another node has just made, whatever its condition says",
+    why: "an upload replaces an object that another node has just created, whatever its condition says",
   },
   {
     name: "remembered-row-not-checked",
@@ -62,7 +62,7 @@ export const nodeMutants: readonly Mutant[] = [
         replace: "if (this.id >= 0) return undefined;",
       },
     ],
-    why: "a query shows own writes that were made from the rows of a deposed leader",
+    why: "a query shows own writes that were computed from the rows of a deposed leader",
   },
   {
     name: "error-from-an-unproved-read",

@@ -67,7 +67,7 @@ export const objectMutants: readonly Mutant[] = [
         replace: "isShared && extents.length === 0 ? await this.#dropShared(",
       },
     ],
-    why: "deleting an object takes the bytes of its copies",
+    why: "deleting an object deletes the bytes of its copies",
   },
   {
     name: "shares-of-other-nodes-forgotten",
@@ -109,7 +109,7 @@ export const objectMutants: readonly Mutant[] = [
         replace: "  if (earlier !== undefined && earlier.length === 0) {",
       },
     ],
-    why: "a client that repeats an append after a lost answer has its bytes in the object twice",
+    why: "a client that retries an append after a lost response has its bytes in the object twice",
   },
   {
     name: "older-versions-missing-in-the-audit",

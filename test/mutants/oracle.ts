@@ -1,4 +1,4 @@
-/** Bugs of the timestamp oracle: what is reserved, what a leader hands out, whom an answer is for. */
+/** Bugs of the timestamp oracle: what is reserved, what a leader hands out, whom a response is for. */
 import type { Mutant } from "./mutant.ts";
 
 const requests = "src/coordination/timestamps/timestamp-requests.ts";
@@ -19,7 +19,7 @@ export const oracleMutants: readonly Mutant[] = [
     engine: "oracle",
     invariant: "oracle/disjoint-reservations",
     edits: [overlaps, { file: storeData, find: "timestampBound: this.timestampBound,", replace: "timestampBound: 0," }],
-    why: "a replica that restarts, or gets a snapshot, hands out what others had",
+    why: "a replica that restarts, or gets a snapshot, issues timestamps that were issued before",
   },
   {
     name: "timestamp-bound-not-raised",
@@ -53,7 +53,7 @@ export const oracleMutants: readonly Mutant[] = [
         replace: "this.#last = first;\n    return first;",
       },
     ],
-    why: "of a request for several only the first is taken",
+    why: "a request for several timestamps consumes only the first",
   },
   {
     name: "clock-sets-the-count-back",
@@ -71,7 +71,7 @@ export const oracleMutants: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "a wall clock that jumps back, or stands for a moment, repeats timestamps",
+    why: "a wall clock that jumps back, or stops briefly, repeats timestamps",
   },
   {
     name: "clock-drags-the-count-along",
@@ -89,7 +89,7 @@ export const oracleMutants: readonly Mutant[] = [
         replace: "this.#clockMax = upTo - TAIL_US;",
       },
     ],
-    why: "one wrong clock moves all timestamps by an hour, and what is kept for an hour is gone",
+    why: "one wrong clock moves all timestamps by an hour, and data with a retention of an hour is deleted",
   },
   {
     name: "window-outlives-its-leadership",
@@ -107,7 +107,7 @@ export const oracleMutants: readonly Mutant[] = [
         replace: "const window = this.#window;",
       },
     ],
-    why: "a leader that returns continues below what another one has handed out meanwhile",
+    why: "a leader that returns continues below what another one has issued meanwhile",
   },
   {
     name: "timestamps-reserved-in-memory-alone",
@@ -122,7 +122,7 @@ export const oracleMutants: readonly Mutant[] = [
       },
       overlaps,
     ],
-    why: "what is handed out before the reservation is durable is handed out again after a crash",
+    why: "timestamps that are issued before the reservation is durable are issued again after a crash",
   },
   {
     name: "timestamps-without-a-proof-of-leadership",
@@ -136,7 +136,7 @@ export const oracleMutants: readonly Mutant[] = [
           'handle.whenReadable(proof === "lease" || attemptMs > 0 ? "stale" : proof, (error) => this.#confirmed(state, request, error));',
       },
     ],
-    why: "a leader that was replaced and does not know it still answers",
+    why: "a leader that was replaced and does not know it still responds",
   },
   {
     name: "another-leaders-proof-counts",
@@ -161,7 +161,7 @@ export const oracleMutants: readonly Mutant[] = [
         replace: "this.#inFlight.delete(attempt);",
       },
     ],
-    why: "a request that came to a leader already replaced is answered from the old reservation, once the next one proves that it leads",
+    why: "a request that came to a leader already replaced is served from the old reservation, once the next one proves that it leads",
   },
   {
     name: "late-callers-ride-on-an-answer",
@@ -186,14 +186,14 @@ export const oracleMutants: readonly Mutant[] = [
           "for (const caller of [...attempt.callers, ...this.#waiting.filter((c) => c.count <= 1)]) {\n      const own",
       },
     ],
-    why: "who called after the request was proved gets a timestamp from before its call",
+    why: "a caller that arrives after the proof of leadership gets a timestamp from before its call",
   },
   {
     name: "callers-share-their-timestamps",
     engine: "oracle",
     invariant: "oracle/own-share",
     edits: [{ file: requests, find: "next += caller.count;", replace: "next += 1;" }],
-    why: "the parts of two callers of one turn overlap",
+    why: "the ranges of two callers in one event-loop iteration overlap",
   },
   {
     name: "any-caller-proves-the-oracle",

@@ -1,29 +1,29 @@
-/** The reference page of mutants, made from what a whole run of the gate has found. */
+/** The reference page of mutants, generated from the results of the gate. */
 import { type GateResult, isKilled, type MutantResult } from "./gate.ts";
 import { type Engine, engines, type Mutant } from "./mutant.ts";
 
 export const mutantsPagePath = "docs/internals/mutants.md";
 
-/** Bugs that were tried as mutants and taken out, and why no run can tell them. */
-const leftOut = [
+/** Bugs that are not mutants, and why no run can detect them. */
+const excluded = [
   "group-session/at-most-once: a gap in a session's sequence numbers is not reported. The handle resends automatically if there is no progress.",
-  "peers/one-directory-per-id: the vote of another data directory counts, and nothing else is broken. Such a folder gives none (`wiped-disk-votes` breaks both).",
+  "peers/one-directory-per-id: the vote of another data directory counts, and nothing else is broken. Such a node does not vote (`wiped-disk-votes` breaks both).",
   "wal/new-sector: batches share a sector. The simulated disk damages only bytes that are being written.",
-  "wal/durable-note: a flush that finds nothing new does not wait for the batch under way. Those who write to the log in the runs always have something new.",
+  "wal/durable-note: a flush that finds nothing new does not wait for the batch in progress. The writers in the simulated runs always have new records.",
 ] as const;
 
-const LEFT_OUT = "## Left out";
+const EXCLUDED = "## Excluded";
 
 const titles = {
   raft: "Raft",
   paxos: "Paxos",
-  host: "The host of a core",
+  host: "Consensus groups",
   wal: "The write-ahead log",
   oracle: "The timestamp oracle",
   txn: "Transactions over tablets",
-  node: "Tablets on whole nodes",
+  node: "Tablets on complete nodes",
   saga: "Sagas",
-  unit: "Seen by the test beside the code",
+  unit: "Detected by a named test",
 } as const satisfies Record<Engine, string>;
 
 export function mutantsPage({ results, baseline }: GateResult, budgetSeconds: number): string {
@@ -32,27 +32,27 @@ export function mutantsPage({ results, baseline }: GateResult, budgetSeconds: nu
     "",
     "<!-- Written by npm run mutants -- --write; a test compares its names with test/mutants. -->",
     "",
-    "The product with one deliberate bug each, and the simulated run, or the test, that finds it. What a run is called is how it is",
-    "repeated: `npm run mutants -- --only NAME` makes the bug and hunts it again. Seconds are CPU time from the first",
-    `run on; a mutant that lives for ${budgetSeconds} of them fails the gate. A run that finds a mutant passes without it.`,
+    "Each mutant is the product with one deliberate bug. The tables name the simulated run or the test that detects it.",
+    "`npm run mutants -- --only NAME` applies the bug and searches for that run again. Seconds are the CPU time of the",
+    `search; a mutant that survives for ${budgetSeconds} s fails the gate. A run that detects a mutant must pass without it.`,
     "",
   ];
   for (const engine of engines) lines.push(...section(engine, { results, baseline }));
-  lines.push(LEFT_OUT, "", ...leftOut.map((line) => `- ${line}`), "");
+  lines.push(EXCLUDED, "", ...excluded.map((line) => `- ${line}`), "");
   return `${lines.join("\n").trimEnd()}\n`;
 }
 
 function section(engine: Engine, { results, baseline }: GateResult): readonly string[] {
   const of = results.filter(({ mutant }) => mutant.engine === engine);
   if (of.length === 0) return [];
-  const calm = baseline.find((b) => b.engine === engine)?.verdict;
+  const clean = baseline.find((b) => b.engine === engine)?.verdict;
   return [
     `## ${titles[engine]}`,
     "",
-    ...(calm?.type === "survived" ? [`Nothing broken: ${calm.attempts} runs found nothing.`] : []),
+    ...(clean?.type === "survived" ? [`Without a mutant, ${clean.attempts} runs passed.`] : []),
     `${summary(of)}.`,
     "",
-    "| Mutant | Breaks | What goes wrong | Found by | Runs | Seconds | As |",
+    "| Mutant | Breaks | Consequence | Detected by | Runs | Seconds | Failure |",
     "|---|---|---|---|---|---|---|",
     ...of.map(row),
     "",
@@ -87,7 +87,7 @@ export function rowsOf(page: string): Map<string, string> {
   return new Map([...page.matchAll(/^\| `([^`]+)` \|.*/gm)].map(([line, name = ""]) => [name, line]));
 }
 
-/** How many were killed, and what that took at the median and at worst. */
+/** How many were killed, with the median and the maximum cost. */
 export function summary(results: readonly MutantResult[]): string {
   const kills = results.filter(isKilled).flatMap(({ verdict }) => (verdict.type === "killed" ? [verdict] : []));
   return summaryOf(kills, results.length);
@@ -99,7 +99,7 @@ function summaryOf(
 ): string {
   const spread = (values: readonly number[], digits: number): string => {
     const ordered = [...values].sort((a, b) => a - b);
-    return `${(ordered[ordered.length >> 1] ?? 0).toFixed(digits)} (at worst ${(ordered.at(-1) ?? 0).toFixed(digits)})`;
+    return `${(ordered[ordered.length >> 1] ?? 0).toFixed(digits)} (max ${(ordered.at(-1) ?? 0).toFixed(digits)})`;
   };
   const runs = spread(
     kills.map(({ attempts }) => attempts),
@@ -109,7 +109,7 @@ function summaryOf(
     kills.map(({ cpuSeconds }) => cpuSeconds),
     1,
   );
-  return `${kills.length} of ${count} mutants killed; the median took ${runs} runs, ${seconds} s`;
+  return `${kills.length} of ${count} mutants killed; median ${runs} runs, ${seconds} s`;
 }
 
 function row({ mutant, verdict }: MutantResult): string {
@@ -117,11 +117,11 @@ function row({ mutant, verdict }: MutantResult): string {
   if (verdict.type !== "killed") return `| \`${name}\` | ${invariant} | ${why} | nothing | – | – | – |`;
   const { attempt, attempts, cpuSeconds, caught } = verdict;
   const cost = `${attempts} | ${cpuSeconds.toFixed(1)}`;
-  return `| \`${name}\` | ${invariant} | ${why} | \`${attempt}\` | ${cost} | ${words(caught)} |`;
+  return `| \`${name}\` | ${invariant} | ${why} | \`${attempt}\` | ${cost} | ${withoutValues(caught)} |`;
 }
 
 /** A failure without the values that belong to its run. */
-function words(caught: string): string {
+function withoutValues(caught: string): string {
   const text = caught
     .replace(/^seed \d+ failed[^:]*: /, "")
     .replace(/\s*[[{].*$/, "")

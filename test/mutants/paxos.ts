@@ -1,4 +1,6 @@
-/** Bugs of Multi-Paxos: promises and acceptances, what phase 1 concludes, what phase 2 counts, eras, reads, learning. */
+/**
+ * Bugs of Multi-Paxos: promises and acceptances, what phase 1 concludes, what phase 2 counts, eras, reads, learning.
+ */
 import type { Mutant } from "./mutant.ts";
 
 const replica = "src/consensus/paxos/replica.ts";
@@ -37,7 +39,7 @@ const acceptor: readonly Mutant[] = [
           "if (ballot % 1024 === this.id) this.out.persist(promiseRecord(ballot, this.#isBlank, this.options.crc32));",
       },
     ],
-    why: "a promise to another is kept in memory only",
+    why: "a promise to another node is not persisted",
   },
   {
     name: "acceptance-told-before-durable",
@@ -50,7 +52,7 @@ const acceptor: readonly Mutant[] = [
         replace: 'replica.out.send(from, { type: "accepted"',
       },
     ],
-    why: "an acceptor acknowledges a value that a crash takes away",
+    why: "an acceptor acknowledges a value that a crash loses",
   },
   {
     name: "acceptance-not-recorded",
@@ -125,7 +127,7 @@ const acceptor: readonly Mutant[] = [
         replace: "if (lost !== undefined && lost < 0) this.#recordPromise(lost);",
       },
     ],
-    why: "a promise whose record cannot be read any more is taken for one that was never given",
+    why: "a promise whose record cannot be read any more is mistaken for one that was never given",
   },
   {
     name: "damaged-acceptor-promises",
@@ -157,7 +159,7 @@ const acceptor: readonly Mutant[] = [
         replace: "if (this.#damagedUpTo === undefined || this.log.chosen === this.log.start.index) return;",
       },
     ],
-    why: "an acceptor speaks again before it has got back all that it may have accepted",
+    why: "an acceptor responds again before it has recovered all that it may have accepted",
   },
   {
     name: "kept-value-acknowledged-for-another",
@@ -225,7 +227,7 @@ const phase1: readonly Mutant[] = [
           "const again = nodeOf(seen) === node && roundOf(seen) > 0 ? 0 : 1;\n  const round = eraOf(seen) === era ? roundOf(seen) + again : 1;",
       },
     ],
-    why: "a proposer that starts again proposes other values under its old ballot",
+    why: "a proposer that restarts proposes other values under its old ballot",
   },
   {
     name: "phase-1-quorum-one-short",
@@ -277,7 +279,7 @@ const phase1: readonly Mutant[] = [
         replace: "if (message.ballot <= this.ballot) this.#phaseOne.add(from, message);",
       },
     ],
-    why: "the promise to an earlier attempt counts, made before what came since",
+    why: "a promise for an earlier attempt counts, although it misses later values",
   },
   {
     name: "value-of-the-lowest-ballot",
@@ -316,7 +318,7 @@ const phase1: readonly Mutant[] = [
         replace: "for (const report of promised.reports.slice(1)) add({ ...report, by: id });",
       },
     ],
-    why: "the first slot that an acceptor reports is taken for free",
+    why: "the first slot that an acceptor reports is treated as free",
   },
   {
     name: "values-above-a-gap-dropped",
@@ -325,7 +327,7 @@ const phase1: readonly Mutant[] = [
     edits: [
       { file: phaseOne, find: "if (index > last) last = index;", replace: "if (index === last + 1) last = index;" },
     ],
-    why: "a gap is taken for the end, although slots above it may be chosen",
+    why: "a gap is mistaken for the end, although slots above it may be chosen",
   },
   {
     name: "trimmed-slots-taken-for-free",
@@ -361,7 +363,7 @@ const phase1: readonly Mutant[] = [
         replace: "if (other.index <= stop.index) continue;\n      assert(other.ballot !== stop.ballot,",
       },
     ],
-    why: "a change of members that was chosen is undone by leftovers above it",
+    why: "a change of members that was chosen is undone by stale values above it",
   },
   {
     name: "values-of-another-era-counted",
@@ -374,7 +376,7 @@ const phase1: readonly Mutant[] = [
         replace: "if (report.index <= chosen || eraOf(report.ballot) > era) return;",
       },
     ],
-    why: "leftovers of an era that is over come back behind its end",
+    why: "stale values of an ended era reappear after its stop entry",
   },
 ];
 
@@ -548,7 +550,7 @@ const learning: readonly Mutant[] = [
         replace: "if (this.#isOver) {\n      this.reads.hold(context);",
       },
     ],
-    why: "a new leader answers before what phase 1 found is chosen",
+    why: "a new leader responds before what phase 1 found is chosen",
   },
   {
     name: "read-of-a-leader-without-a-quorum",
@@ -561,7 +563,7 @@ const learning: readonly Mutant[] = [
         replace: "(id) => id === replica.id || this.peers.size >= 0 * round));",
       },
     ],
-    why: "a leader that was replaced still answers",
+    why: "a leader that was replaced still responds",
   },
   {
     name: "read-confirmed-by-an-earlier-round",
@@ -574,14 +576,14 @@ const learning: readonly Mutant[] = [
         replace: "this.#pending.push({ context, index, round: this.#round });",
       },
     ],
-    why: "answers that came before the read confirm it",
+    why: "responses that came before the read confirm it",
   },
   {
     name: "any-beat-confirms",
     engine: "paxos",
     invariant: "paxos/read-index",
     edits: [{ file: leadership, find: "peer.round = reply.round;", replace: "peer.round = this.reads.round;" }],
-    why: "an old answer counts for the newest round",
+    why: "an old response counts for the newest round",
   },
   {
     name: "snapshot-drops-accepted-slots",
@@ -609,7 +611,7 @@ const learning: readonly Mutant[] = [
           "const index = logIndex(Math.max(message.after + 1 + i, log.chosen + 1));\n      if (received === undefined",
       },
     ],
-    why: "an answer that comes twice is learned again, further on",
+    why: "a duplicate response is learned again, at later slots",
   },
 ];
 

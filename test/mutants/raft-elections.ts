@@ -22,7 +22,7 @@ export const raftElections: readonly Mutant[] = [
         replace: 'replica.effects.release(to, { type: "vote-response"',
       },
     ],
-    why: "a voter that crashes forgets the vote that it told, and gives another in the same term",
+    why: "a voter that crashes forgets the vote that it has sent, and votes again in the same term",
   },
   {
     name: "vote-not-recorded",
@@ -67,7 +67,7 @@ export const raftElections: readonly Mutant[] = [
           'replica.becomeCandidate(why);\n    if (replica.state.type === "candidate") this.#countVotes(replica.state);',
       },
     ],
-    why: "a leader is made with a vote that its own disk may lose",
+    why: "a leader is elected with a vote that its own disk may lose",
   },
   {
     name: "two-votes-a-term",
@@ -86,7 +86,7 @@ export const raftElections: readonly Mutant[] = [
           "if (this.#votedFor !== candidate) {\n      this.#votedFor = undefined;\n      this.#castVote(candidate);\n    }",
       },
     ],
-    why: "a voter gives its vote to everyone who asks",
+    why: "a voter grants every vote request",
   },
   {
     name: "vote-for-shorter-log",
@@ -138,7 +138,7 @@ export const raftElections: readonly Mutant[] = [
         replace: "if (lostVoteTerm === undefined || lostVoteTerm >= 0) return",
       },
     ],
-    why: "a vote whose record cannot be read any more is taken for one that was never given",
+    why: "a vote whose record cannot be read any more is mistaken for one that was never given",
   },
   {
     name: "lost-vote-free-again",
@@ -231,7 +231,7 @@ export const raftElections: readonly Mutant[] = [
         replace: "return view.isLeader;",
       },
     ],
-    why: "who hears a leader helps to replace it, while that leader answers reads under its lease",
+    why: "a follower of a live leader helps to replace it, while that leader serves reads under its lease",
   },
   {
     name: "lease-forgotten-at-restart",
@@ -244,7 +244,7 @@ export const raftElections: readonly Mutant[] = [
         replace: "this.#promisedUntilMs = Math.min(nowMs, Number.NEGATIVE_INFINITY);",
       },
     ],
-    why: "a voter that starts again elects a new leader while the old one may still hold a lease",
+    why: "a voter that restarts elects a new leader while the old one may still hold a lease",
   },
   {
     name: "lease-ignored-when-a-link-breaks",
@@ -254,7 +254,7 @@ export const raftElections: readonly Mutant[] = [
       { file: shared, find: "view.isLeader || nowMs < this.#promisedUntilMs || ", replace: "view.isLeader || " },
       { file: shared, find: "nowMs + leasePromiseMs(timing) + early", replace: "nowMs + early" },
     ],
-    why: "a lost connection is taken for the end of the lease that stands on it",
+    why: "a lost connection is mistaken for the end of the lease that depends on it",
   },
   {
     name: "majority-of-an-even-number-halved",
@@ -263,7 +263,7 @@ export const raftElections: readonly Mutant[] = [
     edits: [
       { file: quorum, find: "return Math.floor(count / 2) + 1;", replace: "return Math.floor((count + 1) / 2);" },
     ],
-    why: "two of four are enough, so two halves decide apart",
+    why: "two of four are enough, so both halves of a partition can decide",
   },
   {
     name: "majority-less-one",

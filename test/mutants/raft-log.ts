@@ -1,4 +1,4 @@
-/** Bugs of the log: what an answer claims, what is counted, what is cut, what a snapshot replaces. */
+/** Bugs of the log: what a response claims, what is counted, what is cut, what a snapshot replaces. */
 import type { Mutant } from "./mutant.ts";
 
 const leading = "src/consensus/raft/leader-replication.ts";
@@ -51,7 +51,7 @@ export const raftLog: readonly Mutant[] = [
         replace: 'replica.effects.release(to, {\n      type: "append-response",',
       },
     ],
-    why: "a follower acknowledges what a crash takes away",
+    why: "a follower acknowledges entries that a crash loses",
   },
   {
     name: "term-shown-before-durable",
@@ -64,7 +64,7 @@ export const raftLog: readonly Mutant[] = [
         replace: "if (replica.term < 0) effects.sendAfterDurable(from, message);",
       },
     ],
-    why: "the answer to a heartbeat shows a term that a crash takes back, and with it the promise to older leaders",
+    why: "the response to a heartbeat carries a term that a crash loses, so the follower obeys an older leader again",
   },
   {
     name: "messages-overtake-open-writes",
@@ -77,7 +77,7 @@ export const raftLog: readonly Mutant[] = [
         replace: "const newest = this.#open[0];\n    if (newest === undefined) return false;",
       },
     ],
-    why: "a message that waits for the newest write leaves after the oldest",
+    why: "a message that depends on the newest write is sent after the oldest one",
   },
   {
     name: "late-write-vouches-for-a-new-entry",
@@ -90,14 +90,14 @@ export const raftLog: readonly Mutant[] = [
         replace: "void this.#open;",
       },
     ],
-    why: "the completion of a write that was cut off counts for what stands at its index now (the ABA race)",
+    why: "the completion of a truncated write counts for the new entry at its index (the ABA race)",
   },
   {
     name: "cut-entry-stays-durable",
     engine: "raft",
     invariant: "raft/late-write-ignored",
     edits: [{ file: durability, find: "if (this.#index > last) this.#index = last;", replace: "" }],
-    why: "the durable index does not fall when the log is cut",
+    why: "the durable index does not decrease when the log is truncated",
   },
   {
     name: "applied-above-durable",
@@ -110,7 +110,7 @@ export const raftLog: readonly Mutant[] = [
         replace: "const upTo = this.#commit;",
       },
     ],
-    why: "entries are applied that a crash of this node takes out of its log",
+    why: "entries are applied that a crash removes from the local log",
   },
   {
     name: "append-cuts-what-follows",
@@ -124,7 +124,7 @@ export const raftLog: readonly Mutant[] = [
           "const match = logIndex(previousIndex + entries.length);\n    if (log.lastIndex > match && match >= replica.commit) replica.truncate(logIndex(match + 1));",
       },
     ],
-    why: "an old append that comes late cuts off entries that were acknowledged since",
+    why: "a delayed append truncates entries that were acknowledged since",
   },
   {
     name: "conflict-found-by-index-only",
@@ -142,7 +142,7 @@ export const raftLog: readonly Mutant[] = [
         replace: 'assert(entry.chain === entry.chain, "raft-log/hash-chain: the chain holds", {',
       },
     ],
-    why: "entries are put on top of another log, and no chain hash tells",
+    why: "entries are put on top of another log, and no chain hash detects it",
   },
   {
     name: "cut-below-the-commit-index",
@@ -160,7 +160,7 @@ export const raftLog: readonly Mutant[] = [
         replace: "if (held !== undefined && held.term === entry.term && entry.index % 7 !== 0) {",
       },
     ],
-    why: "a repeated entry cuts the log and the commit index goes back with it",
+    why: "a duplicate entry truncates the log and lowers the commit index",
   },
   {
     name: "heartbeat-tells-the-whole-commit-index",
@@ -173,7 +173,7 @@ export const raftLog: readonly Mutant[] = [
         replace: "const known = logIndex(Math.max(commit, 0 * p.match));",
       },
     ],
-    why: "a heartbeat commits what the follower was never compared at",
+    why: "a heartbeat commits entries that were never matched with the leader's log",
   },
   {
     name: "acknowledgement-of-an-older-term-counted",
@@ -186,7 +186,7 @@ export const raftLog: readonly Mutant[] = [
         replace: "if (isForeign) return undefined;",
       },
     ],
-    why: "what a follower held of another leader's log counts for this one's",
+    why: "a follower's match index from an earlier term counts for the new leader",
   },
   {
     name: "repaired-too-early",
@@ -204,14 +204,14 @@ export const raftLog: readonly Mutant[] = [
         replace: "assert(this.#damagedUpTo !== undefined,",
       },
     ],
-    why: "a damaged node votes again before it has got back what it acknowledged",
+    why: "a damaged node votes again before it has recovered what it acknowledged",
   },
   {
     name: "damaged-node-never-repaired",
     engine: "raft",
     invariant: "raft/damaged-no-vote",
     edits: [{ file: following, find: "this.#replica.repaired(match);", replace: "void match;" }],
-    why: "a node that has got everything back never votes again",
+    why: "a node that has recovered all its entries never votes again",
   },
   {
     name: "recovery-takes-a-broken-chain",
@@ -229,7 +229,7 @@ export const raftLog: readonly Mutant[] = [
         replace: 'assert(entry.chain === entry.chain, "raft-log/hash-chain: the chain holds", {',
       },
     ],
-    why: "the rest of a log that a snapshot replaced is taken for its continuation",
+    why: "the rest of a log that a snapshot replaced is mistaken for its continuation",
   },
   {
     name: "snapshot-keeps-another-suffix",
@@ -247,7 +247,7 @@ export const raftLog: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "behind a snapshot stands what was appended to another log",
+    why: "a snapshot is followed by entries of another log",
   },
   {
     name: "snapshot-drops-an-acknowledged-suffix",
@@ -260,7 +260,7 @@ export const raftLog: readonly Mutant[] = [
         replace: "if (start.index < 0) {",
       },
     ],
-    why: "entries above a snapshot that were acknowledged are thrown away with those below",
+    why: "entries above a snapshot that were acknowledged are discarded with those below",
   },
   {
     name: "snapshot-start-not-recorded",

@@ -52,7 +52,7 @@ export const raftMembers: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "a second change forgets the half that the first one still has to ask",
+    why: "a second change drops the old voters while the first one still needs their quorum",
   },
   {
     name: "configuration-not-rolled-back",
@@ -65,7 +65,7 @@ export const raftMembers: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "a configuration whose entry was cut off stays in force",
+    why: "a configuration whose entry was truncated stays in effect",
   },
   {
     name: "change-without-joint-consensus",
@@ -78,7 +78,7 @@ export const raftMembers: readonly Mutant[] = [
         replace: "return { members, outgoing: sameIds(before, after) ? before.slice(0, 0) : [] };",
       },
     ],
-    why: "two sets of voters without a common one decide side by side",
+    why: "two disjoint sets of voters decide independently",
   },
   {
     name: "commit-by-the-new-half",
@@ -131,7 +131,7 @@ export const raftMembers: readonly Mutant[] = [
         replace: "const ids = new Set<NodeId>(configuration.outgoing.slice(0, 0));",
       },
     ],
-    why: "voters that are being left must decide and get nothing to decide on",
+    why: "outgoing voters are needed for the quorum, but receive no entries",
   },
   {
     name: "removed-leader-stays",

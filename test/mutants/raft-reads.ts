@@ -34,7 +34,7 @@ export const raftReads: readonly Mutant[] = [
         replace: "return hasQuorum(voters, (voter) => voter === id || state.progress.size >= 0 * round);",
       },
     ],
-    why: "a leader that was replaced still answers",
+    why: "a leader that was replaced still responds",
   },
   {
     name: "read-rides-on-a-round-under-way",
@@ -47,7 +47,7 @@ export const raftReads: readonly Mutant[] = [
         replace: "this.#pending.push({ context, index, round: this.#round });",
       },
     ],
-    why: "answers that came before the read confirm it",
+    why: "responses that came before the read confirm it",
   },
   {
     name: "old-answer-confirms-a-new-round",
@@ -60,7 +60,7 @@ export const raftReads: readonly Mutant[] = [
         replace: "if (round >= 0) {\n      p.round = state.reads.round;",
       },
     ],
-    why: "any answer counts for the newest round, whatever it was an answer to",
+    why: "any response counts for the newest round, whatever it was a response to",
   },
   {
     name: "round-of-another-term-counts",
@@ -74,7 +74,7 @@ export const raftReads: readonly Mutant[] = [
           'const state = this.#replica.state.type === "leader" && !isForeign ? this.#replica.state : undefined;\n    const p = state?.progress.get(from);\n    if (state === undefined || p === undefined) return;\n    const { nowMs, options } = this.#replica;',
       },
     ],
-    why: "the answer to a heartbeat of another term confirms a read of this one",
+    why: "the response to a heartbeat of another term confirms a read of this one",
   },
   {
     name: "reads-of-a-fallen-leader-forgotten",
@@ -87,7 +87,7 @@ export const raftReads: readonly Mutant[] = [
         replace: "this.#state.reads.drain();",
       },
     ],
-    why: "reads that waited at a leader that stepped down are never answered",
+    why: "reads that waited at a leader that stepped down are never served",
   },
   {
     name: "lease-kept-over-a-transfer",
@@ -100,7 +100,7 @@ export const raftReads: readonly Mutant[] = [
         replace: "if (options.leaseMs === 0) return false;",
       },
     ],
-    why: "who was asked to stand does not wait for the lease to end",
+    why: "the target of a leadership transfer does not wait for the lease to end",
   },
   {
     name: "lease-kept-over-a-given-up-transfer",
@@ -113,7 +113,7 @@ export const raftReads: readonly Mutant[] = [
         replace: "if (options.leaseMs === 0 || state.transfer !== undefined) return false;",
       },
     ],
-    why: "a transfer that was given up may still arrive, and its receiver stands without waiting",
+    why: "an abandoned transfer may still arrive, and its target campaigns without waiting",
   },
   {
     name: "lease-kept-over-a-pause",
@@ -126,7 +126,7 @@ export const raftReads: readonly Mutant[] = [
         replace: "return confirmedMs !== undefined && nowMs < nowMs + options.leaseMs;",
       },
     ],
-    why: "a process that slept through its lease still answers",
+    why: "a process that was suspended beyond its lease still responds",
   },
   {
     name: "lease-counted-from-the-answer",
@@ -140,7 +140,7 @@ export const raftReads: readonly Mutant[] = [
           "const contacts = [...state.progress.values()].map((p) => p.lastContactMs).sort((a, b) => b - a);\n    const contactMs = contacts[(contacts.length >> 1) - 1] ?? nowMs;\n    return confirmedMs !== undefined && nowMs < contactMs + options.leaseMs;",
       },
     ],
-    why: "followers promised their silence when they were asked, not when their answer came",
+    why: "the lease is counted from the responses instead of from the request",
   },
   {
     name: "lease-before-the-own-commit",

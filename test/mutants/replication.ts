@@ -19,7 +19,7 @@ export const replicationMutants: readonly Mutant[] = [
     invariant: "liveness/observed-silence",
     test: `${directory}/node-liveness.test.ts`,
     edits: [{ file: `${directory}/node-liveness.ts`, find: "2 * TICK_MS);", replace: "Number.POSITIVE_INFINITY);" }],
-    why: "a leader that resumes after a long pause declares nodes dead at once",
+    why: "a leader that resumes after a long pause declares nodes dead immediately",
   },
   {
     name: "learner-counts-as-copy",
@@ -91,7 +91,7 @@ export const replicationMutants: readonly Mutant[] = [
         replace: "!copies.includes(id) && descriptor.pinned",
       },
     ],
-    why: "a tablet stays under-replicated although other nodes have room",
+    why: "a tablet stays under-replicated although other nodes have space",
   },
   {
     name: "outdated-audit-trusted",

@@ -99,7 +99,7 @@ export const sagaBoundaryMutants: readonly Mutant[] = [
         replace: "const isAll = dispatch.length <= DISPATCH_ROWS;",
       },
     ],
-    why: "with many free runs a worker sees neither its mail nor the other workers",
+    why: "with many free runs a worker sees neither its messages nor the other workers",
   },
   {
     name: "signal-timeout-restarts",
@@ -183,6 +183,6 @@ export const sagaBoundaryMutants: readonly Mutant[] = [
         replace: "await once(attempt, `${path}/undo`.slice(0, -5),",
       },
     ],
-    why: "the compensation of a transaction takes the record of the work for its own, and never runs",
+    why: "the compensation of a transaction mistakes the record of the work for its own, and never runs",
   },
 ];

@@ -1,4 +1,4 @@
-/** Bugs in evictions, keys, delays and schedules. Most lose a wake-up, so that a run waits for ever without an error. */
+/** Bugs in evictions, keys, delays and schedules. Most lose a wake-up, so that a run waits forever without an error. */
 import type { Mutant } from "./mutant.ts";
 
 const ofJournals = "src/saga/journals/evictions.test.ts";
@@ -23,7 +23,7 @@ export const sagaFlowMutants: readonly Mutant[] = [
     invariant: "saga-evict/no-lost-wake-up",
     test: ofEvictor,
     edits: edit("engine/evictor.ts", "activity.events !== events", "activity.events < events"),
-    why: "a parent whose child ends during its eviction waits for ever",
+    why: "a parent whose child ends during its eviction waits forever",
   },
   {
     name: "next-lock-holder-not-woken",

@@ -1,4 +1,7 @@
-/** Bugs in the journals of sagas, which a second process would find at the worst moment. The tests need a PostgreSQL on the machine. */
+/**
+ * Bugs in the journals of sagas, which a second process would find at the worst moment. The tests need a PostgreSQL on
+ * the machine.
+ */
 import type { Mutant } from "./mutant.ts";
 
 const keyspace = "src/saga/journals/database-journal.ts";
@@ -21,7 +24,7 @@ export const sagaJournalMutants: readonly Mutant[] = [
         replace: "select 1 where $1::text is not null",
       },
     ],
-    why: "a process that was asleep writes into runs that belong to others now",
+    why: "a suspended process writes into runs that belong to others now",
   },
   {
     name: "worker-ended-although-it-woke-up",
@@ -29,7 +32,7 @@ export const sagaJournalMutants: readonly Mutant[] = [
     invariant: "saga-journal/stable-owner",
     test: ofJournals,
     edits: [{ file: postgres, find: "or beat = $2)", replace: "or beat >= $2)" }],
-    why: "two processes execute one run, because the first one trusts a beat that came just in time",
+    why: "two processes execute one run, because the first one trusts a late heartbeat",
   },
   {
     name: "worker-ended-although-it-woke-up-in-the-keyspace",
@@ -37,7 +40,7 @@ export const sagaJournalMutants: readonly Mutant[] = [
     invariant: "saga-journal/stable-owner",
     test: ofJournals,
     edits: [{ file: keyspace, find: "beatIn(last) !== beat", replace: "beatIn(last) < beat" }],
-    why: "the same on the other journal",
+    why: "two processes execute one run, on the other journal",
   },
   {
     name: "ended-worker-writes-in-its-home",
@@ -45,7 +48,7 @@ export const sagaJournalMutants: readonly Mutant[] = [
     invariant: "saga-journal/fenced",
     test: ofHomes,
     edits: [{ file: keyspace, find: "tx.delete(homeFence(home, worker))", replace: "tx.delete(homeFence(0, worker))" }],
-    why: "a process that was asleep adds steps to a run that another one executes",
+    why: "a suspended process adds steps to a run that another one executes",
   },
   {
     name: "claim-does-not-name-the-home",
@@ -75,7 +78,7 @@ export const sagaJournalMutants: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "a process that was ended while it stood still writes into runs that belong to others now",
+    why: "a process that was fenced while it was suspended writes into runs that belong to others now",
   },
   {
     name: "refused-run-leaves-entries",
@@ -83,7 +86,7 @@ export const sagaJournalMutants: readonly Mutant[] = [
     invariant: "saga-journal/atomic-write",
     test: ofJournals,
     edits: [{ file: postgres, find: "where not is_new or run in (select id from started)", replace: "where true" }],
-    why: "the steps of a run that was rejected stand in the journal of the run that has its id",
+    why: "the steps of a run that was rejected remain in the journal of the run that has its id",
   },
   {
     name: "database-step-done-twice",
@@ -91,7 +94,7 @@ export const sagaJournalMutants: readonly Mutant[] = [
     invariant: "saga-tx/result-row",
     test: ofSteps,
     edits: [{ file: step, find: "    if (rows.length === 0) {", replace: "    if (rows.length > 1) {" }],
-    why: "a process that dies after the commit and before its record sells the chair twice",
+    why: "a process that dies after the commit and before its record executes the step twice",
   },
   {
     name: "late-work-after-its-compensation",
@@ -101,6 +104,6 @@ export const sagaJournalMutants: readonly Mutant[] = [
     edits: [
       { file: step, find: "values ($1, $2, $3, true) on conflict", replace: "values ($1, $2, $3, false) on conflict" },
     ],
-    why: "the order was undone, and then a process that was asleep does its step",
+    why: "the order was undone, and then a suspended process does its step",
   },
 ];

@@ -43,7 +43,7 @@ export const sagaMutants: readonly Mutant[] = [
     edits: [
       { file: machine, find: "const next = owed.at(-1);", replace: "const next = owed.find(({ owes }) => owes);" },
     ],
-    why: "the first step is undone while the later ones still stand on it",
+    why: "the first step is undone while the later ones still depend on it",
   },
   {
     name: "failed-step-not-undone",
@@ -99,7 +99,7 @@ export const sagaMutants: readonly Mutant[] = [
     engine: "saga",
     invariant: "saga-journal/fenced",
     edits: [{ file: journal, find: "if (fence !== LIVE) throw endedError();", replace: "" }],
-    why: "a process that was asleep writes into runs that belong to others now",
+    why: "a suspended process writes into runs that belong to others now",
   },
   {
     name: "lease-trusted-for-too-long",
@@ -133,7 +133,7 @@ export const sagaMutants: readonly Mutant[] = [
         replace: "const awake = undefined;",
       },
     ],
-    why: "a process has rested, begins a run and dies, and no worker notices its silence for minutes",
+    why: "an idle process begins a run and dies, and no worker notices its silence for minutes",
   },
   {
     name: "entries-written-over-each-other",
@@ -214,7 +214,7 @@ export const sagaMutants: readonly Mutant[] = [
         replace: "if (view !== undefined) continue;",
       },
     ],
-    why: "a process that dies after the end of a run locks a customer for ever",
+    why: "a process that dies after the end of a run locks a customer forever",
   },
   {
     name: "all-victims-of-a-deadlock",
@@ -238,7 +238,7 @@ export const sagaMutants: readonly Mutant[] = [
     edits: [
       { file: "src/saga/admission/admitter.ts", find: "Math.min(limit - active,", replace: "Math.min(limit + active," },
     ],
-    why: "a queue lets more runs in at each look",
+    why: "a queue admits more runs at each poll",
   },
   {
     name: "resumed-run-without-a-place",
@@ -280,7 +280,7 @@ export const sagaMutants: readonly Mutant[] = [
         replace: '["REQUEST_TOO_LARGE", "CONFLICT"]',
       },
     ],
-    why: "a schedule with a wrong input asks the journal five times a second for ever, and misses its other times",
+    why: "a schedule with a wrong input asks the journal five times a second forever, and misses its other times",
   },
   {
     name: "rate-forgotten-too-soon",

@@ -59,7 +59,7 @@ export const sqlMutants: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "scans jump over a row that was written between deleted ones",
+    why: "scans skip a row that was written between deleted ones",
   },
   {
     name: "deleted-range-ignores-writers",
@@ -73,7 +73,7 @@ export const sqlMutants: readonly Mutant[] = [
         replace: "undefined).length < 0) return;",
       },
     ],
-    why: "scans jump over a row whose commit was under way",
+    why: "scans skip a row whose commit was in progress",
   },
   {
     name: "deleted-range-ignores-later-versions",
@@ -87,7 +87,7 @@ export const sqlMutants: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "scans jump over a row that an older snapshot did not have",
+    why: "scans skip a row that an older snapshot did not have",
   },
   {
     name: "deleted-range-for-old-snapshots",
@@ -199,7 +199,7 @@ export const sqlMutants: readonly Mutant[] = [
         replace: "return await checkNoChildren(check, context, where, types, false);",
       },
     ],
-    why: "at REPEATABLE READ a parent goes although a newer child needs it",
+    why: "at REPEATABLE READ a parent is deleted although a newer child needs it",
   },
   {
     name: "deferred-keys-forgotten",
@@ -299,7 +299,7 @@ export const sqlMutants: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "INSERT of a key that exists says that it has worked",
+    why: "INSERT of an existing key succeeds",
   },
   {
     name: "sequence-values-taken-twice",
@@ -313,7 +313,7 @@ export const sqlMutants: readonly Mutant[] = [
         replace: "return { last: String(first), isCalled: true };",
       },
     ],
-    why: "two nodes give out the same values of a sequence",
+    why: "two nodes return the same values of a sequence",
   },
   {
     name: "notification-before-the-commit",
@@ -374,7 +374,7 @@ export const sqlMutants: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "statements behind a failed one in the same pipeline are carried out",
+    why: "statements behind a failed one in the same pipeline are executed",
   },
   {
     name: "vanished-client-keeps-locks",
@@ -384,7 +384,7 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       { file: "src/protocols/pg/pg-connection.ts", find: "    this.#stream.acceptsProbes = true;\n", replace: "" },
     ],
-    why: "a client that has gone with much unread is noticed when its statement ends, which may be never",
+    why: "a client that disconnects with unread data is noticed when its statement ends, which may be never",
   },
   {
     name: "lost-lock-request-never-repeated",

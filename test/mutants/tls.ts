@@ -1,4 +1,4 @@
-/** Bugs that let an attacker on the network pass for a node or a user. */
+/** Bugs that let an attacker on the network pose as a node or a user. */
 import type { Mutant } from "./mutant.ts";
 
 const ofPeers = "src/host/network/peer-tls.test.ts";
@@ -79,7 +79,7 @@ export const tlsMutants: readonly Mutant[] = [
     edits: [
       { file: "src/access/join-tokens.ts", find: "expect: [{ name, version: entry.version }]", replace: "expect: []" },
     ],
-    why: "a thief who races the new node gets its key too, and nobody notices",
+    why: "a thief who races the new node gets its key too, and no operator notices",
   },
   {
     name: "tls-token-to-any-port",

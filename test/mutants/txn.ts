@@ -176,7 +176,7 @@ export const txnMutants: readonly Mutant[] = [
     edits: [
       { file: participant, find: "if (start < settled) settled = start;", replace: "if (start < 0) settled = start;" },
     ],
-    why: "a record is deleted while a tablet that has answered has an intent of its transaction",
+    why: "a record is deleted while a tablet that has responded has an intent of its transaction",
   },
   {
     name: "number-of-a-lock-granted-twice",
@@ -186,7 +186,7 @@ export const txnMutants: readonly Mutant[] = [
       { file: leader, find: "this.#locks.raiseLow(read);", replace: "" },
       { file: leader, find: "low: served,", replace: "low," },
     ],
-    why: "after a merge a lock that was lost passes for one that was held without a break",
+    why: "after a merge a lock that was lost is mistaken for one that was held without a break",
   },
   // What is validated
   {
@@ -354,7 +354,7 @@ export const txnMutants: readonly Mutant[] = [
         replace: 'if (response.type === "unknown") return this.#pause(nowMs);',
       },
     ],
-    why: "its answer was lost, and it is committed twice",
+    why: "its response was lost, and it is committed twice",
   },
   {
     name: "probe-passes-the-commit-in-flight",
@@ -385,7 +385,7 @@ export const txnMutants: readonly Mutant[] = [
         replace: "if (this.#mayCommit) return this.#report(UNAVAILABLE);",
       },
     ],
-    why: "the client repeats a transaction that is committed already",
+    why: "the client retries a transaction that is committed already",
   },
   {
     name: "resolved-before-it-is-decided",
@@ -412,7 +412,7 @@ export const txnMutants: readonly Mutant[] = [
         replace: 'if (final !== undefined) phase.isForbidden = final.type !== "prepared";',
       },
     ],
-    why: "recovery considers only the last tablet that has answered",
+    why: "recovery considers only the last tablet that has responded",
   },
   {
     name: "decision-on-an-older-attempt",

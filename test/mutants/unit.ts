@@ -1,6 +1,7 @@
 /**
- * Bugs that show only where a list outgrows what holds it, between two steps that usually follow each other at once, or
- * after something that seldom comes together. The test beside the code has to see them: a simulated run may need hours.
+ * Bugs that show only where a list outgrows what holds it, between two steps that usually follow each other
+ * immediately, or after something that seldom comes together. The test next to the code has to see them: a simulated
+ * run may need hours.
  */
 import type { Mutant } from "./mutant.ts";
 
@@ -20,7 +21,7 @@ export const unitMutants: readonly Mutant[] = [
         replace: "const isPart = message.parts > 0;",
       },
     ],
-    why: "parts of two promises of one acceptor make one, which misses what it has accepted",
+    why: "parts of two promises of one acceptor are combined into one, which misses what it has accepted",
   },
   {
     name: "ring-copied-wrongly-when-it-grows",
@@ -78,7 +79,7 @@ export const unitMutants: readonly Mutant[] = [
         replace: "clock.afterIteration(() => ready(undefined));",
       },
     ],
-    why: "a process that is suspended between the check of its lease and the answer gives a stale one",
+    why: "a process that is suspended between the check of its lease and the response gives a stale one",
   },
   {
     name: "queue-of-commands-cut-wrongly",
@@ -92,7 +93,7 @@ export const unitMutants: readonly Mutant[] = [
         replace: "this.#queue = this.#queue.slice(this.#head);\n      this.#head = 1;",
       },
     ],
-    why: "after a thousand commands one is never sent, and its caller waits for ever",
+    why: "after a thousand commands one is never sent, and its caller waits forever",
   },
   {
     name: "one-result-too-many-dropped",
@@ -200,7 +201,7 @@ export const unitMutants: readonly Mutant[] = [
         replace: "    Object.assign(before, { seen, grant });\n    return false;",
       },
     ],
-    why: "a lock that was lost and taken again passes for one that was held, and an update is lost",
+    why: "a lock that was lost and taken again is mistaken for one that was held, and an update is lost",
   },
   {
     name: "last-range-of-a-long-read-set-lost",
@@ -243,7 +244,7 @@ export const unitMutants: readonly Mutant[] = [
         replace: "if (response === undefined) return undefined;",
       },
     ],
-    why: "a leader that was replaced and does not know it answers point selects with old rows",
+    why: "a leader that was replaced and does not know it serves point selects with old rows",
   },
   {
     name: "no-search-after-a-merge",

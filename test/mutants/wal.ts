@@ -1,4 +1,7 @@
-/** Bugs of the write-ahead log: what is acknowledged, what is read back, what is given away, what passes for damage. */
+/**
+ * Bugs of the write-ahead log: what is acknowledged, what is read back, what is given away, what is mistaken for
+ * damage.
+ */
 import type { Mutant } from "./mutant.ts";
 
 const wal = "src/storage/wal/wal.ts";
@@ -45,7 +48,7 @@ export const walMutants: readonly Mutant[] = [
         replace: "this.#start();\n        return this.#writing?.done?.promise ?? durable;",
       },
     ],
-    why: "a flush answers when the batch before its own is durable",
+    why: "a flush responds when the batch before its own is durable",
   },
   {
     name: "full-disk-acknowledged",
@@ -117,7 +120,7 @@ export const walMutants: readonly Mutant[] = [
         replace: "bodyCrc32(bytes, from, to, kernels) >= 0;",
       },
     ],
-    why: "a record whose body rotted or never reached the disk is given back",
+    why: "a record whose body is corrupt or never reached the disk is returned",
   },
   {
     name: "header-checksum-not-looked-at",
@@ -130,14 +133,14 @@ export const walMutants: readonly Mutant[] = [
         replace: "if (crc32Of(source, at + 4, at + HEADER_BYTES, seedOf(segment)) < 0) return undefined;",
       },
     ],
-    why: "records of the segment's former life, and rotten ones, are read as they stand",
+    why: "stale records of a reused segment, and corrupt ones, are read without a check",
   },
   {
     name: "rotten-record-not-reported",
     engine: "wal",
     invariant: "wal/damage-below-watermark",
     edits: [{ file: found, find: "this.#damageRecord(item);\n          break;", replace: "break;" }],
-    why: "an acknowledged record that cannot be read is left out in silence",
+    why: "an acknowledged record that cannot be read is silently skipped",
   },
   {
     name: "missing-record-not-reported",
@@ -150,7 +153,7 @@ export const walMutants: readonly Mutant[] = [
         replace: 'case "hole":\n          break;',
       },
     ],
-    why: "acknowledged records that are gone are not missed",
+    why: "the loss of acknowledged records is not detected",
   },
   {
     name: "cut-at-the-first-bad-checksum",
@@ -163,7 +166,7 @@ export const walMutants: readonly Mutant[] = [
         replace: "if (durable <= 0) return;",
       },
     ],
-    why: "everything from the first record that cannot be read passes for a torn tail",
+    why: "everything from the first record that cannot be read is mistaken for a torn tail",
   },
   {
     name: "torn-tail-kept",
@@ -181,14 +184,14 @@ export const walMutants: readonly Mutant[] = [
         replace: "",
       },
     ],
-    why: "records of a batch that was torn in two are given back",
+    why: "records of a batch that was torn in two are returned",
   },
   {
     name: "torn-tail-left-on-the-disk",
     engine: "wal",
     invariant: "wal/torn-tail",
     edits: [{ file: recovery, find: "await file.write([new Uint8Array(last.end - from)], from);", replace: "" }],
-    why: "records that were cut off come back at the start after the next",
+    why: "truncated records reappear after the second restart",
   },
   {
     name: "undecided-records-not-made-durable",
@@ -201,7 +204,7 @@ export const walMutants: readonly Mutant[] = [
         replace: "tornBytes += last.end - from;\n      }",
       },
     ],
-    why: "what the page cache held at the start is handed out, and a crash takes it back",
+    why: "unsynced records in the page cache are recovered, and a crash loses them",
   },
   {
     name: "attempt-on-a-full-disk-read-back",
@@ -214,14 +217,14 @@ export const walMutants: readonly Mutant[] = [
         replace: "if (header.batch > this.#lastBatch && lsn <= this.#lastLsn && lsn > header.durable && lsn < 0)",
       },
     ],
-    why: "leftovers of an attempt that found no space stand in the way of the batch that followed",
+    why: "the remains of a write that found no space hide the next batch",
   },
   {
     name: "batch-numbers-begin-again",
     engine: "wal",
     invariant: "wal/stale-batch-ignored",
     edits: [{ file: wal, find: "this.#batch = log.lastBatch;", replace: "this.#batch = 0 * log.lastBatch;" }],
-    why: "what is written after a start passes for leftovers of an older attempt",
+    why: "what is written after a start is mistaken for leftovers of an older attempt",
   },
   {
     name: "segment-given-away-untrimmed",
@@ -247,7 +250,7 @@ export const walMutants: readonly Mutant[] = [
         replace: "const carried = active.hasStickyCopy ? [] : this.#sticky.carried().slice(0, 0);",
       },
     ],
-    why: "votes go with the segment that they stand in",
+    why: "votes are deleted with their segment",
   },
   {
     name: "oldest-sticky-record-carried",
@@ -273,7 +276,7 @@ export const walMutants: readonly Mutant[] = [
         replace: "oldest === undefined || active === undefined || oldest === active.segment",
       },
     ],
-    why: "the old segment goes while the copy of its votes is still being written",
+    why: "the old segment is deleted while the copy of its votes is still being written",
   },
   {
     name: "watermark-ahead-of-the-disk",
@@ -286,7 +289,7 @@ export const walMutants: readonly Mutant[] = [
         replace: "durable: this.#nextLsn - 1 + (to - from),\n        batch: ++this.#batch,",
       },
     ],
-    why: "a header vouches for its own batch, so that a torn one passes for damage",
+    why: "a header marks its own batch as durable, so that a torn one is mistaken for damage",
   },
   {
     name: "batch-over-the-end-of-the-last",
@@ -308,7 +311,7 @@ export const walMutants: readonly Mutant[] = [
     edits: [
       { file: wal, find: "this.#noteDue = true;\n      this.#start();", replace: "this.#noteDue = this.#batch < 0;" },
     ],
-    why: "a log at rest never says that its last batch is durable, so that its damage passes for a torn tail",
+    why: "an idle log never records that its last batch is durable, so that its damage is mistaken for a torn tail",
   },
   {
     name: "note-not-synced",
@@ -321,7 +324,7 @@ export const walMutants: readonly Mutant[] = [
         replace: ".then(() => void file.path)\n          .catch",
       },
     ],
-    why: "what the note says is lost in the crash that it is for",
+    why: "the durability note is lost in the crash for which it was written",
   },
   {
     name: "log-numbers-skip-what-was-cut",
@@ -360,13 +363,14 @@ export const walMutants: readonly Mutant[] = [
         replace: "await file.close();\n    } catch (error) {",
       },
     ],
-    why: "a file is shorter after a crash than its head says, which passes for damage",
+    why: "a file is shorter after a crash than its header says, which is mistaken for damage",
   },
   {
     name: "newer-record-above-does-not-replace",
     engine: "wal",
     invariant: "wal/stale-batch-ignored",
-    // What is taken for the continuation is dropped again as soon as a later batch uses its numbers: that rule goes too.
+    // What is mistaken for the continuation is dropped again as soon as a later batch uses its numbers: that rule goes
+    // too.
     edits: [
       {
         file: found,
@@ -384,7 +388,7 @@ export const walMutants: readonly Mutant[] = [
         replace: "if (lsn <= this.#lastLsn) return false;",
       },
     ],
-    why: "batch numbers say nothing: leftovers of older batches are the log, and what was written instead of them is not",
+    why: "batch numbers are ignored, so stale batches are recovered in place of newer ones",
   },
   {
     name: "older-slot-passes-for-the-newest",

@@ -47,7 +47,7 @@ describe("PMS §2.2 choosing a value", () => {
     expect(new Acceptor<string>().accept(at(1), "v")).toMatchObject({ type: "accepted", value: "v" });
   });
 
-  test("P1a: it accepts n unless it has answered a prepare above n", () => {
+  test("P1a: it accepts n unless it has responded to a prepare above n", () => {
     const acceptor = new Acceptor<string>();
     acceptor.prepare(at(5));
     expect(acceptor.accept(at(4), "old").type).toBe("rejected");
@@ -204,7 +204,7 @@ describe("PTP §2.1, PMS §2.5 ballots", () => {
     }
   });
 
-  test("an acceptor keeps its promises and accepted values over a crash, and answers only when they are on disk", () => {
+  test("an acceptor keeps its promises and accepted values over a crash, and responds only when they are on disk", () => {
     const { cluster, sent } = startCluster(3);
     electFirst(cluster);
     cluster.machine(nodeId(2)).diskHeld = true;

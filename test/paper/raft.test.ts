@@ -61,7 +61,7 @@ const terms = (made: Cluster, id: number): readonly number[] => {
 };
 
 describe("§5.1 Raft basics: terms are a logical clock", () => {
-  test("a server that hears a newer term adopts it and becomes a follower", () => {
+  test("a server that sees a newer term adopts it and becomes a follower", () => {
     const core = lone({ term: 3 });
     core.ask(2, appendOf({ term: 7, leaderLog: [], previous: 0 }));
     expect(core.core.term).toBe(7);
@@ -82,7 +82,7 @@ describe("§5.1 Raft basics: terms are a logical clock", () => {
     expect(only(sent, "append-response").every((m) => m.type === "append-response" && m.match === 0)).toBe(true);
   });
 
-  test("a leader that hears a newer term steps down at once", () => {
+  test("a leader that sees a newer term steps down immediately", () => {
     const made = led(3);
     split(made, [1], [2, 3]);
     made.runUntil(() => made.core(n(2)).role === "leader", 4 * electionMs);
@@ -112,7 +112,7 @@ describe("§5.1 Raft basics: terms are a logical clock", () => {
 });
 
 describe("§5.2 leader election", () => {
-  test("a server begins as a follower and stays one while it hears a leader", () => {
+  test("a server begins as a follower and stays one while it hears from a leader", () => {
     const made = led(3);
     made.run(20 * electionMs);
     expect(made.core(n(1)).term).toBe(1);
@@ -651,14 +651,14 @@ describe("thesis 3.10 leadership transfer", () => {
 });
 
 describe("thesis 6.2 check-quorum", () => {
-  test("a leader that hears no majority for an election timeout steps down", () => {
+  test("a leader that hears from no majority for an election timeout steps down", () => {
     const made = led(5);
     split(made, [1, 2], [3, 4, 5]);
     made.run(electionMs + 2 * heartbeatMs);
     expect(made.core(n(1)).role).not.toBe("leader");
   });
 
-  test("a leader that hears a bare majority stays", () => {
+  test("a leader that hears from a bare majority stays", () => {
     const made = led(5);
     split(made, [1, 2, 3], [4, 5]);
     made.run(10 * electionMs);
@@ -673,7 +673,7 @@ describe("thesis 6.4 reads without a log entry", () => {
     return { made, seen };
   }
 
-  test("a read is granted at the commit index of its arrival, after a majority has answered", () => {
+  test("a read is granted at the commit index of its arrival, after a majority has responded", () => {
     const { made, seen } = reading(5);
     made.propose(n(1), "a");
     made.run(20);
@@ -693,7 +693,7 @@ describe("thesis 6.4 reads without a log entry", () => {
     expect(seen).toEqual([undefined]);
   });
 
-  test("answers to rounds that began before the read confirm nothing", () => {
+  test("responses to rounds that began before the read confirm nothing", () => {
     const { made, seen } = reading(3);
     for (const id of [2, 3]) made.hold(n(id), n(1));
     made.run(3 * heartbeatMs);
@@ -719,7 +719,7 @@ describe("thesis 6.4.1 leases", () => {
     expect(made.core(n(1)).leaseHolds(made.nowMs)).toBe(false);
   });
 
-  test("hold while a majority answers, and end leaseMs after the last confirmed round was sent", () => {
+  test("hold while a majority responds, and end leaseMs after the last confirmed round was sent", () => {
     const made = led(3, { tunables: { leaseMs: 300 } });
     made.run(4 * heartbeatMs);
     expect(made.core(n(1)).leaseHolds(made.nowMs)).toBe(true);
@@ -792,7 +792,7 @@ describe("thesis 10.2.1 writing to the leader's disk in parallel", () => {
 });
 
 describe("frames from outside", () => {
-  test("any bytes are ignored or answered, never fatal, and change neither term, vote nor log", () => {
+  test("any bytes are ignored or handled, never fatal, and change neither term, vote nor log", () => {
     const valid: RaftMessage[] = [
       appendOf({ term: 2, leaderLog: [1, 2], previous: 0 }),
       voteRequest({ term: 2, lastIndex: 2, lastTerm: 2 }),

@@ -25,7 +25,7 @@ afterEach(() => rmSync(folder, { recursive: true, force: true }));
 describe("Ledger", () => {
   const open = (budgetSeconds = 60): ResultLog => new ResultLog(join(folder, "ledger.jsonl"), budgetSeconds);
 
-  it("find() gives back what an earlier run of the same code noted", () => {
+  it("find() returns what an earlier run of the same code noted", () => {
     open().note({ of: "m1", verdict: killed }, "code");
     expect(open().find("m1", "code")).toMatchObject({ verdict: killed });
     expect(open().find("m2", "code")).toBeUndefined();

@@ -66,7 +66,7 @@ describe("the mutants", () => {
   const page = repository.get(mutantsPagePath);
   if (page !== undefined) {
     // A whole run writes it, for the first time too.
-    it("stand on the page, each with a run that finds it", () => expect(unlisted(page, mutants)).toEqual([]));
+    it("are listed on the page, each with a run that finds it", () => expect(unlisted(page, mutants)).toEqual([]));
   }
 });
 
@@ -117,7 +117,7 @@ describe("unlisted()", () => {
   const row = (name: string, why: string, foundBy: string): string =>
     `| \`${name}\` | raft/one-leader | ${why} | ${foundBy} | 1 | 0.1 | a |`;
 
-  it("finds a mutant that is missing, told otherwise, or found by nothing, and a row of none", () => {
+  it("finds a mutant that is missing, reported otherwise, or found by nothing, and a row of none", () => {
     const page = [row("a", "w", "`x`"), row("b", "v", "`x`"), row("c", "w", "nothing"), row("e", "w", "`x`")].join(
       "\n",
     );

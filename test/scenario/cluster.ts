@@ -421,7 +421,7 @@ export class Cluster {
     else if (start.index <= receiver.applied) {
       this.#options.observe?.({ type: "snapshot", id: from, peer: to, start, phase: "useless" });
     } else {
-      // A host replaces the state in one durable write and then tells the core. After a crash in between it starts from
+      // A host replaces the state in one durable write and then notifies the core. After a crash in between it starts from
       // there.
       this.safety.installing(to, start);
       receiver.checkpoint = start;

@@ -19,7 +19,7 @@
  * safety/fresh-reads. A granted read, or a lease that holds, covers all that was committed anywhere when
  *     it was requested.
  * safety/honest-outcomes. A rejected proposal is never committed; an accepted one is committed at its
- *     index and term, or never. Tickets rise by one. Each read is answered at most once.
+ *     index and term, or never. Tickets rise by one. Each read is served at most once.
  * safety/own-term-only. Own term only (if the adapter says so). A leader counts copies only of entries of its own term.
  *     Earlier entries are committed together with them (figure 8 of the paper).
  *
@@ -392,7 +392,7 @@ export class RaftSafetyChecker implements SafetyChecker {
     assert(index >= lowest, "safety/fresh-reads: a stale read was granted", { id, context, index, lowest });
   }
 
-  /** Reads that the running process has not yet answered. */
+  /** Reads that the running process has not yet responded. */
   openReads(id: NodeId): readonly number[] {
     return [...this.#node(id).reads.keys()];
   }

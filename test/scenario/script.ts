@@ -18,14 +18,14 @@
  *   pause n1                          stops the process as SIGSTOP does; `resume n1`: messages first, then a late tick
  *   until n2 leader                   time passes until n2 has this role, at most 10 s
  *   disk n1 held|free                 held: writes stay open; `sync n1 [k]` completes the first k (all)
- *   stall n1 on|off                   the host tells n1 that its disk hangs, or that it works again
+ *   stall n1 on|off                   the host notifies n1 that its disk hangs, or that it works again
  *   crash n1 [k]                      kills n1; k records of open writes still reach the disk; `start n1`: starts it
  *   wipe n1                           the stopped n1 starts with an empty disk: a new data directory under the old id
  *   damage n1 5                       entry 5 of the stopped n1 becomes unreadable; `damage n1 vote`: its newest vote
  *   checkpoint n1 [keeping k]         n1 writes a checkpoint and trims its log, except for k entries
  *   recycle n1                        removes records from n1's disk that recovery does not need
  *   snapshots held|free               held: snapshots wait for `install n1 > n2` or `fail n1 > n2`
- *   lost n1 n2                        the host tells n1 that the connection to n2 broke
+ *   lost n1 n2                        the host notifies n1 that the connection to n2 broke
  *   trace all|quiet                   all: the trace also has messages and disk writes
  *   status [n1 …]  ·  logs [n1 …]  ·  peers n1    print states, logs, and what a leader knows of the others
  *

@@ -2,7 +2,7 @@
  * etcd's data model on a replicated group, on each consensus engine. Nodes crash and pause, links break and the
  * leadership moves, and still:
  *
- * - A lease does not end before its time to live, counted from when the last answered renewal was sent (lessor/never-early of
+ * - A lease does not end before its time to live, counted from when the last acknowledged renewal was sent (lessor/never-early of
  *   `lessor.ts`).
  * - A lease that is revoked, or no longer renewed, ends, and its key is deleted.
  * - A counter that clients increase by compare-and-swap contains every acknowledged step, and no step that was never
@@ -44,7 +44,7 @@ const COUNTERS = 2;
 const counterKey = utf8("counter");
 const keyOf = (id: bigint): Uint8Array => utf8(`lease/${id}`);
 
-/** Calls any node until one answers; undefined if the call failed or its outcome is unknown. */
+/** Calls any node until one responds; undefined if the call failed or its outcome is unknown. */
 async function once<T>(
   client: Client,
   what: string,

@@ -85,7 +85,7 @@ async function fillAndEmpty(client: Client): Promise<void> {
   }
 }
 
-/** The same with transactions. Here garbage collection makes room, when it removes the old versions of a few rows. */
+/** The same with transactions. Here garbage collection frees space, when it removes the old versions of a few rows. */
 async function overwriteRows(client: Client): Promise<void> {
   const value = "x".repeat(8_000);
   let fullSinceMs: number | undefined;
@@ -150,7 +150,7 @@ function deleteRows(client: Client, rows: number): Promise<void> {
   );
 }
 
-/** History is ten minutes. `empty` returns how many rows it has deleted; then half as many new ones must find room. */
+/** History is ten minutes. `empty` returns how many rows it has deleted; then half as many new ones must find space. */
 async function runWithRows(seed: number, waitMs: number, empty: (client: Client) => Promise<number>): Promise<void> {
   const durationMs = 480_000 + waitMs; // on a slow network, filling the disks takes four minutes
   const { scenario } = kvRun({ seed, nodes: 3, durationMs, staleReads: false, faults: [], limits });
@@ -180,7 +180,7 @@ test.each([1, 2])("disks filled by rows have room again when these are deleted, 
   runWithRows(seed, 0, fillAndDeleteRows),
 );
 
-test("deleted rows make room for a large transaction on a disk that is not full for small ones", () =>
+test("deleted rows free space for a large transaction on a disk that is not full for small ones", () =>
   runWithRows(4, 0, async (client) => {
     const rows = 120;
     const large: Work = (db) =>
@@ -196,14 +196,14 @@ test("deleted rows make room for a large transaction on a disk that is not full 
     return 0;
   }));
 
-test("deleted rows make room when a held snapshot has ended, although its row cannot be deleted", () =>
+test("deleted rows free space when a held snapshot has ended, although its row cannot be deleted", () =>
   runWithRows(1, HOLD_TTL_MS, async (client) => {
     const id = newSessionId({ bytes: (size) => new Uint8Array(size) });
     await untilDone(client, async (db, { service }) => holdRows(db).create(id, { at: await newSnapshot(service) }));
     return await fillAndDeleteRows(client);
   }));
 
-test("deleted rows make room although the holds are in a new tablet, which waits for that room", () =>
+test("deleted rows free space although the holds are in a new tablet, which waits for that space", () =>
   runWithRows(1, HOLD_TTL_MS + 30_000, async (client) => {
     const rows = 130;
     for (let i = 0; i < rows; i++) await untilDone(client, (db) => db.put(["a", i], row));

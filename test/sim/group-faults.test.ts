@@ -83,7 +83,7 @@ describe.each(consensusEngines)("%s", (consensus) => {
     const settings = { timings: { leaseMs: 400 } };
     const slow = { delayMinMs: 20, delayMeanMs: 5, bytesPerMs: 125_000, lossChance: 0, retransmitMs: 200 };
 
-    test("they answer from the leader's memory, without a round over slow links", async () => {
+    test("they respond from the leader's memory, without a round over slow links", async () => {
       let quick = 0;
       const operator = async (c: SimClient<GroupNode>): Promise<void> => {
         while (!c.stopping) {

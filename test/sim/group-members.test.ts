@@ -1,5 +1,5 @@
 /**
- * Changes of the members of whole clusters during faults: growing and shrinking, replacing one member or all at once,
+ * Changes of the members of whole clusters during faults: growing and shrinking, replacing one member or all at the same time,
  * moving the leadership under load, and a wiped disk that returns under its old id. (Bug classes 8 and 9 of
  * test/scenario/README.md.) What every run checks: see `group-faults.test.ts`.
  */
@@ -297,7 +297,7 @@ describe.each(consensusEngines)("%s", (consensus) => {
       expect(run.acknowledgedBetween(atMs, 14_000)).toBeGreaterThan(20);
     });
 
-    test("hears of it before it misses its leader, so it stands for no election, and its clients need not wait", async () => {
+    test("learns of it before it misses its leader, so it stands for no election, and its clients need not wait", async () => {
       const { run, rests } = await removal(22, "none", false);
       const [rest] = rests;
       expect(rest).toBeDefined();

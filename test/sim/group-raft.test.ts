@@ -112,7 +112,7 @@ describe("raft/blank-voter: an initial member that has no data and has never vot
     const core = recover([]);
     expect(votes(core, request(2, 8, true))).toBe(false);
     expect(votes(core, request(2, 8, false))).toBe(false);
-    // Terms that it hears of, and restarts, do not change this.
+    // Terms that it learns of, and restarts, do not change this.
     expect(votes(recover([vote(2, { blank: true })]), request(3, 8, false))).toBe(false);
   });
 

@@ -1,5 +1,5 @@
 /**
- * The group scenario with all faults at once: a fixed set of seeds in each variant, the runs that failed in the past,
+ * The group scenario with all faults at the same time: a fixed set of seeds in each variant, the runs that failed in the past,
  * and any other seed on both engines.
  */
 
@@ -47,7 +47,7 @@ const fixed: readonly Omit<Run, "consensus">[] = [
  * changed since, so today each is one more seed: `ALTHING_LONG=1` runs them.
  */
 const found: readonly Run[] = [
-  // A missing answer was counted as a follower without entries.
+  // A missing response was counted as a follower without entries.
   { variant: "sessions", nodes: 3, seed: 50, durationMs: 20_000, consensus: "raft" },
   // Wiped initial members voted against what they had acknowledged.
   { variant: "storm", nodes: 5, seed: 135, durationMs: 20_000, consensus: "raft" },
@@ -66,7 +66,7 @@ const found: readonly Run[] = [
   { variant: "leases", nodes: 3, seed: 1_642, durationMs: 20_000, consensus: "raft" },
   // A late acceptance from a leader that had lost the slot was reported as a violation.
   { variant: "snapshots", nodes: 5, seed: 1_186, durationMs: 20_000, consensus: "paxos" },
-  // A wiped initial member that had promised a ballot to itself answered as if it had never had any data.
+  // A wiped initial member that had promised a ballot to itself responded as if it had never had any data.
   { variant: "storm", nodes: 3, seed: 2_219, durationMs: 15_000, consensus: "paxos" },
   // A wiped disk with a snapshot was elected by a node that had forgotten which directory the id is bound to.
   { variant: "snapshots", nodes: 3, seed: 2_501, durationMs: 15_000, consensus: "paxos" },

@@ -67,7 +67,7 @@ test("tablet-control/drain-locks: a long transaction commits, and then the leade
   });
 });
 
-test("tablet-control/drain-locks: short transactions that overlap do not keep it for ever", async () => {
+test("tablet-control/drain-locks: short transactions that overlap do not keep it forever", async () => {
   await play(async ({ lock, commit, sleep, hasMoved }) => {
     let held = await lock();
     for (let second = 0; second < 80; second++) {

@@ -4,7 +4,7 @@ import { utf8 } from "../../src/base/bytes.ts";
 import { runSimulation } from "../../src/sim/simulate.ts";
 import { keyspaceScenario } from "./lib/keyspace-scenario.ts";
 
-test("locks that are granted at once count as load", async () => {
+test("locks that are granted immediately count as load", async () => {
   const keys = Array.from({ length: 100 }, (_, i) => utf8(`row/${i}`));
   let tablets = 0;
   const scenario = keyspaceScenario(1, {

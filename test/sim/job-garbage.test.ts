@@ -28,7 +28,7 @@ async function runUntil(
   await world.submit("dead", 1, null, { dies: true });
   await world.submit("a", 1);
   const worker = world.start("1");
-  if (kind === "report") world.start("3"); // the master consumes the reports of its own node at once
+  if (kind === "report") world.start("3"); // the master consumes the reports of its own node immediately
   world.onOrder = ({ type }) => (kind === "progress" && type === "map" ? 1_000 : undefined);
   const restart = (): void => {
     worker.close();

@@ -211,7 +211,7 @@ it("the progress of a job has all bytes of the maps that are done", async () => 
   expect(summary).toMatchObject({ map: { done: 3 }, bytes: summary?.inputBytes });
 });
 
-it("a reduce with most of the data is told of", async () => {
+it("a reduce with most of the data is informed of", async () => {
   const world = new JobNodes(3);
   world.start("1", 3);
   world.onOrder = (order) => (order.type === "reduce" ? 1e8 / (1 + 99 * order.partition) : undefined);
@@ -290,7 +290,7 @@ it("job/retry-elsewhere a small job is done although two of three nodes have a f
   }
 });
 
-it("a task whose report fits into no row ends the job at once", async () => {
+it("a task whose report fits into no row ends the job immediately", async () => {
   const world = new JobNodes(1);
   world.start("1");
   world.onOrder = ({ type }) => (type === "map" ? "floods" : undefined);

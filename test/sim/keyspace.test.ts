@@ -317,7 +317,7 @@ describe.each(upperLayerEngines)("a node that comes back late, on %s", (consensu
           await toFirst(client, 3, (admin, tablet) => admin.merge(tablet));
           await splitHere(client, 3, encodeKey("split", "account/06", 1_000));
           await client.sleep(300);
-          // After the crash each node knows at once of the new half, if it was declared complete.
+          // After the crash each node knows immediately of the new half, if it was declared complete.
           for (const node of [1, 2, 3]) await client.call(node, ({ node: { group } }) => group.checkpoint());
           assert(client.nowMs < beganMs + crashMs, "the tablet was split before the crash", {
             at: client.nowMs - beganMs,
@@ -623,7 +623,7 @@ function holderOf({ descriptors }: Keyspace, key: Uint8Array): GroupId {
   return holder.tablet;
 }
 
-/** Splits before each of `keys`, which are sorted: first a few splits one after the other, then all parts at once. */
+/** Splits before each of `keys`, which are sorted: first a few splits one after the other, then all parts at the same time. */
 async function splitAt(client: SimClient<KeyspaceNode>, keys: readonly Uint8Array[]): Promise<void> {
   const split = (at: Uint8Array): Promise<unknown> =>
     operate(client, (keyspace) => keyspace.admin.split(holderOf(keyspace, at), at));

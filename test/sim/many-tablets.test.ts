@@ -30,7 +30,7 @@ async function at<T>(client: Client, node: number, work: (keyspace: Keyspace) =>
   return call.value;
 }
 
-/** Halves the tablet, and then both halves at once, at different nodes. None of them may fail for another one. */
+/** Halves the tablet, and then both halves at the same time, at different nodes. None of them may fail for another one. */
 async function split(client: Client, from: number, to: number): Promise<void> {
   if (to - from < 2) return;
   const middle = (from + to) / 2;
@@ -38,7 +38,7 @@ async function split(client: Client, from: number, to: number): Promise<void> {
   await at(client, 1 + (middle % 3), async ({ admin, descriptors }) => {
     await admin.split(descriptors.find(({ range }) => containsKey(range, key))?.tablet ?? FIRST_TABLET, key);
   });
-  await client.sleep(200); // until every node has heard of it
+  await client.sleep(200); // until every node has learned of it
   await Promise.all([split(client, from, middle), split(client, middle, to)]);
 }
 
@@ -120,7 +120,7 @@ describe.each(upperLayerEngines)("more tablets than may be awake, on %s", (conse
     expect(counts.map((count) => count > 0)).toEqual([true, false]);
   });
 
-  test("a replica that has let its turn pass is given up when its node hears that the tablet has moved", async () => {
+  test("a replica that has let its turn pass is given up when its node learns that the tablet has moved", async () => {
     const held = async ({ replicas }: Keyspace): Promise<number> => [...replicas].length;
     const counts: number[] = [];
     const operations = async (client: Client): Promise<void> => {

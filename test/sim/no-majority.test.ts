@@ -1,7 +1,7 @@
 /**
  * What clients receive from a node that cannot reach a majority, on each consensus engine.
  *
- * - When the majority is gone for longer than an election, every call ends at once and names the missing nodes
+ * - When the majority is gone for longer than an election, every call ends immediately and names the missing nodes
  *   (majority/grace-period). Reads of the node's own state continue.
  * - A write that was under way ends then too. It may still happen, and its error says so.
  * - When it is gone for a moment, no call fails.

@@ -100,7 +100,7 @@ async function simulate(
   return effects;
 }
 
-/** Asks until there is an answer other than undefined. */
+/** Asks until there is a response other than undefined. */
 async function ask<T>(client: Client, node: number, work: (program: Program) => Promise<T | undefined>): Promise<T> {
   for (const endMs = client.nowMs + 60_000; ; await client.sleep(100)) {
     const call = await client.call(node, work, { timeoutMs: 10_000 });

@@ -219,7 +219,7 @@ describe("corrupt rows", () => {
     expect(world.events.filter(({ type }) => type === "log-failed")).toEqual([]);
   });
 
-  it("tm/no-guess: a corrupt decision is not taken for a missing one", async () => {
+  it("tm/no-guess: a corrupt decision is not mistaken for a missing one", async () => {
     const world = new TmWorld();
     const [first, second] = [await world.start(), await world.start()];
     world.inject({ at: "after log decision", type: "death" });

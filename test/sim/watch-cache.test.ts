@@ -1,5 +1,5 @@
 /**
- * The watch cache of Kubernetes' API server, under faults. It answers consistent lists from memory: it asks the cluster
+ * The watch cache of Kubernetes' API server, under faults. It serves consistent lists from memory: it asks the cluster
  * for the newest revision, requests progress on its watch every 100 ms until the watch has that revision, and lists its
  * own copy. So the copy must then equal the store at that revision (watch/in-order-once, watch/safe-progress of `watch-hub.ts`). The cache follows the
  * rules of etcd's Go client: after a lost connection it continues behind the revision of the last response.

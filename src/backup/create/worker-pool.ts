@@ -8,7 +8,7 @@ import { isTransient, type RunningJob } from "../jobs/job-run.ts";
 import type { JobError } from "../jobs/job-views.ts";
 import type { WorkRequest, WorkResult } from "./backup-worker.ts";
 
-/** Enough for a file over a link of 2 Mbit/s. A node that has crashed fails its calls at once. */
+/** Enough for a file over a link of 2 Mbit/s. A node that has crashed fails its calls immediately. */
 const CALL_MS = 180_000;
 const CONCURRENT_MAX = 64;
 

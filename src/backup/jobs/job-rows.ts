@@ -85,7 +85,7 @@ export function rowOf<T>(schema: Schema<T>, value: unknown): T | undefined {
 
 const SET_BACK_MS = 60_000;
 
-/** After the clocks were set back, `nextAtMs` may be years away, so the schedule is due at once. */
+/** After the clocks were set back, `nextAtMs` may be years away, so the schedule is due immediately. */
 export const dueAtMs = ({ startedAtMs, nextAtMs }: ScheduleRow, nowMs: number): number =>
   startedAtMs === null || startedAtMs > nowMs + SET_BACK_MS ? 0 : nextAtMs;
 

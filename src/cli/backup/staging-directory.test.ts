@@ -23,7 +23,7 @@ describe("StagingFolder", () => {
     await rm(directory, { recursive: true, force: true });
   });
 
-  test("takes the place of its destination, which may be empty, and leaves nothing beside it", async () => {
+  test("takes the place of its destination, which may be empty, and leaves nothing next to it", async () => {
     await mkdir(at("new"));
     const site = await StagingDirectory.open(at("new"));
     expect(site.clearedLeftovers).toBe(false);

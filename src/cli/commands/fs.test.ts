@@ -186,7 +186,7 @@ test("a folder comes back from a snapshot, deleted files from the trash, and quo
   expect(await ok("quota", "box")).toMatch(/QUOTA OF\n +2 +box\/a\/\n$/);
 });
 
-test("object-lock enables the lock only when told to, and a locked file cannot be appended to", async () => {
+test("object-lock enables the lock only when configured to, and a locked file cannot be appended to", async () => {
   await ok("mkdir", "vault");
   expect(await run("object-lock", "vault", "--compliance", "1")).toMatchObject({ code: 2 });
   expect(await ok("object-lock", "vault")).toBe("vault: object lock is disabled\n");

@@ -6,7 +6,7 @@ test("LeaderViews: the leader is the node that says so of itself, not the one th
   expect(views.report(2, { id: 1, term: 3 })).toBe(false);
   expect(views.current).toEqual({ id: 0, term: 3 });
   expect(views.report(1, { id: 1, term: 3 })).toBe(true);
-  expect(views.report(3, { id: 0, term: 3 })).toBe(false); // it has not heard of the new leader yet
+  expect(views.report(3, { id: 0, term: 3 })).toBe(false); // it has not learned of the new leader yet
   expect(views.current).toEqual({ id: 1, term: 3 });
 });
 
@@ -32,7 +32,7 @@ test("LeaderViews: after a leader's process ends there is none; of two leaders t
   expect(views.current).toEqual({ id: 3, term: 4 });
 });
 
-test("LeaderViews: a deposed leader that has not heard of it does not lead again when its successor ends", () => {
+test("LeaderViews: a deposed leader that has not learned of it does not lead again when its successor ends", () => {
   const views = new LeaderViews();
   views.report(2, { id: 2, term: 3 });
   views.report(1, { id: 1, term: 4 });

@@ -166,7 +166,7 @@ describe("one endpoint", () => {
     expect((await failureOf(connect(noStatus).stream(write).then(collect))).progress).toBe("lost");
   });
 
-  test("a refused stream is not-sent", async () => {
+  test("a rejected stream is not-sent", async () => {
     const endpoint = await serve((stream) => stream.close(http2.constants.NGHTTP2_REFUSED_STREAM));
     expect((await failureOf(connect(endpoint).unary(write, "x"))).progress).toBe("not-sent");
   });

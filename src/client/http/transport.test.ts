@@ -19,7 +19,7 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.close().closeAllConnections();
 });
 
-test("http/unreachable-means-unsent: a refused connection and a failed TLS handshake are UNREACHABLE", async () => {
+test("http/unreachable-means-unsent: a rejected connection and a failed TLS handshake are UNREACHABLE", async () => {
   let requests = 0;
   const plain = await serve(() => requests++);
   for (const url of ["http://127.0.0.1:1", plain.replace("http:", "https:")]) {

@@ -3,7 +3,7 @@
  * Source  MySQL's manual, section 15.3.8 (XA transactions); MariaDB's MDEV-742 (prepared XA survives a disconnect).
  *
  * A prepared branch belongs to its connection for as long as that is open: on any other, XA COMMIT fails with
- * XAER_NOTA, exactly as for a branch that has ended. The witness tells the two apart, and names the connection.
+ * XAER_NOTA, exactly as for a branch that has ended. The witness distinguishes the two, and names the connection.
  */
 import { createHash, randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";

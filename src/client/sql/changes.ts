@@ -105,7 +105,7 @@ class FeedConnection {
   readonly #context: FeedContext;
   readonly #options: ChangeFeedOptions;
   #session: Promise<number> | undefined;
-  /** Before the first page an error is final, so that a wrong address or a second consumer is reported at once. */
+  /** Before the first page an error is final, so that a wrong address or a second consumer is reported immediately. */
   #hasRead = false;
 
   constructor(context: FeedContext, options: ChangeFeedOptions) {

@@ -103,12 +103,12 @@ describe("election/pre-vote-check-quorum: isQuorumConnected()", () => {
   const connected = (times: Readonly<Record<number, number>>, nowMs: number, all = [n1, n2, n3]): boolean =>
     isQuorumConnected(timing, { self: n1, nowMs, lastContactMs: heard(times), isQuorum: majorityOf(all) });
 
-  test("counts itself, and peers heard within an election timeout", () => {
+  test("counts itself, and peers heard from within an election timeout", () => {
     expect(connected({ 2: 901 }, 1000)).toBe(true);
     expect(connected({ 2: 900, 3: 900 }, 1000)).toBe(false); // exactly one election timeout ago is too long
   });
 
-  test("a peer that was never heard does not count, even at time 0", () => {
+  test("a peer that was never heard from does not count, even at time 0", () => {
     expect(connected({}, 0)).toBe(false);
   });
 
@@ -157,14 +157,14 @@ describe("election/sticky-vote: LeaderWatch", () => {
     expect(new LeaderMonitor(timing, 0).forbidsVote(1e9, { isLeader: true, knowsLeader: true })).toBe(true);
   });
 
-  test("a leader that was heard blocks votes for exactly one election timeout", () => {
+  test("a leader that was heard from blocks votes for exactly one election timeout", () => {
     const monitor = new LeaderMonitor(timing, 0);
     monitor.recordContact(1000);
     expect(monitor.forbidsVote(1099, follows)).toBe(true);
     expect(monitor.forbidsVote(1100, follows)).toBe(false);
   });
 
-  test("without leases, votes are free after a lost connection, and if no leader was ever heard", () => {
+  test("without leases, votes are free after a lost connection, and if no leader was ever heard from", () => {
     const monitor = new LeaderMonitor(timing, 0);
     expect(monitor.forbidsVote(0, leaderless)).toBe(false);
     monitor.recordContact(1000);
@@ -200,7 +200,7 @@ describe("election/pause-is-not-silence: a node that was paused", () => {
     expect(wasPaused(timing, { nowMs: 1000, dueMs: Number.POSITIVE_INFINITY })).toBe(false);
   });
 
-  test("contactAfterPauseMs() leaves peers two heartbeats to answer, not a full timeout", () => {
+  test("contactAfterPauseMs() leaves peers two heartbeats to respond, not a full timeout", () => {
     const contactMs = contactAfterPauseMs(timing, 1000);
     expect(isRecent(timing, { contactMs, nowMs: 1039 })).toBe(true);
     expect(isRecent(timing, { contactMs, nowMs: 1040 })).toBe(false);

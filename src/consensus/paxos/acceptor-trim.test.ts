@@ -134,14 +134,14 @@ describe("Offers", () => {
   const n = nodeId;
   const at = (start: { readonly index: LogIndex } | undefined): number | undefined => start?.index;
 
-  test("add() waits until every phase-1 quorum has a full voter that has answered, and returns the lower start", () => {
+  test("add() waits until every phase-1 quorum has a full voter that has responded, and returns the lower start", () => {
     const offers = new Offers();
     expect(offers.add(n(1), offer(9))).toBeUndefined();
     expect(offers.nextAfter(n(1))).toBe(2);
     expect(at(offers.add(n(2), offer(5)))).toBe(5);
   });
 
-  test("add() accepts the start of another acceptor at once", () => {
+  test("add() accepts the start of another acceptor immediately", () => {
     expect(at(new Offers().add(n(4), offer(9, { fromAcceptor: true })))).toBe(9);
   });
 

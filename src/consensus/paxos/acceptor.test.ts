@@ -89,7 +89,7 @@ class Bench {
     return this.core.step({ type: "durable", ticket: persist.ticket }, 0);
   }
 
-  /** Sends a heartbeat and returns the answer. */
+  /** Sends a heartbeat and returns the response. */
   beat(chosen = 0): Extract<PaxosMessage, { type: "heartbeat-response" }> | undefined {
     const effects = this.step(1, { type: "heartbeat", ballot, round: 1, chosen: at(chosen) });
     this.sync(effects);

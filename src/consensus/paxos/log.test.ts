@@ -64,7 +64,7 @@ describe("PaxosLog", () => {
     expect(later.entry(logIndex(3))).toEqual(log.entry(logIndex(3)));
   });
 
-  test("paxos-log/era-of-slot: a stop entry begins the next era, and the start of a log tells its era", () => {
+  test("paxos-log/era-of-slot: a stop entry begins the next era, and the start of a log shows its era", () => {
     const log = new PaxosLog(start);
     log.put(logIndex(1), at(1), stop, 1);
     log.choose();

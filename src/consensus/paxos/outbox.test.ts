@@ -32,7 +32,7 @@ describe("Outbox.sendDurable()", () => {
     expect(out.completed).toBe(2);
   });
 
-  test("sends at once if nothing is being written", () => {
+  test("sends immediately if nothing is being written", () => {
     const out = new Outbox();
     out.sendAfterDurable(to, accepted(1, 1));
     expect(sent(out)).toEqual([accepted(1, 1)]);

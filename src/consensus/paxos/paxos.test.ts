@@ -1,4 +1,4 @@
-/** One leader from outside: which answers count for choosing values and for reads. */
+/** One leader from outside: which responses count for choosing values and for reads. */
 import { crc32 } from "node:zlib";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
@@ -77,7 +77,7 @@ test("paxos/chosen-by-quorum: acceptances may arrive in any order; slots are cho
   expect(core.commit).toBe(3);
 });
 
-test("paxos/read-index: a read waits until the leader is ready, and for an answer to a round that began after the read", () => {
+test("paxos/read-index: a read waits until the leader is ready, and for a response to a round that began after the read", () => {
   const { step, tell, ballot, accepted } = leading();
   const reply = (
     round: number,

@@ -36,7 +36,7 @@ describe("paxos/read-index: PaxosReadQueue", () => {
     expect(reads.take(yes)).toEqual([{ context: 1, index: 9 }]);
   });
 
-  test("drain() returns all reads that were not answered", () => {
+  test("drain() returns all reads that were not served", () => {
     const reads = new PaxosReadQueue();
     reads.hold(1);
     reads.add(2, logIndex(1));

@@ -1,5 +1,5 @@
 /**
- * The acceptor of a node from outside: what it answers and what it writes, for every relation of promised, accepted and
+ * The acceptor of a node from outside: what it returns and what it writes, for every relation of promised, accepted and
  * requested ballot, for chosen and other slots, and with eras, damage and wiped disks. One core: messages in, effects
  * out.
  */
@@ -74,7 +74,7 @@ class Bench {
     return effects;
   }
 
-  /** Returns what is sent at once, what is written, and what is sent when that is durable. */
+  /** Returns what is sent immediately, what is written, and what is sent when that is durable. */
   tell(
     from: number,
     message: PaxosMessage,
@@ -146,7 +146,7 @@ describe("paxos/durable-promise: every relation of ballots", () => {
   });
 });
 
-test("slots accepted out of order are acknowledged at once, and are there after a restart, with the missing ones between them", () => {
+test("slots accepted out of order are acknowledged immediately, and are there after a restart, with the missing ones between them", () => {
   const bench = new Bench([promised(at(1))]);
   const first = bench.tell(2, accept(at(1), 5, [value(at(1)), value(at(1))]));
   expect(first.later).toMatchObject([{ ranges: [[5, 6]] }]);
@@ -329,8 +329,8 @@ describe("paxos/serve-own-era, paxos/stale-ballot-ignored: eras and false ballot
   });
 });
 
-describe("paxos/blank-acceptor, paxos/fetch-chosen-slots: which candidates get an answer", () => {
-  test("a blank founder answers only blank candidates", () => {
+describe("paxos/blank-acceptor, paxos/fetch-chosen-slots: which candidates get a response", () => {
+  test("a blank founder serves only blank candidates", () => {
     const bench = new Bench([]);
     expect(bench.tell(2, prepare(at(1), 4)).later).toEqual([]);
     expect(types(bench.tell(2, prepare(at(1), 0, { isBlank: true })).later)).toEqual(["promise"]);
@@ -351,7 +351,7 @@ describe("paxos/blank-acceptor, paxos/fetch-chosen-slots: which candidates get a
     expect(bench.tell(3, prepare(at(2, 3), 9)).later).toMatchObject([{ type: "promise", chosen: 9, start: 9 }]);
   });
 
-  test("a stranger gets no promise, and its answers do not count", () => {
+  test("a stranger gets no promise, and its responses do not count", () => {
     const bench = new Bench([promised(at(1))]);
     const frame = encodePaxosMessage(prepare(at(5, 3)));
     const effects = bench.step({ type: "message", from: nodeId(3), frame, isForeign: true });
@@ -359,7 +359,7 @@ describe("paxos/blank-acceptor, paxos/fetch-chosen-slots: which candidates get a
     expect(effects.events).toMatchObject([{ type: "ignored" }]);
   });
 
-  test("while a leader is heard, no other node gets a promise, unless the leader asked for it", () => {
+  test("while a leader is in contact, no other node gets a promise, unless the leader asked for it", () => {
     const bench = new Bench([promised(at(1))]);
     bench.tell(2, { type: "heartbeat", ballot: at(1), round: 1, chosen: logIndex(0) });
     expect(types(bench.tell(3, prepare(at(2, 3))).later)).toEqual([]);
@@ -368,7 +368,7 @@ describe("paxos/blank-acceptor, paxos/fetch-chosen-slots: which candidates get a
 });
 
 describe("what a replica says of its own disk", () => {
-  test("the answer to a heartbeat names slots that are chosen and durable here, not all that are known to be chosen", () => {
+  test("the response to a heartbeat names slots that are chosen and durable here, not all that are known to be chosen", () => {
     const bench = new Bench([promised(at(1))]);
     const one = value(at(1));
     const frame = encodePaxosMessage(accept(at(1), 1, [one], 1));

@@ -67,7 +67,7 @@ describe("Proposer, §2.2", () => {
     expect(proposer.promised(nodeId(3), promise(ballot(5)))).toBeUndefined(); // the value is returned only once
   });
 
-  test("proposes the value with the highest ballot, not that of the latest answer or of most answers", () => {
+  test("proposes the value with the highest ballot, not that of the latest response or of most responses", () => {
     const three = (has: (id: NodeId) => boolean): boolean => THREE.every(has);
     const proposer = new Proposer(ballot(9), "mine", three);
     proposer.promised(nodeId(1), promise(ballot(9), ballot(2), "old"));

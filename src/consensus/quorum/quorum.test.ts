@@ -154,7 +154,7 @@ describe("voteResult()", () => {
     );
   });
 
-  test("once decided, a late answer changes nothing", () => {
+  test("once decided, a late response changes nothing", () => {
     fc.assert(
       fc.property(ids, votes, fc.integer({ min: 1, max: 9 }), fc.boolean(), (voters, cast, late, answer) => {
         const before = voteResult(voters, at(cast));

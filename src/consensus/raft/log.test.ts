@@ -80,7 +80,7 @@ function perform(log: RaftLog, twin: Twin, act: Act): void {
 }
 
 describe("RaftLog", () => {
-  test("gives the same answers as a plain array, through appends, cuts and trims", () => {
+  test("gives the same responses as a plain array, through appends, cuts and trims", () => {
     fc.assert(
       fc.property(fc.array(acts, { maxLength: 30, size: "max" }), (list) => {
         const log = new RaftLog(begin());

@@ -24,7 +24,7 @@ describe("Progress", () => {
     expect([progress.state, progress.match, progress.next]).toEqual(["replicate", 12, 13]);
   });
 
-  test("the window of messages closes when it is full, and opens when messages are accepted, also several at once", () => {
+  test("the window of messages closes when it is full, and opens when messages are accepted, also several immediately", () => {
     const progress = replicating();
     progress.sent(logIndex(10), 10, 1);
     expect(progress.open).toBe(true);
@@ -35,7 +35,7 @@ describe("Progress", () => {
     expect([progress.open, progress.pendingSinceMs, progress.next]).toEqual([true, undefined, 12]);
   });
 
-  test("underWay() starts the time for an answer again, because the message has not arrived yet", () => {
+  test("underWay() starts the time for a response again, because the message has not arrived yet", () => {
     const progress = replicating();
     progress.sent(logIndex(10), 10, 1);
     progress.markInFlight(500);
@@ -68,7 +68,7 @@ describe("Progress", () => {
     expect(progress.next).toBe(10);
   });
 
-  test("rejected() ignores the answer to an old probe", () => {
+  test("rejected() ignores the response to an old probe", () => {
     const progress = made();
     progress.sent(logIndex(12), 10, 0);
     expect(progress.rejected(logIndex(5), logIndex(2))).toBe(false);

@@ -31,7 +31,7 @@ const plain = (entries: Iterable<BoltEntry | undefined>): readonly unknown[] =>
   Array.from(entries, (one) => one && `${hexOf(one[0])}=${one[1].length}*${one[1][0] ?? 0}`);
 
 describe("boltFile() and BoltFile", () => {
-  it("give back what was written: empty buckets, leaves of several pages, and trees with several levels", () => {
+  it("returns what was written: empty buckets, leaves of several pages, and trees with several levels", () => {
     const sizes = fc.array(fc.oneof(fc.nat(200), fc.nat(20_000)), { maxLength: 60 });
     fc.assert(
       fc.property(sizes, sizes, (a, z) => {

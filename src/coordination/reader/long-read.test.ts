@@ -1,4 +1,4 @@
-/** Which way a large read takes, and what its caller hears when the reader thread is lost, late or mistaken. */
+/** Which way a large read takes, and what its caller learns when the reader thread is lost, late or mistaken. */
 import { expect, test } from "vitest";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -12,7 +12,7 @@ import { Fixture } from "../testing/fixture.ts";
 import type { MapEngine } from "../testing/map-engine.ts";
 import { storeWorks } from "./reader-works.ts";
 
-/** A thread that works at once, unless the test changes `request`. */
+/** A thread that works immediately, unless the test changes `request`. */
 class TestThread implements ReaderThread {
   readonly ready = Promise.resolve();
   readonly #service: ReaderService;
@@ -63,7 +63,7 @@ function range(f: Fixture, request: Partial<RangeRequest> = {}): Promise<RangeRe
   });
 }
 
-test("long-read/same-result: what takes longer than two slices is read in the thread, with the same answer", async () => {
+test("long-read/same-result: what takes longer than two slices is read in the thread, with the same response", async () => {
   const { f, thread } = await filled();
   const expected = await f.coordination.kv.range(RangeRequest.make(all));
   expect(expected.kvs).toHaveLength(ROWS);

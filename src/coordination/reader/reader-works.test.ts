@@ -45,7 +45,7 @@ class Rig {
     while (this.store.compactStep() && !this.store.mvcc.isCompactionHeld);
   }
 
-  /** The answer to `request`, made at once. */
+  /** The response to `request`, made in one step. */
   range(request: RangeRequest): Uint8Array {
     const result = this.store.range(request);
     if (result.type === "error") throw new Error(result.error);
@@ -57,7 +57,7 @@ class Rig {
   }
 }
 
-/** Two of them are more than one piece of an answer. */
+/** Two of them are more than one piece of a response. */
 const LONG = "x".repeat(40_000);
 const key = fc.constantFrom("a", "b", "c", "d", "e", "f", "g", "é").map(utf8);
 const rangeEnd = fc.constantFrom(new Uint8Array(0), new Uint8Array([0]), utf8("d"), utf8("g"));
@@ -115,7 +115,7 @@ async function inThread<T>(rig: Rig, planning: Planning<T>, during: readonly Cha
   return plan.decode(output.filter((piece) => piece.length > 0));
 }
 
-test("a range has the same bytes as one that is read at once when it was planned", async () => {
+test("a range has the same bytes as one that is read in one step when it was planned", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(change, { minLength: 5, maxLength: 25, size: "max" }),

@@ -1,4 +1,4 @@
-/** Large reads and changes in slices: whatever happens between the slices, the result is that of doing it at once. */
+/** Large reads and changes in slices: whatever happens between the slices, the result is that of doing it in one step. */
 import * as fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
@@ -140,7 +140,7 @@ test("a read in slices gives the state as of its first slice, whatever is writte
 });
 
 describe("a change in slices", () => {
-  test("has the result of one that is made at once, and until its end reads see the state before it (kv-mvcc/sliced-txn, kv-store/sliced-command)", () => {
+  test("has the result of one that is made in one step, and until its end reads see the state before it (kv-mvcc/sliced-txn, kv-store/sliced-command)", () => {
     let seen = 0;
     fc.assert(
       fc.property(fc.array(change, { minLength: 10, maxLength: 40, size: "max" }), (changes) => {

@@ -111,7 +111,7 @@ function watch(promise: Promise<number>): { end: number | string | undefined } {
 }
 
 describe("TimestampOracle", () => {
-  test("oracle/own-reservation: reserves nothing without a request, and answers only after its own reservation was applied", async () => {
+  test("oracle/own-reservation: reserves nothing without a request, and responds only after its own reservation was applied", async () => {
     const rig = new Rig();
     rig.bound = 5_000;
     expect(rig.proposals).toHaveLength(0);
@@ -126,7 +126,7 @@ describe("TimestampOracle", () => {
     expect(call.end).toBeGreaterThan(5_000);
   });
 
-  test("answers from memory after a reservation, with one proof for each request", async () => {
+  test("responds from memory after a reservation, with one proof for each request", async () => {
     const rig = new Rig();
     const first = watch(rig.oracle.take(1));
     rig.prove();
@@ -140,7 +140,7 @@ describe("TimestampOracle", () => {
     expect(rig.proposals).toHaveLength(0);
   });
 
-  test("oracle/leadership-proof: a request is not answered with the proof of another request", async () => {
+  test("oracle/leadership-proof: a request is not served with the proof of another request", async () => {
     const rig = new Rig();
     watch(rig.oracle.take(1));
     rig.prove();
@@ -276,7 +276,7 @@ describe("TimestampOracle", () => {
     }
   });
 
-  test("an empty reservation is not repeated for ever", async () => {
+  test("an empty reservation is not repeated forever", async () => {
     const rig = new Rig();
     const call = watch(rig.oracle.take(1));
     rig.prove();

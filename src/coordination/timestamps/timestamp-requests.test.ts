@@ -353,7 +353,7 @@ describe.each<{ name: string; make: () => { timestamps: Timestamps; hold: () => 
     },
   },
 ])("what the layers above rely on: $name", ({ make }) => {
-  test("rises from call to call, and can take many at once", async () => {
+  test("rises from call to call, and can take many in one step", async () => {
     const { timestamps } = make();
     let last = 0;
     for (const count of [1, 1, 7, TIMESTAMPS_PER_REQUEST_MAX, 1]) {

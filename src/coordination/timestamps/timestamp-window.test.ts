@@ -159,7 +159,7 @@ describe("TimestampWindow", () => {
     expect(leader.reservations).toBeLessThan(45);
   });
 
-  test("after a pause it answers at once from the old window", () => {
+  test("after a pause it responds immediately from the old window", () => {
     const leader = new Leader();
     leader.take();
     leader.pass(60_000);

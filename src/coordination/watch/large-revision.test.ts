@@ -1,4 +1,4 @@
-// Watches of revisions with many changes (watch/large-revision), and of streams without room (watch/pause-without-memory).
+// Watches of revisions with many changes (watch/large-revision), and of streams without space (watch/pause-without-memory).
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
@@ -115,7 +115,7 @@ test("a snapshot that replaces the state in the middle of a large revision costs
   expect(sizes(w)).toEqual([3_000, 1]);
 });
 
-test("watch/pause-without-memory: a stream without room gets nothing, and everything when there is room again", async () => {
+test("watch/pause-without-memory: a stream without space gets nothing, and everything when there is space again", async () => {
   const f = new Rig();
   await f.putAll(names(300), "v");
   const room = new Set<string>();

@@ -145,7 +145,7 @@ describe("a progress response", () => {
             const want = history.filter((change) => change.revision >= start && match(change.name));
             expect(seen, `watch ${of} of seed ${seed}`).toEqual(want.map((change) => change.revision));
           }
-          // Now everything is delivered, so a request is answered at once, with the newest revision.
+          // Now everything is delivered, so a request is served immediately, with the newest revision.
           const { revision } = f.store;
           const isStarted = [...client.watches.values()].map(({ start }) => start <= revision + 1);
           client.progress = [];
@@ -162,7 +162,7 @@ describe("a progress response", () => {
     expect(Math.min(total.unsynced, total.reconnects, total.answers)).toBeGreaterThan(50);
   });
 
-  test("comes at once for a new watch that has had no events", async () => {
+  test("comes immediately for a new watch that has had no events", async () => {
     const f = new Fixture(simKernels);
     await f.put("other");
     const w = f

@@ -6,7 +6,7 @@
  *     ["althing changes", "log", log]                       the owner, the size and the limit
  *     ["althing changes", "ordered", log, at, id, part]     entries by commit timestamp
  *
- * A long entry has several parts. The first byte of a part tells whether another one follows.
+ * A long entry has several parts. The first byte of a part shows whether another one follows.
  */
 import { BytesError, concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";

@@ -31,7 +31,7 @@ const begin = (protocol: Protocol, handle: string, idleMs?: number): Held =>
   protocol.begin(handle, () => new Held(), idleMs);
 
 describe("OpenTransactions", () => {
-  it("open-txn/bounded: counts the transactions of all protocols together; one that ends makes room for any other", () => {
+  it("open-txn/bounded: counts the transactions of all protocols together; one that ends makes capacity for any other", () => {
     const { all, one, other } = tableOf(3);
     begin(one, "a");
     begin(other, "b");

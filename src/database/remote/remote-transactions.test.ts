@@ -137,7 +137,7 @@ describe("RemoteTransactions", () => {
     };
     expect(await cluster.until(db.get("a"))).toBe(1);
     await cluster.until(db.put("a", 2));
-    link.sessions[1] = undefined; // the error of the node that answers says more
+    link.sessions[1] = undefined; // the error of the node that responds says more
     expect(await cluster.failureOf(db.get("a"))).toMatchObject({ code: "GROUP_NO_LEADER" });
     expect(await cluster.failureOf(db.get("a"))).toMatchObject({ code: "GROUP_NO_LEADER" });
   });

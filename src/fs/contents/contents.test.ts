@@ -25,7 +25,7 @@ const ALL = new Set(ids);
 class MemoryNodes implements BlobNodes {
   readonly self: NodeId = nodeId(1);
   readonly disks = new Map(ids.map((id) => [id, new Map<string, Uint8Array>()]));
-  /** What a node answers to puts, and to everything. */
+  /** What a node returns to puts, and to everything. */
   readonly rejects = new Map<NodeId, ErrorCode>();
   readonly silent = new Set<NodeId>();
   /** How long a node takes to look at the bytes that it gets. */
@@ -253,7 +253,7 @@ describe("ContentStore.write()", () => {
     expect(nodes.counts).toEqual([0, 0, 0, 0]); // blob-write/delete-after-puts: the one copy is deleted again
   });
 
-  it("blob-write/backpressure: an upload waits while the nodes are overloaded, and does not wait for ever", async () => {
+  it("blob-write/backpressure: an upload waits while the nodes are overloaded, and does not wait forever", async () => {
     for (const id of [1, 2, 3, 4]) nodes.rejects.set(nodeId(id), id % 2 === 0 ? "GROUP_OVERLOADED" : "UNREACHABLE");
     const waiting = written(20_000);
     await clock.advance(5_000);
@@ -382,7 +382,7 @@ describe("ContentStore.release()", () => {
     expect(nodes.counts).toEqual([0, 0, 0, 0]);
   });
 
-  it("blob-release/not-while-held: keeps what had a name while a backup holds the blobs, and while the database does not answer", async () => {
+  it("blob-release/not-while-held: keeps what had a name while a backup holds the blobs, and while the database does not respond", async () => {
     const content = await written(20_000);
     holds = async () => ["backup"];
     contents.release([content]);

@@ -53,7 +53,7 @@ export class CopyFetcher {
     });
   }
 
-  /** This node has been told of replicas that it lacks, and does not have them yet. */
+  /** This node has been informed of replicas that it lacks, and does not have them yet. */
   get hasBacklog(): boolean {
     return this.#working + this.#failed.length > 0;
   }

@@ -1,5 +1,5 @@
 /**
- * Checks the erasure coding policies of buckets against the cluster, and tells the nodes when there is work.
+ * Checks the erasure coding policies of buckets against the cluster, and notifies the nodes when there is work.
  *
  * erasure/placeable. A policy is accepted only if the live nodes can hold it. Unless it is forced, a drain or a removal
  *     is rejected if they could no longer hold one. The zones are also checked for the nodes that really get shards.

@@ -1,4 +1,4 @@
-/** The file API over an object store in memory: what programs see, and what they are told when they are wrong. */
+/** The file API over an object store in memory: what programs see, and which errors they get when they are wrong. */
 import { Blob } from "node:buffer";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { NodeClock } from "../../host/node-clock.ts";
@@ -92,7 +92,7 @@ describe("Files", () => {
     expect(await paged.usage("notes")).toEqual({ bytes: 0, files: 0 });
   });
 
-  it("copies, renames folders at once, and removes", async () => {
+  it("copies, renames folders in one step, and removes", async () => {
     await files.write("notes/a/1", "one");
     await files.copy("notes/a/1", "notes/a/2");
     await files.rename("notes/a/", "notes/b/");
@@ -113,7 +113,7 @@ describe("Files", () => {
     expect(await files.text("notes/a")).toBe("2");
   });
 
-  it("appends once for each token, and tells the offset", async () => {
+  it("appends once for each token, and reports the offset", async () => {
     expect(await files.append("notes/log", "one\n", { token: "t1" })).toEqual({ offset: 0 });
     expect(await files.append("notes/log", "two\n")).toEqual({ offset: 4 });
     expect(await files.append("notes/log", "one\n", { token: "t1" })).toEqual({ offset: 0 });

@@ -100,7 +100,7 @@ export class StagedFiles {
         puts.push((parts) => putChange(parts, object, sizes));
       }
     }
-    // Deletions come first, because they make room in a quota.
+    // Deletions come first, because they free space in a quota.
     const ended = await this.#store.joined.join(
       host,
       (parts) => [...deletions, ...puts].map((of) => of(parts)),

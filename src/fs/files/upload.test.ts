@@ -108,7 +108,7 @@ describe("upload()", () => {
     await nothing();
   });
 
-  it("has room for a terabyte of unknown length, and for S3's largest object", () => {
+  it("has space for a terabyte of unknown length, and for S3's largest object", () => {
     let bytes = 0;
     for (let i = 0; i < PARTS_MAX; i++) bytes += streamedPartBytes(i);
     expect(bytes).toBeGreaterThan(2 ** 40);

@@ -62,7 +62,7 @@ export const encodeRoot = (fields: PosixFields): Uint8Array => utf8(JSON.stringi
 const decodeRoot = (stored: Uint8Array | undefined): PosixFields | undefined =>
   stored === undefined ? undefined : decodePosix(JSON.parse(fromUtf8(stored)) as StoredPosix); // written above
 
-/** A snapshot has its own numbers, so that a client can cache its files beside the live ones. */
+/** A snapshot has its own numbers, so that a client can cache its files next to the live ones. */
 export const numberIn = ({ snapshot }: Source, inode: string): string =>
   snapshot === undefined ? inode : inodeOf(`${inode}@${snapshot.number}`);
 

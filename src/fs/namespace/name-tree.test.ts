@@ -1,4 +1,4 @@
-/** The tree beside a flat map of paths, and renames that meet. */
+/** The tree compared with a flat map of paths, and renames that meet. */
 import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";

@@ -1,4 +1,4 @@
-/** Quotas beside one number, with any order of changes by several nodes, and with changes that meet. */
+/** Quotas compared with one number, with any order of changes by several nodes, and with changes that meet. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";

@@ -15,7 +15,7 @@ async function appendAll(world: ObjectWorld, store: ObjectStore, pieces: readonl
   }
 }
 
-test("the answer to the transaction that joins blobs gets lost", async () => {
+test("the response to the transaction that joins blobs gets lost", async () => {
   const world = new ObjectWorld();
   await world.bucket();
   await appendAll(world, world.store, ["one ", "two "]);

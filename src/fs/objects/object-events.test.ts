@@ -112,7 +112,7 @@ describe("object-event/every-path", () => {
       ]);
     }, TUNING));
 
-  test("a folder with too many files is not renamed, unless no subscriber would be told", () =>
+  test("a folder with too many files is not renamed, unless no subscriber would be informed", () =>
     inWorld(async (world) => {
       for (const name of "abcd") await world.put(`big/${name}`, name);
       const taken = await subscribe(world, { prefix: "in/b", suffix: "c", types: ["created"] });

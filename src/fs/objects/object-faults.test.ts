@@ -1,5 +1,5 @@
 /**
- * Requests and answers between the nodes and the database get lost. What was acknowledged stays, appends that are
+ * Requests and responses between the nodes and the database get lost. What was acknowledged stays, appends that are
  * repeated until they succeed are there once, and no row ever names a blob that was released.
  */
 import { expect, test } from "vitest";
@@ -27,7 +27,7 @@ class Faults extends ObjectWorld {
     this.prng = new Prng(seed);
   }
 
-  /** Of ten messages one is lost, or its answer. */
+  /** Of ten messages one is lost, or its response. */
   begin(): void {
     this.cluster.link.onSend = () => {
       const drawn = this.prng.below(20);

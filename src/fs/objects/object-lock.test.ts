@@ -131,7 +131,7 @@ test("object-lock/permanent: the lock needs versioning, and neither can be turne
   expect(await world.configure({ objectLock: { defaultRetention } })).toBe("invalid-retention");
 });
 
-test("a default retention applies to every new version at once, also on a node that has cached the bucket", async () => {
+test("a default retention applies to every new version immediately, also on a node that has cached the bucket", async () => {
   const world = new LockWorld({ tuning });
   const { store } = world;
   await world.bucket();

@@ -1,5 +1,5 @@
 /**
- * The object store beside flat lists in memory (`testing/plain-objects.ts`), with random requests that also travel
+ * The object store compared with flat lists in memory (`testing/plain-objects.ts`), with random requests that also travel
  * together.
  */
 import fc from "fast-check";
@@ -159,7 +159,7 @@ class Pair {
 
   async run(one: Step): Promise<void> {
     if (one.type === "changes") {
-      // All at once: they travel together, and have the effect of one after the other.
+      // All at the same time: they travel together, and have the effect of one after the other.
       const checks = one.changes.map((each) => this.begin(each));
       await this.world.until(Promise.all(checks.map(({ done }) => done)));
       for (const { check } of checks) await check();

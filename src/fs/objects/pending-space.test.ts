@@ -108,7 +108,7 @@ test.each(Object.entries(loops))(
   },
 );
 
-test("pending-space/delayed-report: a deletion makes room at once", async () => {
+test("pending-space/delayed-report: a deletion frees space immediately", async () => {
   for (let round = 0; round < 3; round++) expect(await outcome(putAndDelete(QUOTA))).toBe("done");
 });
 

@@ -6,7 +6,7 @@
  *
  * inode/stable-number. A file keeps its number through renames, writes and appends. A put creates a new inode.
  * inode/number-stays-live. A row that becomes an older version, a copy or trash gives up its number, so that it cannot
- *     reappear beside another name of that inode.
+ *     reappear in addition to another name of that inode.
  */
 import { mix32 } from "../../base/murmur.ts";
 import type { InodeTime, InodeType } from "../inodes/inode-service.ts";

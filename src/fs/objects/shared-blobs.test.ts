@@ -103,7 +103,7 @@ test.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
   },
 );
 
-test("deleting the source of a copied range releases all its other blobs at once", async () => {
+test("deleting the source of a copied range releases all its other blobs in one step", async () => {
   const world = new ObjectWorld();
   const { store, contents } = world;
   await world.bucket();

@@ -136,7 +136,7 @@ describe("fs-snapshot/immutable: a snapshot", () => {
     expect(await world.text("copy")).toBe("text");
   });
 
-  test("is listed in the order of bytes beside what clients have stored in a folder of the same name", async () => {
+  test("is listed in the order of bytes in addition to what clients have stored in a folder of the same name", async () => {
     const world = await withBucket();
     const others = ["in/.snapshot/a", "in/.snapshot/mine/file", "in/.snapshot/z"];
     for (const key of ["in/file", ...others]) await world.until(world.put(key, "text"));

@@ -32,7 +32,7 @@ export async function acquireLock(rows: TransactionRows, target: LockTarget, loc
   return resultOf(conflict);
 }
 
-/** Fails with ENOLCK if the file has no room for both parts of a lock that is split. */
+/** Fails with ENOLCK if the file has no space for both parts of a lock that is split. */
 export async function releaseLock(
   rows: TransactionRows,
   target: LockTarget,

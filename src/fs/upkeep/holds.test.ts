@@ -47,7 +47,7 @@ describe("Holds", () => {
     expect(await cluster.until(two.ids())).toEqual([]);
   });
 
-  it("liveness/loss-signal: a holder whose row was removed hears of it", async () => {
+  it("liveness/loss-signal: a holder whose row was removed learns of it", async () => {
     const hold = await cluster.until(one.open({}));
     const [row] = await cluster.collect(cluster.db.scan({ prefix: ["fs", "h"] }));
     await cluster.until(cluster.db.delete(row?.[0] ?? "none"));

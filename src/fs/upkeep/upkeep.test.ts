@@ -217,7 +217,7 @@ describe("FilesReporter", () => {
     name(blob(1));
     expect(await rejection(1)).toMatch(/has parts of files/);
     [owners, version] = [[2, 3, 4], 2]; // drained
-    silent.add(2); // and who has the only other copy does not answer
+    silent.add(2); // and who has the only other copy does not respond
     expect(await rejection(1)).toMatch(/node 2 does not say/);
     silent.clear();
     expect(await rejection(1)).toMatch(/is still getting copies/);
@@ -482,13 +482,13 @@ describe("Upkeep", () => {
     expect(placesOf(blob(1))).toEqual([2, 3, 4]);
   });
 
-  it("blob-upkeep/second-audit: so does a file from a node that hears of the new table much later", async () => {
+  it("blob-upkeep/second-audit: so does a file from a node that learns of the new table much later", async () => {
     await untilAudited();
     live.add(7);
     lagging.add(1);
     [owners, version] = [[2, 3, 4], 2];
     await clock.advance(10_000);
-    for (const node of [2, 3]) await put(node, blob(1)); // both stay owners, so neither tells node 4
+    for (const node of [2, 3]) await put(node, blob(1)); // both stay owners, so neither notifies node 4
     name(blob(1));
     lagging.delete(1);
     await untilAudited();
@@ -523,7 +523,7 @@ describe("Upkeep", () => {
     expect(placesOf(blob(1))).not.toContain(2);
   });
 
-  it("tells what is lost after a second audit, because the file may have been deleted during the first", async () => {
+  it("shows what is lost after a second audit, because the file may have been deleted during the first", async () => {
     name(blob(1));
     await clock.advance(900);
     expect((await site(1).upkeep.state()).lost).toBe(0);

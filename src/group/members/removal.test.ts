@@ -123,7 +123,7 @@ describe("a node that may have been removed", () => {
     expect(toldOf(rig, "member-query").length).toBeGreaterThan(1);
   });
 
-  test("is told so only by a node whose configuration is committed and not joint (removal/only-when-committed)", async () => {
+  test("is notified only by a node whose configuration is committed and not joint (removal/only-when-committed)", async () => {
     const rig = await new Rig().open({ bootstrap: only(1) });
     await rig.meet();
     rig.core.commit = logIndex(6);
@@ -141,7 +141,7 @@ describe("a node that may have been removed", () => {
     expect(toldOf(rig, "not-member")).toEqual([notMember(6, 1), notMember(6, 1)]);
   });
 
-  test("hears of it from the others as soon as it is certain, before it misses its leader (removal/prompt-notice)", async () => {
+  test("learns of it from the others as soon as it is certain, before it misses its leader (removal/prompt-notice)", async () => {
     const rig = await new Rig().open();
     await rig.meet();
     rig.core.configuration = only(1);

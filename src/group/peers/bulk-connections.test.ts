@@ -1,4 +1,4 @@
-/** Bulk connections over a network that delivers at once. Under faults: `test/sim/bulk-streams.test.ts`. */
+/** Bulk connections over a network that delivers immediately. Under faults: `test/sim/bulk-streams.test.ts`. */
 import { expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
@@ -22,9 +22,9 @@ const [ONE, TWO] = [nodeId(1), nodeId(2)];
 class World {
   readonly clock = new ManualClock();
   readonly network = new FakeNetwork();
-  /** What a group has heard about broken connections. */
+  /** What a group has learned about broken connections. */
   readonly lost: string[] = [];
-  /** The request `wait` is answered when this resolves. */
+  /** The request `wait` is handled when this resolves. */
   readonly mayAnswer = new Deferred<void>();
   #seed = 1;
 

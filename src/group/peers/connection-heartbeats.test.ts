@@ -139,7 +139,7 @@ test("Peers close a connection whose cable was cut, and dial again", async () =>
   one.setPeers(members);
   two.setPeers(members);
   await clock.advance(5_000);
-  // Idle connections stay open, because heartbeats are answered.
+  // Idle connections stay open, because heartbeats are handled.
   expect(told.filter((text) => text.includes("lost"))).toEqual([]);
   told.length = 0;
   for (const { connection } of network.dialled) {

@@ -62,7 +62,7 @@ export interface HeartbeatPort {
   readonly self: NodeId;
   /** The open connections. */
   connections(): Iterable<MonitoredConnection>;
-  /** Tells all other peers that this one does not respond (checks/suspicion-spreads). */
+  /** Notifies all other peers that this one does not respond (checks/suspicion-spreads). */
   announce(suspect: NodeId): void;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Who gets the key of a cluster, and who is obeyed. The network delivers at once; the simulator tests founding and
+ * Who gets the key of a cluster, and who is obeyed. The network delivers immediately; the simulator tests founding and
  * joining while links and disks fail.
  */
 import { describe, expect, test } from "vitest";
@@ -144,7 +144,7 @@ describe("a new cluster", () => {
     expect(world.observer.of("cluster-founded")).toEqual([]);
   });
 
-  test("of one node has a key at once", async () => {
+  test("of one node has a key at the same time", async () => {
     const world = new World();
     const directory: Directory = {};
     await world.start(1, { directory, members: [1] });
@@ -154,7 +154,7 @@ describe("a new cluster", () => {
 });
 
 describe("a node that joins", () => {
-  test("gets the key from a member that was told of it, and from no node before", async () => {
+  test("gets the key from a member that was informed of it, and from no node before", async () => {
     const world = new World();
     const directories: Directory[] = [{}, {}];
     const nodes = [];
@@ -182,7 +182,7 @@ describe("a node that joins", () => {
     expect(await world.talk([stranger], [1, 2])).toEqual([]);
   });
 
-  test("a node that calls itself an initial member of a cluster that exists is told why it waits", async () => {
+  test("a node that calls itself an initial member of a cluster that exists is informed why it waits", async () => {
     const world = new World();
     for (const id of [1, 2]) await world.start(id, { members: [1, 2] });
     await world.clock.advance(3_000);

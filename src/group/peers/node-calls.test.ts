@@ -1,4 +1,4 @@
-/** Calls between nodes over a network that delivers at once. `pending-calls.test.ts` tests how errors are encoded. */
+/** Calls between nodes over a network that delivers immediately. `pending-calls.test.ts` tests how errors are encoded. */
 import { describe, expect, test } from "vitest";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -259,7 +259,7 @@ describe("PeerCalls.close()", () => {
 
 /**
  * Node 1 calls node 2 and restarts before the reply comes. Its new process uses the same call ids as the old one. If
- * the late reply were sent, it would be taken for the reply to another call.
+ * the late reply were sent, it would be mistaken for the reply to another call.
  */
 test("PeerCalls reply only to the process that made the call, not to its successor (node-calls/reply-to-same-process)", async () => {
   const world = new World();

@@ -42,7 +42,7 @@ describe("PeerChecks", () => {
     expect([new Set(pinged).size, open.size, announced.length]).toEqual([99, 99, 0]);
   });
 
-  test("tells the others once about a silent peer, and closes its connection (checks/suspicion-spreads)", async () => {
+  test("notifies the others once about a silent peer, and closes its connection (checks/suspicion-spreads)", async () => {
     const { clock, open, announced } = rig(FAR);
     await clock.advance(5_000);
     expect([announced, open.has(FAR)]).toEqual([[FAR], true]);

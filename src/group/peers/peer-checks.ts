@@ -8,13 +8,13 @@
  *     node, whatever the size of the cluster.
  * checks/on-demand. A peer is also checked if it does not respond to a call, or gets much data. So a failed link that
  *     is in use is detected as fast as in a small cluster.
- * checks/suspicion-spreads. A node whose check gets no response for `SUSPECT_ROUNDS` rounds tells all its peers, and
+ * checks/suspicion-spreads. A node whose check gets no response for `SUSPECT_ROUNDS` rounds notifies all its peers, and
  *     they begin their own checks. They do not tell others. A suspicion alone closes no connection.
  *
  * Example for checks/suspicion-spreads: node 7 of 100 loses power, and leads quiescent tablets.
  *      0 ms   its connections stay open, because nothing resets them
  *    100 ms   it is the turn of node 7 at node 42, which sends it heartbeats
- *    400 ms   node 42 tells the other 98 nodes, and they send heartbeats to node 7
+ *    400 ms   node 42 notifies the other 98 nodes, and they send heartbeats to node 7
  *   1500 ms   all have closed their connections, and the followers of these tablets elect new leaders
  * Without the suspicion a follower would notice the failure only at its own next check, up to five seconds later.
  */
@@ -54,7 +54,7 @@ export class PeerChecks {
   readonly #turns: Rotation;
   /** The running checks, with the number of rounds without a response. */
   readonly #silentRounds = new Map<NodeId, number>();
-  /** Peers of which all nodes were told, by this node or by another one. */
+  /** Peers of which all nodes were informed, by this node or by another one. */
   readonly #suspects = new Set<NodeId>();
   #called: ReadonlySet<NodeId> = new Set();
   #checksAll = true;
@@ -91,7 +91,7 @@ export class PeerChecks {
     return new Set(due.map(({ peer }) => peer));
   }
 
-  /** Records a later round of a check. Returns true if the other nodes must be told (checks/suspicion-spreads). */
+  /** Records a later round of a check. Returns true if the other nodes must be informed (checks/suspicion-spreads). */
   record(peer: NodeId, hasResponded: boolean): boolean {
     const before = this.#silentRounds.get(peer);
     if (before === undefined) return false;

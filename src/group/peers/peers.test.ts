@@ -1,4 +1,4 @@
-/** Which nodes may connect, over a network that delivers at once. The simulator tests broken connections under load. */
+/** Which nodes may connect, over a network that delivers immediately. The simulator tests broken connections under load. */
 import { describe, expect, test } from "vitest";
 import { ByteWriter, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { groupId, incarnation, logIndex, nodeId } from "../../base/ids.ts";
@@ -174,7 +174,7 @@ test("Peers reject another cluster, with the reason on both sides", async () => 
   expect(reasons).toContain(`the peer rejected the connection: ${why}; node 1 of cluster orders at n1 has called n2`);
 });
 
-test("Peers that have all moved while they were stopped find each other at the addresses that the operator tells", async () => {
+test("Peers that have all moved while they were stopped find each other at the addresses that the operator specifies", async () => {
   const world = new World();
   const moved = (id: number): string => `moved-${id}`;
   const nodes: Peers[] = [];
@@ -351,7 +351,7 @@ test("Peers mark a member with another data directory as a stranger (peers/one-d
   expect(world.of(1)).toEqual(["read of 2"]);
 });
 
-test("Peers tell a node that they know another data directory under its id, and it reports that once (peers/one-directory-per-id)", async () => {
+test("Peers notify a node that they know another data directory under its id, and it reports that once (peers/one-directory-per-id)", async () => {
   const world = new World();
   const one = await world.start(1);
   const two = await world.start(2, { data: 777 });

@@ -51,7 +51,7 @@ describe("PendingCalls", () => {
     expect([fromUtf8(await first), fromUtf8(await second)]).toEqual(["A", "B"]);
   });
 
-  test("a call is answered although a connection with the caller breaks meanwhile (node-calls/reply-to-same-process)", async () => {
+  test("a call is served although a connection with the caller breaks meanwhile (node-calls/reply-to-same-process)", async () => {
     const { one, two, sent } = pair();
     const asked = one.call(TWO, utf8("?"), options);
     two.reply(nodeId(1), 1, Promise.resolve(utf8("!")));

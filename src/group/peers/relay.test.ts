@@ -1,4 +1,4 @@
-/** Tunnels over connections that deliver at once. `test/sim/cut-links.test.ts` cuts the links of whole nodes. */
+/** Tunnels over connections that deliver immediately. `test/sim/cut-links.test.ts` cuts the links of whole nodes. */
 import { expect, test } from "vitest";
 import { assert } from "../../base/assert.ts";
 import { BytesError, fromUtf8, utf8 } from "../../base/bytes.ts";

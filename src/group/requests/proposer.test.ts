@@ -115,7 +115,7 @@ describe("Proposer", () => {
     expect(rig.proposer.hasUnsent).toBe(false);
   });
 
-  test("expire() ends all late commands at once, sent or not, and the others continue", () => {
+  test("expire() ends all late commands immediately, sent or not, and the others continue", () => {
     const rig = new Rig();
     rig.submit("sent");
     rig.proposer.flush(0);
@@ -219,7 +219,7 @@ describe("Proposer", () => {
     expect(rig.executed).toEqual(["open", "sent", "next"]);
   });
 
-  test("an abort ends a call at once with the right outcome, and leaves no listener", () => {
+  test("an abort ends a call immediately with the right outcome, and leaves no listener", () => {
     const rig = new Rig();
     const abort = new AbortController();
     rig.submit("a", { signal: abort.signal });
@@ -337,7 +337,7 @@ describe("Proposer", () => {
       fc.record({ type: fc.constant("evict" as const) }),
       fc.record({ type: fc.constant("expire" as const) }),
     );
-    // Some runs begin just before the proposer cuts the answered part off its queue.
+    // Some runs begin just before the proposer cuts the handled part off its queue.
     const before = fc.oneof({ weight: 9, arbitrary: fc.constant(0) }, fc.constant(1_024));
     fc.assert(
       fc.property(before, fc.array(action, { maxLength: 120, size: "max" }), (answered, actions) => {
@@ -406,7 +406,7 @@ describe("Proposer", () => {
   });
 });
 
-test("an executed command is garbage at once, although its place in the queue is kept for a while", async () => {
+test("an executed command is garbage immediately, although its place in the queue is kept for a while", async () => {
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
   const rig = new Rig();

@@ -46,7 +46,7 @@ describe("ReadGate", () => {
     expect(log.lines).toEqual(["a: ready", "b: ready"]);
   });
 
-  test("after a rejection or a retry the reads come first in the next round, and the old answer does not count", () => {
+  test("after a rejection or a retry the reads come first in the next round, and the old response does not count", () => {
     const log = new Log();
     const gate = new ReadGate(1);
     gate.add(log.reader("a"));

@@ -21,7 +21,7 @@ import { Reads } from "./reads.ts";
 
 const nothing: Effects = { send: [], persist: undefined, committed: [], reads: [], events: [], outcome: undefined };
 
-/** A leader that grants every read at once, at index 5. */
+/** A leader that grants every read immediately, at index 5. */
 class Granting implements ConsensusCore {
   readonly role = "leader";
   readonly term = term(1);
@@ -122,7 +122,7 @@ function rig() {
   return { clock, core, state, reads, sent: told, read };
 }
 
-test("a read under the lease is answered without a round, but not if the process was suspended until the lease had ended", async () => {
+test("a read under the lease is served without a round, but not if the process was suspended until the lease had ended", async () => {
   const { clock, core, sent: told, read } = rig();
   core.leaseEndMs = clock.monotonicMs() + 100;
   read("lease");

@@ -81,7 +81,7 @@ test("chunks of any size arrive whole and in order, also if one is larger than t
   );
 });
 
-test("a follower with a slow disk gets no more than the window, and the sender hears when there is room", async () => {
+test("a follower with a slow disk gets no more than the window, and the sender learns when there is space", async () => {
   const rig = new Rig();
   let sent = 0;
   for (let i = 0; i < 2; i++) {

@@ -31,7 +31,7 @@ test("what it takes to delete all data is kept free (store-space/keep-reserve)",
   expect([space.isFull, space.hasSpaceFor(100), space.hasSpaceFor(101)]).toEqual([false, true, false]);
 });
 
-test("room inside the store's file counts as free space (store-space/free-pages-count)", () => {
+test("space inside the store's file counts as free space (store-space/free-pages-count)", () => {
   expect(spaceOf(-100, 99).isFull).toBe(true);
   expect(spaceOf(-100, 100).isFull).toBe(false);
   expect(spaceOf(-100, 300).hasSpaceFor(100)).toBe(true);
@@ -46,7 +46,7 @@ test("after a checkpoint that found no space, nothing new is accepted until one 
   expect(space.isFull).toBe(false);
 });
 
-test("after a write that was too large, all stores on the disk want room, and take smaller writes (store-space/reclaim-on-reject)", () => {
+test("after a write that was too large, all stores on the disk want space, and take smaller writes (store-space/reclaim-on-reject)", () => {
   const wal = logOf(1_000);
   const [space, other] = [new StoreSpace(wal, {}), new StoreSpace(wal, {})];
   expect([space.admits(500), other.needsReclaim]).toEqual([true, false]);

@@ -23,7 +23,7 @@ function opened(pair: StreamPair): { readonly writer: StreamWriter; readonly rea
   return { writer, reader };
 }
 
-/** What an end hears about its stream. */
+/** What an end learns about its stream. */
 function endsOf(end: { onEnd: (end: StreamEnd) => void }): readonly StreamEnd[] {
   const heard: StreamEnd[] = [];
   end.onEnd = (how) => void heard.push(how);
@@ -55,7 +55,7 @@ describe("a stream", () => {
     expect([written, read]).toEqual([[{ type: "complete" }], [{ type: "complete" }]]);
   });
 
-  test("without bytes is complete at once", () => {
+  test("without bytes is complete immediately", () => {
     const pair = new StreamPair();
     const writer = pair.near.open();
     if (writer === undefined) throw new Error("no stream was opened");

@@ -90,7 +90,7 @@ describe("LineOutput", () => {
     const fd = openSync(path, "w");
     const output = new LineOutput(fd, { bufferedBytesMax: 1_000 });
     const line = (i: number): string => `${String(i).padStart(99, "0")}\n`;
-    for (let i = 0; i < 30; i++) output.write(line(i)); // the first is on its way at once, ten wait
+    for (let i = 0; i < 30; i++) output.write(line(i)); // the first is on its way immediately, ten wait
     await expect.poll(() => readFileSync(path, "utf8").length).toBe(1_100);
     expect(readFileSync(path, "utf8")).toBe(Array.from({ length: 11 }, (_, i) => line(i)).join(""));
     expect([output.takeDropped(), output.takeDropped()]).toEqual([19, 0]);

@@ -96,7 +96,7 @@ export function withCommittedRun(manifest: Manifest, owner: string, at: Timestam
   return { ...withoutRun(manifest, owner), committed: new SegmentList([...manifest.committed.parts, ...parts]) };
 }
 
-/** manifest/cleared-range. Parts without later versions are dropped at once. */
+/** manifest/cleared-range. Parts without later versions are dropped immediately. */
 export function withClearedRange(manifest: Manifest, cleared: ClearedRange): Manifest {
   const parts = manifest.committed.parts.flatMap((part) =>
     newestOf(part) <= cleared.upTo ? without(part, cleared) : [part],

@@ -77,7 +77,7 @@ class Batch implements RowBatch {
     return key;
   }
 
-  /** Makes room for this many rows. With `isAdjacent` a row ends where the next one starts, so one array has both. */
+  /** Makes space for this many rows. With `isAdjacent` a row ends where the next one starts, so one array has both. */
   reserve(rows: number, isAdjacent: boolean): void {
     if (this.keyStarts.length > rows) return;
     this.keyStarts = new Int32Array(2 * rows + 1);

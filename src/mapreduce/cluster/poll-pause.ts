@@ -1,7 +1,7 @@
 /**
  * The pause between two polls. An event in the same process ends it early, so a small job does not wait for every poll.
  *
- * poll-pause/no-lost-wake. After `wake`, the current pause ends at once, or the next one if a poll is running.
+ * poll-pause/no-lost-wake. After `wake`, the current pause ends immediately, or the next one if a poll is running.
  */
 import { type Clock, sleep } from "../../ports/clock.ts";
 

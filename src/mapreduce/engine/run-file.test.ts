@@ -89,7 +89,7 @@ test("run-file/detects-corruption packed blocks give the same records, and every
   }
 });
 
-test("run-file/bound-to-attempt (SPARK-8029) the data of another attempt are not taken for these", () => {
+test("run-file/bound-to-attempt (SPARK-8029) the data of another attempt are not mistaken for these", () => {
   const runs = new MemoryRunStore();
   const host = { runs, crc32: crc32With(CRC32_POLYNOMIAL) };
   const first = write(host, "map-1/attempt-1", "a");

@@ -11,7 +11,7 @@ const runs = [
 ];
 const kept = { attempt, runs: runs.map(({ name }) => name) };
 
-test("run-index/detects-corruption (SPARK-8029) a partition has its own entry, and no other one is taken for it", () => {
+test("run-index/detects-corruption (SPARK-8029) a partition has its own entry, and no other one is mistaken for it", () => {
   const index = encodeIndex(crc32, attempt, runs, 4);
   const entry = (partition: number): Uint8Array => {
     const { from, to } = entryRange(partition, runs.length);

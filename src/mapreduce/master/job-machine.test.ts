@@ -280,7 +280,7 @@ function begun(rules: Partial<JobRules> = {}): { readonly machine: JobMachine; r
 const outcomeOf = (effects: readonly JobEffect[]): JobOutcome | undefined =>
   effects.flatMap((effect) => (effect.type === "end" ? [effect.outcome] : []))[0];
 
-test("job/attempt-limit a task that fails again and again ends the job, and an error of the user's code at once", () => {
+test("job/attempt-limit a task that fails again and again ends the job, and an error of the user's code immediately", () => {
   const { machine, attempt } = begun({ maxAttempts: 2 });
   const again = machine.step({ type: "attempt-failed", attempt, reason: "no space", isFinal: false, nowMs: 1 });
   const second = again.find((effect) => effect.type === "start")?.attempt ?? "";

@@ -4,9 +4,9 @@
  *         interface").
  *
  * fuse/one-reply. Every request that expects a reply gets exactly one, even if its handler fails or its caller dies.
- * fuse/killable. A process that is killed during a request gets its reply at once, even if the cluster is unavailable.
- *     The kernel would otherwise hold it until the reply. Other signals interrupt only the wait for a lock, because
- *     programs do not expect EINTR from a file system.
+ * fuse/killable. A process that is killed during a request gets its reply immediately, even if the cluster is
+ *     unavailable. The kernel would otherwise hold it until the reply. Other signals interrupt only the wait for a
+ *     lock, because programs do not expect EINTR from a file system.
  * fuse/never-blocks. The event loop never waits for the kernel, which may be waiting for a reply. Invalidations that
  *     take kernel locks run on the thread pool.
  */

@@ -76,7 +76,7 @@ describe("LocalBlobs", () => {
     expect([store?.stats.blobs, beside]).toEqual([2, [true, true]]);
   });
 
-  it("local-blobs/full-disk-wait: a blob waits for the space of deleted ones, and is rejected at once if there is none", async () => {
+  it("local-blobs/full-disk-wait: a blob waits for the space of deleted ones, and is rejected immediately if there is none", async () => {
     const large = (counter: number) => ({ ...blob(counter), parts: [new Uint8Array(5_000_000)] });
     await blobs.put(large(1));
     await blobs.delete([{ session: 7, first: 1, count: 1 }]);
@@ -91,7 +91,7 @@ describe("LocalBlobs", () => {
     expect(await codeOf(blobs.put(blob(3)))).toBe("DISK_FULL");
   });
 
-  it("local-blobs/log-first: a blob waits while the log waits for the disk, but not for ever", async () => {
+  it("local-blobs/log-first: a blob waits while the log waits for the disk, but not forever", async () => {
     logWaitsMs = 150;
     let isStored = false;
     void blobs.put(blob(1)).then(() => (isStored = true));

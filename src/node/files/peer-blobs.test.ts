@@ -1,4 +1,4 @@
-/** What a node sends for a blob, over a network that delivers at once. */
+/** What a node sends for a blob, over a network that delivers immediately. */
 import { expect, test } from "vitest";
 import { incarnation, nodeId } from "../../base/ids.ts";
 import { PeerCalls } from "../../group/peers/node-calls.ts";

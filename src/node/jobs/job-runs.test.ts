@@ -1,4 +1,4 @@
-/** What maps have emitted, read from another node over a network that delivers at once, and can be cut. */
+/** What maps have emitted, read from another node over a network that delivers immediately, and can be cut. */
 import { beforeEach, expect, test } from "vitest";
 import { incarnation, type NodeId, nodeId } from "../../base/ids.ts";
 import { PeerCalls } from "../../group/peers/node-calls.ts";

@@ -43,7 +43,9 @@ const ROUND_MS = 10_000;
 const WAIT_MS = 1_000;
 /** With many tablets a round takes longer, and the delay grows so that rounds take a small share of the time. */
 const WAIT_MS_PER_TABLET = 0.5;
-/** The planned load follows a rise at once, and halves in this time after a fall: a new leader reports 0 at first. */
+/**
+ * The planned load follows a rise immediately, and halves in this time after a fall: a new leader reports 0 at first.
+ */
 const LOAD_HALF_LIFE_MS = 60_000;
 
 export class PlacementController {

@@ -134,7 +134,7 @@ export class PlacementModel {
   /**
    * The nodes that can receive something now, by increasing `level`. Of each zone only the first few: one of them
    * lacks any given tablet, so searching the list costs the same in a cluster of any size. A repair gets all, because
-   * the first few may have too little room for its tablet.
+   * the first few may have too little space for its tablet.
    */
   receivers(level: (node: ModelNode) => number, isRepair: boolean): readonly ModelNode[] {
     const perZone = new Map<string, number>();

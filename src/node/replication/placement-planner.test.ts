@@ -110,7 +110,7 @@ describe("planPlacement()", () => {
     expect(cluster.settle()).toEqual([]);
   });
 
-  test("a repair finds the only node with room behind many emptier ones", () => {
+  test("a repair finds the only node with space behind many emptier ones", () => {
     const small = times(8, () => ({ diskBytes: 300 * MIB }));
     const tablets = [
       { replicas: [1, 2, 3], bytes: 200 * MIB },

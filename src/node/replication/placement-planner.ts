@@ -12,7 +12,7 @@
  * placement/no-stuck-copy. A replica that is no copy and whose disk is nearly full may never catch up, so it is
  *     replaced like one on a dead node.
  * placement/zones-kept. Only a repair may put a replica into a zone that has more of the tablet's other replicas, and
- *     only if no better zone has a node with room.
+ *     only if no better zone has a node with space.
  * placement/converges. Every change improves one goal and worsens no more important one. The measure of evenness is
  *     the sum of level² / weight over the nodes. So with steady sizes and loads the changes end, and none is undone.
  *
@@ -121,7 +121,7 @@ class Planner {
 
   // Repair
 
-  /** A tablet without a leader could not move, and its descriptor still tells which nodes must come back. */
+  /** A tablet without a leader could not move, and its descriptor still shows which nodes must come back. */
   #needsRepair({ surveyed, replicas }: ModelTablet): boolean {
     if (surveyed.leader === undefined) return false;
     if (replicas.some((id) => this.#isLost(surveyed, id))) return true;
@@ -163,7 +163,7 @@ class Planner {
     return replicas.reduce((worst, id) => (compareRanks(ranks(id), ranks(worst)) >= 0 ? id : worst));
   }
 
-  /** placement/zones-kept. Undefined: no node has room, or the nodes in the best zones are busy receiving. */
+  /** placement/zones-kept. Undefined: no node has space, or the nodes in the best zones are busy receiving. */
   #repairTarget({ bytes, surveyed }: ModelTablet, others: readonly NodeId[]): ModelNode | undefined {
     const model = this.#model;
     const kept = others.filter((id) => isUsable(model.nodes.get(id)));

@@ -57,7 +57,7 @@ class Cluster {
   readonly groups = new Map<GroupId, readonly number[]>([LEFT, RIGHT].map((tablet) => [tablet, [1, 2, 3]]));
   /** The key that halves each tablet. */
   middle: Uint8Array = new Uint8Array();
-  /** What each node says of its busy tablets. No entry: it does not answer. */
+  /** What each node says of its busy tablets. No entry: it does not respond. */
   readonly busy = new Map<number, readonly GroupId[]>();
   /** The tablets that were asked for their transactions. */
   readonly surveyed: GroupId[] = [];
@@ -280,7 +280,7 @@ describe("AdminService rejects", () => {
     await rejects(rejection, await Cluster.found());
   });
 
-  test("one of two requests that drain the last two nodes at once (tablet-admin/records-unchanged)", async () => {
+  test("one of two requests that drain the last two nodes at the same time (tablet-admin/records-unchanged)", async () => {
     const { admin, directory } = await Cluster.found();
     await admin.drain(nodeId(3), true, { force: true });
     const update = directory.update.bind(directory);
@@ -353,7 +353,7 @@ describe("AdminService.checkRemovable() rejects a member", () => {
     await rejects(rejection, await Cluster.found());
   });
 
-  test("that has a replica of a tablet of which this node has not heard yet", async () => {
+  test("that has a replica of a tablet of which this node has not learned yet", async () => {
     const cluster = await Cluster.found();
     await leave(cluster, LEFT, RIGHT);
     for (const tablet of [LEFT, RIGHT]) cluster.groups.set(tablet, [1, 2]);

@@ -84,7 +84,7 @@ function rig({ isPairQuorum = false, bytesMax = 10_000 } = {}) {
 }
 
 describe("FreshReadServer (fresh-read/timestamp-first)", () => {
-  test("serves a follower at once, but does not rely on its term for later reads", () => {
+  test("serves a follower immediately, but does not rely on its term for later reads", () => {
     const { results, recorded, serve } = rig({ isPairQuorum: true });
     serve(5);
     expect([results, recorded]).toEqual([[{ first: 50, responses: [VALUES, VALUES] }], []]);

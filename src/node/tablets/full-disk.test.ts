@@ -7,7 +7,7 @@ import { CATALOG_STORAGE, storagePrefix } from "../../sql/storage/row-keys.ts";
 import type { PlainTransaction } from "../../txn/transaction-service.ts";
 import { rejectingWrites } from "./full-disk.ts";
 
-test("refusingWrites() lets reads pass, deletions while the reserve lasts, and writes as soon as there is room", async () => {
+test("refusingWrites() lets reads pass, deletions while the reserve lasts, and writes as soon as there is space", async () => {
   const passed: string[] = [];
   const inner: PlainTransaction = {
     run: async (_, step) => {

@@ -22,7 +22,7 @@ class Cluster {
   readonly leaders = new Map<number, number | undefined>();
   readonly served: number[] = [];
   readonly unreachable = new Set<number>();
-  /** Nodes whose answers get lost. */
+  /** Nodes whose responses get lost. */
   readonly forgetful = new Set<number>();
   readonly clock = new ManualClock();
   readonly #answerers = new Map<string, CallHandler>();
@@ -113,7 +113,7 @@ describe("TabletRouter", () => {
     expect(c.served).toEqual([3]);
   });
 
-  test("answers unknown if a response is lost, and tries no other node (tablet-router/safe-failover)", async () => {
+  test("returns unknown if a response is lost, and tries no other node (tablet-router/safe-failover)", async () => {
     const c = await cluster();
     for (const id of [1, 2, 3]) c.leaders.set(id, 2);
     c.forgetful.add(2);
@@ -121,13 +121,13 @@ describe("TabletRouter", () => {
     expect(c.served).toEqual([2]);
   });
 
-  test("answers unavailable if there is no leader", async () => {
+  test("returns unavailable if there is no leader", async () => {
     const c = await cluster();
     expect((await c.call(1)).type).toBe("unavailable");
     expect(c.served).toEqual([]);
   });
 
-  test("answers unavailable before the keyspace was created", async () => {
+  test("returns unavailable before the keyspace was created", async () => {
     const c = new Cluster(TabletMap.empty);
     expect(await c.call(1)).toMatchObject({ type: "unavailable", why: expect.stringContaining("created") as string });
   });

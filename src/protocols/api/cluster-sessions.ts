@@ -137,7 +137,7 @@ export class ClusterSessions {
   ): Promise<PartialResult & { readonly found: readonly Located<ActivityReports[R["type"]]>[] }> {
     const responses = await this.#queryNodes(request, signal);
     return {
-      // Each node has answered this type of request.
+      // Each node has responded to this type of request.
       found: responses.flatMap(({ node, reports = [] }) =>
         reports.map((report) => ({ node, report: report as ActivityReports[R["type"]] })),
       ),

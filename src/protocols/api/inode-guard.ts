@@ -5,7 +5,7 @@
  * inode-guard/stat-as-listing. Attributes are visible to a caller who may read the file, or list it or its parent. The
  *     root is visible to every caller with a permission in the bucket.
  * inode-guard/denial-reveals-nothing. A denial names the key only if its attributes are visible to the caller. The key
- *     would tell whether a name is a directory, and where a file has moved.
+ *     would show whether a name is a directory, and where a file has moved.
  * inode-guard/kept-as-prefix. A deleted file that is still open is authorized like the prefix of its last key. So the
  *     ACL and tags of a new object with that key do not apply, and a deletion does not evade a `Deny` for tags.
  */

@@ -606,9 +606,9 @@ describe("connections", () => {
     raw.on("error", () => undefined);
     const settings = Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]);
     raw.write(Buffer.concat([Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), settings]));
-    raw.resume(); // reads without answering
+    raw.resume(); // reads without responding
     await new Promise<void>((resolve) => raw.once("close", () => resolve()));
-    expect(socket.destroyed).toBe(false); // the other client answers its pings
+    expect(socket.destroyed).toBe(false); // the other client responds to its pings
     expect(seen.observed.map((one) => one.type)).toContain("client-keepalive-timeout");
   });
 

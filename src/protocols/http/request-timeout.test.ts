@@ -1,4 +1,4 @@
-/** Requests over real sockets that never end, answered or not. */
+/** Requests over real sockets that never end, handled or not. */
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import { type AddressInfo, connect } from "node:net";

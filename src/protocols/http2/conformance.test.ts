@@ -78,7 +78,7 @@ async function resets(id: number, code: number, ...bytes: readonly Uint8Array[])
   return peer;
 }
 
-/** The server only answers SETTINGS and the barrier's ping. */
+/** The server only acknowledges SETTINGS and the barrier's ping. */
 async function ignores(...bytes: readonly Uint8Array[]): Promise<Http2Peer> {
   const peer = await open();
   peer.send(...bytes);
@@ -294,7 +294,7 @@ describe("§5.1.1 stream identifiers", () => {
 });
 
 describe("§5.1.2 concurrency", () => {
-  it("streams over the announced limit are refused, and others continue", async () => {
+  it("streams over the announced limit are rejected, and others continue", async () => {
     await rig.close();
     rig = await Http2Rig.open({ streamsMax: 2 });
     const peer = await open();

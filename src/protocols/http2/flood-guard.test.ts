@@ -58,7 +58,7 @@ describe("FloodGuard", () => {
       rig.guard.canceledLate();
     }
     rig.allows(1_000, "reset");
-    // There is no answer left that it could have crossed
+    // There is no response left that it could have crossed
     expect(() => rig.guard.canceledLate()).toThrow("too many resets");
   });
 

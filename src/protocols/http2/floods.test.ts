@@ -190,7 +190,7 @@ describe("a client that does not read", () => {
     expect(rig.openStreams).toBe(0);
   });
 
-  it("and opens more streams is refused, and then disconnected", async () => {
+  it("and opens more streams is rejected, and then disconnected", async () => {
     const peer = await open([[Setting.initialWindowSize, HUGE]]);
     peer.send(increaseWindow(0, HUGE - 65_535));
     await peer.barrier();

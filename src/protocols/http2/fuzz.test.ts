@@ -217,7 +217,7 @@ describe("random frames", () => {
   }, 20_000);
 });
 
-/** The server answers a ping, or the connection has ended, because a valid frame at the wrong place is an error too. */
+/** The server responds to a ping, or the connection has ended, because a valid frame at the wrong place is an error too. */
 async function isAlive(peer: Http2Peer): Promise<boolean> {
   if (peer.isOver) return false;
   try {

@@ -136,7 +136,7 @@ describe("the table", () => {
 
   it("may use the name of an entry that the new field evicts (§4.4)", () => {
     const decoder = new HpackDecoder();
-    read(decoder, Buffer.concat([hex("3f19"), hex("4002 6161 0162")])); // 56 bytes: room for one entry
+    read(decoder, Buffer.concat([hex("3f19"), hex("4002 6161 0162")])); // 56 bytes: space for one entry
     expect(read(decoder, hex("7e 0163"))).toEqual(["aa: c"]);
     expect(read(decoder, hex("be"))).toEqual(["aa: c"]);
     expectRefused(decoder, hex("bf"));

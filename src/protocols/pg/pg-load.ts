@@ -3,7 +3,7 @@
 import { ByteBudget } from "../../base/byte-budget.ts";
 import { MESSAGE_BYTES_MAX } from "./client-messages.ts";
 
-/** One message of the largest size, and room for the other clients. */
+/** One message of the largest size, and space for the other clients. */
 const RECEIVED_BYTES_MAX = MESSAGE_BYTES_MAX + 32 * 1024 * 1024;
 /** The longest time that clients with many pipelined messages can delay the node's heartbeats. */
 const SLICE_MS = 5;

@@ -1,6 +1,7 @@
 /**
  * Forwards cancel requests to other nodes: behind a load balancer a client does not know which node has its session.
- * Source  PostgreSQL's documentation, section 55.2.8: the client is not told whether a cancel request had any effect.
+ * Source  PostgreSQL's documentation, section 55.2.8: the client is not informed whether a cancel request had any
+ *         effect.
  *
  * A session's process id begins with some bits of its node's id (`sql/session/sql-server.ts`), so the request goes to
  * the matching nodes, and the key selects the session.

@@ -137,7 +137,7 @@ test.each([
   ["DELETE", "/photos/a?acl", "MethodNotAllowed"],
   ["DELETE", "/photos/a?partNumber=1", "InvalidArgument"],
   ["DELETE", "/photos?versioning", "MethodNotAllowed"],
-])("%s %s is %s, and is not taken for a change of the object or bucket", async (method, path, code) => {
+])("%s %s is %s, and is not mistaken for a change of the object or bucket", async (method, path, code) => {
   await put("a", {}, "x");
   expect(await codeOf({ method, path, body: "" })).toBe(code);
   expect((await rawCall(rig.endpoint, { path: "/photos/a" })).text).toBe("x");

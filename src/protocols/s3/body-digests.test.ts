@@ -33,7 +33,7 @@ test("s3-digest/bounded-memory: a body waits when the thread has not used the la
   let parts = 0;
   let waiting: Promise<void> | undefined;
   for (; waiting === undefined && parts < 100; parts++) waiting = digests.update(part);
-  expect(parts).toBe(25); // three buffers of eight parts are full, and nothing can be answered in this turn
+  expect(parts).toBe(25); // three buffers of eight parts are full, and nothing can be handled in this turn
   await waiting;
   const [md5 = new Uint8Array(0)] = await digests.digest();
   expect(Buffer.from(md5)).toEqual(

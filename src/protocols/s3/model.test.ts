@@ -171,7 +171,7 @@ class Rig {
   }
 }
 
-/** What S3 must answer, over one map. */
+/** What S3 must returns, over one map. */
 class Model {
   readonly objects = new Map<string, Uint8Array>();
   /** That of an upload in parts is not the MD5 of its bytes. */

@@ -22,7 +22,7 @@ afterAll(() => rig.close());
 
 const send = (call: RawCall): Promise<RawResponse> => rawCall(rig.endpoint, { key: rig.admin, ...call });
 
-test("the preflight request of a presigned URL is answered from the CORS rules", async () => {
+test("the preflight request of a presigned URL is served from the CORS rules", async () => {
   const preflight = async (headers: Readonly<Record<string, string>>): Promise<number> => {
     const tamper: RawCall["tamper"] = (request) =>
       Object.assign(request, { method: "OPTIONS", headers: { ...request.headers, ...headers } });

@@ -230,7 +230,7 @@ test("a connection is not idle while a request arrives, or while the client stil
   slow.push(request(GET, HOST));
   await expect.poll(() => onWritten).toBeDefined();
   await new Promise((resolve) => setImmediate(resolve));
-  expect(closeIfIdle(slow)).toBe(false); // the answer has left us, and waits in the socket
+  expect(closeIfIdle(slow)).toBe(false); // the response has left us, and waits in the socket
   onWritten?.();
   await expect.poll(() => closeIfIdle(slow)).toBe(true);
   arriving.destroy();

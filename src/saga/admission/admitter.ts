@@ -1,6 +1,7 @@
 /**
- * One round of work on a due list, and on the queue that it belongs to. Any number of processes may do this at once:
- * they find candidates in a read of their own, which conflicts with no start, and confirm them in the transaction.
+ * One round of work on a due list, and on the queue that it belongs to. Any number of processes may do this at the same
+ * time: they find candidates in a read of their own, which conflicts with no start, and confirm them in the
+ * transaction.
  * Leaves  when a round runs to `engine/queues.ts`, and the rows of a key to `keys.ts`.
  *
  * saga-queue/concurrency. At most `concurrency` runs of a queue are active. A parked or paused run releases its slot,

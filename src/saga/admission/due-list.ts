@@ -46,7 +46,7 @@ export const wakeRow = (run: string, cause: string, atMs: number): string =>
 /** Replaces a string of any length and any characters in a key. */
 export const digestOf = (text: string): string => hexOf(sha256(utf8(JSON.stringify(text))).slice(0, 16));
 
-/** The first entries in time order. A corrupt one is due at once, so that it is deleted. */
+/** The first entries in time order. A corrupt one is due immediately, so that it is deleted. */
 export async function dueEntries(rows: SharedRows, list: string, limit: number): Promise<readonly DueEntry[]> {
   const prefix = `due/${list}/`;
   return (await scanKeys(rows, prefix, limit)).map((rest) => {

@@ -43,7 +43,7 @@ const ticketOf = (number: number): string => String(number).padStart(16, "0");
 const waiterRow = (keyId: string, ticket: string, { rank, run }: KeyWaiter): string =>
   `key/${keyId}/waiter/${ticket}/${rank}/${run}`;
 
-/** Resolves with true if the run is admitted at once. Only workers know the limits of a declared queue. */
+/** Resolves with true if the run is admitted immediately. Only workers know the limits of a declared queue. */
 export async function enterKey(rows: SharedRows, keyId: string, header: RunHeader, rank: string): Promise<boolean> {
   const { id: run, queue } = header;
   const last = await rows.get(`key/${keyId}/next`);

@@ -7,7 +7,7 @@
  * saga-evict/no-lost-wake-up. Whatever ends the wait of an evicted run makes it claimable:
  *     a timer      is stored with the eviction.
  *     a message    wakes an evicted run. The eviction lists the messages that the run has seen, and if the inbox has
- *                  another one, the run is claimable at once.
+ *                  another one, the run is claimable immediately.
  *     a child      or a lock sends a message when it ends or is released. So the wait is confirmed first, and any
  *                  event after that cancels the eviction:
  *
@@ -100,7 +100,7 @@ export class Evictor {
     if (activity.messages.length > MESSAGES_MAX) return;
     const { events } = activity;
     let wakeMs = waiting.untilMs;
-    activity.atMs = clock.wallMs(); // a wait that is not confirmed is not checked again at once
+    activity.atMs = clock.wallMs(); // a wait that is not confirmed is not checked again immediately
     for (const confirm of waiting.confirmations) {
       wakeMs = Math.min(wakeMs, (await confirm()) ?? 0);
       if (wakeMs < clock.wallMs() + waitMs || activity.events !== events) return;

@@ -200,7 +200,7 @@ describe.each(journalKinds)("a run of a queue that was paused, on the %s journal
     expect(await statuses()).toEqual(["running", "completed", "queued"]);
   });
 
-  it("saga-queue/concurrency: exceeds no limit if it is resumed at once", async () => {
+  it("saga-queue/concurrency: exceeds no limit if it is resumed immediately", async () => {
     const { rig, engine, statuses } = await open();
     await rig.until(engine.run("1").pause());
     while ((await rig.until(engine.run("1").status())).status !== "paused") await rig.clock.advance(1);

@@ -24,7 +24,7 @@ function counting(calls: Map<string, number>) {
 }
 
 describe.each(journalKinds)("processes without runs, on the %s journal", (kind) => {
-  it("saga-worker/idle-heartbeat: rest, and begin at once when there is work", async () => {
+  it("saga-worker/idle-heartbeat: rest, and begin immediately when there is work", async () => {
     const rig = new SagaRig(kind);
     const calls = new Map<string, number>();
     const idle = await rig.engine([work, wait], {}, counting(calls));
@@ -33,7 +33,7 @@ describe.each(journalKinds)("processes without runs, on the %s journal", (kind) 
     calls.clear();
     await rig.clock.advance(60_000);
     expect(calls.get("beat") ?? 0).toBeLessThanOrEqual(4);
-    if (kind !== "memory") expect(calls.get("poll")).toBeLessThan(16); // it tells of work
+    if (kind !== "memory") expect(calls.get("poll")).toBeLessThan(16); // it announces work
     const client = await rig.engine([]);
     const beganMs = rig.clock.monotonicMs();
     const run = await rig.until(client.start(wait, undefined));

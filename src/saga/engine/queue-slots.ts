@@ -55,7 +55,7 @@ export async function enter(rows: SharedRows, header: RunHeader): Promise<Omit<R
   return { status: "queued", data: undefined, note: `it waits ${causes.join(", and ")}` };
 }
 
-/** Resolves with true if the run is admitted at once. */
+/** Resolves with true if the run is admitted immediately. */
 export async function enterAfterDelay(rows: SharedRows, header: RunHeader): Promise<boolean> {
   const { id, queue } = header;
   const keyId = keyIdOf(header);

@@ -91,7 +91,7 @@ it("a run that had ended before a caller requested its result does not stay in t
   await cluster.until(client.close());
 });
 
-it("news that come while a run is being watched are not overwritten by the answer", async () => {
+it("notifications that come while a run is being watched are not overwritten by the response", async () => {
   const rig = new SagaRig();
   const wait = saga("wait", (ctx) => ctx.signal("end"));
   const run = await rig.until((await rig.engine([wait])).start(wait, undefined));

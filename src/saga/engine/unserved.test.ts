@@ -31,7 +31,7 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     expect(await rig.until(run.result())).toBe("yes");
   });
 
-  it("a run is not parked while a process with its version has no room", async () => {
+  it("a run is not parked while a process with its version has no capacity", async () => {
     const rig = new SagaRig(kind);
     const engine = await rig.engine([first], { maxRuns: 1 });
     await rig.until(engine.start(first, undefined));

@@ -40,7 +40,7 @@ describe("an engine that is opened while its journal is away", () => {
   });
 });
 
-/** Answers of these calls come late; their effects are there at once. */
+/** Responses of these calls come late; their effects are there immediately. */
 function late(rig: SagaRig, delays: Readonly<Record<string, number>>, called: (name: string) => void) {
   return (journal: Journal): Journal =>
     new Proxy(journal, {

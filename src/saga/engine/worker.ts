@@ -61,7 +61,7 @@ export interface WorkerHost {
   finished(run: string, last: StatusChange | undefined): void;
   /** The run has left memory, and has not ended. */
   evicted(run: string): void;
-  /** Told of the entries that this worker adds to due lists, and of its polls. */
+  /** Notified of the entries that this worker adds to due lists, and of its polls. */
   readonly queues: Pick<Queues, "changed" | "expect" | "poll">;
   /** The first write of a new run is durable. */
   begun(run: string): void;

@@ -1,5 +1,5 @@
 /**
- * Services over HTTP: what their answers mean, signatures, and a participant that does each effect once. All in virtual
+ * Services over HTTP: what their responses mean, signatures, and a participant that does each effect once. All in virtual
  * time.
  */
 import * as v from "valibot";
@@ -55,7 +55,7 @@ it("a service with the barrier does each effect once, wherever the saga's proces
   });
 });
 
-it("a request has the headers of its branch, and its answer is the result", async () => {
+it("a request has the headers of its branch, and its response is the result", async () => {
   const seen: OutboundRequest[] = [];
   const end = await rehearse(order, 5, {
     services: (request) => {
@@ -176,7 +176,7 @@ it("barrier/late-action: an action that comes after its compensation is rejected
   expect(barrier.committed).toEqual(["action"]);
 });
 
-it("saga-service/signed-only, saga-service/opaque-errors: a participant answers what is wrong with a request, and nothing of its own errors", async () => {
+it("saga-service/signed-only, saga-service/opaque-errors: a participant returns what is wrong with a request, and nothing of its own errors", async () => {
   const heard: unknown[] = [];
   const response = async (
     headers: Readonly<Record<string, string>>,

@@ -40,7 +40,7 @@ async function open() {
 }
 
 describe("entries in a home", () => {
-  it("are one commit in its tablet, also beside a run that begins", async () => {
+  it("are one commit in its tablet, also concurrently with a run that begins", async () => {
     const { cluster, write } = await open();
     for (const change of [first("r"), step("r", 1)]) await write("one", change); // each reads its fence once
     await cluster.pass(1_000);

@@ -16,7 +16,7 @@ import { resume } from "./postgres/statements.ts";
 const header = (id: string, seed = "s"): RunHeader => ({ id, saga: "a", version: 1, input: "1", seed, createdMs: 1 });
 const served = [{ saga: "a", version: 1 }];
 
-/** Every first write is committed, and its caller is told that the outcome is unknown. */
+/** Every first write is committed, and its caller is informed that the outcome is unknown. */
 function forgetful(db: Database): Database {
   let isLost = false;
   const losing = <T extends object>(target: T): T =>
@@ -392,7 +392,7 @@ describe.each(journalKinds)("the %s journal", (kind) => {
     expect(await rig.until(journal.views(["r"]))).toMatchObject([{ status: "running", owner: "two" }]);
   });
 
-  it("tells the new owner of a signal, although the old one looks into the inbox too", async () => {
+  it("notifies the new owner of a signal, although the old one looks into the inbox too", async () => {
     const { rig, journal } = await open("one", "two");
     await rig.until(journal.write("one", [started("r"), parked("r")]));
     await rig.until(journal.resume("r"));

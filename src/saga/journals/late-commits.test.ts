@@ -74,7 +74,7 @@ it("saga-journal/atomic-write: a late write at home does not hide a checkpoint b
   expect(await cluster.until(other.claim("two", ["r"]))).toMatchObject([{ entries: [step(2).entries] }]);
 });
 
-it("saga-journal/stable-owner: a worker that was ended while its join had no answer stays ended, and its process joins as another one", async () => {
+it("saga-journal/stable-owner: a worker that was ended while its join had no response stays ended, and its process joins as another one", async () => {
   const { cluster, journal, other, hangOnce } = open();
   const rig = new SagaRig();
   const live = async () => (await other.poll("two", [], 10)).workers.filter(({ isEnded }) => !isEnded);

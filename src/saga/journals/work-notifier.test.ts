@@ -5,7 +5,7 @@ import { DatabaseJournal } from "./database-journal.ts";
 
 const served = [{ saga: "a", version: 1 }];
 
-it("saga-wakeup/no-lost-work: a worker that has looked hears of later work, again and again, and of nothing else", async () => {
+it("saga-wakeup/no-lost-work: a worker that has looked learns of later work, again and again, and of nothing else", async () => {
   const cluster = new MemoryCluster();
   const heard: JournalNotification[] = [];
   const worker = new DatabaseJournal(cluster.db);

@@ -27,7 +27,7 @@ export class FakeJobs implements JobRunner {
     return Promise.resolve();
   }
 
-  /** A submission is complete at once. */
+  /** A submission is complete immediately. */
   abandon(): Promise<void> {
     return Promise.resolve();
   }

@@ -43,7 +43,7 @@ export interface JobRunner {
 }
 
 const POLL_MS = 250;
-/** Below the default of `evictAfterMs`, so only a worker that needs the room delays the result of a job. */
+/** Below the default of `evictAfterMs`, so only a worker that needs the capacity delays the result of a job. */
 const EVICTED_POLL_MS = 8_000;
 /** The data is at fault: the input is missing, or the output exists. */
 const rejections: readonly ErrorCode[] = ["NOT_FOUND", "ALREADY_EXISTS", "QUOTA_EXCEEDED"];

@@ -131,7 +131,7 @@ describe("ctx.approve()", () => {
     if (!ok) throw new SagaAbort(timedOut ? "nobody has decided" : `${by ?? "somebody"} said no`);
     return by;
   });
-  it("waits for a person, and not for ever", async () => {
+  it("waits for a person, and not forever", async () => {
     const answered = (ok: boolean) =>
       rehearse(payout, 5, {
         interact: async (run, wait) => {

@@ -320,7 +320,7 @@ it("a step of a save-point whose compensation the program has lost can be skippe
   const rig = new SagaRig();
   const of = (isComplete: boolean) =>
     saga("lost", async (ctx) => {
-      const compensate = () => new Promise<never>(() => undefined); // the process ends before it has an answer
+      const compensate = () => new Promise<never>(() => undefined); // the process ends before it has a response
       const attempt = ctx.scope("try", async (c) => {
         await c.step("hold", () => "9", isComplete ? { compensate } : {});
         throw new SagaAbort("no");

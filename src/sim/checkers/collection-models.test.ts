@@ -28,7 +28,7 @@ function verdict<State, Input extends { readonly type: string }, Output>(
   ).type;
 }
 
-/** What a real object answers if each call takes effect at one moment. Some answers are lost, some are falsified. */
+/** What a real object returns if each call takes effect at one moment. Some responses are lost, some are falsified. */
 function record<State, Input, Output>(
   model: Model<State, Input, Output>,
   prng: Prng,
@@ -88,7 +88,7 @@ describe("setModel", () => {
   const add = (element: string): SetInput => ({ type: "add", key: "s", element });
   const members: SetInput = { type: "members", key: "s" };
 
-  it("accepts both answers for a read during an add, and rejects a lost element", () => {
+  it("accepts both responses for a read during an add, and rejects a lost element", () => {
     const rows = (elements: readonly string[]): Row<SetInput, SetOutput>[] => [
       [0, 1, add("a"), { type: "add", added: true }],
       [2, 9, add("b"), { type: "add", added: true }],

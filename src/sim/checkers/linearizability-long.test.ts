@@ -85,7 +85,7 @@ function writersOf(operations: readonly RegisterOp[], seenBy: readonly RegisterO
 }
 
 describe("checkLinearizability() on many keys", () => {
-  it("finds one wrong answer among 10,000 operations on 20 keys", () => {
+  it("finds one wrong response among 10,000 operations on 20 keys", () => {
     const operations = Array.from({ length: 20 }, (_, key) =>
       kvHistory(new Prng(key), 700, 0.02, 0, 10)
         .slice(0, 500)

@@ -151,7 +151,7 @@ describe("checkLinearizability() against a naive implementation", () => {
       }),
       { numRuns: 2_000, seed: 7 },
     );
-    expect(Math.min(seen.ok, seen.violation)).toBeGreaterThan(200); // both answers were tested
+    expect(Math.min(seen.ok, seen.violation)).toBeGreaterThan(200); // both responses were tested
   });
 
   it("agrees on random small histories of the etcd-like store", () => {

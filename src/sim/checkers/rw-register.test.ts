@@ -51,7 +51,7 @@ describe("checkRwRegister() on known histories", () => {
     }
   });
 
-  it("finds G0 if reads before writes tell the order of both keys", () => {
+  it("finds G0 if reads before writes show the order of both keys", () => {
     // x: 1 of T0, then 2 of T1. y: 1 of T1, then 2 of T0. Each transaction overwrote a version of the other one that it
     // had read.
     const history = registers(["wx1 ry1 wy2", "wy1 rx1 wx2"]);
@@ -71,7 +71,7 @@ describe("checkRwRegister() on known histories", () => {
       2: { begin: 4, end: 5 },
       3: { begin: 6, end: 7 },
     });
-    expect(names(back)).toEqual([]); // nothing tells which of two blind writes came first
+    expect(names(back)).toEqual([]); // nothing shows which of two blind writes came first
     expect(names(back, { linearizableKeys: true })).toContain("cyclic-versions");
   });
 

@@ -77,7 +77,7 @@ function spoiledRegisters(history: readonly Transaction<RegisterOp>[], prng: Prn
   });
 }
 
-/** Arbitrary answers that no store has given. Written values are numbered in the order of the history. */
+/** Arbitrary responses that no store has given. Written values are numbered in the order of the history. */
 const anyOperation = fc.record({
   key: fc.constantFrom("x", "y"),
   isWrite: fc.boolean(),
@@ -113,7 +113,7 @@ function historyOf<Op>(
   }));
 }
 
-describe("the checkers on arbitrary answers", () => {
+describe("the checkers on arbitrary responses", () => {
   it.each(["serializable", "strict-serializable"] as const)("lists: agrees with every order, %s", (level) => {
     const seen = { ok: 0, violation: 0 };
     fc.assert(

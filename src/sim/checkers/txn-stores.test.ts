@@ -79,7 +79,7 @@ describe("executeListAppend()", () => {
     expect(overlaps).toBeGreaterThan(200);
   });
 
-  it("about half of the transactions with a lost answer take effect, and no aborted one", () => {
+  it("about half of the transactions with a lost response take effect, and no aborted one", () => {
     const options = { seed: 1, transactions: 2_000, clients: 4, abortChance: 0.2, unknownChance: 0.2 };
     const workload = new TxnWorkload({ seed: 1, readChance: 0.7 });
     const history = executeListAppend(createStore("strict-serializable", 1), workload, options);

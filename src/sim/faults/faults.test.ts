@@ -112,7 +112,7 @@ describe("Governor", () => {
     [4, 1],
     [5, 2],
     [7, 3],
-  ])("governor/minority-damaged: of %i nodes at most %i are damaged at once", (nodes, most) => {
+  ])("governor/minority-damaged: of %i nodes at most %i are damaged at the same time", (nodes, most) => {
     const governor = new Governor(nodes);
     for (let node = 1; node <= nodes; node++) {
       if (governor.mayDamage(node)) governor.damage(node);

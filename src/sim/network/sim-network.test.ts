@@ -176,7 +176,7 @@ describe("SimNetwork", () => {
     expect(near.connection.bufferedBytes).toBe(0);
     later(1, () => send(near, 1));
     await run(5_000);
-    expect(near.closed).toEqual([]); // it wrote, but nothing answers
+    expect(near.closed).toEqual([]); // it wrote, but nothing responds
     network.powerOn(2);
     await run(1_000);
     expect(near.closed).toEqual(["reset by peer"]);

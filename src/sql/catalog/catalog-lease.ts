@@ -56,7 +56,7 @@ type State = "open" | "closing" | "verifying" | "returned" | "lost";
 
 /** Renewals per lease duration. A failover of the oracle skips up to 3 s, which the remaining time has to cover. */
 export const RENEWALS_PER_LEASE = 3;
-/** A renewal is retried at once if a leader change has made it lose its locks. */
+/** A renewal is retried immediately if a leader change has made it lose its locks. */
 const RENEWAL_ATTEMPTS = 3;
 const RETRY_MS = 50;
 

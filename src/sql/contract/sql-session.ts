@@ -114,8 +114,8 @@ export interface SqlSession {
   query(text: string): AsyncIterable<SqlResult>;
   /**
    * Like `query`, for a single statement that this node has parsed before. It is synchronous unless it has to wait.
-   * Returns the result if it is complete, and otherwise an iterable that the caller must consume at once. undefined:
-   * nothing has happened, and the caller uses `query`.
+   * Returns the result if it is complete, and otherwise an iterable that the caller must consume immediately.
+   * undefined: nothing has happened, and the caller uses `query`.
    */
   queryCached(text: string): MaybePromise<SqlResult | AsyncIterable<SqlResult>> | undefined;
 

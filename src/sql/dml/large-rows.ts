@@ -70,8 +70,8 @@ export class RowEncoder {
   }
 
   /**
-   * Writes the chunks of a row at once, and returns its stored form. `old`: the row that it replaces. The statement's
-   * reads do not see them, and its failure or restart undoes them.
+   * Writes the chunks of a row in one step, and returns its stored form. `old`: the row that it replaces. The
+   * statement's reads do not see them, and its failure or restart undoes them.
    */
   async write(values: SqlRow, execution: ChangeExecution, old?: OldRow): Promise<Uint8Array> {
     const { writes, large } = execution.statement;

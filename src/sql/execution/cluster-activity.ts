@@ -70,7 +70,7 @@ export async function queryCluster<R extends ActivityRequest>(
   }
   const all = [reportActivity(services, request), ...responses.map(({ reports }) => reports ?? [])];
   session.check(); // it may have signalled itself
-  return all.flat() as ActivityReports[R["type"]][]; // each node has answered this type of request
+  return all.flat() as ActivityReports[R["type"]][]; // each node has responded to this type of request
 }
 
 /** activity/own-sessions. `role`: the predefined role that extends the right to all sessions. */

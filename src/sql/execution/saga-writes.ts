@@ -1,5 +1,5 @@
 /**
- * Joins changes of saga journals to a SQL transaction. A function checks its call at once, and defers its writes.
+ * Joins changes of saga journals to a SQL transaction. A function checks its call immediately, and defers its writes.
  * Leaves  the meaning of the rows to `SqlSagas`.
  * Source  ADR 170.
  *

@@ -150,7 +150,7 @@ export interface SessionContext {
 /** `session-activity.ts` */
 export interface ActivityState {
   readonly client: ClientConnection;
-  /** `other`: a transaction beside the session's own, in which the running call may wait. */
+  /** `other`: a transaction concurrent with the session's own, in which the running call may wait. */
   readonly call: () => { readonly isRunning: boolean; readonly other: SqlTransaction | undefined };
   readonly counts: DatabaseReport;
   readonly startedAtMs: number;

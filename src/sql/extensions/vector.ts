@@ -3,7 +3,7 @@
  * Source  pgvector 0.8, "Reference".
  *
  * Sums are computed in double precision and then rounded to single precision. pgvector rounds after each step, in an
- * order that depends on the processor, so the last digits of a distance may differ.
+ * order that depends on the CPU, so the last digits of a distance may differ.
  */
 import { folding } from "../functions/aggregates.ts";
 import { comparisonsOf } from "../functions/comparison-operators.ts";

@@ -81,7 +81,7 @@ function newArray(source: readonly SqlValue[], bounds: readonly SliceBounds[]): 
   return size === 0 ? new SqlArray([]) : arrayOf(source.slice(0, size), spans);
 }
 
-/** A copy of the items, with room for the slice. */
+/** A copy of the items, with capacity for the slice. */
 function grownTo(
   old: SqlArray,
   [part]: readonly Span[],

@@ -92,7 +92,7 @@ describe("pg_stat_activity", () => {
 });
 
 describe("DROP DATABASE", () => {
-  it("is refused while another node has a session, which FORCE ends", async () => {
+  it("is rejected while another node has a session, which FORCE ends", async () => {
     const { memory, there, ask } = await setUp();
     await ask("create database shop");
     const client = await memory.connect(there, "shop");

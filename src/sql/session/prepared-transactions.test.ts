@@ -61,7 +61,7 @@ describe("the two phases", () => {
     );
   });
 
-  test("identifiers are unique, limited in length and number, and free again at once", async () => {
+  test("identifiers are unique, limited in length and number, and free again immediately", async () => {
     let max = 2;
     const [a, b] = await setUp({ preparedMax: () => max });
     const prepare = (gid: string): Promise<string | undefined> =>

@@ -21,7 +21,7 @@ export interface BatchSizes {
   readonly segmentBytes: number;
   /** The rows of a segment that UPDATE or DELETE writes. A tablet looks up each, and its reads wait meanwhile. */
   readonly segmentRows: number;
-  /** The bytes that a large statement sorts in memory, and the temporary files that it merges at once. */
+  /** The bytes that a large statement sorts in memory, and the temporary files that it merges in one step. */
   readonly sortBytes: number;
   readonly sortFanIn: number;
   /** Pending checks of constraints that stay in memory. */

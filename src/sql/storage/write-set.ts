@@ -198,7 +198,7 @@ export class WriteSet {
     return result.changed;
   }
 
-  /** Writes generated keys at once, in any mode. Fails with 40001 if another node has generated one of them too. */
+  /** Writes generated keys in one step, in any mode. Fails with 40001 if another node has generated one of them too. */
   async writeNew(batch: IngestBatch, key: Uint8Array): Promise<void> {
     await this.#beforeWrites(key);
     if ((await this.#ingest(batch, undefined)).type === "exists") throw concurrentUpdate();

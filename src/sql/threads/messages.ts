@@ -26,7 +26,7 @@ export interface QueryRequest {
   readonly tree: string;
   readonly text: string;
   readonly parameterTypes: readonly Oid[];
-  /** The types that the client was told. */
+  /** The types that the client has received. */
   readonly columnTypes: readonly Oid[];
   /** The wire format of each column. undefined: rows are returned in the format of spill files. */
   readonly formats: readonly number[] | undefined;

@@ -2,7 +2,7 @@
  * One query in a query thread, as the main thread sees it: a cursor over its result rows.
  *
  * query-thread/isolated-failure. If the thread runs out of memory (53200) or exits, only its query fails.
- * query-thread/prompt-cancel. A cancelled query fails at once. Its thread is terminated unless it stops within
+ * query-thread/prompt-cancel. A cancelled query fails immediately. Its thread is terminated unless it stops within
  *     `ABORT_MS`, and serves no other query before it has stopped.
  * query-thread/charged. The memory that the thread reports is charged to the session's budget, so the limits of the
  *     statement and of the node cover all threads (sql-budget/memory-limit).

@@ -29,7 +29,7 @@ export type CopyField = string | null | LongInput;
 
 /** More columns than any table has. The rest of a longer line is not split, because the line is an error anyway. */
 export const FIELDS_MAX = 2_000;
-/** This much of an incomplete field stays undecoded. It has room for the byte escapes of two characters. */
+/** This much of an incomplete field stays undecoded. It has space for the byte escapes of two characters. */
 const TAIL_LENGTH = 32;
 
 const [RETURN, BACKSLASH] = [0x0d, 0x5c];

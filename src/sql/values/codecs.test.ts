@@ -1,4 +1,4 @@
-/** Keys sort as values do, and rows give back what they got. Over values of all types. */
+/** Keys sort as values do, and rows return what they got. Over values of all types. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { compareBytes } from "../../base/bytes.ts";
@@ -82,7 +82,7 @@ describe("binaryOf(), readBinary(), textOf(), parse()", () => {
 });
 
 describe("RowReader", () => {
-  it("gives back each column alone, in any order", () => {
+  it("returns each column alone, in any order", () => {
     const row = fc.tuple(...types.map(([name]) => fc.option(valuesOf(name), { freq: 4 })));
     fc.assert(
       fc.property(fc.array(row, { minLength: 1, maxLength: 3 }), fc.constantFrom(1, 7, 300), (rows, step) => {

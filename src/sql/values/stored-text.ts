@@ -11,7 +11,7 @@ import { precisionAndScale } from "./numeric-text.ts";
 import type { SqlType } from "./sql-type.ts";
 
 /**
- * Converts `text[from, to)`, which has no zero byte, and returns the end of its output or `DECLINED`. `out` has room
+ * Converts `text[from, to)`, which has no zero byte, and returns the end of its output or `DECLINED`. `out` has space
  * for the text and 16 more bytes after `at`.
  */
 export type TextConverter = (text: Uint8Array, from: number, to: number, out: Uint8Array, at: number) => number;

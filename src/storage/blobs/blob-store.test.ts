@@ -45,7 +45,7 @@ describe("reading", () => {
     expect(await world.store.read(blob(1), from, to)).toEqual(contentOf(blob(1), bytes).slice(from, to));
   });
 
-  test("uses memory again that was given back, and no other", async () => {
+  test("uses memory again that was returned, and no other", async () => {
     const long = 10 * BLOCK_BYTES;
     for (const one of [1, 2]) await world.put(blob(one), long);
     const { readBuffers } = world;
@@ -95,7 +95,7 @@ describe("damage", () => {
     expect(world.events.filter(({ type }) => type === "blob-damaged")).toHaveLength(1);
   });
 
-  test("blob-store/durable-delete: a blob that came twice at once does not come back after its deletion", async () => {
+  test("blob-store/durable-delete: a blob that came twice at the same time does not come back after its deletion", async () => {
     const [one, other] = [world.put(blob(1), 900), world.put(blob(1), 900)];
     await one;
     await world.store.delete([blob(1)]);
@@ -180,7 +180,7 @@ describe("damage", () => {
     expect(await world.store.read(blob(2))).toEqual(contentOf(blob(2), 3_000));
   });
 
-  test("a sector that cannot be read at the start hides what is beside it, and not for ever", async () => {
+  test("a sector that cannot be read at the start hides what is next to it, and not forever", async () => {
     for (let i = 1; i <= 4; i++) await world.put(blob(i), 3_000);
     const { path, offset } = locate(contentOf(blob(2), 3_000));
     const found = (): readonly number[] => [1, 2, 3, 4].filter((i) => world.store.find(blob(i)) !== undefined);
@@ -241,7 +241,7 @@ describe("damage", () => {
   });
 });
 
-test("a blob whose content is a whole segment is not taken for records", async () => {
+test("a blob whose content is a whole segment is not mistaken for records", async () => {
   await world.put(blob(1), 600);
   await world.put(blob(2), 600);
   const copy = world.disk.content(`${DIRECTORY}/000000000001.blobs`);
@@ -268,7 +268,7 @@ describe("blob-store/full-disk: a full disk", () => {
     expect(world.store.stats.blobs).toBeGreaterThan(20);
   });
 
-  test("has room again after deletions, without a restart", async () => {
+  test("has space again after deletions, without a restart", async () => {
     await world.store.delete(Array.from({ length: 15 }, (_, i) => blob(2 * i + 1)));
     await world.store.compacted();
     expect(await codeOf(world.put(blob(1_000), 2_000))).toBeUndefined();
@@ -287,7 +287,7 @@ describe("blob-store/full-disk: a full disk", () => {
   });
 });
 
-test("blob-store/full-disk: deletions also make room on a disk that is full before its first segment is", async () => {
+test("blob-store/full-disk: deletions also free space on a disk that is full before its first segment is", async () => {
   world.segmentBytes = 1_000_000;
   await restart();
   world.disk.capacityBytes = 80_000;

@@ -141,7 +141,7 @@ test("blob-store/verified-compaction: a segment stays if a copy cannot be read b
   expect(await world.store.read(blob(2))).toEqual(contentOf(blob(2), BYTES));
 });
 
-test("the owner hears once of a disk that fails at any step of a compaction, although no caller waits for it", async () => {
+test("the owner learns once of a disk that fails at any step of a compaction, although no caller waits for it", async () => {
   let nth = 1;
   for (; ; nth++) {
     const world = await prepared();

@@ -203,7 +203,7 @@ describe("MemoryEngine and its file", () => {
     const value = "v".repeat(30_000);
     disk.capacityBytes = 440_000;
     for (let i = 0; i < 14; i++) await engine.write([put(`k${i % 4}`, value)]);
-    expect(engine.size().fileBytes).toBeGreaterThan(400_000); // the rest does not fit beside the old file
+    expect(engine.size().fileBytes).toBeGreaterThan(400_000); // the rest does not fit in addition to the old file
     await engine.write([{ type: "delete-range", from: utf8("k0"), to: utf8("k9") }]);
     expect(engine.size().fileBytes).toBeLessThan(1_000);
     expect(rows(engine)).toEqual({});

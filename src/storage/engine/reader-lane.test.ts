@@ -83,7 +83,7 @@ class Rig {
   }
 }
 
-test("reader-lane/one-at-a-time, reader-lane/opened-once: one answer is made at a time, and nothing is prepared for those that wait", async () => {
+test("reader-lane/one-at-a-time, reader-lane/opened-once: one response is made at a time, and nothing is prepared for those that wait", async () => {
   const rig = await Rig.reading();
   rig.read("B");
   await rig.thread.give("one ", false);
@@ -180,7 +180,7 @@ test("the thread ends when it was idle for a minute, and with the lane", async (
   expect(await rig.logged()).toEqual(["D: CLOSED"]);
 });
 
-test("a stream continues beside other reads, at the pace of its reader, and tells when the thread cannot continue", async () => {
+test("a stream continues concurrently with other reads, at the pace of its reader, and reports when the thread cannot continue", async () => {
   const rig = new Rig();
   const stream = rig.lane.stream(async () => ({ work: "S", input: [], opened: () => rig.log.push("S is open") }));
   const first = stream.next();

@@ -3,7 +3,7 @@ import { noopObserver } from "../../ports/observer.ts";
 import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { FreeSpaceMonitor } from "./free-space-monitor.ts";
 
-test("take() leaves a margin above the reserve, so that the log has room when others have none", async () => {
+test("take() leaves a margin above the reserve, so that the log has space when others have none", async () => {
   const disk = { freeBytes: () => Promise.resolve(200) };
   const monitor = new FreeSpaceMonitor({ disk, clock: new ManualClock(), observer: noopObserver }, 100);
   await monitor.check();

@@ -77,7 +77,7 @@ interface Appended {
 }
 
 /**
- * All appended records that were not lost, in order. `acknowledged` and `trims` tell which of them the log must return.
+ * All appended records that were not lost, in order. `acknowledged` and `trims` show which of them the log must return.
  */
 class Model {
   readonly world = new WalWorld(kernels);

@@ -65,7 +65,7 @@ describe.each(["closed", "in use"])("the last segment of a log that is %s, cut a
     const disk = world.disk.copy();
     const usedBytes = 6 * 2 * SECTOR_BYTES + recordEnd([100, 9, 300]);
     expect(disk.names()).toEqual([path(1), path(2)]);
-    // Beside the edges of sectors and records each length, elsewhere a sample.
+    // At the edges of sectors and records each length, elsewhere a sample.
     const edges = [usedBytes, 7 * 2 * SECTOR_BYTES + HEADER_BYTES, SEGMENT_BYTES];
     const isNear = (length: number): boolean =>
       [length % SECTOR_BYTES, ...edges.map((edge) => length - edge)].some((off) => Math.abs(off) < 3);
@@ -141,7 +141,7 @@ describe("a segment cut short", () => {
     expect(recovery.damage).toMatchObject([{ records: 5, record: undefined }]);
   });
 
-  it("is harmless if the segment was full, with room only for a note after its records", async () => {
+  it("is harmless if the segment was full, with space only for a note after its records", async () => {
     await fill(1, 15, 300);
     const disk = world.disk.copy();
     for (const length of [7_540, 7_600, 7_680, 7_700, 8_191]) {

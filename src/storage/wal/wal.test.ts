@@ -552,7 +552,7 @@ describe("a failing disk", () => {
     },
   );
 
-  it("fails permanently when the work beside the writer fails", async () => {
+  it("fails permanently when the work concurrent with the writer fails", async () => {
     await fill(1, 2);
     failAt("rename");
     await fill(3, 3);
@@ -562,7 +562,7 @@ describe("a failing disk", () => {
 });
 
 describe("a full disk", () => {
-  it("has no room under the reserve, checks while it is used, and has room again", async () => {
+  it("has no space under the reserve, checks while it is used, and has space again", async () => {
     world.disk.capacityBytes = 100_000;
     world.diskReserveBytes = 50_000;
     await reopen();
@@ -591,7 +591,7 @@ describe("a full disk", () => {
     await filler?.write([new Uint8Array(60_000)], 0);
     await world.clock.advance(1_100);
     await fill(2, 2);
-    await settle(); // under the reserve the next segment is prepared at once
+    await settle(); // under the reserve the next segment is prepared immediately
     expect(world.disk.names().filter((name) => name.endsWith(".wal"))).toHaveLength(2);
     const freeBytes = await world.disk.boot().freeBytes();
     expect(freeBytes).toBeLessThan(50_000);

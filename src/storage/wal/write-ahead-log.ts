@@ -84,7 +84,7 @@ export interface WalDamage {
 export interface WalRecovery {
   /**
    * Intact records per group, in the order in which they were appended. Of each slot there is only the newest record;
-   * none if that one is damaged, because an older value must not be taken for the last accepted one. Bodies are read
+   * none if that one is damaged, because an older value must not be mistaken for the last accepted one. Bodies are read
    * from the log's files when they are first used. That is possible until the group trims its log for the first time.
    */
   readonly groups: ReadonlyMap<GroupId, readonly LogRecord[]>;

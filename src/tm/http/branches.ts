@@ -64,7 +64,7 @@ type StoredCall = {
   readonly result: JsonCompatible;
 };
 
-/** A request that is answered with an HTTP status other than 200. */
+/** A request that is handled with an HTTP status other than 200. */
 export class HttpRejection extends Error {
   readonly status: number;
   readonly details: JsonCompatible | undefined;

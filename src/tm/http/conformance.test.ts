@@ -71,7 +71,7 @@ function conforms(start: () => Promise<Running>): void {
     expect(await count("Stühle")).toEqual({ free: 7, sold: 3 });
   });
 
-  it("tm-participant/no-late-work: refuses a call and a prepare that arrive after the rollback", async () => {
+  it("tm-participant/no-late-work: rejects a call and a prepare that arrive after the rollback", async () => {
     const [early, late] = [newXid(), newXid()];
     const other = clientOf(running.url);
     expect(await other.rollback(early, unhurried)).toBe("rolled-back");

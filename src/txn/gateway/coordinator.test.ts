@@ -115,7 +115,7 @@ describe("a blocking commit in the staged form", () => {
     expect(rig.outcomes).toEqual([{ type: "committed", at: timestamp(100) }]);
   });
 
-  it("commit/one-attempt: sends no prepare of the next attempt until its repeated stage is answered", () => {
+  it("commit/one-attempt: sends no prepare of the next attempt until its repeated stage is handled", () => {
     const rig = new Rig("staged", workOf(["a", "m"]), true).timestamp().respond(YES, UNKNOWN);
     expect(rig.tick(500).respond(later).timestamp().requests).toEqual(["stage"]);
     expect(rig.respond(UNKNOWN).tick(500).requests).toEqual(["stage"]);
@@ -283,7 +283,7 @@ describe("Coordinator", () => {
     }
   });
 
-  it("probes until a tablet answers, and commits at a new timestamp if nothing has happened (commit/probe-before-retry)", () => {
+  it("probes until a tablet responds, and commits at a new timestamp if nothing has happened (commit/probe-before-retry)", () => {
     const rig = probing();
     for (const silence of [{ type: "unknown" }, elsewhere] as const)
       expect(rig.respond(silence).tick(100).requests).toEqual(["validate"]);

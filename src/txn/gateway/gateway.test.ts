@@ -243,7 +243,7 @@ describe("Gateway", () => {
     expect(await valueOf(cluster, "b")).toBeUndefined();
   });
 
-  it("answers at once when a commit in progress is given up: unknown if it may still succeed", async () => {
+  it("responds immediately when a commit in progress is given up: unknown if it may still succeed", async () => {
     const cluster = new MemoryCluster(["m"]);
     for (const [held, expected] of [
       ["one-phase-commit", "unknown"],
@@ -288,7 +288,7 @@ describe("Gateway", () => {
     expect([cluster.gateway.open, cluster.link.busy]).toEqual([0, 0]);
   });
 
-  it("does not wait for the oracle for ever", async () => {
+  it("does not wait for the oracle forever", async () => {
     const cluster = new MemoryCluster([], { transaction: { statementMs: 500 } });
     const failed = { type: "aborted", why: { type: "statement-timeout" } } as const;
     for (const isSaved of [false, true]) {

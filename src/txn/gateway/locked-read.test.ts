@@ -128,7 +128,7 @@ describe("a locked read", () => {
     expect(rig.sent()).toBe("locked-read,locked-read,validate,read");
   });
 
-  it("locked-read/one-leader, locked-read/witness-validated: a leader that has not granted the witness answers nothing, although it can prove that it leads", async () => {
+  it("locked-read/one-leader, locked-read/witness-validated: a leader that has not granted the witness returns nothing, although it can prove that it leads", async () => {
     const rig = await Rig.filled();
     const transaction = rig.begin();
     await rig.run(transaction, read("a"));

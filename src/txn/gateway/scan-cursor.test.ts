@@ -16,7 +16,7 @@ const transaction = transactionId({ start: timestamp(5), process: 1, counter: 1 
 const key = fc.stringMatching(/^[a-cé]{1,3}$/);
 const backoff = { retryMs: 1, retryMsMax: 1 };
 
-/** A tablet's answer to a scan of what `store` holds. */
+/** A tablet's response to a scan of what `store` holds. */
 function respond({ request }: SendEffect, store: ReadonlyMap<string, string>, routing: PlainRouting): TabletResponse {
   assert(request.type === "scan", "a cursor scans");
   const { range, limit, reverse } = request;

@@ -96,7 +96,7 @@ describe("ReadSet", () => {
               if (isIn) expect(spans.some((span) => containsKey(span, probe))).toBe(true);
             }
           }
-          // If there is room for all ranges, they cover only what was read.
+          // If there is space for all ranges, they cover only what was read.
           if (ranges.length >= max) return;
           for (const probe of ["a", "ab", "b", "bb", "bc0", "c", "cc"].map(utf8)) {
             const wanted = ranges.some(([from, to]) => {

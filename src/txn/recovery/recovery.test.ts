@@ -29,7 +29,7 @@ class Rig {
     return this.effects.filter((effect) => effect.type === "send");
   }
 
-  /** Answers the requests of the last step. */
+  /** Responds to the requests of the last step. */
   respond(...responses: readonly TabletResponse[]): this {
     const { sends } = this;
     this.effects = responses.flatMap((response, i) =>

@@ -249,7 +249,7 @@ describe("a run", () => {
     expect(rig.rows()).toEqual(["b=1"]);
   });
 
-  it("leaves no room for a write below its timestamp on a key that it has only locked", () => {
+  it("leaves no space for a write below its timestamp on a key that it has only locked", () => {
     const rig = new Rig();
     const [transaction, writer, early] = [rig.begin(), rig.begin(), rig.now()];
     rig.call(flushOf(transaction, { a: 1 }));

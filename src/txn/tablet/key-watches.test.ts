@@ -1,4 +1,4 @@
-/** Who is told of which keys. With tablets, transactions and lost messages: `src/database/key-watch.test.ts`. */
+/** Who is informed of which keys. With tablets, transactions and lost messages: `src/database/key-watch.test.ts`. */
 import { expect, test } from "vitest";
 import { KeyWatches, WATCH_MS } from "./key-watches.ts";
 

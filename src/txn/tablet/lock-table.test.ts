@@ -69,7 +69,7 @@ describe("strengthsConflict()", () => {
 });
 
 describe("LockTable", () => {
-  test("a lock that is taken at once passes no holder, no pin, no waiting request and no limit (lock-table/no-conflict, lock-table/fifo)", () => {
+  test("a lock that is taken immediately passes no holder, no pin, no waiting request and no limit (lock-table/no-conflict, lock-table/fifo)", () => {
     const rig = new Rig(3);
     const { table } = rig;
     expect(table.acquireIfFree(A, "k", "share")).toBe(true);
@@ -96,7 +96,7 @@ describe("LockTable", () => {
     expect(rig.table.releaseAll(B)).toEqual([reader]);
   });
 
-  test("key-share and no-key-update are compatible, and several shares are granted at once", () => {
+  test("key-share and no-key-update are compatible, and several shares are granted at the same time", () => {
     const rig = new Rig();
     expect(rig.call(A, "key-share")[0]).toBe("granted");
     expect(rig.call(B, "no-key-update")[0]).toBe("granted");

@@ -413,7 +413,7 @@ describe("garbage collection of records", () => {
     rig.execute({ type: "collect", horizon, forget: TIMESTAMP_ZERO });
     expect(decide(second, committed(second.at))).toEqual({ type: "decided", decision: ABORTED });
     rig.execute({ type: "collect", horizon: TIMESTAMP_ZERO, forget: rig.now() });
-    // A final answer, so that `recovery.ts` does not ask for ever.
+    // A final response, so that `recovery.ts` does not ask forever.
     for (const it of [first, second]) {
       expect(decide(it, committed(it.at))).toEqual(FORBIDDEN);
       expect(decide(it, ABORTED)).toEqual(FORBIDDEN);

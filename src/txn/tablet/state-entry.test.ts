@@ -2,7 +2,7 @@
  * Every way in which state enters a tablet, with every duty that its leader and its store have in the background. A
  * duty that begins only with the leader's own writes forgets what came in another way.
  *
- * The state has, behind "m": a row with old versions, and the intent of a gateway that is silent for ever.
+ * The state has, behind "m": a row with old versions, and the intent of a gateway that is silent forever.
  */
 import { describe, expect, test } from "vitest";
 import { assert } from "../../base/assert.ts";

@@ -212,7 +212,7 @@ describe("TabletLeader: one-phase commits and reads", () => {
     expect(rig.value("l", rig.now())).toBeUndefined();
   });
 
-  test("participant/deterministic: a commit that is delivered again is answered yes, and changes nothing", () => {
+  test("participant/deterministic: a commit that is delivered again is handled yes, and changes nothing", () => {
     const rig = new TabletRig();
     const transaction = rig.begin();
     const at = rig.now();
@@ -261,7 +261,7 @@ describe("TabletLeader: one-phase commits and reads", () => {
     expect(rig.leader.status()).toMatchObject({ waiting: 0 });
   });
 
-  test("tablet-leader/one-response: a leader that stops answers all waiting requests", () => {
+  test("tablet-leader/one-response: a leader that stops serves all waiting requests", () => {
     const rig = new TabletRig();
     const transaction = rig.begin();
     rig.locked(transaction, "l");
@@ -536,7 +536,7 @@ describe("TabletLeader: validation", () => {
 });
 
 describe("TabletLeader: splits", () => {
-  test("row 11: keys of the new tablet are elsewhere at once, for waiting requests and for entries behind the split", () => {
+  test("row 11: keys of the new tablet are elsewhere immediately, for waiting requests and for entries behind the split", () => {
     const rig = new TabletRig();
     put(rig, "b", "1");
     put(rig, "x", "1");
@@ -576,7 +576,7 @@ describe("TabletLeader: splits", () => {
 });
 
 describe("TabletLeader: horizon", () => {
-  test("tablet-leader/one-response: a commit in flight that is delivered again is answered `unknown` when the leader stops", () => {
+  test("tablet-leader/one-response: a commit in flight that is delivered again is handled `unknown` when the leader stops", () => {
     const rig = new TabletRig();
     const [transaction, at, work] = [rig.begin(), rig.now(), { writes: [writeOf("k", "1")] }];
     const [first, copy] = [rig.commit(transaction, work, at), rig.commit(transaction, work, at)];

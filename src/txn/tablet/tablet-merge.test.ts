@@ -537,7 +537,7 @@ describe("TabletLeader of a sealed tablet (tablet-leader/sealed)", () => {
     });
   });
 
-  test("answers `wrong-tablet` after it was retired", () => {
+  test("returns `wrong-tablet` after it was retired", () => {
     const rig = new TabletRig();
     const merge = rig.now();
     rig.execute({ type: "seal", merge, from: utf8(""), horizon: TIMESTAMP_ZERO, bytesMax: 1_000 });

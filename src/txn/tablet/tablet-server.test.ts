@@ -48,7 +48,7 @@ class Teller {
     await this.client.sleep(leftMs);
   }
 
-  /** Sends a request from a node that answers. */
+  /** Sends a request from a node that responds. */
   async on<T>(node: number, run: (node: TabletClusterNode) => Promise<T> | T, timeoutMs = 8_000): Promise<T> {
     const call = await this.client.call(node, async (instance) => await run(instance), { timeoutMs });
     if (call.type === "response") return call.value;
@@ -367,7 +367,7 @@ describe("TabletServer: locks", () => {
     return { type: "lock", transaction, key: utf8(key), strength: "update", waitMs };
   };
 
-  test("a waiting transaction's gateway hears for whom it waits, again and again, until the wait ends", async () => {
+  test("a waiting transaction's gateway learns for whom it waits, again and again, until the wait ends", async () => {
     await story(async (teller) => {
       const told: DeadlockMessage[] = [];
       teller.cluster.gateways.set(PROCESS, (message) => void told.push(message));
@@ -428,7 +428,7 @@ describe("TabletServer: abandoned transactions", () => {
     });
   });
 
-  test("a request that waits past its timeout is answered `unknown`, and is forgotten", async () => {
+  test("a request that waits past its timeout is handled `unknown`, and is forgotten", async () => {
     await story(async (teller) => {
       await teller.prepare("a", "1");
       const leader = teller.cluster.leaderOf(TABLET);
@@ -469,7 +469,7 @@ describe("TabletServer: abandoned transactions", () => {
     });
   });
 
-  test("a lost write of unknown outcome does not block readers for ever", async () => {
+  test("a lost write of unknown outcome does not block readers forever", async () => {
     // The session table holds one session, so a new session ends the leader's, with its proposals.
     const settings = { limits: { sessionsMax: 1 } };
     const seen: string[] = [];
@@ -538,7 +538,7 @@ describe("TabletServer: leaders that come and go", () => {
     );
   });
 
-  test("a write below a new leader's low-water mark is answered `write-too-old` (trap 5)", async () => {
+  test("a write below a new leader's low-water mark is handled `write-too-old` (trap 5)", async () => {
     await story(async (teller) => {
       await teller.lead(1);
       await teller.put("a", "1");
@@ -572,7 +572,7 @@ describe("TabletServer: leaders that come and go", () => {
     });
   });
 
-  test("close() answers all waiting requests, and accepts no more", async () => {
+  test("close() serves all waiting requests, and accepts no more", async () => {
     await story(async (teller) => {
       await teller.prepare("a", "1");
       const leader = teller.cluster.leaderOf(TABLET);

@@ -82,7 +82,7 @@ whenInstalled(chromiumPath !== undefined, "the laboratory (Chromium, Debian: chr
       await says(page, /A client asks node \d/);
       await page.keyboard.press("ArrowRight");
       await expect.poll(clock, WAIT).toBeGreaterThan(1.51);
-      await page.evaluate("location.hash = '#raft?at=1610&commands=1501-request-write'"); // answers are half-way
+      await page.evaluate("location.hash = '#raft?at=1610&commands=1501-request-write'"); // responses are half-way
       await expect.poll(clock, WAIT).toBe(1.61);
       await press(page, "Drop");
       await says(page, /You dropped a message/);

@@ -1,6 +1,6 @@
 /**
  * SIGTERM drains a node. Three real processes are restarted one after the other under load, and no request fails for
- * clients that know all hosts. They move to the next host only if a connection is refused, and retry nothing else
+ * clients that know all hosts. They move to the next host only if a connection is rejected, and retry nothing else
  * (drain/work-completes, drain/quiet-first, drain/http-is-told).
  */
 import { execFile } from "node:child_process";
@@ -46,7 +46,7 @@ async function readiness({ endpoint }: ClusterNode, query = ""): Promise<string 
 const untilReady = (node: ClusterNode): Promise<unknown> =>
   until("readyz", LIMIT_MS, async () => (await readiness(node))?.startsWith("200") === true || undefined);
 
-/** Starts at `first`, and skips the hosts that refuse the connection. */
+/** Starts at `first`, and skips the hosts that reject the connection. */
 async function atAnyHost<Host, T>(hosts: readonly Host[], first: number, use: (host: Host) => Promise<T>): Promise<T> {
   for (const host of [...hosts.slice(first % hosts.length), ...hosts]) {
     try {

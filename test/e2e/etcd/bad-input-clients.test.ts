@@ -1,7 +1,7 @@
 /**
- * Harmful clients of all kinds on the public port of a running cluster, all at once. Meanwhile a normal client must be
+ * Harmful clients of all kinds on the public port of a running cluster, all at the same time. Meanwhile a normal client must be
  * served in time on the same node, and memory must stay limited. Afterwards nothing of them may remain. Single
- * malformed messages are compared with etcd's answers in `etcd-wire-differential.test.ts`.
+ * malformed messages are compared with etcd's responses in `etcd-wire-differential.test.ts`.
  */
 import { readdirSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

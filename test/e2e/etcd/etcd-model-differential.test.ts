@@ -1,5 +1,5 @@
 /**
- * The same requests to Debian's etcd and to Althing's coordination service, both starting empty. Every answer must be
+ * The same requests to Debian's etcd and to Althing's coordination service, both starting empty. Every response must be
  * equal, with its revisions; only ids, terms and times are ignored. First come fixed cases, then random sequences from
  * a seed. A failing sequence prints its seed and the step.
  */
@@ -14,7 +14,7 @@ import { openLocalProtocolServer } from "../../../src/protocols/testing/local-pr
 interface Step {
   readonly path: string;
   readonly request: Uint8Array;
-  /** Converts the answer to its JSON form. */
+  /** Converts the response to its JSON form. */
   readonly read: (bytes: Uint8Array) => unknown;
 }
 
@@ -49,7 +49,7 @@ const timeToLive = (id: bigint): Step =>
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
-/** An answer without the values that must differ between two clusters. */
+/** A response without the values that must differ between two clusters. */
 function plain(json: unknown): unknown {
   return JSON.parse(
     JSON.stringify(json, (key: string, value: unknown) => {
@@ -83,7 +83,7 @@ async function watch(client: GrpcClient, requests: readonly WatchInput[], count:
   return answer.messages.map((message) => plain(toJson(m.WatchResponse, m.WatchResponse.decode(message))));
 }
 
-/** Runs the steps on two empty stores and compares the answers after each step. */
+/** Runs the steps on two empty stores and compares the responses after each step. */
 async function compare(steps: Iterable<Step>, name = ""): Promise<void> {
   const etcd = await startEtcd();
   const server = await openLocalProtocolServer();
@@ -109,8 +109,8 @@ const puts = (count: number): readonly m.RequestOpInput[] =>
   Array.from({ length: count }, (_, i) => operation({ type: "requestPut", value: { key: bytes(`k${i}`) } }));
 
 describe("a progress request", () => {
-  // Only where nothing is on its way: 3.4.23 answers before it has sent the events, and 3.4.31 not at all then.
-  it("is answered on a new watch without events as by etcd", async () => {
+  // Only where nothing is on its way: 3.4.23 responds before it has sent the events, and 3.4.31 not at all then.
+  it("is served on a new watch without events as by etcd", async () => {
     const etcd = await startEtcd();
     const server = await openLocalProtocolServer();
     const clients = [new GrpcClient(etcd.address), new GrpcClient(server.address)] as const;

@@ -1,6 +1,6 @@
 /**
  * The same bytes to Debian's etcd and to Althing's protocol server: the gRPC status and message must be equal. Intended
- * differences are listed with both answers and the reason, so that a change on either side is noticed. These tests
+ * differences are listed with both responses and the reason, so that a change on either side is noticed. These tests
  * compare the protocol, not the data model: our server uses a store in memory.
  */
 import { gzipSync } from "node:zlib";
@@ -32,7 +32,7 @@ const KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive";
 const put = bytes(0x0a, 1, 0x61, 0x12, 1, 0x62);
 const cut = bytes(0x0a, 9, 1);
 
-/** The parts of an answer that must be equal. */
+/** The parts of a response that must be equal. */
 function essence(answer: RawResponse): object {
   const { httpStatus, contentType, grpcStatus, grpcMessage, trailersOnly, rstCode, timedOut } = answer;
   // With OK etcd sends an empty grpc-message and Althing sends none. Both mean the same.
@@ -162,7 +162,7 @@ describe("the same JSON to etcd's gateway and to ours", () => {
     it(`give the same response: ${method ?? "POST"} ${path} ${body}`, async () => {
       const theirs = await post(etcd.address, path, body, method);
       const ours = await post(server.address, path, body, method);
-      // For a missing page Althing's answer has more text, and /health has the content type JSON.
+      // For a missing page Althing's response has more text, and /health has the content type JSON.
       if (theirs.body === "404 page not found\n") expect(ours.status).toBe(404);
       else if (path === "/health") expect({ ...ours, contentType: "" }).toEqual({ ...theirs, contentType: "" });
       else expect(ours).toEqual(theirs);

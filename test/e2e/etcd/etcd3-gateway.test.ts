@@ -39,7 +39,7 @@ class Gateway {
     this.#origin = `http://${endpoint}`;
   }
 
-  /** Posts JSON, records the answer, and returns its original body. */
+  /** Posts JSON, records the response, and returns its original body. */
   async post(path: string, request: unknown): Promise<Readonly<Record<string, unknown>>> {
     const response = await fetch(`${this.#origin}${path}`, {
       method: "POST",
@@ -53,7 +53,7 @@ class Gateway {
   }
 
   /**
-   * Posts, records `count` messages of the streamed answer, and closes the connection.
+   * Posts, records `count` messages of the streamed response, and closes the connection.
    * `onMessage` is called with each message as it arrives.
    */
   async stream(

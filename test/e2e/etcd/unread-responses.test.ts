@@ -1,5 +1,5 @@
 /**
- * The bound on memory in the operator's guide, on a real process with the default limits: thirty clients ask for 80 MB at once,
+ * The bound on memory in the operator's guide, on a real process with the default limits: thirty clients ask for 80 MB at the same time,
  * in each way that there is, and never read. Only with ALTHING_LONG=1, because it needs a gigabyte and prints what it measures.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";

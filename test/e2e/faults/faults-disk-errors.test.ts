@@ -129,7 +129,7 @@ describeWithNeeds("a full disk", [root, loopDevices], () => {
     }
   }
 
-  it("by the cluster's own data: deleting it makes room, without a restart, as often as one likes", async () => {
+  it("by the cluster's own data: deleting it frees space, without a restart, as often as one likes", async () => {
     await onSmallDisks(async (cluster, diskOf) => {
       const leader = await cluster.ready();
       for (const node of cluster.nodes) diskOf(node).fill(48 * MIB); // so that little data is enough
@@ -156,7 +156,7 @@ describeWithNeeds("a full disk", [root, loopDevices], () => {
   });
 
   whenLong(() => {
-    it("by rows of the database: deleting them makes room, without a restart", async () => {
+    it("by rows of the database: deleting them frees space, without a restart", async () => {
       await onSmallDisks(async (cluster) => {
         await using client = await connect((await cluster.ready()).endpoint);
         const { db } = client;

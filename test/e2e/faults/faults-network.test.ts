@@ -208,7 +208,7 @@ describeWithNeeds("a leader that is cut off", [namespaces], () => {
 });
 
 describe("a leader that is paused longer than any timeout", () => {
-  it(`answers no read with data from before the pause, ${PAUSES} times`, async () => {
+  it(`serves no read with data from before the pause, ${PAUSES} times`, async () => {
     await using cluster = await Cluster.start(althingSpec(), { ports: await freePorts(6) });
     for (let round = 1; round <= PAUSES; round++) {
       const leader = await cluster.ready();

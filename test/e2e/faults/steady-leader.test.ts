@@ -18,7 +18,7 @@ import { LazyClient } from "../lib/lazy-client.ts";
 import { disturbances, fill, measureSteadiness } from "../lib/steadiness.ts";
 import { until } from "../lib/until.ts";
 
-/** Beside other tests, a read may wait for the processor. `npm run bench steadiness` measures without them. */
+/** Concurrently with other tests, a read may wait for the CPU. `npm run bench steadiness` measures without them. */
 const WORST_READ_MS = 5_000;
 const MIB = 1024 * 1024;
 const ROWS = 30_000;
@@ -27,7 +27,7 @@ const ANSWERED = 3;
 const LAZY_CLIENTS = 30;
 /**
  * The bound of `Limits.unreadBytesMax` for plain lists: the unread responses, and three times a response. The last part
- * is what the allocator and the garbage collector have not given back yet.
+ * is what the allocator and the garbage collector have not returned yet.
  */
 const MEMORY_BYTES_MAX = (64 + 3 * 32 + 40) * MIB;
 

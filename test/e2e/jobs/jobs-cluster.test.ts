@@ -42,7 +42,7 @@ const endpoints = (): readonly string[] => ["--endpoints", cluster.endpoints.joi
 
 const isLinux = existsSync("/proc/self/cwd");
 
-/** Processes whose working folder is there. Only Linux tells. */
+/** Processes whose working folder is there. Only Linux reports that. */
 function workingBelow(path: string): readonly string[] {
   if (!isLinux) return [];
   return readdirSync("/proc").filter((pid) => {
@@ -61,7 +61,7 @@ function textOf(lines: number): string {
   return text;
 }
 
-it("job-process/exits-with-node counts words as `tr | sort | uniq -c` does, although the only node that it was told of is killed meanwhile", async () => {
+it("job-process/exits-with-node counts words as `tr | sort | uniq -c` does, although the only node that it was informed of is killed meanwhile", async () => {
   const text = textOf(100_000);
   const input = join(folder, "book.txt");
   await writeFile(input, text);

@@ -36,7 +36,7 @@ export function althingSpec(
     readonly flags?: readonly string[];
     /** Further flags for single nodes. */
     readonly flagsOf?: ((node: number) => readonly string[]) | undefined;
-    /** With these, the nodes accept TLS beside plaintext. */
+    /** With these, the nodes accept TLS in addition to plaintext. */
     readonly certificates?: ClusterCertificates | undefined;
   } = {},
 ): ClusterSpec {

@@ -167,7 +167,7 @@ export async function measureSteadiness(
   return { lostTerms: Number(after.raftTerm - before.raftTerm), disturbed };
 }
 
-/** The first number is nanoseconds on a processor. */
+/** The first number is nanoseconds on a CPU. */
 function firstThreadMs(pid: number | undefined): number {
   return Number(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, "utf8").split(" ")[0]) / 1e6;
 }

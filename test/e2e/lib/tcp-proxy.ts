@@ -1,6 +1,6 @@
 /**
  * A TCP proxy on loopback for one directed link: the connections that node A opens to node B. It makes network faults
- * without the rights that packet filters need.
+ * without the permissions that packet filters need.
  *
  * During a cut, bytes stay unread, as on a network that loses packets, so the sender's buffers fill up. The kernel
  * accepts new connections, but nothing is sent on them. When the link heals, it continues with the held bytes, like TCP

@@ -2,7 +2,7 @@
  * Rounds of faults on a real cluster under load. After each round every node runs again, and this must hold:
  * - every write that was acknowledged in the round is in every node's own data, and still is after all rounds;
  * - the history of the registers is linearizable, and no response reported damaged data;
- * - every audit of the bank found the same sum, and each transfer happened exactly if its teller was told so
+ * - every audit of the bank found the same sum, and each transfer happened exactly if its teller was notified
  *   (`bank.ts`);
  * - the cluster serves again within a time limit, and no node has ended without a reason. A failed round keeps its
  *   directory, with the nodes' data and logs and the history, and prints the command that repeats it.

@@ -59,7 +59,7 @@ async function stopAfter(bytes: number, url: string, stop?: "end" | "resetAndDes
   const { host, hostname, port, pathname, search } = new URL(url);
   const socket = connect({ host: hostname, port: Number(port) }).on("error", () => undefined);
   const closed = new Promise((resolve) => socket.once("close", resolve));
-  socket.resume(); // whatever the answer is
+  socket.resume(); // whatever the response is
   socket.write(`PUT ${pathname}${search} HTTP/1.1\r\nhost: ${host}\r\ncontent-length: ${body.length}\r\n\r\n`);
   await new Promise((resolve) => socket.write(body.subarray(0, bytes), resolve));
   if (stop !== undefined) socket[stop]();
@@ -80,7 +80,7 @@ it("an upload that stops in the middle leaves nothing", async () => {
   expect(Parts).toEqual([]);
 });
 
-it("an aborted upload gives back its parts", async () => {
+it("an aborted upload releases its parts", async () => {
   const upload = { Bucket, Key: "aborted", UploadId: "" };
   upload.UploadId = (await client.send(new s3.CreateMultipartUploadCommand(upload))).UploadId ?? "";
   await client.send(new s3.UploadPartCommand({ ...upload, PartNumber: 1, Body: body }));

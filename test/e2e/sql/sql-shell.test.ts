@@ -72,7 +72,7 @@ whenInstalled(existsSync("/usr/bin/script"), "the shell on a terminal (script, D
     expect(await second.end("\\q\r")).toBe(0);
   });
 
-  test("runs all lines that are pasted at once, and Ctrl-C ends a statement or forgets it", async () => {
+  test("runs all lines that are pasted at the same time, and Ctrl-C ends a statement or forgets it", async () => {
     const terminal = await opened();
     await terminal.type("begin;\rselect 100 + 1;\rselect\r200 + 2;\r", /101[^]*202\n1 row\nalthing\*=> $/);
     await terminal.type("select 'open\r", /-> $/);

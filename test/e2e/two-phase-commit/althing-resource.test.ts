@@ -51,7 +51,7 @@ test("three branches commit together, or roll back together", async () => {
   expect(await node.sql`select gid from pg_prepared_xacts`).toEqual([]);
 });
 
-test("a single writer commits in one phase beside readers", async () => {
+test("a single writer commits in one phase concurrently with readers", async () => {
   const { txId } = await tm.run(async (tx) => {
     await (await tx.use("pool")).query("select count(*) from notes");
     await (await tx.use("remote"))`select count(*) from notes`;

@@ -87,7 +87,7 @@ function eachDatabase(name: BankName): void {
     await expectBalance(name, late.account, 0);
   });
 
-  test("prune() deletes a range of several batches, beside a prepared branch", async () => {
+  test("prune() deletes a range of several batches, concurrent with a prepared branch", async () => {
     await using resource = await direct(banks[name].url, { witnessTable: "pruned" });
     const [before, from] = [newXid(), newXid()];
     const xids = [before, from, ...Array.from({ length: 2_200 }, newXid)];
@@ -333,7 +333,7 @@ function postgresOnly(): void {
 }
 
 function mariadbOnly(): void {
-  test("a statement that the driver has refused does not count as unawaited", async () => {
+  test("a statement that the driver has rejected does not count as unawaited", async () => {
     const pool = mysql.createPool(banks.mariadb.url);
     await using _ = { [Symbol.asyncDispose]: () => pool.end() };
     await using tm = await open({ only: mysqlResource(pool) });

@@ -1,5 +1,5 @@
 /**
- * The folders of `src/`, bottom line first, as `docs/ARCHITECTURE.md` draws them. A folder may import those on lower
+ * The directories of `src/`, bottom line first, as `docs/ARCHITECTURE.md` draws them. A directory may import those on lower
  * lines, never one on its own line: siblings meet through an interface.
  */
 import { readFileSync } from "node:fs";
@@ -86,7 +86,7 @@ function sublayerOf(
   return rank === undefined ? undefined : { layer, directory, rank };
 }
 
-/** Folders that touch the world and so compile with Node's types. All others compile with none. */
+/** Directories that touch the world and so compile with Node's types. All others compile with none. */
 export const worldly: ReadonlySet<string> = new Set([
   "host",
   "protocols",
@@ -99,7 +99,7 @@ export const worldly: ReadonlySet<string> = new Set([
   "cli",
 ]);
 
-/** The line a folder stands on, from 0 at the bottom; undefined for a folder that the table does not name. */
+/** The line a directory stands on, from 0 at the bottom; undefined for a directory that the table does not name. */
 export function layerOf(folder: string): number | undefined {
   const index = layers.findIndex((line) => line.includes(folder));
   return index === -1 ? undefined : index;
@@ -113,7 +113,7 @@ export interface Project {
   readonly include: readonly string[];
 }
 
-/** The compiler project of each folder that has one. */
+/** The compiler project of each directory that has one. */
 export function projects(): readonly Project[] {
   return filesBelow("src", (path) => path.endsWith("/tsconfig.json")).map(readProject);
 }

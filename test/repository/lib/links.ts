@@ -1,4 +1,4 @@
-/** Links of the Markdown files: a relative one leads to a file or folder, and its `#anchor` to a heading there. */
+/** Links of the Markdown files: a relative one leads to a file or directory, and its `#anchor` to a heading there. */
 import { posix } from "node:path";
 import type { Problems, Tree } from "./tree.ts";
 

@@ -1,5 +1,5 @@
 /**
- * A small tree in a temporary folder with the repository's own tool settings, in which a test plants a fault and sees the
+ * A small tree in a temporary directory with the repository's own tool settings, in which a test plants a fault and sees the
  * tool find it. A check that has never failed may be unable to fail.
  */
 import { spawnSync } from "node:child_process";

@@ -16,7 +16,7 @@ export function repositoryTree(): Tree {
   return new Map(paths.map((path) => [path, readFileSync(join(root, path), "utf8")]));
 }
 
-/** True for a path of the repository, file or folder. */
+/** True for a path of the repository, file or directory. */
 export function existsInRepository(path: string): boolean {
   return existsSync(join(root, path));
 }

@@ -1,4 +1,4 @@
-/** Checks the wording of the documentation, of the messages in the code, and of the comments in `src/`. */
+/** Checks the wording of the documentation, of the messages in the code, and of the comments in `src/` and the tools. */
 import type { Problems, Tree } from "./tree.ts";
 
 const COLUMNS_MAX = 120;
@@ -7,6 +7,7 @@ const COLUMNS_MAX = 120;
 const replacements: readonly (readonly [RegExp, string])[] = [
   [/\b(?:some|any|every|no)body\b|\bwhoever\b/i, "name the actor"],
   [/\bfor good\b/i, 'write "permanently"'],
+  [/\bfor ever\b/i, 'write "forever"'],
   [/\banew\b/i, 'write "again"'],
   [/\bby itself\b/i, 'write "automatically"'],
   [/\bgo(?:es)? on\b/i, 'write "continue"'],
@@ -22,6 +23,7 @@ const isUserPage = (path: string): boolean =>
 const isProductCode = (path: string): boolean =>
   /^(?:src|console|lab)\/.*\.tsx?$/.test(path) && !/\.test\.ts$|\/testing\//.test(path);
 const isSource = (path: string): boolean => /^src\/.*\.ts$/.test(path) && !path.endsWith(".test.ts");
+const isTool = (path: string): boolean => /^(?:bench|scripts|test\/mutants)\/.*\.ts$/.test(path);
 
 type Lines = readonly (readonly [number, string])[];
 
@@ -66,7 +68,7 @@ export function nonStandardTerms(tree: Tree): Problems {
     const lines = [
       ...(isUserPage(path) ? withoutQuotes(proseLines(text)) : []),
       ...(isProductCode(path) ? messageLines(text) : []),
-      ...(isSource(path) ? withoutQuotes(commentLines(text)) : []),
+      ...(isSource(path) || isTool(path) ? withoutQuotes(commentLines(text)) : []),
     ];
     return lines.flatMap(([number, line]) =>
       replacements.flatMap(([pattern, advice]) => {

@@ -28,7 +28,7 @@ const TABLE = `create table t (id int primary key, n int check (n >= 0));
 const CHANGES = "update t set n = 100; insert into t values (7, 100)";
 const DEFINITION = "alter table t alter n set default 100";
 
-/** The statements of each transaction, and what its client may hear beside an error that tells it to try again. */
+/** The statements of each transaction, and what its client may hear in addition to an error that tells it to try again. */
 const updatesAndReads: readonly (readonly [statements: string, right: string])[] = [
   ["update t set n = n + 1 where id = 1; commit; select n from t where id = 1", "UPDATE 1; COMMIT; 101"],
   ["update t set n = n + 1 where id = 2 returning n", "101"],

@@ -1,5 +1,5 @@
 /**
- * Uploads of new objects on all nodes at once, as a part of `files-scenario.ts`. So the nodes guess what they read (ADR
+ * Uploads of new objects on all nodes at the same time, as a part of `files-scenario.ts`. So the nodes guess what they read (ADR
  * 40). Some guesses are wrong:
  * another node has just taken the name, or has renamed the folder.
  *

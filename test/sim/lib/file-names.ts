@@ -5,7 +5,7 @@
  * - So are the renames of a folder, whose name is the value of a register. Every listing finds the folder once, with
  *   all its files.
  * - An appended record is in its file at most once and in one piece, although calls are repeated. If it was
- *   acknowledged, it is at the offset that was told.
+ *   acknowledged, it is at the offset that was announced.
  */
 import { assert } from "../../../src/base/assert.ts";
 import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
@@ -29,12 +29,12 @@ export class FileNames {
   readonly #history = new History<RegisterInput, RegisterOutput>();
   /** What was last seen in each register. */
   readonly #seen = new Map<string, string | undefined>([["folder", FIRST]]);
-  /** The offsets of records. Undefined: there was no answer. */
+  /** The offsets of records. Undefined: there was no response. */
   readonly #records = new Map<string, number | undefined>();
   #isReady = false;
   #values = 0;
 
-  /** The calls that were answered. */
+  /** The calls that were handled. */
   get answered(): number {
     return this.#history.operations().filter(({ output }) => output !== undefined).length;
   }
@@ -83,7 +83,7 @@ export class FileNames {
     return undefined;
   }
 
-  /** A put without an answer may come late. So the folder is filled under another name, and such a put is not seen. */
+  /** A put without a response may come late. So the folder is filled under another name, and such a put is not seen. */
   async #prepare(client: Client): Promise<void> {
     const fill = async (objects: ObjectStore): Promise<void> => {
       await objects.createBucket(bucket, { owner: "" }).catch((error: unknown) => {
@@ -105,7 +105,7 @@ export class FileNames {
     this.#isReady = true;
   }
 
-  /** Returns whether it was answered. */
+  /** Returns whether it was handled. */
   async #call(client: Client, input: RegisterInput): Promise<boolean> {
     const id = this.#history.begin(client.number, input);
     const call = await client.call(client.anyNode(), ({ objects }) => perform(objects, input), patient);

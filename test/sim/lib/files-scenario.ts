@@ -3,10 +3,10 @@
  *
  * - Every object that was acknowledged can be read whole, through every node, when the faults have ended.
  * - No client ever reads anything other than what was written.
- * - A snapshot has the files of one moment between its call and its answer, whatever else happens then. They can be
+ * - A snapshot has the files of one moment between its call and its response, whatever else happens then. They can be
  *   read whole until it is removed.
  * - Puts, renames of folders and appends that meet at the same names are atomic and linearizable (`file-names.ts`).
- * - So are puts of new names on all nodes at once, whose reads are guessed (`file-claims.ts`).
+ * - So are puts of new names on all nodes at the same time, whose reads are guessed (`file-claims.ts`).
  * - Copies that move to other nodes arrive there, and none is given up before (`file-moves.ts`).
  * - Some time later every node has an intact copy of each blob that it should have, and none of what no row references
  *   any more.
@@ -73,7 +73,7 @@ export interface FilesTally {
   read: number;
   deleted: number;
   snapshots: number;
-  /** Answered calls of `file-names.ts`. */
+  /** Completed calls of `file-names.ts`. */
   names: number;
   /** Those of them that have changed something. */
   appended: number;
@@ -90,7 +90,7 @@ interface Stored {
   /** Set when a client begins to delete it: from then on it may be gone. */
   isDeleting: boolean;
   /**
-   * When the calls that made and deleted it began and ended, for snapshots. Without an answer the deletion may happen
+   * When the calls that made and deleted it began and ended, for snapshots. Without a response the deletion may happen
    * at any time.
    */
   readonly made: { readonly beganMs: number; endedMs: number };

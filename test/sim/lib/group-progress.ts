@@ -22,7 +22,7 @@
  *   served meanwhile comes back with an empty disk and the others are paused. An old leader still believes that it
  *   leads. The empty disk would accept any leader, but must not give this one a majority.
  * - `rotten`: like `amnesia`, but the disk is not empty: some record of the log is damaged.
- * - `blackout`: all nodes lose power at once, three times, while all disks are slow. Then they must serve again.
+ * - `blackout`: all nodes lose power at the same time, three times, while all disks are slow. Then they must serve again.
  *
  * Source  Ongaro 2014, sections 6.4 and 9.6; Howard & Abraham, "Raft does not guarantee liveness in the face of network
  *         faults" (2020), after the outage of 2 November 2020 at Cloudflare.
@@ -165,7 +165,7 @@ function faultsOn(kind: ProgressKind, nodes: number, node: number, atMs: number)
 /** The cluster settings of a kind. `behind` keeps nearly no log, so that an absent node needs a snapshot. */
 function settingsOf(kind: ProgressKind, nodes: number): Partial<GroupScenarioOptions> {
   const limits = { logRetentionBytes: 256, dirtyBytesMax: 512 };
-  const timings = { callTimeoutMs: 10_000 }; // waiting clients are answered with results that the snapshot contains
+  const timings = { callTimeoutMs: 10_000 }; // waiting clients are served with results that the snapshot contains
   const busy = { clients: 12, longTimeoutClients: 6, pauseMs: 8, keys: 60, operator: look };
   switch (kind) {
     case "behind":

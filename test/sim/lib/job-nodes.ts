@@ -79,7 +79,7 @@ export class JobNodes implements ProcessWorld {
   /** When the last pause of a node ends. */
   awakeMs = 0;
   /**
-   * Sees each order when it arrives. A number: the task tells that it has so many bytes to read. If it answers "hangs",
+   * Sees each order when it arrives. A number: the task tells that it has so many bytes to read. If it responds "hangs",
    * the task tells once that it works, and then nothing; "floods": it counts more than fits into a row.
    */
   onOrder: (order: TaskCommand) => "hangs" | "floods" | number | undefined = () => undefined;
@@ -95,7 +95,7 @@ export class JobNodes implements ProcessWorld {
   linesOf: (attempt: string) => readonly string[] = (attempt) => [attempt];
   readonly printed: string[] = [];
   readonly seen = { lostRuns: 0, awayNodes: 0, fullDisks: 0 };
-  /** So many open jobs workers see at once. */
+  /** So many open jobs workers see at the same time. */
   openMax: number | undefined;
   /** Of the keyspace: how many were taken, and what was done with them. */
   readonly snapshots = { taken: 0, held: [] as string[], ended: [] as string[] };
@@ -229,7 +229,7 @@ export class JobNodes implements ProcessWorld {
 
   readonly #nodes = new Map<SagaProcess, string>();
 
-  /** Some calls are carried out, and their answer is lost. */
+  /** Some calls are carried out, and their response is lost. */
   #unsure(workStore: WorkStore): WorkStore {
     return new Proxy(workStore, {
       get: (target, name) => {

@@ -31,7 +31,7 @@ export type LoadName = (typeof loadNames)[number];
 /** What a load needs from a node. */
 export interface DatabaseNode {
   readonly database: Database;
-  /** Values that the node may answer at once. Absent: clients read in transactions only. */
+  /** Values that the node may serve immediately. Absent: clients read in transactions only. */
   readNow?(keys: readonly string[]): readonly unknown[] | undefined;
   /** Values that the node reads without a transaction. Undefined: it has given up. */
   readOnce?(keys: readonly string[]): Promise<readonly unknown[] | undefined>;

@@ -83,7 +83,7 @@ export interface KeyspaceRunOptions
   readonly tuning?: KeyspaceTuning;
   readonly awakeGroupsMax?: number;
   readonly writeBufferRowsMax?: number;
-  /** Leaders have leases, and clients read what a node can answer at once. */
+  /** Leaders have leases, and clients read what a node can serve immediately. */
   readonly readsNow?: boolean;
   /** Default: 400 with `readsNow`, otherwise no leases. */
   readonly leaseMs?: number;

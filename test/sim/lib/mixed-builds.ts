@@ -48,7 +48,7 @@ export interface MixedOptions {
 }
 
 export class MixedCluster {
-  /** The reasons for which nodes have refused to start or to continue, with the node's number. */
+  /** The reasons for which nodes have rejected to start or to continue, with the node's number. */
   readonly refusals: string[] = [];
   readonly #options: MixedOptions;
   readonly #builds: BuildName[];

@@ -150,7 +150,7 @@ function change({ random, number }: Client, rows: Rows): string {
   return [set(id, null), set(other, row.code), set(id, otherRow.code)].join("; ");
 }
 
-/** False also if the node has not answered. */
+/** False also if the node has not responded. */
 async function atNode(client: Client, work: (node: KeyspaceNode) => Promise<boolean>): Promise<boolean> {
   // The nodes of this scenario have a keyspace.
   const call = await client.call(client.anyNode(), (node) => work(node as KeyspaceNode));

@@ -16,7 +16,7 @@ export type Fault =
   | { readonly at: number; readonly type: "death" }
   | { readonly at: number; readonly type: "pause"; readonly forMs: number };
 
-/** Calls that change the journal. Each has a point before and one after: the write was lost, or only its answer. */
+/** Calls that change the journal. Each has a point before and one after: the write was lost, or only its response. */
 const writes: ReadonlySet<string> = new Set([
   ...["write", "claim", "join", "end", "release", "share", "resume", "once"],
   ...["admit", "create", "send"],
@@ -32,7 +32,7 @@ export class SagaProcesses {
   readonly #sagas: (services: ServicesOf) => readonly AnySaga[];
   readonly #settings: Partial<EngineSettings>;
   readonly #processes: SagaProcess[] = [];
-  /** Whether the processes are on one machine, so that each knows at once when another one has died. */
+  /** Whether the processes are on one machine, so that each knows immediately when another one has died. */
   readonly #areTogether: boolean;
 
   constructor(
@@ -225,7 +225,7 @@ export interface Call {
   readonly key: string;
   /** `reserve`, or `undo reserve`. */
   readonly what: string;
-  /** undefined: its process never heard of the end. */
+  /** undefined: its process never learned of the end. */
   endMs: number | undefined;
 }
 

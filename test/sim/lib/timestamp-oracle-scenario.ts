@@ -1,5 +1,5 @@
 /**
- * The timestamp oracle on whole nodes under faults. Clients take timestamps through any node, one or many at once.
+ * The timestamp oracle on whole nodes under faults. Clients take timestamps through any node, one or many at the same time.
  * Meanwhile nodes crash, pause and lose their disks, links break, the leadership moves, and wall clocks jump by up to
  * an hour in either direction. This must hold:
  *
@@ -11,7 +11,7 @@
  * - After the faults every node hands out timestamps again.
  *
  * Three variants go where these guarantees are hardest to keep. `severed`: one node after the other loses its
- * connections, for slightly less or more than an election timeout. The others elect a new leader at once, while the old
+ * connections, for slightly less or more than an election timeout. The others elect a new leader immediately, while the old
  * one continues for a while and gets as many requests as they do. `lulls`: sometimes no client takes timestamps for so
  * long that checkpoints contain the last reservation, and machines restart from them. `pairs`: as `severed`, but the
  * old leader of five nodes keeps one follower, whose requests must not count as a proof.
@@ -60,7 +60,7 @@ interface OracleNode {
   close(): Promise<void>;
 }
 
-/** One answered call. `begin` and `end` count steps of the simulation. */
+/** One handled call. `begin` and `end` count steps of the simulation. */
 interface Taking {
   readonly begin: number;
   readonly end: number;
@@ -217,7 +217,7 @@ async function runWith(seed: number, options: OracleOptions): Promise<OracleRun>
 }
 
 /**
- * Each new leader advances the timestamps by one step at once, and then by one step every `PACE_MS`.
+ * Each new leader advances the timestamps by one step immediately, and then by one step every `PACE_MS`.
  * Everything beyond that was requested.
  */
 function checkPace(takings: readonly Taking[], run: { readonly virtualMs: number; readonly leaders: number }): void {
@@ -230,7 +230,7 @@ function checkPace(takings: readonly Taking[], run: { readonly virtualMs: number
   assert(way <= most, "after a clock jumps ahead, timestamps follow in limited steps", { way, most, steps });
 }
 
-/** Repeatedly makes one or several calls to one node. At the end every node must answer. */
+/** Repeatedly makes one or several calls to one node. At the end every node must respond. */
 async function takeAlong(
   client: Client,
   take: (node: OracleNode, count: number) => Promise<void>,

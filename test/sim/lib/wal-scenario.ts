@@ -24,7 +24,7 @@ import { entryGroups, slotGroups, WalOracle, walGroups } from "./wal-oracle.ts";
  * - `rest`: bits flip in logs that are mostly idle, so that each log knows that all its records are durable;
  * - `votes`: half of all records are votes, and everything else is trimmed at any time, so segments with copies of
  *   votes come and go;
- * - `brim`: for a while the disk has room for only part of a batch. There are only entries: without votes a segment
+ * - `brim`: for a while the disk has space for only part of a batch. There are only entries: without votes a segment
  *   begins without copies, so the records of each attempt get exactly the same numbers again.
  */
 export const walKinds = ["crash", "errors", "kill", "rot", "rest", "votes", "brim"] as const;
@@ -134,7 +134,7 @@ class LogNode {
   }
 }
 
-/** Draws some records for one group, and tells the oracle. */
+/** Draws some records for one group, and notifies the oracle. */
 function draw(
   node: LogNode,
   oracle: WalOracle,
@@ -219,7 +219,7 @@ async function checkpoint(client: SimClient<LogNode>, at: number, oracle: WalOra
   }
 }
 
-/** Sometimes a disk has room for only a few pages, and the machine fails during this time or soon after. */
+/** Sometimes a disk has space for only a few pages, and the machine fails during this time or soon after. */
 function drawBrim(prng: Prng): readonly Fault[] {
   const faults: Fault[] = [];
   for (let node = 1; node <= NODES; node++) {

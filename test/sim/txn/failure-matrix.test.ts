@@ -133,7 +133,7 @@ for (const form of forms) {
       }
     });
 
-    it("row 9: answers to `resolve` are lost: it is repeated, and changes nothing the second time", () => {
+    it("row 9: responses to `resolve` are lost: it is repeated, and changes nothing the second time", () => {
       const story = new Story({ form });
       story.put(old);
       let lost = 0;

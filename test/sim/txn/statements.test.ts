@@ -230,7 +230,7 @@ describe("levels", () => {
   }
 
   for (const form of forms) {
-    it(`${form}: a transaction that began before the GC horizon gets its retry at once`, () => {
+    it(`${form}: a transaction that began before the GC horizon gets its retry immediately`, () => {
       const story = new Story({ form, historyMs: 100, transaction: { level: "read-committed" } });
       story.put({ a: 0, m: 0 });
       let calledMs = 0;
@@ -364,7 +364,7 @@ describe("savepoints", () => {
         yield* insert("t-new", 3);
         if (point !== undefined) yield { type: "roll-back-to", savepoint: point };
         after.push(yield* read("a"), yield* read("t-new"));
-        // The lock of m is released: another transaction gets it at once.
+        // The lock of m is released: another transaction gets it immediately.
         other = story.begin(writeLocked("m", 9), { gateway: 1 });
         yield* idle(30);
         return "commit";

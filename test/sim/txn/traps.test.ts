@@ -42,7 +42,7 @@ describe("trap 1: no tablet prepares before the reads are validated", () => {
       expect(story.get(["a", "m"])).toEqual([undefined, undefined]);
     });
 
-    it(`${form}: the first prepare is sent after the last answer to a validation`, () => {
+    it(`${form}: the first prepare is sent after the last response to a validation`, () => {
       const story = new Story({ form });
       story.put({ "t-read": 0 });
       const order: string[] = [];
@@ -60,7 +60,7 @@ describe("trap 1: no tablet prepares before the reads are validated", () => {
   }
 });
 
-describe("trap 2: a single read beside snapshots", () => {
+describe("trap 2: a single read concurrent with snapshots", () => {
   it("has a timestamp, so no later commit is placed below what it saw", () => {
     // Slow T1 has commit timestamp C1. T2 commits at C2, above C1. A reader sees T2's write, and then T1's key without
     // its write: so T1 must not commit at C1.
@@ -113,7 +113,7 @@ describe("trap 3: two attempts at the same time", () => {
       if (request.type !== "stage" && request.type !== "prepare") return;
       order.push({ type: request.type, attempt: request.attempt });
       if (request.type === "prepare" && request.attempt === 1 && !isAnswered) {
-        // A read at a later timestamp makes one tablet answer `write-too-old` to the first attempt.
+        // A read at a later timestamp makes one tablet respond `write-too-old` to the first attempt.
         isAnswered = true;
         const { leader } = story.tablet("m");
         leader?.close(story.world.oracle());
@@ -200,7 +200,7 @@ describe("trap 6: an unknown outcome", () => {
     story.world.settle();
   });
 
-  it("of a one-phase commit whose answer was lost is found out by a probe", () => {
+  it("of a one-phase commit whose response was lost is found out by a probe", () => {
     const story = new Story();
     story.put({ a: 0 });
     let lost = 0;
@@ -220,7 +220,7 @@ describe("trap 6: an unknown outcome", () => {
   });
 
   for (const form of forms) {
-    it(`${form}: is reported as unknown when the anchor never answers and the transaction may be committed`, () => {
+    it(`${form}: is reported as unknown when the anchor never responds and the transaction may be committed`, () => {
       const story = new Story({
         form,
         transaction: { commit: { ...defaultCoordinatorOptions, form, commitMs: 500, cleanupMs: 100 } },

@@ -165,7 +165,7 @@ function withItem(
       withElement(old, next, notNull(at)),
     );
   }
-  // Beside a slice, [n] means [1:n].
+  // Next to a slice, [n] means [1:n].
   const one = constantOf(1, binding.type("int4"));
   const limits = bound.flatMap(({ isSlice, lower, upper }) => [isSlice ? lower : one, upper]);
   const given = limits.filter((limit) => limit !== undefined);

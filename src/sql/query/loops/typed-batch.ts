@@ -6,7 +6,7 @@
  *
  * typed-batch/borrowed. A batch is valid until its consumer asks for the next one, because the producer reuses its
  *     buffers. A consumer copies what it keeps.
- * typed-batch/bounded. A copy of a batch has at most a few megabytes, or one row for which the budget has room. So a
+ * typed-batch/bounded. A copy of a batch has at most a few megabytes, or one row for which the budget has space. So a
  *     shared value counts each time it occurs: the default of an added column, a repeated column, a joined row.
  */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
@@ -73,7 +73,7 @@ export function sliceOf(batch: TypedBatch, from: number, to: number = batch.leng
   return { length: to - from, columns };
 }
 
-/** Returns `array` if it has room for `length` items, and otherwise a longer one without its content. */
+/** Returns `array` if it has capacity for `length` items, and otherwise a longer one without its content. */
 export const withCapacity = (array: Int32Array, length: number): Int32Array =>
   array.length >= length ? array : new Int32Array(Math.max(length, 2 * array.length));
 

@@ -9,7 +9,7 @@ import { isPacked, packedRowCount } from "../loops/packed-page.ts";
 
 const ROWS = 300;
 
-/** `pushing` asks for programs after the first row, with at most three rows in an answer. `plain` never does. */
+/** `pushing` asks for programs after the first row, with at most three rows in a response. `plain` never does. */
 class Rig {
   readonly server = new MemoryServer();
   /** Rows that came out of programs. */
@@ -72,7 +72,7 @@ describe("pushdown/packed-pages, pushdown/partial-group-row, pushdown/send-const
     expect(rows).toBeInstanceOf(Array);
     expect(rows).toEqual(await sessions.plain.rows(query));
     expect(rig.runs).toBeGreaterThan(runs);
-    // An answer is full with three groups, so there three rows of a group are joined at most.
+    // A response is full with three groups, so there three rows of a group are joined at most.
     if (!query.includes("city")) expect(rig.answered - answered).toBeLessThan(ROWS / 10);
   });
 

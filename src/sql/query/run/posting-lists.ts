@@ -153,7 +153,7 @@ export class TermList implements Postings {
 /** The approximate memory of a row in a list, in addition to its bytes. */
 const ROW_BYTES = 48;
 
-/** The rows of all terms with a prefix, which are read at once. undefined: there are more than `entriesMax`. */
+/** The rows of all terms with a prefix, which are read in one step. undefined: there are more than `entriesMax`. */
 export async function prefixList(
   prefix: Uint8Array,
   entriesMax: number,

@@ -75,7 +75,7 @@ const queries: readonly string[] = [
     (operation) => `SELECT n, d FROM ${many} ${operation} SELECT n + 200, d FROM ${many} WHERE g <> 2`,
   ),
   `SELECT a, g, sum(n) OVER (PARTITION BY b), rank() OVER (PARTITION BY c ORDER BY n) FROM ${many}`,
-  // More runs than are merged at once.
+  // More runs than are merged in one step.
   "SELECT g % 7, g FROM generate_series(1, 20000) g ORDER BY g % 7 LIMIT 9000 OFFSET 19000",
   // One partition of a window.
   `SELECT a, g, row_number() OVER w, lag(c, 1500) OVER w, lead(n) OVER w, sum(b) OVER w, ntile(7) OVER w FROM ${many} WINDOW w AS (ORDER BY n, g)`,

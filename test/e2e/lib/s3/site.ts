@@ -118,8 +118,8 @@ export const ODD_NAME = "a b+c%20d&e/ünï 'x' (1).txt";
 
 /**
  * Writes a directory with `count` small files, one of `bigBytes`, and what clients and servers get wrong: an empty
- * file, one just above the size that is kept beside its name, an odd name, two files of the same contents, and a file
- * beside a directory whose name begins like its own.
+ * file, one just above the size that is kept next to its name, an odd name, two files of the same contents, and a file
+ * next to a directory whose name begins like its own.
  */
 export function writeTree(
   folder: string,
