@@ -5,12 +5,14 @@ import { apiPage, apiPagePath } from "./lib/api-page.ts";
 import { errorsPage, errorsPagePath } from "./lib/errors-page.ts";
 import { formatsPath, refreshedFormats } from "./lib/formats.ts";
 import { kernelCode, kernelCodePath, kernels } from "./lib/kernel-code.ts";
+import { performanceChart, performanceChartPath } from "./lib/performance-chart.ts";
 import { root } from "./lib/repository.ts";
 import { s3Page, s3PagePath } from "./lib/s3-page.ts";
 import { sqlPage, sqlPagePath } from "./lib/sql-page.ts";
 
 const generators = new Map<string, readonly [path: string, content: () => string]>([
   ["api", [apiPagePath, apiPage]],
+  ["chart", [performanceChartPath, performanceChart]],
   ["errors", [errorsPagePath, errorsPage]],
   ["formats", [formatsPath, refreshedFormats]],
   ...kernels.map((kernel) => [basename(kernel), [kernelCodePath(kernel), () => kernelCode(kernel)]] as const),
