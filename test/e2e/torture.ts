@@ -9,7 +9,7 @@
  *   --faults LIST names separated by commas; default: all that are possible on this machine
  *   --system NAME althing (default) or etcd, to check the test itself with another system
  *   --jobs        instead of clients, MapReduce jobs run meanwhile: those of `examples/`, whose output must be that of a sequential run
- *   --soak        clients of all systems run for --minutes under faults. From 60 minutes on, memory and disk must be flat
+ *   --soak        clients of all systems run over TLS for --minutes. From 60 minutes on, memory and disk must be flat
  *
  * On Paxos: `ALTHING_CONSENSUS=paxos npm run torture`. The nodes read this variable.
  */
@@ -49,11 +49,12 @@ async function main(): Promise<void> {
   const { rounds, endMs } = bounds();
   const say = (line: string): void => void process.stderr.write(`${line}\n`);
   if (values.soak) {
-    const others = [values.rounds, values.faults, values.jobs || undefined, values.system !== "althing" || undefined];
+    const others = [values.rounds, values.jobs || undefined, values.system !== "althing" || undefined];
     if (values.minutes === undefined || others.some((value) => value !== undefined))
-      throw new Error("Cannot run --soak: it needs --minutes, and takes no other option than --seed");
-    say(`seed ${seed}`);
-    process.stdout.write(await soak({ seed, durationMs: Number(values.minutes) * 60_000, say }));
+      throw new Error("Cannot run --soak: it needs --minutes, and takes no other options than --seed and --faults");
+    const faults = values.faults === undefined ? possible(false) : named(values.faults);
+    say(`seed ${seed}, ${faults.join(", ")}`);
+    process.stdout.write(await soak({ seed, durationMs: Number(values.minutes) * 60_000, faults, say }));
     return;
   }
   if (values.jobs) {

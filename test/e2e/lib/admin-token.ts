@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { atExit } from "./at-exit.ts";
 
-const token = randomBytes(32).toString("hex");
+export const adminToken: string = randomBytes(32).toString("hex");
 let file: string | undefined;
 
 const isLoopback = (endpoint: string): boolean => /^(\w+:\/\/)?(127\.|localhost|\[::1\])/.test(endpoint);
@@ -17,12 +17,12 @@ export function accessEnvironment(host: string): Readonly<Record<string, string>
     const directory = mkdtempSync(join(tmpdir(), "althing-token-"));
     atExit(() => rmSync(directory, { recursive: true, force: true }));
     file = join(directory, "admin.token");
-    writeFileSync(file, token, { mode: 0o600 });
+    writeFileSync(file, adminToken, { mode: 0o600 });
   }
   return { ALTHING_ADMIN_TOKEN_FILE: file };
 }
 
 /** The headers of a request to `endpoint`. */
 export function authorizationFor(endpoint: string): Readonly<Record<string, string>> {
-  return isLoopback(endpoint) ? {} : { authorization: `Bearer ${token}` };
+  return isLoopback(endpoint) ? {} : { authorization: `Bearer ${adminToken}` };
 }

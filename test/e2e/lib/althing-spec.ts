@@ -49,7 +49,8 @@ export function althingSpec(
         const peer = to === self ? `${to.host}:${to.peerPort}` : peerAddress(to);
         return `${to.id}=${peer}@${to.host}:${to.clientPort}`;
       });
-      const tls = options.certificates === undefined ? [] : ["--certs-dir", options.certificates.node(self.id)];
+      const tls =
+        options.certificates === undefined ? [] : ["--certs-dir", options.certificates.node(self.id, self.host)];
       const flags = [...(options.flags ?? []), ...(options.flagsOf?.(self.id) ?? [])];
       return nodeCommand(program, self, ["--initial-cluster", members.join(","), ...tls, ...flags]);
     },

@@ -1,5 +1,6 @@
-/** A CA for a test cluster on loopback, with files for its nodes and clients. They are deleted at exit. */
+/** A CA for a test cluster, with files for its nodes and clients. They are deleted at exit. */
 import { join } from "node:path";
+import { LOOPBACK_HOSTS } from "../../../src/host/tls/authority.ts";
 import { CertsDirectories, TestAuthority } from "../../../src/host/tls/testing/test-certificates.ts";
 import { atExit } from "./at-exit.ts";
 
@@ -13,8 +14,9 @@ export class ClusterCertificates {
   }
 
   /** Returns the node's `certsDir`. */
-  node(id: number): string {
-    return this.#directories.write(`node-${id}`, { ca: this.#authority.ca, ...this.#authority.node(id) });
+  node(id: number, host = "127.0.0.1"): string {
+    const pair = this.#authority.node(id, 0, [...new Set([...LOOPBACK_HOSTS, host])]);
+    return this.#directories.write(`node-${id}`, { ca: this.#authority.ca, ...pair });
   }
 
   user(name: string): { readonly certFile: string; readonly keyFile: string } {

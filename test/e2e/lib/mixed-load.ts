@@ -3,13 +3,15 @@
  * checks its result. The data stays bounded, because the lanes overwrite a fixed number of slots.
  *
  * What must hold: a slot has its last acknowledged value, or one whose outcome is unknown. The sum of the accounts never
- * changes. Every saga completes all its steps, and every job writes the right counts.
+ * changes. Every saga completes all its steps, and every job writes the right counts. See also `commit-lanes.ts`.
  */
 import { fileURLToPath } from "node:url";
 import { AlthingError } from "../../../src/base/errors.ts";
 import { type Client, connect } from "../../../src/client.ts";
 import { runJobFile } from "../../../src/jobs/run-job.ts";
 import { openEngine, type SagaEngine, saga } from "../../../src/saga.ts";
+import { createOrders, orderLane, orderSagas, twoPhaseLane } from "./commit-lanes.ts";
+import { check, type Lane, LIMIT_MS, WAIT } from "./lane.ts";
 import { sleep, until } from "./until.ts";
 
 const SLOTS = 8;
@@ -20,9 +22,11 @@ const BUCKET = "mixed";
 const WORDS = 2_000;
 /** In the row of its name, in one message, and as a stream. */
 const FILE_BYTES = [100, 5_000, 300_000];
-const WAIT = { timeoutMs: 60_000 };
-/** Finds a hang, and says nothing about speed. */
-const LIMIT_MS = 300_000;
+/** Erasure-coded. */
+const ARCHIVE = "archive";
+const DISK_IMAGE = `${BUCKET}/disk.img`;
+/** Unaligned, so that neighboring slots share extents. */
+const SECTOR_BYTES = 5_000;
 const WORD_COUNT = fileURLToPath(new URL("../../../examples/word-count.ts", import.meta.url));
 
 /** The errors that a fault may cause. Any other one fails the run at its end, so that a long run reports all. */
@@ -45,48 +49,36 @@ const trip = saga("mixed-load", async (ctx, n: number) => {
   return await ctx.step("second", () => Promise.resolve(2 * first));
 });
 
+export interface Credentials {
+  readonly ca?: string;
+  readonly token?: string;
+}
+
 /** Slots of one system. A slot that was never written reads 0. */
 interface Store {
   read(slot: number): Promise<number>;
   write(slot: number, n: number): Promise<unknown>;
 }
 
-interface Lane {
-  readonly name: string;
-  readonly pauseMs: number;
-  /** `n` counts the attempts from 1. */
-  step(n: number): Promise<void>;
-  /** Reads everything that the lane has written. */
-  verify?(): Promise<void>;
-}
-
 export class MixedLoad {
   /** By lane. */
   readonly counts: Map<string, { done: number; failed: number }> = new Map();
-  readonly #client: Client;
-  readonly #engine: SagaEngine;
+  readonly #owned: readonly AsyncDisposable[];
   readonly #lanes: readonly Lane[];
   readonly #running: Promise<unknown>;
   readonly #unexpected: string[] = [];
   #violation: Error | undefined;
   #isStopping = false;
 
-  private constructor(client: Client, engine: SagaEngine) {
-    this.#client = client;
-    this.#engine = engine;
-    const registers = Object.entries(storesOf(client)).map(([name, store]) => registerLane(name, store));
-    const ddl: Lane = {
-      name: "ddl",
-      pauseMs: 1_000,
-      step: (n) => client.sql.exec(definitions[n % definitions.length] ?? "", WAIT),
-    };
-    this.#lanes = [...registers, bankLane(client), ddl, sagaLane(engine), jobLane(client)];
+  private constructor(lanes: readonly Lane[], owned: readonly AsyncDisposable[]) {
+    this.#owned = owned;
+    this.#lanes = lanes;
     this.#running = Promise.all(this.#lanes.map((lane) => this.#run(lane)));
   }
 
   /** Creates the tables and files in an empty, healthy cluster, and starts the lanes. */
-  static async start(endpoints: readonly string[]): Promise<MixedLoad> {
-    const client = await connect(endpoints);
+  static async start(endpoints: readonly string[], credentials: Credentials = {}): Promise<MixedLoad> {
+    const client = await connect(endpoints, credentials);
     await client.sql.exec(
       `create table accounts (id int primary key, balance int);
        insert into accounts select g, 0 from generate_series(0, ${ACCOUNTS - 1}) g;
@@ -95,7 +87,22 @@ export class MixedLoad {
     );
     await client.files.createBucket(BUCKET);
     await client.files.write(`${BUCKET}/in/words`, "ein 語 ein\n".repeat(WORDS));
-    return new MixedLoad(client, await openEngine(client, { sagas: [trip], retentionMs: 5 * 60_000 }));
+    await client.files.write(DISK_IMAGE, "0".padEnd(SECTOR_BYTES).repeat(SLOTS));
+    await client.files.createBucket(ARCHIVE);
+    await client.files.setErasureCoding(ARCHIVE, { dataShards: 2, parityShards: 1 });
+    await client.sql.exec("create database second");
+    await createOrders(client);
+    const second = await connect(endpoints, { ...credentials, sql: { database: "second" } });
+    const engine = await openEngine(client, { sagas: [trip, ...orderSagas], retentionMs: 5 * 60_000 });
+    const twoPhase = await twoPhaseLane(client, second);
+    const ddl: Lane = {
+      name: "ddl",
+      pauseMs: 1_000,
+      step: (n) => client.sql.exec(definitions[n % definitions.length] ?? "", WAIT),
+    };
+    const registers = Object.entries(storesOf(client)).map(([name, store]) => registerLane(name, store));
+    const others = [bankLane(client), ddl, sagaLane(engine), orderLane(client), twoPhase, jobLane(client, credentials)];
+    return new MixedLoad([...registers, ...others], [twoPhase, engine, second, client]);
   }
 
   /** Waits until every lane has completed an operation that began after this call. Fails after a violation. */
@@ -129,8 +136,7 @@ export class MixedLoad {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isStopping = true;
-    await this.#engine.close();
-    await this.#client.close();
+    for (const owned of this.#owned) await owned[Symbol.asyncDispose]();
   }
 
   async #run(lane: Lane): Promise<void> {
@@ -154,12 +160,18 @@ export class MixedLoad {
   }
 }
 
-function check(isRight: boolean, problem: string): void {
-  if (!isRight) throw new Error(problem);
-}
-
 function storesOf({ sql, kv, db, files }: Client): Readonly<Record<string, Store>> {
   const contents = (n: number): string => `${n} `.repeat(Math.ceil((FILE_BYTES[n % FILE_BYTES.length] ?? 0) / 6));
+  const wholeFiles = (bucket: string): Store => ({
+    write: (slot, n) => files.write(`${bucket}/slots/${slot}`, contents(n), WAIT),
+    read: async (slot) => {
+      if (!(await files.exists(`${bucket}/slots/${slot}`, WAIT))) return 0;
+      const text = await files.text(`${bucket}/slots/${slot}`, WAIT);
+      const n = Number.parseInt(text, 10);
+      check(text === contents(n), `file ${slot} in ${bucket} has wrong contents`);
+      return n;
+    },
+  });
   return {
     sql: {
       write: (slot, n) => sql.query("update stock set n = $2 where id = $1", [slot, n], WAIT),
@@ -180,14 +192,17 @@ function storesOf({ sql, kv, db, files }: Client): Readonly<Record<string, Store
       write: (slot, n) => db.put(["mixed", slot], n, WAIT),
       read: async (slot) => Number((await db.get(["mixed", slot], WAIT)) ?? 0),
     },
-    files: {
-      write: (slot, n) => files.write(`${BUCKET}/slots/${slot}`, contents(n), WAIT),
+    files: wholeFiles(BUCKET),
+    archive: wholeFiles(ARCHIVE),
+    sectors: {
+      write: async (slot, n) => {
+        await using file = await files.open(DISK_IMAGE, "r+");
+        await file.pwrite(String(n).padEnd(SECTOR_BYTES), slot * SECTOR_BYTES);
+      },
       read: async (slot) => {
-        if (!(await files.exists(`${BUCKET}/slots/${slot}`, WAIT))) return 0;
-        const text = await files.text(`${BUCKET}/slots/${slot}`, WAIT);
-        const n = Number.parseInt(text, 10);
-        check(text === contents(n), `file ${slot} has wrong contents`);
-        return n;
+        const image = await files.text(DISK_IMAGE, WAIT);
+        check(image.length === SLOTS * SECTOR_BYTES, `the disk image has ${image.length} bytes`);
+        return Number(image.slice(slot * SECTOR_BYTES, (slot + 1) * SECTOR_BYTES));
       },
     },
   };
@@ -253,10 +268,11 @@ function sagaLane(engine: SagaEngine): Lane {
   return { name: "sagas", pauseMs: 100, step, verify };
 }
 
-function jobLane({ files, endpoints }: Client): Lane {
+function jobLane({ files, endpoints }: Client, credentials: Credentials): Lane {
   const step = async (n: number): Promise<void> => {
     const output = `${BUCKET}/out/${n}`;
-    await runJobFile(WORD_COUNT, { input: `${BUCKET}/in`, output, endpoints, where: "nodes", maxAttempts: 20 });
+    const options = { ...credentials, input: `${BUCKET}/in`, output, endpoints, maxAttempts: 20 };
+    await runJobFile(WORD_COUNT, { ...options, where: "nodes" });
     let text = "";
     for await (const { path } of files.list(output)) text += await files.text(path, WAIT);
     const counts = text.match(/\d+/g)?.sort().join();

@@ -1,21 +1,25 @@
 /**
- * A soak run: the load of `mixed-load.ts` on three nodes for a given time, with one fault after another. Nothing may be
- * lost, and the memory and disk of a node must stop growing. Node 1 is paused but never restarted, because a restart
- * would hide a leak.
+ * A soak run: the load of `mixed-load.ts` on three nodes, over TLS, with one torture fault after another. Nothing may be
+ * lost, and the memory and disk of a node must stop growing. A restart would hide a leak, so the faults end the process
+ * of node 1 only in the last fifth of the run, after the measurement.
  */
-import { lstatSync, readdirSync } from "node:fs";
+import { lstatSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Prng } from "../../../src/base/prng.ts";
+import { adminToken } from "./admin-token.ts";
 import { althingSpec } from "./althing-spec.ts";
-import type { Cluster, ClusterNode } from "./cluster.ts";
-import { MixedLoad } from "./mixed-load.ts";
+import type { Cluster } from "./cluster.ts";
+import { ClusterCertificates } from "./cluster-certificates.ts";
+import { type Credentials, MixedLoad } from "./mixed-load.ts";
+import { type Fault, makeFault, needsDisks, needsHosts } from "./torture-faults.ts";
 import { TortureSite } from "./torture-site.ts";
 import { sleep } from "./until.ts";
 
 export interface SoakOptions {
   readonly seed: number;
   readonly durationMs: number;
+  readonly faults: readonly Fault[];
   readonly say: (line: string) => void;
 }
 
@@ -25,37 +29,38 @@ export interface Sample {
 }
 
 const MIB = 2 ** 20;
-/** Garbage collection and the log reach their steady state within the first half of a run of this length. */
+/** Garbage collection and the log reach their steady state within the first half of the measurement in a run of this length. */
 const JUDGED_FROM_MS = 60 * 60_000;
 const GROWTH_MAX = 0.1;
 const NOISE_BYTES = 16 * MIB;
 const SAMPLE_MS = 2_000;
 const CALM_MS = 10_000;
+const DISK_BYTES = 4096 * MIB;
+/** The part of a run in which node 1 is not restarted. */
+const STEADY_SHARE = 0.8;
 
-async function restart(nodes: readonly ClusterNode[], how: "kill" | "stop", downMs: number): Promise<void> {
-  await Promise.all(nodes.map(({ process }) => (how === "kill" ? process.kill() : process.stop(60_000))));
-  await sleep(downMs);
-  for (const { process } of nodes) process.start();
+/** Longer than the faults of a torture round, and with a clean shutdown. It spares node 1. */
+async function outage({ nodes }: Cluster, prng: Prng): Promise<void> {
+  const { process } = prng.pick(nodes.slice(1));
+  await (prng.chance(0.5) ? process.kill() : process.stop(60_000));
+  await sleep(prng.below(10_000));
+  process.start();
 }
-
-const faults: Readonly<Record<string, (cluster: Cluster, prng: Prng) => Promise<void>>> = {
-  "kill-one": ({ nodes }, prng) => restart([prng.pick(nodes.slice(1))], "kill", prng.below(10_000)),
-  "kill-two": ({ nodes }, prng) => restart(nodes.slice(1), "kill", prng.below(3_000)),
-  "stop-one": ({ nodes }, prng) => restart([prng.pick(nodes.slice(1))], "stop", prng.below(3_000)),
-  "pause-leader": async (cluster, prng) => {
-    const { process } = await cluster.ready();
-    process.pause();
-    await sleep(prng.between(2_500, 8_000));
-    process.resume();
-  },
-};
 
 /** Returns the report. Fails at the first violation, and then keeps the nodes' directories. */
 export async function soak(options: SoakOptions): Promise<string> {
-  const flags = ["--config", fileURLToPath(new URL("soak-node.json", import.meta.url))];
-  const site = await TortureSite.open({ spec: althingSpec({ flags }), hosts: false, disks: false });
+  const flags = ["--job-slots", "1", "--config", fileURLToPath(new URL("soak-node.json", import.meta.url))];
+  const certificates = new ClusterCertificates();
+  const [hosts, disks] = [needsHosts(options.faults), needsDisks(options.faults)];
+  const site = await TortureSite.open({
+    spec: althingSpec({ flags, certificates }),
+    hosts,
+    disks,
+    diskBytes: DISK_BYTES,
+  });
+  const credentials = { ca: readFileSync(certificates.caFile, "utf8"), ...(hosts ? { token: adminToken } : {}) };
   try {
-    const report = await runOn(site.cluster, options);
+    const report = await runOn(site, credentials, options);
     await site.close({ keep: false });
     return report;
   } catch (error) {
@@ -66,21 +71,27 @@ export async function soak(options: SoakOptions): Promise<string> {
   }
 }
 
-async function runOn(cluster: Cluster, { seed, durationMs, say }: SoakOptions): Promise<string> {
+async function runOn(site: TortureSite, credentials: Credentials, options: SoakOptions): Promise<string> {
+  const { seed, durationMs, faults, say } = options;
+  const { cluster } = site;
   const prng = new Prng(seed);
   const steady = cluster.node(1);
-  await using load = await MixedLoad.start(cluster.endpoints);
+  await using load = await MixedLoad.start(
+    cluster.endpoints.map((endpoint) => `https://${endpoint}`),
+    credentials,
+  );
   const startMs = performance.now();
   const series = { memory: [] as Sample[], disk: [] as Sample[] };
   let rounds = 0;
   while (performance.now() < startMs + durationMs) {
-    const [name, make] = prng.pick(Object.entries(faults));
-    await make(cluster, prng);
+    const isSteady = performance.now() < startMs + STEADY_SHARE * durationMs;
+    const name = prng.chance(0.2) ? "outage" : prng.pick(faults);
+    await (name === "outage" ? outage(cluster, prng) : makeFault(name, site, prng, isSteady ? steady : undefined));
     await cluster.ready();
     await load.advance();
     const ended = cluster.nodes.find(({ process }) => !process.running);
     if (ended !== undefined) throw new Error(`Node ${ended.plan.id} has ended\n${ended.process.logTail()}`);
-    for (let calmMs = 0; calmMs < CALM_MS; calmMs += SAMPLE_MS) {
+    for (let calmMs = 0; isSteady && calmMs < CALM_MS; calmMs += SAMPLE_MS) {
       const atMs = performance.now() - startMs;
       series.memory.push({ atMs, bytes: steady.process.anonymousBytes() });
       series.disk.push({ atMs, bytes: diskBytes(join(steady.plan.folder, "data")) });
@@ -93,7 +104,9 @@ async function runOn(cluster: Cluster, { seed, durationMs, say }: SoakOptions): 
   const lines = [`${rounds} faults, and nothing was lost. Operations: ${load.summary}`];
   for (const [what, samples] of Object.entries(series)) {
     const { before, after, isFlat } = growthOf(samples);
-    lines.push(`Median ${what} of node 1: ${mib(before)} in the third quarter of the run, ${mib(after)} in the last`);
+    lines.push(
+      `Median ${what} of node 1: ${mib(before)} in the third quarter of the measurement, ${mib(after)} in the last`,
+    );
     if (!isFlat && durationMs >= JUDGED_FROM_MS) throw new Error(`${lines.join("\n")}\nThe ${what} keeps growing`);
   }
   if (durationMs < JUDGED_FROM_MS)
@@ -101,7 +114,7 @@ async function runOn(cluster: Cluster, { seed, durationMs, say }: SoakOptions): 
   return `${lines.join("\n")}\n`;
 }
 
-/** Compares the medians of the last two quarters of a run. The first half is its warm-up. */
+/** Compares the medians of the last two quarters of the samples. The first half is its warm-up. */
 export function growthOf(samples: readonly Sample[]): { before: number; after: number; isFlat: boolean } {
   const endMs = samples.at(-1)?.atMs ?? 0;
   const median = (quarter: number): number => {

@@ -24,6 +24,7 @@ interface FaultKind {
   readonly needs: readonly Need[];
   readonly hosts?: true;
   readonly disks?: true;
+  readonly keepsProcesses?: true;
   readonly make: (scene: Scene) => Promise<void>;
 }
 
@@ -58,16 +59,22 @@ const kinds = {
       await killAndRestart(nodes, prng.between(0, 50));
     },
   },
-  "pause-leader": { needs: [], make: ({ leader }) => pause([leader]) },
-  "pause-two": { needs: [], make: ({ nodes, prng }) => pause(prng.shuffle([...nodes]).slice(0, 2)) },
+  "pause-leader": { needs: [], keepsProcesses: true, make: ({ leader }) => pause([leader]) },
+  "pause-two": {
+    needs: [],
+    keepsProcesses: true,
+    make: ({ nodes, prng }) => pause(prng.shuffle([...nodes]).slice(0, 2)),
+  },
   "cut-leader": {
     needs: [namespaces],
     hosts: true,
+    keepsProcesses: true,
     make: ({ site, leader }) => cut(site, () => site.hosts.isolate(leader.plan.id)),
   },
   "cut-leader-one-way": {
     needs: [namespaces],
     hosts: true,
+    keepsProcesses: true,
     make: ({ site, leader, others, prng }) => {
       const isDeaf = prng.chance(0.5);
       return cut(site, () => {
@@ -81,6 +88,7 @@ const kinds = {
   "cut-one-link": {
     needs: [namespaces],
     hosts: true,
+    keepsProcesses: true,
     make: ({ site, leader, others, prng }) => {
       const other = prng.pick(others);
       return cut(site, () => site.hosts.cut(leader.plan.id, other.plan.id));
@@ -88,6 +96,7 @@ const kinds = {
   },
   "fill-disk": {
     needs: [xfs],
+    keepsProcesses: true,
     disks: true,
     make: async ({ site, victim, prng }) => {
       const disk = site.diskOf(victim);
@@ -110,6 +119,7 @@ const kinds = {
   },
   "slow-sync": {
     needs: [root, strace],
+    keepsProcesses: true,
     make: async ({ site, victim, prng }) => {
       const log = join(site.folder, "strace.log");
       const inject = `fdatasync:delay_enter=${prng.between(100, 1_500) * 1_000}`;
@@ -164,11 +174,12 @@ export function needsDisks(faults: readonly Fault[]): boolean {
   return faults.some((fault) => table[fault].disks === true);
 }
 
-/** Makes a fault and heals it. */
-export async function makeFault(fault: Fault, site: TortureSite, prng: Prng): Promise<void> {
+/** Injects a fault and heals it. A fault that ends processes leaves out the node `spared`, even if that is the leader. */
+export async function makeFault(fault: Fault, site: TortureSite, prng: Prng, spared?: ClusterNode): Promise<void> {
   const { cluster } = site;
-  const { nodes } = cluster;
-  const leader = await until("a leader", LEADER_LIMIT_MS, () => cluster.leader());
+  const nodes = cluster.nodes.filter((node) => node !== spared || table[fault].keepsProcesses === true);
+  const elected = await until("a leader", LEADER_LIMIT_MS, () => cluster.leader());
+  const leader = nodes.includes(elected) ? elected : prng.pick(nodes);
   const others = nodes.filter((node) => node !== leader);
   const victim = prng.chance(0.5) ? leader : prng.pick(others);
   await table[fault].make({ site, nodes, leader, others, victim, prng });

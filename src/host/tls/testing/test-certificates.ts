@@ -11,8 +11,8 @@ export class TestAuthority {
   readonly ca: string = this.#authority.pair.cert;
 
   /** Valid for two days from `startsInDays`. */
-  node(nodeId: number, startsInDays = 0): KeyPair {
-    const subject = { type: "node", node: { cluster: "althing", nodeId }, hosts: LOOPBACK_HOSTS } as const;
+  node(nodeId: number, startsInDays = 0, hosts: readonly string[] = LOOPBACK_HOSTS): KeyPair {
+    const subject = { type: "node", node: { cluster: "althing", nodeId }, hosts } as const;
     return this.#authority.issue(subject, { days: 2, nowMs: Date.now() + startsInDays * DAY_MS });
   }
 
