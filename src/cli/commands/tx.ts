@@ -18,8 +18,8 @@ import { showKey } from "../keyspace/key-text.ts";
 import { resolveResponse, transactionResponse, transactionsResponse } from "../keyspace/responses.ts";
 import { unavailableTablets } from "../keyspace/unavailable-tablets.ts";
 import type { Output } from "../output.ts";
-import { showDuration } from "../parse.ts";
 import { noteSilentNodes, showKeyName, showSession } from "../sessions/session-text.ts";
+import { showDuration } from "../show.ts";
 import type { Column } from "../table.ts";
 import { printable } from "../text-width.ts";
 import type { TxOptions } from "./tx-in-doubt.ts";
@@ -142,7 +142,7 @@ interface WaitStep {
 type LookUp = (transaction: string) => Promise<TransactionJson | undefined>;
 
 /** Follows the chain depth first, and looks up each transaction once. */
-export async function waitChain(first: TransactionJson, lookUp: LookUp): Promise<readonly WaitStep[]> {
+async function waitChain(first: TransactionJson, lookUp: LookUp): Promise<readonly WaitStep[]> {
   const steps: WaitStep[] = [];
   const seen = new Set<string>();
   const follow = async (view: TransactionJson, depth: number, key: string | undefined): Promise<void> => {
