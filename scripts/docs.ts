@@ -7,6 +7,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { parseArgs } from "node:util";
 import { invariantsPage, invariantsPagePath } from "./lib/invariants-page.ts";
+import { entryPoints } from "./lib/manifest.ts";
 import { filesBelow, root } from "./lib/repository.ts";
 import { sidebarOf, sitePage, sitePath } from "./lib/site-pages.ts";
 
@@ -51,12 +52,10 @@ function stagePages(): void {
  * Writes one page per entry point of the package. TypeDoc cannot run on TypeScript 7, so it reads the `.d.ts` files.
  */
 function stageApiReference(): void {
-  const manifest = JSON.parse(read("package.json")) as { exports: Record<string, { types?: string }> }; // our own file
-  const entryPoints = Object.entries(manifest.exports).flatMap(([subpath, { types }], index) => {
-    if (types === undefined) return [];
-    const target = join("../../..", types.replace(/\.d\.ts$/, ".js"));
-    stage(`entries/${index}.ts`, `/** @module althing${subpath.slice(1)} */\nexport * from "${target}";\n`);
-    return [`entries/${index}.ts`];
+  const files = entryPoints().map(({ specifier, source }, index) => {
+    const target = join("../../..", source.replace(/^src(.*)\.ts$/, "dist$1.js"));
+    stage(`entries/${index}.ts`, `/** @module ${specifier} */\nexport * from "${target}";\n`);
+    return `entries/${index}.ts`;
   });
   const compilerOptions = {
     target: "esnext",
@@ -66,10 +65,10 @@ function stageApiReference(): void {
     types: ["node"],
     typeRoots: [join(root, "node_modules/@types")],
   };
-  stage("tsconfig.json", JSON.stringify({ compilerOptions, files: entryPoints }));
+  stage("tsconfig.json", JSON.stringify({ compilerOptions, files }));
   const options = {
     name: "API reference",
-    entryPoints,
+    entryPoints: files,
     tsconfig: "tsconfig.json",
     out: "pages/api",
     plugin: ["typedoc-plugin-markdown"],

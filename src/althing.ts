@@ -229,7 +229,7 @@ async function openNode(server: ThreadOptions["server"], options: StartOptions):
   const { observer, memory = false, thread = !memory } = options;
   const opening = thread
     ? openInThread(server, observer)
-    : localNodeModule().then(({ openLocalNode }) => openLocalNode({ ...server, observer: observer ?? noopObserver }));
+    : import("./embedded/local-node.ts").then(({ openLocalNode }) => openLocalNode({ ...server, observer: observer ?? noopObserver }));
   // The application's side loads while the node starts.
   const [services, { OpenNode }] = await Promise.all([opening, import("./embedded/embedded-node.ts")]);
   return new OpenNode(services, server.insecure);
@@ -243,10 +243,4 @@ async function openInThread(server: ThreadOptions["server"], observer: Observer 
     throw error;
   });
   return await openNodeThread(started, observer);
-}
-
-/** The built package also has the node as one file, which loads several times as fast (`scripts/lib/bundle.ts`). */
-function localNodeModule(): Promise<typeof import("./embedded/local-node.ts")> {
-  if (import.meta.url.endsWith(".ts")) return import("./embedded/local-node.ts");
-  return import(new URL("./bundle/local-node.js", import.meta.url).href);
 }

@@ -13,7 +13,7 @@ export interface ApplicationRequest {
 
 const CONCURRENCY = 32;
 const [build = "", url = ""] = process.argv.slice(2);
-const entry = (name: string): string => pathToFileURL(join(build, "dist", name)).href;
+const entry = (name: string): string => pathToFileURL(join(build, "dist", "bundle", name)).href;
 const { connect } = (await import(entry("client.js"))) as typeof import("../../src/client.ts");
 const { openEngine, saga } = (await import(entry("saga.js"))) as typeof import("../../src/saga.ts");
 

@@ -101,7 +101,7 @@ const application =
 
 function prepareWordCount({ build, directory }: Side): undefined {
   writeText({ path: join(directory, "words.txt"), megabytes: 20, seed: 1 });
-  const source = `import { job, lines, sum, words } from ${JSON.stringify(join(build, "dist", "mapreduce.js"))};
+  const source = `import { job, lines, sum, words } from ${JSON.stringify(join(build, "dist", "bundle", "mapreduce.js"))};
     const map = (line, emit) => { for (const word of words(line)) emit(word, 1); };
     export default job({ name: "word count", input: lines(), map, reduce: sum() });`;
   writeFileSync(join(directory, "job.mjs"), source);
@@ -116,7 +116,7 @@ const wordCount: Load["run"] = async ({ build, directory }, _megabytes, round) =
 };
 
 const startEmbedded: Load["run"] = async ({ build }) => {
-  const source = `const { start } = await import(${JSON.stringify(join(build, "dist", "althing.js"))});
+  const source = `const { start } = await import(${JSON.stringify(join(build, "dist", "bundle", "althing.js"))});
     const node = await start({ memory: true });
     await node.kv.put("Þórsmörk", "東京");
     await node.close();`;

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { type PeerOptions, type SagaPeer, STEP, TOGETHER } from "./saga-peer.ts";
 
 /** As built for the package if it is there, because a program does not start from TypeScript: removing types takes longer than everything else. */
-const built = new URL("../../dist/saga.js", import.meta.url);
+const built = new URL("../../dist/bundle/saga.js", import.meta.url);
 const isBuilt = existsSync(built);
 const { connect } = (await import(
   isBuilt ? new URL("client.js", built).href : "../../src/client.ts"

@@ -4,7 +4,6 @@
  *
  * TypeScript 7 marks this API as unstable; `package.json` pins the version.
  */
-import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import {
   API,
@@ -14,6 +13,7 @@ import {
   type Symbol as TsSymbol,
   type Type,
 } from "typescript/unstable/sync";
+import { entryPoints } from "./manifest.ts";
 import { root } from "./repository.ts";
 
 export const apiPagePath = "docs/reference/api-names.md";
@@ -29,9 +29,6 @@ the string values that a property or union accepts. The type declarations in the
 `;
 
 export function apiPage(): string {
-  const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
-    readonly exports: Readonly<Record<string, string | { readonly default: string }>>;
-  }; // our own file
   const api = new API({ cwd: root });
   try {
     const config = join(root, "tsconfig.entries.json");
@@ -39,15 +36,14 @@ export function apiPage(): string {
     if (project === undefined) throw new Error(`Cannot load ${config}`);
     const members = new Members(project.checker);
     const sections = [introduction];
-    for (const [subpath, target] of Object.entries(manifest.exports)) {
-      if (typeof target === "string") continue;
-      const file = project.program.getSourceFile(join(root, target.default.replace(/^\.\/dist(.*)\.js$/, "src$1.ts")));
+    for (const { specifier, source } of entryPoints()) {
+      const file = project.program.getSourceFile(join(root, source));
       const module = file && project.checker.getSymbolAtLocation(file);
-      if (module === undefined) throw new Error(`Cannot load the entry point ${subpath}`);
+      if (module === undefined) throw new Error(`Cannot load the entry point ${specifier}`);
       const exported = project.checker.getExportsOfModule(module).toSorted((a, b) => compare(a.name, b.name));
       for (const symbol of exported) members.addExport(symbol);
       sections.push(
-        `## althing${subpath.slice(1)}\n\n${wrap(
+        `## ${specifier}\n\n${wrap(
           "",
           "",
           exported.map(({ name }) => name),

@@ -1,45 +1,60 @@
 /**
- * Bundles the program into a few files, which `npm pack` ships alongside the modules. Loading 600 separate modules
- * doubles the CPU time at startup. The `althing` command starts from the bundle. Applications import the modules in
- * `dist/`, and load their node from the bundle.
+ * Bundles the code that the package ships. Loading 600 separate modules doubles the CPU time at startup, and the 2,500
+ * modules of the sources are too many files to install.
  *
- * A thread or child process loads one file that contains only the code it uses. The command has three main chunks: code
- * that all commands need, code that the node shares with its clients, and the rest of the node. The modules of other
- * commands stay in small chunks, because each command needs only a few of them.
+ * - The library is one module graph with all entry points of `package.json`, and the node that they embed.
+ * - The command has three main chunks: code that all commands need, code that the node shares with its clients, and the
+ *   rest of the node. The modules of other commands stay in small chunks, because each command needs only a few of them.
+ * - A thread or child process without user code loads one file that contains only the code it uses.
+ *
+ * bundle/one-copy. Code that runs in a thread with user code takes its public classes from the library. A second copy
+ *     would have its own: `error instanceof AlthingError` and `key instanceof Slice` would be false.
  */
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join, relative } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { build, type Plugin, type Rolldown } from "vite";
+import { entryPoints, lowestNode } from "./manifest.ts";
 import { root } from "./repository.ts";
 
 export const bundleFolder = "dist/bundle";
 
 /**
- * Entry points that are started by file name: the command, its threads and its child processes. `siblingModule`
- * resolves them relative to the file that starts them, so the bundle preserves their names.
+ * The programs outside the library: the command, its threads and its child processes. `siblingModule` resolves them
+ * relative to the file that starts them, so the bundle preserves their names.
  */
-export const bundleEntries: Readonly<Record<string, string>> = {
-  main: "src/cli/main.ts",
-  "lmdb-writer-thread": "src/host/lmdb/lmdb-writer-thread.ts",
-  "reader-thread": "src/server/reader-thread.ts",
-  "tablet-reader-thread": "src/server/tablet-reader-thread.ts",
-  "query-thread": "src/server/query-thread.ts",
-  "bcrypt-thread": "src/host/bcrypt-thread.ts",
-  "digest-thread": "src/protocols/s3/digest-thread.ts",
-  "job-executor": "src/jobs/job-executor.ts",
-  "spark-task": "src/jobs/spark/spark-task.ts",
-  "worker-process": "src/jobs/cluster/worker-process.ts",
-  "heartbeat-thread": "src/client/sagas/heartbeat-thread.ts",
-  "lmdb-check": "src/host/lmdb/lmdb-check.ts",
-  "statement-parser-main": "src/host/statement-parser-main.ts",
-  "local-node": "src/embedded/local-node.ts",
-  "served-node": "src/embedded/served-node.ts",
-};
+export const programEntries: readonly string[] = [
+  "src/cli/main.ts",
+  "src/embedded/node-thread-main.ts",
+  "src/host/lmdb/lmdb-writer-thread.ts",
+  "src/server/reader-thread.ts",
+  "src/server/tablet-reader-thread.ts",
+  "src/server/query-thread.ts",
+  "src/host/bcrypt-thread.ts",
+  "src/protocols/s3/digest-thread.ts",
+  "src/jobs/spark/spark-task.ts",
+  "src/jobs/cluster/worker-process.ts",
+  "src/client/sagas/heartbeat-thread.ts",
+  "src/host/lmdb/lmdb-check.ts",
+  "src/host/statement-parser-main.ts",
+];
+
+/** The modules that the command imports from the library, for `saga run FILE` (bundle/one-copy). */
+const sharedWithCommand = ["src/base/errors.ts", "src/saga/failure.ts", "src/saga/error-record.ts"];
+
+/** The modules of the library that are not public, but are loaded by file name. */
+export const libraryEntries: readonly string[] = [
+  "src/jobs/job-executor.ts",
+  "src/jobs/exported-job.ts",
+  ...sharedWithCommand,
+];
+
+/** The name of an entry's file in the bundle. */
+export const bundledName = (source: string): string => `${basename(source, ".ts")}.js`;
 
 /**
  * Packages that are bundled, including their dependencies, because resolving and loading their files takes a tenth of a
- * node's startup time. `package.json` pins their versions, so npm would not update them anyway.
+ * node's startup time. They are `devDependencies`, so users do not install them.
  */
 const bundledPackages = [
   "commander",
@@ -52,50 +67,74 @@ const bundledPackages = [
   "mrmime",
 ];
 
+const VERSION_CHECK = "check-node-version.js";
+
 /** Builds the bundle, replacing its directory. */
 export async function makeBundle(): Promise<void> {
   rmSync(join(root, bundleFolder), { recursive: true, force: true });
   const packages = new Set<string>();
-  const define = { ALTHING_COMMIT: JSON.stringify(currentCommit()) };
-  for (const [name, path] of Object.entries(bundleEntries)) {
-    const isLocalNode = name === "local-node";
-    const isEmbedded = isLocalNode || name === "served-node";
-    const codeSplitting = name === "main" ? { groups: commandGroups() } : isEmbedded && { groups: localNodeGroups };
-    await build({
-      root,
-      define,
-      configFile: false,
-      publicDir: false,
-      logLevel: "warn",
-      ssr: { noExternal: bundledPackages },
-      plugins: [
-        onlyAscii,
-        collectPackages(packages),
-        isLocalNode && publicModulesOutside(["dist/althing.js", "dist/embedded/node-thread.js"]),
-        name === "main" && publicModulesOutside(["dist/saga/failure.js", "dist/base/errors.js"]), // for `saga run FILE`
-        name === "job-executor" && publicModulesOutside(["dist/mapreduce.js"]),
-      ],
-      build: {
-        ssr: true,
-        target: "node22",
-        outDir: bundleFolder,
-        emptyOutDir: false,
-        minify: false, // keeps stack traces readable; the compile cache offsets the size
-        rolldownOptions: {
-          makeAbsoluteExternalsRelative: false,
-          input: { [name]: join(root, path) },
-          output: {
-            entryFileNames: "[name].js",
-            chunkFileNames: "[name]-[hash].js",
-            hashCharacters: "hex",
-            codeSplitting,
-            comments: false,
-          },
-        },
-      },
+  const publicEntries = entryPoints().map(({ source }) => source);
+  await bundle([...publicEntries, ...libraryEntries], [collectPackages(packages)], {
+    keepNames: true, // users would see `Proposer$1`, because an internal class has the same name
+    banner: ({ facadeModuleId, isEntry }) =>
+      isEntry && publicEntries.some((path) => join(root, path) === facadeModuleId) ? `import "./${VERSION_CHECK}";` : "",
+  });
+  for (const path of programEntries) {
+    const isCommand = path === "src/cli/main.ts";
+    const groups = isCommand ? commandGroups() : path.endsWith("/node-thread-main.ts") ? nodeThreadGroups() : undefined;
+    await bundle([path], [collectPackages(packages), ...(isCommand ? [importFromLibrary] : [])], {
+      codeSplitting: groups !== undefined && { groups },
     });
   }
+  writeFileSync(join(root, bundleFolder, VERSION_CHECK), versionCheck());
   writeLicenses(bundleFolder, packages);
+}
+
+async function bundle(
+  entries: readonly string[],
+  plugins: readonly Plugin[],
+  output: Rolldown.OutputOptions,
+): Promise<void> {
+  await build({
+    root,
+    define: { ALTHING_COMMIT: JSON.stringify(currentCommit()) },
+    configFile: false,
+    publicDir: false,
+    logLevel: "warn",
+    ssr: { noExternal: bundledPackages },
+    plugins: [onlyAscii, peersOutside, ...plugins],
+    build: {
+      ssr: true,
+      target: "node22",
+      outDir: bundleFolder,
+      emptyOutDir: false,
+      minify: false, // keeps stack traces readable; the compile cache offsets the size
+      rolldownOptions: {
+        makeAbsoluteExternalsRelative: false,
+        preserveEntrySignatures: "strict", // an entry point exports nothing for other chunks
+        input: Object.fromEntries(entries.map((path) => [basename(path, ".ts"), join(root, path)])),
+        output: {
+          entryFileNames: "[name].js",
+          chunkFileNames: "[name]-[hash].js",
+          hashCharacters: "hex",
+          comments: false,
+          ...output,
+        },
+      },
+    },
+  });
+}
+
+/** npm only warns about `engines`, and an old Node.js would otherwise fail at the first use of a missing function. */
+function versionCheck(): string {
+  const [major, minor] = lowestNode();
+  return `const { node, bun, deno } = globalThis.process?.versions ?? {};
+const [major, minor] = (node ?? "").split(".").map(Number);
+if (node !== undefined && (bun ?? deno) === undefined && (major < ${major} || (major === ${major} && minor < ${minor}))) {
+  const next = "Next: install a current Node.js from https://nodejs.org";
+  throw new Error(\`Cannot load althing: it needs Node.js ${major}.${minor} or newer, this is \${node}. \${next}\`);
+}
+`;
 }
 
 /** For `src/node/version/build.ts`. A source tree without Git has none. */
@@ -132,31 +171,24 @@ function licenseOf(name: string): string {
   return readFileSync(join(folder, file), "utf8").trim();
 }
 
-/**
- * Keeps the modules that `entries` import out of the bundle, because the user's code loads them in the same thread. A
- * second copy would have its own classes: `error instanceof AlthingError` and `key instanceof Slice` would be false.
- */
-function publicModulesOutside(entries: readonly string[]): Plugin {
-  const loaded = new Set(entries.map((file) => join(root, file)));
-  for (const file of loaded) {
-    // tsc emits each import on one line, and omits type imports.
-    for (const [, path = ""] of readFileSync(file, "utf8").matchAll(/^(?:import|export) [^"\n]*"(\.[^"]+)";$/gm)) {
-      loaded.add(join(dirname(file), path));
-    }
-  }
-  return {
-    name: "public-modules-outside",
-    enforce: "pre",
-    resolveId: (path, importer) => {
-      if (importer === undefined || !path.startsWith(".")) return null;
-      const built = join(root, "dist", relative(join(root, "src"), join(dirname(importer), path))).replace(
-        /\.ts$/,
-        ".js",
-      );
-      return loaded.has(built) ? { id: relative(join(root, bundleFolder), built), external: true } : null;
-    },
-  };
-}
+/** bundle/one-copy */
+const importFromLibrary: Plugin = {
+  name: "import-from-library",
+  enforce: "pre",
+  resolveId: (path, importer) => {
+    if (importer === undefined || !path.startsWith(".")) return null;
+    const shared = sharedWithCommand.find((source) => join(root, source) === join(dirname(importer), path));
+    return shared === undefined ? null : { id: `./${bundledName(shared)}`, external: true };
+  },
+};
+
+/** Spans go to the application's copy of the OpenTelemetry API, if it has one. prom-client gets a bundled copy. */
+const peersOutside: Plugin = {
+  name: "peers-outside",
+  enforce: "pre",
+  resolveId: (id, importer) =>
+    id === "@opentelemetry/api" && importer?.startsWith(join(root, "src")) === true ? { id, external: true } : null,
+};
 
 /** V8 stores a file with even one non-ASCII character as UTF-16, which doubles its memory (ADR 87). */
 const onlyAscii: Plugin = {
@@ -176,7 +208,18 @@ type Groups = NonNullable<Exclude<Rolldown.OutputOptions["codeSplitting"], boole
 type ModuleGraph = (id: string) => Rolldown.ModuleInfo | null;
 
 /** One chunk with everything needed at startup. SQL is loaded lazily. */
-const localNodeGroups: Groups = [{ name: "local-start", tags: ["$initial"] }];
+function nodeThreadGroups(): Groups {
+  let modules: ReadonlySet<string> | undefined;
+  return [
+    {
+      debugName: "served-node",
+      name: (id, context) => {
+        modules ??= importsOf([join(root, "src/embedded/served-node.ts")], (module) => context.getModuleInfo(module));
+        return modules.has(id) ? "served-node" : null;
+      },
+    },
+  ];
+}
 
 /** A module goes to the first group that includes it. The remaining modules are chunked by their importers. */
 function commandGroups(): Groups {

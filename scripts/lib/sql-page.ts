@@ -29,7 +29,7 @@ export function sqlPage(): string {
     );
   }
   lines.push("", "## Clients and the protocol", "", "| Feature | Test |", "|---|---|");
-  lines.push(...testedFeatures.map(({ name, file, title }) => `| ${name} | [${title}](../../${file}) |`));
+  lines.push(...testedFeatures.map(({ name, file, title }) => `| ${name} | ${title} (\`${file}\`) |`));
   return `${[...lines, ...functionLines()].join("\n")}\n`;
 }
 

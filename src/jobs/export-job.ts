@@ -1,11 +1,12 @@
 /** Writes a job and the engine that it needs as one file, which runs wherever Node.js does. */
 import { mkdir, mkdtemp, realpath, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { basename, dirname, extname, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { stripVTControlCharacters } from "node:util";
 import type { Plugin } from "vite";
 import { AlthingError, messageOf } from "../base/errors.ts";
+import { siblingModule } from "../host/sibling-module.ts";
 import { mapreduceModule } from "./mapreduce-module.ts";
 
 /** The first version with rolldown. `package.json` accepts any, or npm would reject projects with an older one. */
@@ -19,9 +20,9 @@ export async function exportJob(file: string, output: string): Promise<void> {
   if (Number.parseInt(vite.version, 10) < VITE_MIN) throw noVite(`vite ${vite.version} is too old`);
   const directory = await realpath(await mkdtemp(join(tmpdir(), "althing-export-")));
   try {
-    // Both come from the modules and not from the command's bundle: the engine compares codecs by identity.
+    // Both come from the library and not from the command's chunks: the engine compares codecs by identity.
     const own = fileURLToPath(mapreduceModule);
-    const exported = join(dirname(own), "jobs", `exported-job${extname(own)}`);
+    const exported = fileURLToPath(siblingModule(import.meta.url, "exported-job"));
     const entry = join(directory, "entry.mjs");
     const run: keyof typeof import("./exported-job.ts") = "runExported";
     const lines = [
@@ -53,7 +54,7 @@ export async function exportJob(file: string, output: string): Promise<void> {
         minify: false,
         rolldownOptions: {
           // `run()` for whole jobs is not needed there, and would pull in the cluster client.
-          external: (id, importer) => importer === own && id.includes("jobs/run-job"),
+          external: (id, importer) => dirname(importer ?? "") === dirname(own) && basename(id).startsWith("run-job"),
           output: { entryFileNames: basename(output), codeSplitting: false },
         },
       },

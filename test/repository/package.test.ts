@@ -2,52 +2,87 @@
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { isBuiltin } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { gunzipSync } from "node:zlib";
-import { describe, expect, it, test } from "vitest";
-import { bundleEntries, bundleFolder } from "../../scripts/lib/bundle.ts";
+import { beforeAll, describe, expect, it, test } from "vitest";
+import { bundledName, bundleFolder, libraryEntries, programEntries } from "../../scripts/lib/bundle.ts";
 import { consoleFolder } from "../../scripts/lib/console.ts";
+import { dependencyFiles, INSTALLED_BYTES_MAX, INSTALLED_FILES_MAX, sizeOf } from "../../scripts/lib/installed-size.ts";
+import { entryPoints, manifest } from "../../scripts/lib/manifest.ts";
 import { filesBelow, root } from "../../scripts/lib/repository.ts";
 import { freePorts } from "../e2e/lib/free-ports.ts";
-import { packageJson, publishedFiles, sourceOf } from "./lib/publish.ts";
-import { existsInRepository } from "./lib/tree.ts";
+import { brokenLinks } from "./lib/links.ts";
 
-describe("package.json", () => {
-  it.each(publishedFiles())("%s has its source and is built (else run: npm run build)", (built) => {
-    expect(existsInRepository(sourceOf(built)), sourceOf(built)).toBe(true);
-    expect(existsInRepository(built), built).toBe(true);
-  });
+const read = (path: string): string => readFileSync(join(root, path), "utf8");
+const namedFiles = [...programEntries, ...libraryEntries].map(bundledName);
 
-  it("names commands that start with the line that makes them executable", () => {
-    for (const target of Object.values(packageJson().bin)) {
-      expect(readFileSync(join(root, target), "utf8")).toMatch(/^#!\/usr\/bin\/env (?:-S )?node(?: --[a-z0-9=-]+)*\n/);
-    }
-  });
+/** Runs an ES module that imports the built package. Returns its output. */
+function runProgram(program: string): string {
+  const done = spawnSync(process.execPath, ["--input-type=module", "--eval", program], { cwd: root, encoding: "utf8" });
+  return done.stdout + done.stderr;
+}
 
-  it("packs what it points at and the sources of its source maps, but no tests and no generated pages for developers", () => {
+describe("the tarball", () => {
+  let packed: readonly string[] = [];
+  beforeAll(() => {
     const options = { cwd: root, encoding: "utf8", maxBuffer: 16 * 2 ** 20 } as const;
     const done = spawnSync("npm", ["pack", "--dry-run", "--json", "--ignore-scripts"], options);
     // npm's own format; newer versions key the list by package name
     const report = JSON.parse(done.stdout) as Readonly<
       Record<string, { readonly files: readonly { readonly path: string }[] }>
     >;
-    const packed = new Set(Object.values(report)[0]?.files.map((file) => file.path));
-    for (const built of publishedFiles()) expect([...packed]).toContain(built);
-    for (const file of ["monitoring/alerts.yml", "monitoring/dashboard.json", "systemd/althing.service"])
-      expect([...packed]).toContain(`deploy/${file}`);
+    packed = Object.values(report)[0]?.files.map((file) => file.path) ?? [];
+  }, 120_000);
+
+  it("has what package.json points at and what the program loads by name, but no tests (else run: npm run build)", () => {
+    const needed = [
+      ...entryPoints().flatMap(({ code, types }) => [code, types]),
+      ...[...namedFiles, "licenses.txt"].map((name) => `${bundleFolder}/${name}`),
+      ...readdirSync(join(root, consoleFolder))
+        .filter((name) => name.includes("."))
+        .map((name) => `${consoleFolder}/${name}`),
+      ...["monitoring/alerts.yml", "monitoring/dashboard.json", "systemd/althing.service"].map((it) => `deploy/${it}`),
+    ];
+    expect(needed.filter((path) => !packed.includes(path))).toEqual([]);
     expect(
-      [...packed].filter((path) => /\.test\.|^test\/|\/testing\/|tsbuildinfo|invariants\.md|mutants\.md/.test(path)),
+      packed.filter((path) => /\.(?:node-)?test\.|^(?:src|test)\/|\/testing\/|\.map$|invariants\.md|mutants\.md/.test(path)),
     ).toEqual([]);
-    for (const name of readdirSync(join(root, consoleFolder)).filter((one) => one.includes("."))) {
-      expect([...packed]).toContain(`${consoleFolder}/${name}`);
-    }
-    for (const entry of Object.keys(bundleEntries)) expect([...packed]).toContain(`${bundleFolder}/${entry}.js`);
-    const maps = [...packed].filter((path) => /^dist\/.*\.js\.map$/.test(path));
-    const sources = maps.map((path) => path.replace("dist/", "src/").replace(".js.map", ".ts"));
-    expect(sources.filter((path) => !packed.has(path))).toEqual([]);
-    expect(maps.length).toBeGreaterThan(100);
+  });
+
+  it("has a command that starts with the line that makes it executable", () => {
+    expect(read(manifest().bin.althing)).toMatch(/^#!\/usr\/bin\/env (?:-S )?node(?: --[a-z0-9=-]+)*\n/);
+  });
+
+  it("installs at most 3,000 files and 70 MB, with its dependencies", () => {
+    const dependencies = dependencyFiles(root);
+    expect(dependencies.filter((path) => /lmdb.*\.node$/.test(path))).not.toEqual([]);
+    const { files, bytes } = sizeOf([...packed.map((path) => join(root, path)), ...dependencies]);
+    expect(files).toBeLessThanOrEqual(INSTALLED_FILES_MAX);
+    expect(bytes).toBeLessThanOrEqual(INSTALLED_BYTES_MAX);
+  });
+
+  it("has the target of every link in the pages for users; they name a source or a test in a code span", () => {
+    const pages = new Map(packed.filter((path) => path.endsWith(".md")).map((path) => [path, read(path)]));
+    const exists = (target: string): boolean => packed.some((path) => `${path}/`.startsWith(join(target, "/")));
+    const forUsers = /^(?:README|CHANGELOG|SECURITY|docs\/(?:guide\/|reference\/|README|comparison))/;
+    expect(brokenLinks(pages, exists).filter((problem) => forUsers.test(problem))).toEqual([]);
+  });
+
+  it("imports only its dependencies and peers, and has the licenses of the packages that it contains", () => {
+    const { dependencies, peerDependencies } = manifest();
+    const code = packed.filter((path) => /^dist\/bundle\/.*\.js$/.test(path)).map(read);
+    const namesIn = (pattern: RegExp): readonly string[] => [
+      ...new Set(code.flatMap((text) => [...text.matchAll(pattern)].map(([, name = ""]) => name))),
+    ];
+    const imported = namesIn(/(?:^(?:import|export) (?:[^;\n]* from )?|\bimport\()"((?:@[\w-]+\/)?\w[\w:-]*)[/"]/gm);
+    const declared = Object.keys({ ...dependencies, ...peerDependencies });
+    expect(imported).toEqual(expect.arrayContaining(["pg", "@opentelemetry/api"]));
+    expect(imported.filter((name) => !isBuiltin(name) && !declared.includes(name))).toEqual([]);
+    const licensed = read(`${bundleFolder}/licenses.txt`).split("\n");
+    expect(licensed).toEqual(expect.arrayContaining(["valibot", "prom-client", "tdigest", "@noble/hashes"]));
   });
 });
 
@@ -80,26 +115,25 @@ describe("the console", () => {
   });
 
   it("has the SQL editor in a separate chunk, and includes its licenses", () => {
-    const read = (name: string): Buffer => readFileSync(join(root, consoleFolder, name));
     expect(readdirSync(join(root, consoleFolder)).join()).toMatch(/sql-editor-[\w-]{8}\.js\.gz/);
     expect(firstPage()).not.toContain("sql-editor");
-    expect(read("licenses.txt").toString()).toMatch(/^@codemirror\/view\n\nMIT License/m);
+    expect(read(`${consoleFolder}/licenses.txt`)).toMatch(/^@codemirror\/view\n\nMIT License/m);
   });
 });
 
 describe("the bundle", () => {
   it("has every file that the program starts by its name", () => {
-    const started = filesBelow("src", (path) => path.endsWith(".ts") && !path.startsWith("src/embedded/")).flatMap(
+    const started = filesBelow("src", (path) => path.endsWith(".ts")).flatMap(
       (path) =>
         [...readFileSync(join(root, path), "utf8").matchAll(/siblingModule\(import\.meta\.url, "([^"]+)"\)/g)].map(
-          ([, name]) => name,
+          ([, name]) => `${name}.js`,
         ),
     );
     expect(started.length).toBeGreaterThan(0);
-    expect(Object.keys(bundleEntries)).toEqual(expect.arrayContaining(started));
+    expect(namedFiles).toEqual(expect.arrayContaining(started));
   });
 
-  it("has one file for each thread and each child process, and five for a node", () => {
+  it("has one file for each thread and each child process, without user code, and five large ones for a node", () => {
     const filesOf = (start: string): ReadonlySet<string> => {
       const found = new Set([start]);
       for (const file of found) {
@@ -108,10 +142,12 @@ describe("the bundle", () => {
       }
       return found;
     };
-    for (const entry of Object.keys(bundleEntries)) expect([...filesOf(`${entry}.js`)]).toEqual([`${entry}.js`]);
-    const node = readdirSync(join(root, bundleFolder)).filter((name) => /^node-[^-]+\.js$/.test(name));
+    for (const file of programEntries.map(bundledName)) expect([...filesOf(file)]).toEqual([file]);
+    const node = readdirSync(join(root, bundleFolder)).filter((name) => /^node-[\da-f]{8}\.js$/.test(name));
     expect(node).toHaveLength(1);
-    expect(filesOf(node[0] ?? "").size).toBeLessThanOrEqual(4); // the fifth is main.js
+    const fromLibrary = libraryEntries.flatMap((path) => [...filesOf(bundledName(path))]);
+    const own = [...filesOf(node[0] ?? "")].filter((file) => !fromLibrary.includes(file));
+    expect(own.length).toBeLessThanOrEqual(4); // the fifth is main.js
   });
 
   it("gives a program a node in memory, whose errors are of the classes that the program has imported", () => {
@@ -123,14 +159,34 @@ describe("the bundle", () => {
       await node.close();
       console.log([AlthingError, EtcdError, SqlError].map((type, i) => errors[i] instanceof type).join());
     `;
-    const done = spawnSync(process.execPath, ["--input-type=module", "--eval", program], {
-      cwd: root,
-      encoding: "utf8",
-    });
-    expect(done.stdout, done.stderr).toBe("true,true,true\n");
-    const own = readFileSync(join(root, bundleFolder, "local-node.js"), "utf8");
-    expect(own).not.toMatch(/\bclass AlthingError\b|\bAlthingError = class\b/);
+    expect(runProgram(program)).toBe("true,true,true\n");
   }, 120_000);
+
+  it("has one copy of each class that two entry points export (bundle/one-copy)", () => {
+    const program = `
+      const modules = await Promise.all(${JSON.stringify(entryPoints().map((it) => it.specifier))}.map((it) => import(it)));
+      const exported = modules.flatMap(Object.entries).filter(([, value]) => /^class\\b/.test(String(value)));
+      const classes = Map.groupBy(exported, ([name]) => name);
+      const twice = [...classes].filter(([, all]) => all.some(([, value]) => value !== all[0][1])).map(([name]) => name);
+      const renamed = exported.filter(([, value]) => value.name.includes("$")).map(([name]) => name);
+      console.log(JSON.stringify({ isShared: classes.get("AlthingError").length > 1, twice, renamed }));
+    `;
+    expect(runProgram(program)).toBe('{"isShared":true,"twice":[],"renamed":[]}\n');
+  }, 60_000);
+
+  it("names its functions in a stack trace", () => {
+    const program = `import { restorePlacement } from "althing/ring";
+      try { restorePlacement({}); } catch (error) { console.log(error.stack); }`;
+    expect(runProgram(program)).toMatch(/at restorePlacement \(.*\/dist\/bundle\/ring\.js:\d{2,}:/);
+  }, 60_000);
+
+  it("fails with a clear error when an older Node.js imports it", () => {
+    const program = `Object.defineProperty(process.versions, "node", { value: "22.17.1" });
+      for (const name of ${JSON.stringify(entryPoints().map((it) => it.specifier))})
+        console.log(await import(name).catch((error) => error.message));`;
+    const error = /^Cannot load althing: it needs Node\.js 22\.18 or newer, this is 22\.17\.1\. Next: /gm;
+    expect(runProgram(program).match(error)).toHaveLength(entryPoints().length);
+  }, 60_000);
 
   it.each([`${bundleFolder}/main.js`, "src/cli/main.ts"])(
     "%s answers --version, and runs a node with its threads",

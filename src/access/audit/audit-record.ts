@@ -47,7 +47,7 @@ const HASH_FIELD_BYTES = `,"hash":"${EMPTY_CHAIN.hash}"}`.length;
 const nullableText = v.nullable(v.string());
 const hash = v.pipe(v.string(), v.length(64));
 
-export const auditRecordSchema: v.GenericSchema<unknown, AuditRecord> = v.object({
+const auditRecordSchema: v.GenericSchema<unknown, AuditRecord> = v.object({
   seq: v.pipe(v.number(), v.safeInteger()),
   atMs: v.pipe(v.number(), v.minValue(0), v.maxValue(8.64e15)),
   category: v.picklist(auditCategories),
@@ -61,6 +61,9 @@ export const auditRecordSchema: v.GenericSchema<unknown, AuditRecord> = v.object
   previous: hash,
   hash,
 });
+
+/** The schema is not exported: the package's types reach this module, and users do not install valibot. */
+export const isAuditRecord = (value: unknown): value is AuditRecord => v.is(auditRecordSchema, value);
 
 export const truncated = (text: string): string =>
   text.length <= STRING_CHARS_MAX ? text : `${text.slice(0, STRING_CHARS_MAX)}…`;

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import * as v from "valibot";
 import { AUDIT_DIRECTORY } from "../../access/audit/audit-chain.ts";
-import { auditRecordSchema } from "../../access/audit/audit-record.ts";
+import { type AuditRecord, isAuditRecord } from "../../access/audit/audit-record.ts";
 import { type AuditQuery, NodeAudit } from "../../access/audit/node-audit.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { defaultLimits } from "../../config/limits.ts";
@@ -30,7 +30,8 @@ const TIMEOUT_MS = 60_000;
 
 const origin = { node: v.optional(v.number()), chain: v.string() };
 const unavailable = v.array(v.object({ node: v.number(), reason: v.string() }));
-const listResponse = v.object({ records: v.array(v.intersect([auditRecordSchema, v.object(origin)])), unavailable });
+const listedRecord = v.intersect([v.custom<AuditRecord>(isAuditRecord), v.object(origin)]);
+const listResponse = v.object({ records: v.array(listedRecord), unavailable });
 const verifyResponse = v.object({
   chains: v.array(
     v.object({

@@ -158,8 +158,8 @@ export function reasonOf(error: unknown): string {
   return frame === undefined ? text : `${text} (${frame})`;
 }
 
-/** `…/src/`: the directory of this module's own code, as it appears in stack traces. */
-const ownDirectory = /(?:file:\/\/)?([^\s(]*[/\\])mapreduce[/\\]engine[/\\]task\.[jt]s:\d+:\d+/.exec(
+/** `…/src/` or `…/dist/bundle/`: the directory of this module's own code, as it appears in stack traces. */
+const ownDirectory = /(?:file:\/\/)?([^\s(]*[/\\])(?:mapreduce[/\\]engine[/\\]task|(?<=dist[/\\]bundle[/\\])[\w-]+)\.[jt]s:\d+:\d+/.exec(
   new Error("where").stack ?? "",
 )?.[1];
 

@@ -110,6 +110,16 @@ test("the executor and the job share one engine, so slices that a map emits are 
   expect(await readFile(join(project.directory, "counted/part-00000"), "utf8")).toBe("ash\t1\nelm\t1\noak\t2\n");
 });
 
+test("a failed job names the line of its own file, not one of the package", async () => {
+  await project.write({
+    "map.ts": `import { job, lines } from "althing/mapreduce";
+      export default job({ input: lines(), map: (line, emit) => emit(line, new Map([[1, Symbol()]])) });`,
+    "line.txt": "oak\n",
+  });
+  const { code, stderr } = await project.althing("job", "run", "map.ts", "--input", "./line.txt", "--output", "./none");
+  expect([code, stderr]).toEqual([1, expect.stringContaining("map.ts:2:")]);
+});
+
 test("an exported job runs without the package, and its reduce rejects input that is not sorted", async () => {
   await project.write({
     "tally.ts": `import { job, lines, sum } from "althing/mapreduce";

@@ -13,7 +13,7 @@ import { codeBlocks } from "../lib/page-code.ts";
 let project: InstalledProject;
 
 beforeAll(async () => {
-  project = await InstalledProject.create(["drizzle-orm"]);
+  project = await InstalledProject.create(["drizzle-orm", "valibot"]);
   await cp(join(project.directory, "node_modules/althing/examples/shop"), project.directory, { recursive: true });
 });
 afterAll(() => project.close());

@@ -14,8 +14,8 @@ import {
   type Symbol as TsSymbol,
   type Type,
 } from "typescript/unstable/sync";
+import { entryPoints } from "../../../scripts/lib/manifest.ts";
 import { root } from "../../../scripts/lib/repository.ts";
-import { packageJson, sourceOf } from "./publish.ts";
 
 /** A parameter holds options if its name says so, its type's name does, or all its properties are optional. */
 const optionsName = /(?:options|settings|plan)$/i;
@@ -28,12 +28,11 @@ export function functionsWithOptions(): readonly string[] {
     const project = api.updateSnapshot({ openProjects: [config] }).getProject(config);
     if (project === undefined) throw new Error(`Cannot load ${config}`);
     const walk = new Walk(project.checker);
-    for (const [subpath, target] of Object.entries(packageJson().exports)) {
-      if (typeof target === "string") continue;
-      const file = project.program.getSourceFile(join(root, sourceOf(join(target["default"] ?? ""))));
+    for (const { specifier, source } of entryPoints()) {
+      const file = project.program.getSourceFile(join(root, source));
       const module = file && project.checker.getSymbolAtLocation(file);
-      if (module === undefined) throw new Error(`Cannot load the entry point ${subpath}`);
-      walk.module(`althing${subpath.slice(1)}`, module);
+      if (module === undefined) throw new Error(`Cannot load the entry point ${specifier}`);
+      walk.module(specifier, module);
     }
     return [...walk.found].sort();
   } finally {
