@@ -5,9 +5,7 @@
 import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 
-interface Manifest {
-  readonly dependencies?: Readonly<Record<string, string>>;
-}
+type Manifest = Partial<Record<"dependencies" | "devDependencies", Readonly<Record<string, string>>>>;
 
 /** A `node_modules` directory in the archive, with the local directory of each package in it. */
 interface Scope {
@@ -22,7 +20,9 @@ const NOT_LOADED = /\.(?:map|md|d\.[cm]?ts)$/;
 /** For each name in the archive, the local path. `entries`: modules of the package in `root`. */
 export function runtimeFiles(root: string, entries: readonly string[]): Record<string, string> {
   const files: Record<string, string> = { "package.json": join(root, "package.json") };
-  const declared = dependenciesOf(root);
+  // The sources also import the packages that the bundle contains.
+  const isSource = entries.some((entry) => entry.endsWith(".ts"));
+  const declared = [...dependenciesOf(root), ...(isSource ? dependenciesOf(root, "devDependencies") : [])];
   const imported = new Set<string>();
   const modules = new Set(entries);
   for (const module of modules) {
@@ -76,7 +76,7 @@ function installedDirectory(from: string, name: string): string | undefined {
   return dirname(from) === from ? undefined : installedDirectory(dirname(from), name);
 }
 
-function dependenciesOf(directory: string): readonly string[] {
+function dependenciesOf(directory: string, kind: keyof Manifest = "dependencies"): readonly string[] {
   const manifest = JSON.parse(readFileSync(join(directory, "package.json"), "utf8")) as Manifest; // npm has read it
-  return Object.keys(manifest.dependencies ?? {});
+  return Object.keys(manifest[kind] ?? {});
 }
