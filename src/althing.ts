@@ -229,7 +229,9 @@ async function openNode(server: ThreadOptions["server"], options: StartOptions):
   const { observer, memory = false, thread = !memory } = options;
   const opening = thread
     ? openInThread(server, observer)
-    : import("./embedded/local-node.ts").then(({ openLocalNode }) => openLocalNode({ ...server, observer: observer ?? noopObserver }));
+    : import("./embedded/local-node.ts").then(({ openLocalNode }) =>
+        openLocalNode({ ...server, observer: observer ?? noopObserver }),
+      );
   // The application's side loads while the node starts.
   const [services, { OpenNode }] = await Promise.all([opening, import("./embedded/embedded-node.ts")]);
   return new OpenNode(services, server.insecure);

@@ -77,7 +77,9 @@ export async function makeBundle(): Promise<void> {
   await bundle([...publicEntries, ...libraryEntries], [collectPackages(packages)], {
     keepNames: true, // users would see `Proposer$1`, because an internal class has the same name
     banner: ({ facadeModuleId, isEntry }) =>
-      isEntry && publicEntries.some((path) => join(root, path) === facadeModuleId) ? `import "./${VERSION_CHECK}";` : "",
+      isEntry && publicEntries.some((path) => join(root, path) === facadeModuleId)
+        ? `import "./${VERSION_CHECK}";`
+        : "",
   });
   for (const path of programEntries) {
     const isCommand = path === "src/cli/main.ts";

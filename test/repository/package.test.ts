@@ -48,7 +48,9 @@ describe("the tarball", () => {
     ];
     expect(needed.filter((path) => !packed.includes(path))).toEqual([]);
     expect(
-      packed.filter((path) => /\.(?:node-)?test\.|^(?:src|test)\/|\/testing\/|\.map$|invariants\.md|mutants\.md/.test(path)),
+      packed.filter((path) =>
+        /\.(?:node-)?test\.|^(?:src|test)\/|\/testing\/|\.map$|invariants\.md|mutants\.md/.test(path),
+      ),
     ).toEqual([]);
   });
 
@@ -123,11 +125,10 @@ describe("the console", () => {
 
 describe("the bundle", () => {
   it("has every file that the program starts by its name", () => {
-    const started = filesBelow("src", (path) => path.endsWith(".ts")).flatMap(
-      (path) =>
-        [...readFileSync(join(root, path), "utf8").matchAll(/siblingModule\(import\.meta\.url, "([^"]+)"\)/g)].map(
-          ([, name]) => `${name}.js`,
-        ),
+    const started = filesBelow("src", (path) => path.endsWith(".ts")).flatMap((path) =>
+      [...readFileSync(join(root, path), "utf8").matchAll(/siblingModule\(import\.meta\.url, "([^"]+)"\)/g)].map(
+        ([, name]) => `${name}.js`,
+      ),
     );
     expect(started.length).toBeGreaterThan(0);
     expect(namedFiles).toEqual(expect.arrayContaining(started));

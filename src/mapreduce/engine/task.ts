@@ -159,9 +159,10 @@ export function reasonOf(error: unknown): string {
 }
 
 /** `…/src/` or `…/dist/bundle/`: the directory of this module's own code, as it appears in stack traces. */
-const ownDirectory = /(?:file:\/\/)?([^\s(]*[/\\])(?:mapreduce[/\\]engine[/\\]task|(?<=dist[/\\]bundle[/\\])[\w-]+)\.[jt]s:\d+:\d+/.exec(
-  new Error("where").stack ?? "",
-)?.[1];
+const ownDirectory =
+  /(?:file:\/\/)?([^\s(]*[/\\])(?:mapreduce[/\\]engine[/\\]task|(?<=dist[/\\]bundle[/\\])[\w-]+)\.[jt]s:\d+:\d+/.exec(
+    new Error("where").stack ?? "",
+  )?.[1];
 
 function frameOf(error: Error): string | undefined {
   for (const line of (error.stack ?? "").split("\n")) {
