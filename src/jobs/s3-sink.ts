@@ -11,6 +11,7 @@ import { createHash } from "node:crypto";
 import { allFinished } from "../base/all-finished.ts";
 import { AlthingError, hasCode } from "../base/errors.ts";
 import { objectTarget, type S3Access, type S3Call, S3Client, type S3Request, textIn } from "../client/s3-client.ts";
+import { PARTS_MAX } from "../fs/objects/object-store.ts";
 import type { JobStorage, StoredFile } from "../mapreduce/job-storage.ts";
 import type { OutputSink, StagedOutput } from "../mapreduce/output-sink.ts";
 import { encode } from "../protocols/aws/signature.ts";
@@ -21,7 +22,6 @@ export const SUCCESS = "_SUCCESS";
 
 /** S3 allows 10,000 parts of at least 5 MiB. */
 const PART_BYTES = 8 * 1024 * 1024;
-const PARTS_MAX = 10_000;
 const CONCURRENT_FILES = 4;
 /** The names that `mapreduce/master/stage-run.ts` gives to files. Other clients may have stored objects meanwhile. */
 const OUTPUT_FILE = /^(?:_bad\/[^/]+|(?:[^/]+\/)?part-\d{5}[^/]*)$/;

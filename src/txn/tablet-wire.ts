@@ -11,6 +11,7 @@
  * fractions: a timeout is rounded up, a heartbeat age down.
  */
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
+import { TIMESTAMP_BYTES } from "../base/timestamp.ts";
 import { decodeRange, encodeRange } from "../keyspace/key-range.ts";
 import type { DeadlockMessage } from "./deadlock.ts";
 import { rankOf } from "./lock-strength.ts";
@@ -57,7 +58,6 @@ import {
   readTransactions,
   readWatchedKeys,
   readWork,
-  TIMESTAMP_BYTES,
   withWatchedEnd,
 } from "./wire-parts.ts";
 

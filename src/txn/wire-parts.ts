@@ -6,7 +6,7 @@
  * the bytes are not what the function expects.
  */
 import { type ByteReader, BytesError, type ByteWriter } from "../base/bytes.ts";
-import { type Timestamp, timestamp } from "../base/timestamp.ts";
+import { type Timestamp, timestamp, TIMESTAMP_BYTES } from "../base/timestamp.ts";
 import { decodeRange, encodeRange, type KeyRange } from "../keyspace/key-range.ts";
 import { rankOf, strengthOfRank } from "./lock-strength.ts";
 import type {
@@ -22,7 +22,6 @@ import type {
 } from "./tablet-protocol.ts";
 import { decodeTransactionId, encodeTransactionId, TRANSACTION_ID_BYTES } from "./transaction-id.ts";
 
-export const TIMESTAMP_BYTES = 8;
 const GRANT_BYTES = 8;
 const writeStrengths = ["update", "no-key-update"] as const satisfies readonly Write["strength"][];
 const rejectionTags = ["changed", "intent", "forbidden"] as const satisfies readonly Rejection["type"][];

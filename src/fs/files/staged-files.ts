@@ -16,14 +16,13 @@ import type { Change } from "../objects/change-queue.ts";
 import type { OpenObjectStore } from "../objects/database-object-store.ts";
 import type { HostOutcome } from "../objects/joined-writes.ts";
 import { deleteChange, putChange } from "../objects/object-changes.ts";
-import { type NewObject, ObjectStoreError } from "../objects/object-store.ts";
+import { type NewObject, ObjectStoreError, PARTS_MAX } from "../objects/object-store.ts";
 import { asBlobs, isInBlobs } from "../objects/owned-content.ts";
 import { etagOfParts } from "../objects/part-checksums.ts";
 import type { StoreParts } from "../objects/store-parts.ts";
 import { fileName } from "./file-path.ts";
 import type { FileAttributes, WriteChecks } from "./file-service.ts";
 import { attributesOf, chunksOf, conditionsOf } from "./stored-files.ts";
-import { PARTS_MAX } from "./upload.ts";
 
 interface StagedPart {
   readonly content: Content;

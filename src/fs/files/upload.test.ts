@@ -2,11 +2,12 @@
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { nodeKernels } from "../../host/node-kernels.ts";
+import { PARTS_MAX } from "../objects/object-store.ts";
 import { FileWorld, type PacedContents } from "../testing/file-world.ts";
 import { partsOf } from "./file-data.ts";
 import type { FileService } from "./file-service.ts";
 import { StoredFiles } from "./stored-files.ts";
-import { PART_CONCURRENCY, PARTS_MAX, partBytesFor, streamedPartBytes, upload } from "./upload.ts";
+import { PART_CONCURRENCY, partBytesFor, streamedPartBytes, upload } from "./upload.ts";
 
 let world: FileWorld;
 let contents: PacedContents;

@@ -11,6 +11,7 @@
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
+import { PARTS_MAX } from "../objects/object-store.ts";
 import { type DataPart, type FileData, partsOf } from "./file-data.ts";
 import type {
   FileAttributes,
@@ -23,8 +24,6 @@ import type {
 
 /** The size of a blob, so that a part is one blob. */
 export const PART_BYTES: number = 8 * 1024 * 1024;
-/** S3's limit. */
-export const PARTS_MAX = 10_000;
 /** files/bounded-parts */
 export const PART_CONCURRENCY = 4;
 /** The part size doubles after this many parts, so a stream of unknown length can reach a terabyte. */

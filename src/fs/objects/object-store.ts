@@ -15,6 +15,9 @@ import type { ErasureLayout } from "../erasure/shard-layout.ts";
 import type { PosixFields } from "./posix-fields.ts";
 import type { BucketLock, Retention, VersionLock } from "./retention.ts";
 
+/** The parts of a multipart upload, as in S3. */
+export const PARTS_MAX = 10_000;
+
 export type ObjectStoreErrorReason =
   | "no-such-bucket"
   | "no-such-object"

@@ -48,6 +48,7 @@ import {
   type ObjectStore,
   ObjectStoreError,
   type PartInfo,
+  PARTS_MAX,
   type UploadInfo,
   type UploadName,
 } from "./object-store.ts";
@@ -60,7 +61,6 @@ import { sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
 import { cutExtents } from "./stored-content.ts";
 
-const PARTS_MAX = 10_000;
 const OBJECT_BYTES_MAX = 5 * 1024 ** 4;
 
 /** multipart/bounded-extents. A part shares this many, and one more for each minimum size of a part. */

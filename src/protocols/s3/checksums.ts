@@ -3,6 +3,7 @@
  * Source  "Checking object integrity" of the Amazon S3 user guide.
  */
 import type { Checksum, ChecksumAlgorithm } from "../../fs/objects/object-store.ts";
+import { startSum } from "../../fs/objects/part-checksums.ts";
 import type { Digest, Kernels } from "../../ports/kernels.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { field, type Xml } from "../aws/xml-writer.ts";
@@ -94,41 +95,7 @@ export function namedAlgorithm(name: string | undefined): ChecksumAlgorithm | un
 export type BodyAlgorithm = ChecksumAlgorithm | "md5";
 
 export function startDigest(kernels: Kernels, algorithm: BodyAlgorithm): Digest {
-  switch (algorithm) {
-    case "md5":
-      return kernels.md5();
-    case "sha1":
-      return kernels.sha1();
-    case "sha256":
-      return kernels.sha256();
-    case "crc32":
-    case "crc32c": {
-      let crc = 0;
-      return {
-        update: (bytes) => {
-          crc = kernels[algorithm](bytes, crc);
-        },
-        digest: () => {
-          const out = Buffer.alloc(4);
-          out.writeUInt32BE(crc);
-          return out;
-        },
-      };
-    }
-    case "crc64nvme": {
-      let crc = 0n;
-      return {
-        update: (bytes) => {
-          crc = kernels.crc64nvme(bytes, crc);
-        },
-        digest: () => {
-          const out = Buffer.alloc(8);
-          out.writeBigUInt64BE(crc);
-          return out;
-        },
-      };
-    }
-  }
+  return algorithm === "md5" ? kernels.md5() : startSum(kernels, algorithm);
 }
 
 export function checksumHeaders(checksum: Checksum | undefined): Readonly<Record<string, string>> {

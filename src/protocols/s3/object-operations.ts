@@ -5,7 +5,14 @@ import { withKey } from "../../fs/encryption/encrypted-writes.ts";
 import { isEncrypted } from "../../fs/encryption/extent-cipher.ts";
 import type { DigestSeal } from "../../fs/encryption/object-encryption.ts";
 import type { Mutable } from "../../fs/objects/object-row.ts";
-import type { BucketSettings, Checksum, NewObject, ObjectInfo, StoredObject } from "../../fs/objects/object-store.ts";
+import {
+  type BucketSettings,
+  type Checksum,
+  type NewObject,
+  type ObjectInfo,
+  PARTS_MAX,
+  type StoredObject,
+} from "../../fs/objects/object-store.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { element, field, type Xml, xmlDocument } from "../aws/xml-writer.ts";
 import { attributesOf, objectHeaders } from "./attributes.ts";
@@ -30,7 +37,6 @@ import { readTags, tagsDocument } from "./tags.ts";
 
 /** The largest object that one request may write; larger ones are uploaded in parts. */
 export const PUT_BYTES_MAX: number = 5 * 1024 ** 3;
-export const PARTS_MAX = 10_000;
 const LISTED_PARTS_MAX = 1_000;
 const XML_BYTES_MAX = 64 * 1024;
 

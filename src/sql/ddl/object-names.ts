@@ -4,10 +4,8 @@
  */
 import type { Node } from "@pgsql/types";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { NAME_BYTES_MAX } from "../name-limit.ts";
 import { columnName } from "../query/bind/column-names.ts";
-
-/** Longer names are truncated, with a notice. */
-const NAME_BYTES_MAX = 63;
 
 /** Both parts are shortened, the longer one first, until the whole fits. */
 function objectName(first: string, second: string, label: string): string {

@@ -30,13 +30,12 @@ import { withStorages } from "../catalog/storage-copy.ts";
 import type { SqlRestoreRequest, SqlRestoreResult, SqlRestorer } from "../contract/sql-restore.ts";
 import { defaultEnvironment } from "../execution/default-environment.ts";
 import type { SharedServices } from "../execution/session-context.ts";
+import { NAME_BYTES_MAX } from "../name-limit.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import { nameTaken, partsOfTable, restoredTable, type TableTarget } from "./restored-table.ts";
 import { type RestoreState, StagedRows, stateIn, stateKey, storagesIn, superseded } from "./staged-rows.ts";
-
-const NAME_BYTES_MAX = 63;
 
 interface RestorePlan extends Omit<SqlRestoreResult, "rows"> {
   /** As they are in the backup. */

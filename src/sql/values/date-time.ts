@@ -85,7 +85,7 @@ export function timestampOfDate(days: number): bigint {
 /** 0 for Sunday. */
 export const weekdayOf = (days: number): number => (((days + 6) % 7) + 7) % 7;
 
-const PRECISION_MAX = 6;
+export const PRECISION_MAX = 6;
 
 /** Rounds microseconds to `precision` fractional digits, with ties away from zero. */
 export function roundMicros(micros: bigint, precision: number): bigint {

@@ -12,6 +12,7 @@ import {
   isTimestampInRange,
   joinTimestamp,
   MICROS_PER_DAY,
+  PRECISION_MAX,
   roundMicros,
   secondsOfTimestamp,
   splitTimestamp,
@@ -27,8 +28,6 @@ import type { SqlType } from "./sql-type.ts";
 import { Interval, TimeWithZone } from "./sql-value.ts";
 import { offsetOfLocal, offsetText, type Zone, zoneOf } from "./time-zone.ts";
 import type { ValueEnvironment } from "./value-environment.ts";
-
-const PRECISION_MAX = 6;
 
 const precisionTypmod =
   (typeName: string) =>

@@ -6,7 +6,7 @@
  * or 0xffff for all six digits.
  */
 import { SqlError } from "../sql-error.ts";
-import { roundMicros } from "./date-time.ts";
+import { PRECISION_MAX, roundMicros } from "./date-time.ts";
 import { parseInterval, type Unit } from "./interval-parser.ts";
 import { Interval } from "./sql-value.ts";
 import type { ValueSettings } from "./value-environment.ts";
@@ -19,7 +19,6 @@ const MINUTE = 1 << 11;
 const SECOND = 1 << 12;
 const ALL_FIELDS = 0x7fff;
 const FULL_PRECISION = 0xffff;
-const PRECISION_MAX = 6;
 
 const ranges: ReadonlyMap<number, string> = new Map([
   [YEAR, "year"],

@@ -1,6 +1,7 @@
 /** The string types, bytea and uuid. */
 import { hexOf, utf8 } from "../../base/bytes.ts";
 import { replaceEach, TextBuilder } from "../budget/long-strings.ts";
+import { NAME_BYTES_MAX } from "../name-limit.ts";
 import { SqlError } from "../sql-error.ts";
 import { binaryView, defineType } from "./define-type.ts";
 import type { SqlType } from "./sql-type.ts";
@@ -149,8 +150,6 @@ export const bpcharType: SqlType = defineType({
   typmodOf: lengthTypmod("char"),
   modifierText: (typmod) => `(${typmod - HEADER})`,
 });
-
-const NAME_BYTES_MAX = 63;
 
 /** Truncates an identifier to 63 bytes, at a character boundary. */
 export function nameOfText(text: string): string {

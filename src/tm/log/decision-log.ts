@@ -41,7 +41,7 @@ import {
 } from "./records.ts";
 
 export const IN_DOUBT_MAX = 1_000;
-const NOTE_CHARS_MAX = 1_000;
+export const NOTE_CHARS_MAX = 1_000;
 /** Limits the size of a response, because a client can write large rows. */
 const EPOCHS_PER_READ = 16;
 const POLL_MS = 100;

@@ -11,7 +11,7 @@ import type { Database } from "../../database/database.ts";
 import type { LivenessPorts } from "../../database/liveness.ts";
 import { sleep } from "../../ports/clock.ts";
 import { parseTxId } from "../xid.ts";
-import { DecisionLog, IN_DOUBT_MAX } from "./decision-log.ts";
+import { DecisionLog, IN_DOUBT_MAX, NOTE_CHARS_MAX } from "./decision-log.ts";
 import { SESSION_TIMINGS } from "./log-rows.ts";
 import type { BranchView, InDoubtTransaction, ManagerView } from "./log-views.ts";
 import type {
@@ -34,7 +34,6 @@ const ROW_BYTES = 512;
 const SETTLING_MS = 2_000;
 const RECHECK_MS = 2 * SESSION_TIMINGS.heartbeatMs;
 const NAME_CHARS_MAX = 100;
-const NOTE_CHARS_MAX = 1_000;
 /** Of the branches of a listed transaction, and of the resources of a manager. */
 const PARTS_MAX = 8;
 /** Of the managers of a log, and of its unreachable resources. */

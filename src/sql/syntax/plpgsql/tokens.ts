@@ -2,6 +2,7 @@
  * The tokens of a PL/pgSQL body, which are those of SQL.
  * Source  PostgreSQL 15, section 4.1 of its documentation.
  */
+import { NAME_BYTES_MAX } from "../../name-limit.ts";
 import { SqlError } from "../../sql-error.ts";
 import { as, firstTarget } from "../node-tag.ts";
 import { parseStatements } from "../parse-statement.ts";
@@ -15,7 +16,6 @@ export interface Token {
   readonly line: number;
 }
 
-const NAME_BYTES_MAX = 63;
 const blank = /[ \t-\r]+|--[^\n\r]*/y;
 const word = /[a-z_\u0080-\uffff][\w$\u0080-\uffff]*|\$\d+/iy;
 const number = /(?:\d+(?:\.(?!\.)\d*)?|\.\d+)(?:e[-+]?\d+)?/iy;
