@@ -1,7 +1,8 @@
 /** The options of `node.sql.transaction`, and the shape of its rows and errors. */
 import assert from "node:assert/strict";
 import { afterAll, expect, test } from "vitest";
-import { type SqlTransactionOptions, start } from "../althing.ts";
+import { type Sql, type SqlTransactionOptions, start } from "../althing.ts";
+import { CONNECTIONS_MAX } from "../client/sql/sql-sessions.ts";
 
 const node = await start({ memory: true });
 afterAll(() => node.close());
@@ -95,4 +96,104 @@ test("the names of other libraries lead to the right option", async () => {
     "did you mean isolation?",
   );
   await expect(node.kv.put("a", "b", { ttl: 1 } as never)).rejects.toThrow("did you mean ttlMs?");
+});
+
+test("parameters that would be stored as something else are rejected", async () => {
+  for (const value of [new Map([[1, 2]]), new Set([1]), () => 1, { a: [new Set([1])] }, { id: 1n }])
+    await expect(node.sql`select ${value}::text`).rejects.toMatchObject({ code: "0A000" });
+  await expect(node.sql`listen news`).rejects.toThrow("needs a PostgreSQL driver");
+  await expect(node.kv.put("\ud800", "")).rejects.toThrow("lone surrogate");
+});
+
+test.each(["+012345-01-02T03:04:05.678Z", "0000-02-29T00:00:00Z", "-000100-01-01T00:00:00Z"])(
+  "the Date %s is the same time in SQL",
+  async (text) => {
+    const date = new Date(text);
+    const rows = await node.sql`select (extract(epoch from ${date}::timestamptz) * 1000)::bigint as ms`;
+    expect(rows).toEqual([{ ms: date.getTime() }]);
+  },
+);
+
+test("sql.pg() calls toPostgres(), as pg does", async () => {
+  const point = { toPostgres: () => "(1,2)" };
+  const { rows } = await node.sql.transaction((sql) => sql.pg().query("select $1::text as text", [point]));
+  expect(rows).toEqual([{ text: "(1,2)" }]);
+});
+
+test("sql-pool/statements-proceed: transactions that each wait for a statement of the pool finish", async () => {
+  const work = () => node.sql.transaction(() => node.sql`select 1`);
+  expect(await Promise.all(Array.from({ length: 2 * CONNECTIONS_MAX }, work))).toHaveLength(2 * CONNECTIONS_MAX);
+});
+
+/** Runs `work` in a transaction on an empty table. Returns the error's message, or else the committed ids. */
+async function outcomeOf(work: (sql: Sql, add: (sql: Sql, id: number) => Promise<unknown>) => Promise<unknown>) {
+  await node.sql.exec("create table if not exists ids (id int); delete from ids");
+  const add = (sql: Sql, id: number) => sql`insert into ids values (${id})`;
+  const failure = await node.sql.transaction((sql) => work(sql, add).then(() => undefined)).catch(String);
+  const ids = (await node.sql<{ id: number }>`select id from ids order by id`).map(({ id }) => id);
+  if (failure !== undefined) expect(ids).toEqual([]);
+  return failure ?? ids;
+}
+
+const ignore = (): undefined => undefined;
+const fail = (): Promise<never> => Promise.reject(new Error("no"));
+
+test("the outer sql, called inside a savepoint, belongs to that savepoint", async () => {
+  const ids = await outcomeOf(async (sql, add) => {
+    await sql.transaction(async () => {
+      await add(sql, 1);
+      await sql.transaction(() => add(sql, 2).then(fail)).catch(ignore);
+      await sql.transaction(() => add(sql, 3));
+    });
+  });
+  expect(ids).toEqual([1, 3]);
+});
+
+test.each([false, true])("sql-block/no-silent-undo: a concurrent statement, with rollback: %s", async (isUndone) => {
+  const outcome = await outcomeOf(async (sql, add) => {
+    const [begun, written] = [Promise.withResolvers<void>(), Promise.withResolvers<unknown>()];
+    const inner = sql.transaction(async () => {
+      begun.resolve();
+      await written.promise;
+      if (isUndone) await fail();
+    });
+    await begun.promise;
+    written.resolve(add(sql, 1));
+    await inner.catch(ignore);
+  });
+  expect(outcome).toEqual(isUndone ? expect.stringContaining("undone a concurrent statement") : [1]);
+});
+
+test("sql-block/whole-savepoints: a savepoint that is not awaited commits or rolls back as a whole", async () => {
+  const outcome = await outcomeOf(async (sql, add) => {
+    const both = (first: number) => (inner: Sql) => add(inner, first).then(() => add(inner, first + 1));
+    const failing = sql.transaction(async (inner) => {
+      await add(inner, 1);
+      await Promise.all([inner.transaction(both(2)), inner`select 1`.then(fail)]);
+    });
+    await failing.catch(ignore);
+    const ended = await sql.transaction(async (inner) => ({ inner }));
+    await expect(add(ended.inner, 4)).rejects.toMatchObject({ code: "25P01" });
+    void sql.transaction(both(5));
+  });
+  expect(outcome).toEqual([5, 6]);
+});
+
+test.each(["commit", "select 1; /* */ END", "rollback"])("%s in a transaction changes nothing", async (script) => {
+  const outcome = await outcomeOf((sql, add) => add(sql, 1).then(() => sql.exec(script).catch(ignore)));
+  expect(outcome).toContain("the transaction ends with its function");
+});
+
+test("pg-adapter/one-at-a-time: transactions of a library cannot overlap, or stay open", async () => {
+  const outcome = await outcomeOf(async (sql, add) => {
+    await sql.pg().query("begin");
+    await expect(sql.pg().query("begin")).rejects.toThrow("cannot overlap");
+    await add(sql, 1);
+  });
+  expect(outcome).toContain("add the missing await");
+});
+
+test("a transaction that is open when the node closes fails with CLOSED", async () => {
+  const other = await start({ memory: true, listen: false });
+  await expect(other.sql.transaction(() => other.close())).rejects.toMatchObject({ code: "CLOSED", retry: "safe" });
 });

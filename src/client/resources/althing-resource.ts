@@ -58,7 +58,7 @@ class AlthingConnection implements Connection<Sql> {
         guard.running--;
       }
     };
-    return inSession(this.#session, run);
+    return inSession(this.#session, guard, run);
   }
 
   release(): void {

@@ -13,7 +13,7 @@ import { transactionControlIn } from "../../tm/transaction-control.ts";
 import { unawaitedWork } from "../../tm/transaction-errors.ts";
 
 export class BranchGuard {
-  /** The number of statements without a response. */
+  /** The number of statements without a response, and of inner transactions that have not ended. */
   running = 0;
   /** How many of them are cursors or streams. Their end cannot be observed, so they stay in `running`. */
   streams = 0;

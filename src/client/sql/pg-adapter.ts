@@ -3,11 +3,13 @@
  * Source  the documentation of node-postgres: "pg.Client", "pg.Result" and "Data Types".
  *
  * pg-adapter/stays-open. BEGIN, COMMIT and ROLLBACK act on a savepoint, so a library cannot end the transaction.
+ * pg-adapter/one-at-a-time. A second BEGIN is rejected: its COMMIT or ROLLBACK could act on the other's savepoint.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { PgAdapter, PgQuery, PgResult, SqlParameter } from "../../database/sql-api.ts";
+import type { SqlBlock } from "./sql-block.ts";
 import type { SqlResponse } from "./sql-service.ts";
-import { parameterText } from "./sql-values.ts";
+import { dateText, parameterText } from "./sql-values.ts";
 
 type Run = (text: string, parameters: readonly (string | null)[] | undefined) => Promise<SqlResponse>;
 
@@ -24,9 +26,11 @@ let defaultTypes: Promise<Types> | undefined;
 
 /** Its name must not contain "Pool": Drizzle then treats it as one connection. */
 export class TransactionAsPg implements PgAdapter {
+  readonly #block: SqlBlock;
   readonly #run: Run;
 
-  constructor(run: Run) {
+  constructor(block: SqlBlock, run: Run) {
+    this.#block = block;
     this.#run = run;
   }
 
@@ -36,7 +40,7 @@ export class TransactionAsPg implements PgAdapter {
     if (PREPARE.test(text)) throw invalid("its transaction stays open, so it cannot be prepared");
     const [, verb, modes] = CONTROL.exec(text) ?? [];
     if (verb !== undefined) return await this.#control(verb.toUpperCase(), modes);
-    const parameters = (given ?? values).map((value) => parameterText(withLocalDates(value)));
+    const parameters = (given ?? values).map((value) => parameterText(asPgWrites(value)));
     const { columns, rows, tag } = await this.#run(text, parameters);
     const known: Types = types ?? (await (defaultTypes ??= import("pg").then(({ default: pg }) => pg.types)));
     const parsers = columns.map(({ oid }) => known.getTypeParser(oid, "text"));
@@ -54,8 +58,13 @@ export class TransactionAsPg implements PgAdapter {
   /** pg-adapter/stays-open */
   async #control(verb: string, modes = ""): Promise<PgResult> {
     if (modes !== "") throw invalid(`a transaction in it is a savepoint, and cannot have "${modes.trim()}"`);
+    const isBegin = !(verb in scripts);
+    if (isBegin && !this.#block.setLibraryTransaction(true))
+      throw invalid("its transactions cannot overlap; await the open one, or call transaction() on that one");
+    // After a failed COMMIT the savepoint remains, for the library's ROLLBACK.
     await this.#run(scripts[verb] ?? SAVEPOINT, undefined);
-    return { command: verb in scripts ? verb : "BEGIN", rowCount: null, rows: [], fields: [] };
+    if (!isBegin) this.#block.setLibraryTransaction(false);
+    return { command: isBegin ? "BEGIN" : verb, rowCount: null, rows: [], fields: [] };
   }
 
   connect(): Promise<PgAdapter> {
@@ -75,10 +84,13 @@ export class TransactionAsPg implements PgAdapter {
 const invalid = (reason: string): AlthingError => new AlthingError("REQUEST_INVALID", `Cannot use sql.pg(): ${reason}`);
 
 /** `pg` reads a timestamp without a time zone as local time, so it writes dates in local time too. */
-function withLocalDates(value: unknown): SqlParameter {
-  if (Array.isArray(value)) return value.map(withLocalDates);
+function asPgWrites(value: unknown): SqlParameter {
+  if (Array.isArray(value)) return value.map(asPgWrites);
+  const custom = value as { readonly toPostgres?: (prepare: (inner: unknown) => unknown) => unknown } | null;
+  if (typeof custom?.toPostgres === "function")
+    return asPgWrites(custom.toPostgres((inner) => parameterText(asPgWrites(inner))));
   if (!(value instanceof Date) || Number.isNaN(value.getTime())) return value as SqlParameter; // as `pg`, unchecked
   const minutes = -value.getTimezoneOffset();
   const offset = new Date(Math.abs(minutes) * 60_000).toISOString().slice(11, 16);
-  return new Date(value.getTime() + minutes * 60_000).toISOString().replace("Z", `${minutes < 0 ? "-" : "+"}${offset}`);
+  return dateText(new Date(value.getTime() + minutes * 60_000), `${minutes < 0 ? "-" : "+"}${offset}`);
 }

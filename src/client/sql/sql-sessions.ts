@@ -3,9 +3,13 @@
  *
  * A statement outside a transaction takes an idle connection or opens another one, so such statements run concurrently.
  * The statements of one transaction run in the order of their calls, even if the application does not await each one.
+ *
+ * sql-pool/statements-proceed. Transactions cannot take all connections, because each of them may wait for a statement
+ *     outside of it, such as a helper's query.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import { transactionEnded } from "./sql-block.ts";
 import { SPARE_CONNECTIONS, type SqlRequest, type SqlResponse, type SqlService } from "./sql-service.ts";
 
 /** One session of a SQL server. */
@@ -21,7 +25,9 @@ export interface SqlConnection {
 }
 
 /** Further callers wait for a connection. */
-export const CONNECTIONS_MAX = 64;
+export const CONNECTIONS_MAX = 72;
+/** sql-pool/statements-proceed */
+export const TRANSACTIONS_MAX = 64;
 
 /** The connection of a transaction. */
 interface Reserved {
@@ -31,6 +37,7 @@ interface Reserved {
   /** BEGIN has run. The transaction has ended if the connection has no transaction afterwards. */
   hasBegun: boolean;
   isBackground?: boolean;
+  readonly isUrgent: boolean;
 }
 
 type Waiter = (connection: SqlConnection | Promise<SqlConnection>) => void;
@@ -41,6 +48,9 @@ export class SqlSessions implements SqlService {
   readonly #waiting: Waiter[] = [];
   readonly #urgent: Waiter[] = [];
   readonly #reserved = new Map<number, Reserved>();
+  /** Transactions that wait for one of the `TRANSACTIONS_MAX` others. */
+  readonly #queued: (() => void)[] = [];
+  #transactions = 0;
   #count = 0;
   #lastId = 0;
   #isClosed = false;
@@ -52,9 +62,16 @@ export class SqlSessions implements SqlService {
 
   async open(signal?: AbortSignal, isUrgent = false): Promise<number> {
     const number = ++this.#lastId;
-    const connection = await this.#acquire(signal, isUrgent);
-    this.#reserved.set(number, { connection, last: Promise.resolve(), hasBegun: false });
-    return number;
+    if (!isUrgent && ++this.#transactions > TRANSACTIONS_MAX && !this.#isClosed)
+      await new Promise<void>((resolve) => this.#queued.push(resolve));
+    try {
+      const connection = await this.#acquire(signal, isUrgent);
+      this.#reserved.set(number, { connection, last: Promise.resolve(), hasBegun: false, isUrgent });
+      return number;
+    } catch (error) {
+      if (!isUrgent) this.#admitNext();
+      throw error;
+    }
   }
 
   async close(number: number): Promise<void> {
@@ -63,6 +80,7 @@ export class SqlSessions implements SqlService {
     this.#reserved.delete(number);
     reserved.connection.cancel(); // a statement that the application did not await
     await inOrder(reserved, () => this.#release(reserved.connection));
+    if (!reserved.isUrgent) this.#admitNext();
   }
 
   async run(request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
@@ -74,6 +92,7 @@ export class SqlSessions implements SqlService {
     return await inOrder(reserved, async () => {
       const { connection } = reserved;
       const hasEnded = reserved.hasBegun && !connection.inTransaction && request.spansTransactions !== true;
+      if (hasEnded && this.#isClosed) throw closed(); // the node has rolled it back
       if (!this.#reserved.has(session) || hasEnded) throw transactionEnded();
       const response = await runOn(connection, request, signal);
       reserved.hasBegun ||= connection.inTransaction;
@@ -84,9 +103,15 @@ export class SqlSessions implements SqlService {
   /** New statements and transactions fail with CLOSED. Running ones finish before their connections close. */
   async end(): Promise<void> {
     this.#isClosed = true;
+    for (const resolve of this.#queued.splice(0)) resolve();
     for (const resolve of [...this.#urgent.splice(0), ...this.#waiting.splice(0)]) resolve(this.#acquire());
     for (const [number, { isBackground }] of this.#reserved) if (isBackground === true) void this.close(number);
     await Promise.all(this.#idle.splice(0).map((connection) => connection.close()));
+  }
+
+  #admitNext(): void {
+    this.#transactions--;
+    this.#queued.shift()?.();
   }
 
   async #runAutocommit(request: SqlRequest, signal: AbortSignal | undefined): Promise<SqlResponse> {
@@ -103,7 +128,7 @@ export class SqlSessions implements SqlService {
   }
 
   async #acquire(signal?: AbortSignal, isUrgent = false): Promise<SqlConnection> {
-    if (this.#isClosed) throw new AlthingError("CLOSED", "Cannot run the statement: close() was called");
+    if (this.#isClosed) throw closed();
     for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
       if (!idle.isBroken) return idle;
       this.#discard(idle);
@@ -145,7 +170,7 @@ export class SqlSessions implements SqlService {
   }
 }
 
-const transactionEnded = (): SqlError => new SqlError("25P01", "Cannot run the statement: its transaction has ended");
+const closed = (): AlthingError => new AlthingError("CLOSED", "Cannot run the statement: close() was called");
 
 function inOrder<T>(reserved: Reserved, work: () => Promise<T>): Promise<T> {
   const result = reserved.last.then(work);

@@ -113,22 +113,43 @@ function arrayOf(text: string, element: number, int8: Int8Type): unknown {
 /** The value in PostgreSQL's text format. The statement determines its type. */
 export function parameterText(value: SqlParameter): string | null {
   if (value === null || value === undefined) return null;
-  if (typeof value === "string") return value;
+  if (typeof value === "string") return value.toWellFormed(); // as UTF-8 on a socket
+  checkNotLost(value);
   if (typeof value !== "object") return String(value);
-  if (value instanceof Promise) {
-    // Other libraries compose statements this way. As JSON, the promise would become `{}`.
-    throw new SqlError("0A000", "a promise or another statement as a parameter is not supported", {
-      hint: "Await it first, or build the SQL text for sql.query(text, parameters).",
-    });
-  }
   if (value instanceof Date) {
     if (Number.isNaN(value.getTime())) throw new SqlError("22007", "a parameter is an invalid Date");
-    return value.toISOString();
+    return dateText(value, "Z");
   }
   if (value instanceof ArrayBuffer) return parameterText(new Uint8Array(value));
   if (ArrayBuffer.isView(value)) return `\\x${hexOf(new Uint8Array(value.buffer, value.byteOffset, value.byteLength))}`;
-  if (Array.isArray(value)) return `{${value.map((item) => itemText(item as SqlParameter)).join(",")}}`;
-  return JSON.stringify(value);
+  if (Array.isArray(value)) return `{${Array.from(value, (item) => itemText(item as SqlParameter)).join(",")}}`;
+  return JSON.stringify(value, (_, inner: unknown) => {
+    if (typeof inner === "bigint") throw unsupported("a bigint inside JSON", "Convert it with String() or Number().");
+    if (typeof inner === "object") checkNotLost(inner);
+    return inner;
+  });
+}
+
+/** These would be sent as their source text, or as `{}`. */
+function checkNotLost(value: unknown): void {
+  if (value instanceof Promise) {
+    // Other libraries compose statements this way.
+    const hint = "Await it first, or build the SQL text for sql.query(text, parameters).";
+    throw unsupported("a promise or another statement", hint);
+  }
+  if (value instanceof Map) throw unsupported("a Map", "Convert it with Object.fromEntries().");
+  if (value instanceof Set) throw unsupported("a Set", "Convert it with Array.from().");
+  if (typeof value === "function" || typeof value === "symbol") throw unsupported(`a ${typeof value}`, "Pass a value.");
+}
+
+const unsupported = (what: string, hint: string): SqlError =>
+  new SqlError("0A000", `${what} as a parameter is not supported`, { hint });
+
+/** The UTC fields of `date`, followed by `zone`. PostgreSQL has no year 0, and no sign before a year. */
+export function dateText(date: Date, zone: string): string {
+  const year = date.getUTCFullYear();
+  const digits = String(year > 0 ? year : 1 - year).padStart(4, "0");
+  return `${digits}${date.toISOString().slice(-20, -1)}${zone}${year > 0 ? "" : " BC"}`;
 }
 
 function itemText(value: SqlParameter): string {

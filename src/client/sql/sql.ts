@@ -25,8 +25,10 @@ import type { Clock } from "../../ports/clock.ts";
 import { checkWaitOptions, type WaitOptions, withDeadline } from "../../ports/deadline.ts";
 import { Retries, type RetryPorts } from "../../ports/retry.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import { transactionControlIn } from "../../tm/transaction-control.ts";
 import { openChangeFeed } from "./changes.ts";
 import { TransactionAsPg } from "./pg-adapter.ts";
+import { SqlBlock, type TransactionState } from "./sql-block.ts";
 import type { SqlRequest, SqlResponse, SqlService } from "./sql-service.ts";
 import { int8Types, parameterText, valueOf } from "./sql-values.ts";
 
@@ -34,27 +36,21 @@ export interface SqlPorts extends RetryPorts {
   readonly clock: Clock;
 }
 
-/** An open transaction or savepoint. */
-interface Block {
-  readonly session: number;
-  /** The latest savepoint. Savepoints run one at a time, because a rollback undoes everything after its savepoint. */
-  lastSavepoint: Promise<unknown>;
-}
-
 interface Context {
   readonly service: SqlService;
   readonly ports: SqlPorts;
   readonly defaults: SqlOptions;
-  readonly block?: Block;
+  readonly block?: SqlBlock;
 }
 
 const sqlOptionNames = ["signal", "timeoutMs", "int8"] as const;
+const LISTEN = /^\s*listen\b/i;
 
 /** What a branch of a two-phase commit needs from a `Sql`. */
 export interface SqlInternals {
   readonly service: SqlService;
   /** Returns the `Sql` of a transaction that the caller has begun. Its statements go to `run`. */
-  readonly inSession: (session: number, run: SqlService["run"]) => Sql;
+  readonly inSession: (session: number, state: TransactionState, run: SqlService["run"]) => Sql;
 }
 
 /** Has every `Sql` outside a transaction. */
@@ -66,6 +62,8 @@ function sqlOf(context: Context): Sql {
   const { service, ports, defaults, block } = context;
   const run = (text: string, parameters: SqlRequest["parameters"], options: WaitOptions): Promise<SqlResponse> => {
     if (typeof text !== "string") throw invalid("run the statement", "its text must be a string");
+    if (LISTEN.test(text)) throw listenNeedsDriver();
+    block?.admit();
     return withDeadline(ports.clock, "run the statement", options, (signal) =>
       service.run({ session: block?.session, text, parameters }, signal),
     );
@@ -112,7 +110,7 @@ function sqlOf(context: Context): Sql {
       sqlOf({ ...context, defaults: merged("set the SQL options", defaults, options, sqlOptionNames) }),
     pg: <T>(): T => {
       if (block === undefined) throw invalid("use sql.pg()", "it needs a transaction; use a pg.Pool outside of one");
-      return new TransactionAsPg((text, parameters) => run(text, parameters, defaults)) as T; // the caller's claim
+      return new TransactionAsPg(block, (text, parameters) => run(text, parameters, defaults)) as T; // the caller's claim
     },
   };
   const sql = Object.assign(tagged, methods);
@@ -120,18 +118,19 @@ function sqlOf(context: Context): Sql {
   return sql;
 }
 
-function internalsOf(context: Context): SqlInternals {
+const internalsOf = (context: Context): SqlInternals => ({
+  service: context.service,
+  inSession: (session, state, run) => sqlIn(context, new SqlBlock(session, state), run),
+});
+
+function sqlIn(context: Context, block: SqlBlock, run: SqlService["run"]): Sql {
   const { service } = context;
-  return {
-    service,
-    inSession: (session, run) =>
-      sqlOf({
-        ...context,
-        service: { open: (signal) => service.open(signal), close: (number) => service.close(number), run },
-        block: { session, lastSavepoint: Promise.resolve() },
-      }),
-  };
+  const own: SqlService = { open: (signal) => service.open(signal), close: (number) => service.close(number), run };
+  return sqlOf({ ...context, service: own, block });
 }
+
+const listenNeedsDriver = (): SqlError =>
+  new SqlError("0A000", "LISTEN needs a PostgreSQL driver", { hint: "Use a pg.Client, as with node.pgConfig()." });
 
 const invalid = (action: string, reason: string): AlthingError =>
   new AlthingError("REQUEST_INVALID", `Cannot ${action}: ${reason}`);
@@ -182,6 +181,7 @@ async function transaction<T>(
     throw invalid(ACTION, "asOf must be a valid Date");
   const past = asOf === undefined ? "" : ` AS OF SYSTEM TIME '${asOf.toISOString()}'`;
   const begin = `BEGIN${level}${readOnly ? " READ ONLY" : ""}${past}`;
+  const mayWrite = !readOnly && asOf === undefined;
   const retries = new Retries(context.ports, { ...transactionRetryPolicy, maxAttempts });
   const deadline = new CallerDeadline(context.ports.clock, {
     ...(signal === undefined ? {} : { signal }),
@@ -190,7 +190,7 @@ async function transaction<T>(
   try {
     for (;;) {
       try {
-        return await attempt({ ...context, defaults: { int8 } }, begin, deadline, work);
+        return await attempt({ ...context, defaults: { int8 } }, { begin, mayWrite }, deadline, work);
       } catch (error) {
         if (!isConflict(error) || !(await deadline.race(retries.wait()))) throw error;
       }
@@ -206,9 +206,15 @@ function isConflict(thrown: unknown): boolean {
   return error instanceof SqlError && (error.code === "40001" || error.code === "40P01");
 }
 
+/** A COMMIT would keep a part of the work, and a ROLLBACK would lose a part of it. */
+const endedEarly = (command: string): SqlError =>
+  new SqlError("2D000", `Cannot run the statement: the transaction ends with its function; remove ${command}`, {
+    hint: "Nothing was changed. Return from the function to commit, or throw to roll back.",
+  });
+
 async function attempt<T>(
   context: Context,
-  begin: string,
+  { begin, mayWrite }: { readonly begin: string; readonly mayWrite: boolean },
   deadline: CallerDeadline,
   work: (sql: Sql) => Promise<T>,
 ): Promise<T> {
@@ -219,12 +225,16 @@ async function attempt<T>(
     const session = await deadline.race(opening);
     const run = (text: string): Promise<SqlResponse> => deadline.race(service.run({ session, text, parameters: [] }));
     await run(begin);
-    const result = await deadline.race(
-      work(sqlOf({ ...context, block: { session, lastSavepoint: Promise.resolve() } })),
-    );
+    const block = new SqlBlock(session, { running: 0, failure: undefined });
+    const sql = sqlIn(context, block, (request, signal) => {
+      const command = transactionControlIn(request.text);
+      return command === undefined ? service.run(request, signal) : Promise.reject(block.fail(endedEarly(command)));
+    });
+    const result = await deadline.race(Promise.resolve(work(sql)));
+    await deadline.race(block.finish());
     if (deadline.error !== undefined) throw deadline.error;
     const { tag } = await run("COMMIT").catch((cause: unknown) => {
-      if (cause !== deadline.error) throw cause;
+      if (cause !== deadline.error || !mayWrite) throw cause;
       const message =
         "Cannot determine whether the transaction has committed: the call was cancelled during the commit";
       throw new AlthingError("OUTCOME_UNKNOWN", message, { cause });
@@ -244,7 +254,7 @@ async function attempt<T>(
 /** An inner transaction: if `work` throws, its changes are undone and the outer transaction may continue. */
 async function savepoint<T>(
   context: Context,
-  block: Block,
+  block: SqlBlock,
   work: (sql: Sql) => Promise<T>,
   options: SqlTransactionOptions = {},
 ): Promise<T> {
@@ -252,18 +262,5 @@ async function savepoint<T>(
   if (name !== undefined) throw invalid(ACTION, `an inner transaction is a savepoint, and has no option ${name}`);
   const { session } = block;
   const run = (text: string): Promise<unknown> => context.service.run({ session, text, parameters: [] });
-  const done = block.lastSavepoint.then(async () => {
-    await run("SAVEPOINT inner_transaction");
-    try {
-      const result = await work(sqlOf({ ...context, block: { session, lastSavepoint: Promise.resolve() } }));
-      await run("RELEASE SAVEPOINT inner_transaction");
-      return result;
-    } catch (error) {
-      await run("ROLLBACK TO SAVEPOINT inner_transaction");
-      await run("RELEASE SAVEPOINT inner_transaction"); // an enclosing savepoint has the same name
-      throw error;
-    }
-  });
-  block.lastSavepoint = done.catch(() => undefined);
-  return await done;
+  return await block.savepoint(run, (inner) => work(sqlOf({ ...context, block: inner })));
 }

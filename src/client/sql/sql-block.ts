@@ -1,0 +1,134 @@
+/**
+ * The savepoints of one SQL transaction, and which statements belong to them.
+ *
+ * A rollback to a savepoint undoes every later statement of the session, including those of concurrent code. A call
+ * belongs to a savepoint if it uses that savepoint's `sql`, or if the savepoint's function has made it.
+ *
+ * sql-block/no-silent-undo. If a rollback undoes a statement that does not belong to its savepoint, the transaction
+ *     fails. Otherwise it would commit without a write that was acknowledged.
+ * sql-block/whole-savepoints. A block ends after its savepoints, even if its function has not awaited them. Otherwise
+ *     the first half of a savepoint would commit, or a rollback would go to the wrong savepoint.
+ */
+import { AsyncLocalStorage } from "node:async_hooks";
+import { AlthingError } from "../../base/errors.ts";
+import { SqlError } from "../../sql/sql-error.ts";
+
+/** What the blocks of a transaction report to the code that commits it. */
+export interface TransactionState {
+  /** Includes the savepoints that have not ended. */
+  running: number;
+  /** Why the transaction must not commit. */
+  failure: Error | undefined;
+}
+
+/** The savepoints whose functions enclose the current code, of any transaction. */
+const enclosing = new AsyncLocalStorage<readonly SqlBlock[]>();
+
+/** An open transaction or savepoint. */
+export class SqlBlock {
+  readonly session: number;
+  readonly #state: TransactionState;
+  readonly #parent: SqlBlock | undefined;
+  /** The open savepoints of the transaction, each inside the one before it. */
+  readonly #open: SqlBlock[];
+  /** The savepoints of a block run one at a time. */
+  #lastSavepoint: Promise<unknown> | undefined;
+  /** A library has run BEGIN through `sql.pg()`, and has not ended that transaction. */
+  #hasLibraryTransaction = false;
+  #hasForeignStatement = false;
+  #hasEnded = false;
+
+  constructor(session: number, state: TransactionState, parent?: SqlBlock) {
+    this.session = session;
+    this.#state = state;
+    this.#parent = parent;
+    this.#open = parent === undefined ? [] : parent.#open;
+  }
+
+  /** Call before each statement of this block's `sql`. Throws 25P01 if the block has ended. */
+  admit(): void {
+    if (this.#hasEnded) throw transactionEnded();
+    for (const savepoint of this.#open) savepoint.#hasForeignStatement ||= !this.#belongsTo(savepoint);
+  }
+
+  /** Prevents the commit, even if the application catches `error`. */
+  fail(error: Error): Error {
+    return (this.#state.failure ??= error);
+  }
+
+  /** Records that a library begins or ends its transaction. False: it is in that state already. */
+  setLibraryTransaction(isOpen: boolean): boolean {
+    if (this.#hasLibraryTransaction === isOpen) return false;
+    this.#hasLibraryTransaction = isOpen;
+    this.#state.running += isOpen ? 1 : -1;
+    return true;
+  }
+
+  /** Call when the block's function has returned. Throws if its changes must not be kept. */
+  async finish(): Promise<void> {
+    await this.#end();
+    if (this.#hasLibraryTransaction) {
+      const why = "its function has returned while a transaction of sql.pg() was open; add the missing await";
+      this.fail(new AlthingError("REQUEST_INVALID", `Cannot commit the transaction: ${why}. Nothing was changed`));
+    }
+    if (this.#state.failure !== undefined) throw this.#state.failure;
+  }
+
+  /** If `work` throws, its changes are undone and the transaction may continue. */
+  async savepoint<T>(run: (text: string) => Promise<unknown>, work: (block: SqlBlock) => Promise<T>): Promise<T> {
+    if (this.#hasEnded) throw transactionEnded();
+    // A call on an outer `sql` from the function of a savepoint would otherwise wait for its own caller.
+    const parent = this.#open.findLast((savepoint) => !savepoint.#hasEnded && this.#belongsTo(savepoint)) ?? this;
+    const block = new SqlBlock(this.session, this.#state, parent);
+    const done = Promise.resolve(parent.#lastSavepoint).then(() => block.#run(run, work));
+    parent.#lastSavepoint = done.catch(() => undefined);
+    this.#state.running++;
+    return await done.finally(() => this.#state.running--);
+  }
+
+  async #run<T>(run: (text: string) => Promise<unknown>, work: (block: SqlBlock) => Promise<T>): Promise<T> {
+    this.#open.push(this); // statements run in the order of their calls, so every later one is inside
+    try {
+      await run("SAVEPOINT inner_transaction");
+      try {
+        const result = await enclosing.run([...(enclosing.getStore() ?? []), this], work, this);
+        await this.finish();
+        await run("RELEASE SAVEPOINT inner_transaction");
+        return result;
+      } catch (error) {
+        await this.#end();
+        if (this.#hasForeignStatement) this.fail(foreignStatementUndone(error)); // sql-block/no-silent-undo
+        await run("ROLLBACK TO SAVEPOINT inner_transaction");
+        await run("RELEASE SAVEPOINT inner_transaction"); // an enclosing savepoint has the same name
+        throw error;
+      }
+    } finally {
+      this.#open.pop();
+    }
+  }
+
+  /** sql-block/whole-savepoints */
+  async #end(): Promise<void> {
+    for (let last: unknown; last !== this.#lastSavepoint; await last) last = this.#lastSavepoint;
+    this.#hasEnded = true;
+  }
+
+  #belongsTo(savepoint: SqlBlock): boolean {
+    return this.#isWithin(savepoint) || enclosing.getStore()?.includes(savepoint) === true;
+  }
+
+  #isWithin(block: SqlBlock): boolean {
+    return this === block || (this.#parent !== undefined && this.#parent.#isWithin(block));
+  }
+}
+
+export const transactionEnded = (): SqlError =>
+  new SqlError("25P01", "Cannot run the statement: its transaction has ended");
+
+function foreignStatementUndone(cause: unknown): AlthingError {
+  const why = "the rollback of an inner transaction has also undone a concurrent statement of the outer one";
+  const next = "await the inner transaction before other statements, or give them an inner transaction of their own";
+  return new AlthingError("REQUEST_INVALID", `Cannot commit the transaction: ${why}. Nothing was changed; ${next}`, {
+    cause,
+  });
+}
