@@ -309,6 +309,17 @@ describe("savepoint()", () => {
     expect(await cluster.until(cluster.db.getMany(["a", "b", "c", "d"]))).toEqual([1, undefined, undefined, 1]);
   });
 
+  it.each(["savepoint", "put"])("txn-calls/savepoints-alone: a concurrent %s is not undone silently", async (call) => {
+    const cluster = new MemoryCluster();
+    const work = cluster.db.transaction(async (tx) => {
+      const { promise: written, resolve } = Promise.withResolvers<void>();
+      const failing = tx.savepoint(() => written.then(() => Promise.reject(new Error("no"))));
+      const write = async () => (call === "put" ? tx.put("a", 1) : await tx.savepoint(() => tx.put("a", 1)));
+      await Promise.allSettled([failing, write().finally(resolve)]);
+    });
+    expect((await cluster.failureOf(work)).message).toContain("await each savepoint");
+  });
+
   it("fails the transaction when two savepoints overlap", async () => {
     const cluster = new MemoryCluster();
     const failure = await cluster.failureOf(

@@ -11,6 +11,8 @@
  *     of these fails, the transaction does not commit, because the function could not handle the failure.
  * txn-calls/failure-is-final. When the transaction as a whole has failed, nothing more is sent, and the commit fails
  *     too, even if the function caught the error.
+ * txn-calls/savepoints-alone. A call between `savepoint()` and the start of its function fails the transaction. It
+ *     comes from concurrent code, and a rollback would silently undo it.
  *
  * If the first call is a locking read, the lock is acquired before the snapshot is taken. Otherwise the snapshot would
  * be older than the write of the previous lock holder, and the function would always be retried.
@@ -71,6 +73,7 @@ export class TransactionCalls {
   #savepoints = 0;
   /** Open savepoints, the newest last. */
   readonly #openSavepoints: number[] = [];
+  #isSavepointStarting = false;
   #pending = 0;
   #whenDone: (() => void) | undefined;
   /** txn-calls/failure-is-final: the transaction as a whole has failed. */
@@ -191,7 +194,9 @@ export class TransactionCalls {
 
   async #savepoint<R>(work: () => R | Promise<R>): Promise<R> {
     const number = ++this.#savepoints;
-    await this.#call("begin a savepoint", () => ({ type: "savepoint", number }));
+    const starting = this.#call("begin a savepoint", () => ({ type: "savepoint", number }));
+    this.#isSavepointStarting = true;
+    await starting.finally(() => void (this.#isSavepointStarting = false));
     this.#openSavepoints.push(number);
     try {
       const result = await work();
@@ -301,8 +306,9 @@ export class TransactionCalls {
 
   #checkOpen(action: string): void {
     if (this.#failure !== undefined) throw this.#failure;
-    if (this.#phase !== "over") return;
-    throw invalid(action, "the transaction has ended; await all its calls in the function");
+    if (this.#phase === "over") throw invalid(action, "the transaction has ended; await all its calls in the function");
+    if (!this.#isSavepointStarting) return;
+    throw this.#failed(invalid(action, "a savepoint is open; await each savepoint before the next call"));
   }
 }
 
