@@ -51,7 +51,7 @@ export async function* partsOf(
       length = 0;
       index++;
     }
-    chunks.push(rest);
+    chunks.push(new Uint8Array(rest)); // a copy, because the source may fill the same buffer again
     length += rest.length;
   }
   yield { bytes: concatBytes(chunks), isLast: true };
@@ -67,10 +67,23 @@ function bufferOf(data: FileData): Uint8Array | undefined {
 function streamOf(data: unknown): AsyncIterable<Uint8Array | string> {
   if (typeof data === "object" && data !== null) {
     // `checked` validates each chunk
-    if (Symbol.asyncIterator in data) return data as AsyncIterable<Uint8Array | string>;
+    if (Symbol.asyncIterator in data) return unread(data) as AsyncIterable<Uint8Array | string>;
     if ("stream" in data && typeof data.stream === "function") return (data as BlobLike).stream();
   }
   throw invalidData(data === null ? "null" : typeof data);
+}
+
+const readStreams = new WeakSet<object>();
+
+/** A stream that was read before would look empty or short, as in the second attempt of a transaction. */
+function unread(stream: object): object {
+  if (readStreams.has(stream) || ("readableEnded" in stream && stream.readableEnded === true)) {
+    const next = "nothing was written; open a new stream for each attempt";
+    throw new AlthingError("REQUEST_INVALID", `Cannot write the file: its stream has already been read; ${next}`);
+  }
+  // Other async iterables may start again.
+  if ("next" in stream || "pipe" in stream || "getReader" in stream) readStreams.add(stream);
+  return stream;
 }
 
 function checked(chunk: unknown): Uint8Array {

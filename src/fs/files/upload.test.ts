@@ -1,4 +1,5 @@
 /** Long data: cut into parts of any size, few of them in memory, and nothing left of an upload that fails. */
+import { Readable } from "node:stream";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { nodeKernels } from "../../host/node-kernels.ts";
@@ -46,6 +47,35 @@ describe("partsOf()", () => {
         for (const [i, { text }] of parts.slice(0, -1).entries()) expect(text).toHaveLength(sizeOf(i));
       }),
     );
+  });
+
+  const textOf = async (data: AsyncIterable<Uint8Array | string>): Promise<string> => {
+    let text = "";
+    for await (const { bytes } of partsOf(data, () => 5)) text += Buffer.from(bytes).toString();
+    return text;
+  };
+
+  it("keeps the chunks of a source that fills one buffer again and again", async () => {
+    const chunks = async function* (): AsyncGenerator<Uint8Array> {
+      const buffer = Buffer.alloc(3);
+      for (const letter of "abc") yield buffer.fill(letter);
+    };
+    expect(await textOf(chunks())).toBe("aaabbbccc");
+  });
+
+  it("rejects a stream that was read before, and accepts an iterable that starts again", async () => {
+    const chunks = async function* (): AsyncGenerator<string> {
+      yield "þ";
+    };
+    const again = { [Symbol.asyncIterator]: chunks };
+    expect([await textOf(again), await textOf(again)]).toEqual(["þ", "þ"]);
+    const parsed = Readable.from(["þ"]);
+    await parsed.toArray();
+    await expect(textOf(parsed)).rejects.toThrow("has already been read");
+    for (const once of [chunks(), Readable.from(["þ"]), new Blob(["þ"]).stream()]) {
+      expect(await textOf(once)).toBe("þ");
+      await expect(textOf(once)).rejects.toThrow("has already been read");
+    }
   });
 });
 
