@@ -209,7 +209,11 @@ const invalid = (action: string, reason: string): AlthingError =>
 
 /** A JavaScript caller can pass anything, and a number would silently become a string or an empty value. */
 function bytesOf(action: string, name: string, value: unknown): Uint8Array {
-  if (typeof value === "string") return utf8(value);
+  if (typeof value === "string") {
+    // UTF-8 would replace it, so that different keys became one.
+    if (!value.isWellFormed()) throw invalid(action, `the ${name} contains a lone surrogate`);
+    return utf8(value);
+  }
   const kind =
     value === undefined || value === null ? value : typeof value === "object" ? "an object" : `a ${typeof value}`;
   throw invalid(action, `the ${name} must be a string, not ${kind}`);
