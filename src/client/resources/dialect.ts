@@ -122,3 +122,7 @@ export const PRUNE_ROWS = 1_000;
 /** A property of a driver's error. */
 export const fieldOf = (error: unknown, name: "code" | "errno"): unknown =>
   error instanceof Error ? Reflect.get(error, name) : undefined;
+
+/** Unlike the driver's error, this one tells the caller that a retry cannot succeed. */
+export const closedPool = (): AlthingError =>
+  new AlthingError("REQUEST_INVALID", "Cannot use the pool: it has ended; close the transaction manager first");

@@ -8,6 +8,7 @@ import type { BranchGuard } from "./branch-guard.ts";
 import {
   type Connection,
   fieldOf,
+  closedPool,
   invalidArgument,
   type Result,
   type SqlResourceOptions,
@@ -50,6 +51,7 @@ interface WrappingPool extends MysqlPool<{ readonly connection: CoreConnection }
 
 /** The part of a pool with callbacks that spare connections need. A pool of a cluster lacks it, and has none. */
 interface CorePool {
+  readonly _closed?: boolean;
   readonly config: { readonly connectionLimit: number; readonly connectionConfig: object };
   /** mysql2 has no public counters. */
   readonly _allConnections: { readonly length: number };
@@ -80,6 +82,7 @@ export function mysqlResource(
     return await spare.getConnection();
   };
   const connect = async (isUrgent: boolean): Promise<Connection> => {
+    if (promises.pool?._closed === true) throw closedPool();
     const full = isUrgent ? asFull(promises.pool) : undefined;
     const extra = full && (await connectSpare(full).catch(() => undefined)); // the server may have none left
     const { connection } = extra ?? (await promises.getConnection());

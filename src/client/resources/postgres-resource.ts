@@ -5,7 +5,14 @@
 import type { Resource } from "../../tm/resource.ts";
 import { SPARE_CONNECTIONS } from "../sql/sql-service.ts";
 import type { BranchGuard } from "./branch-guard.ts";
-import { type Connection, invalidArgument, type Result, type SqlResourceOptions, settingsOf } from "./dialect.ts";
+import {
+  type Connection,
+  closedPool,
+  invalidArgument,
+  type Result,
+  type SqlResourceOptions,
+  settingsOf,
+} from "./dialect.ts";
 import { PostgresDialect } from "./postgres-dialect.ts";
 import { SqlResource } from "./sql-resource.ts";
 
@@ -14,6 +21,7 @@ export interface PostgresPool<Client> {
   connect(): Promise<Client>;
   connect(callback: never): unknown;
   readonly totalCount: number;
+  readonly ending?: boolean;
   on(event: "error", listener: () => void): unknown;
 }
 
@@ -53,6 +61,7 @@ export function postgresResource<Client>(pool: PostgresPool<Client>, options?: S
     return await spare.connect();
   };
   const connect = async (isUrgent: boolean): Promise<Connection<Client>> => {
+    if (pool.ending === true) throw closedPool();
     const full = isUrgent ? asFull(pool) : undefined;
     const client = full && (await connectSpare(full).catch(ignore)); // the server may have none left
     return new PgConnection((client ?? (await pool.connect())) as PgClient);

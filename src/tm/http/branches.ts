@@ -10,11 +10,13 @@
  *     call and no prepare. So a delayed request, or one of a manager that was replaced, reserves nothing.
  * tm-participant/same-calls. A branch is prepared only if it has exactly the calls that the manager knows of.
  * tm-participant/prepared-waits. A prepared branch has no deadline: only a decision ends it.
+ * tm-participant/handlers-end. A handler that exceeds its timeout fails, which releases its branch and its connection.
  */
 import { assert } from "../../base/assert.ts";
 import { utf8 } from "../../base/bytes.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { withDeadline } from "../../ports/deadline.ts";
 import type { BranchState, Vote } from "../resource.ts";
 import type { Xid } from "../xid.ts";
 import type { BranchStore, StoredBranch } from "./branch-store.ts";
@@ -78,13 +80,18 @@ export class Refusal extends Error {
 
 /** The inputs and results of one branch. */
 const CALLS_BYTES_MAX = 250_000;
+const HANDLER_TIMEOUT_MS = 60_000;
+
+type BranchClock = Pick<Clock, "wallMs" | "timer">;
 
 export class Branches<C> {
   readonly #store: BranchStore<C>;
   readonly #operations: ReadonlyMap<string, Operation<C>>;
-  readonly #clock: Pick<Clock, "wallMs">;
+  readonly #clock: BranchClock;
+  readonly #timeoutMs: number;
 
-  constructor(store: BranchStore<C>, operations: Operations<C>, clock: Pick<Clock, "wallMs">) {
+  constructor(store: BranchStore<C>, operations: Operations<C>, clock: BranchClock, timeoutMs = HANDLER_TIMEOUT_MS) {
+    this.#timeoutMs = timeoutMs;
     this.#store = store;
     this.#operations = new Map(Object.entries(operations));
     this.#clock = clock;
@@ -187,7 +194,10 @@ export class Branches<C> {
   ): Promise<T> {
     let response: T | undefined;
     await this.#store.update(xid, async (before, db) => {
-      const [value, after] = await change(before, db);
+      const options = { timeoutMs: this.#timeoutMs }; // tm-participant/handlers-end
+      const [value, after] = await withDeadline(this.#clock, `run a handler of ${xid}`, options, () =>
+        change(before, db),
+      );
       const isOpen = before === undefined || before.state === "active" || before.state === "prepared";
       assert(isOpen || after === undefined, "tm-participant/once: a branch that has ended does not change", { xid });
       response = value;

@@ -6,6 +6,7 @@ import { utf8 } from "../../base/bytes.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import type { OutboundRequest } from "../../ports/outbound.ts";
 import { memoryDatabase } from "../../saga-testing.ts";
+import { ManualClock } from "../../sim/testing/manual-clock.ts";
 import { participant } from "../../two-phase-commit-participant.ts";
 import { parseXid } from "../xid.ts";
 import { databaseStore } from "./branch-store.ts";
@@ -49,6 +50,22 @@ function open(extra = {}) {
   };
   return { db, world, store, branches, request, call, prepare, statesAfter };
 }
+
+it("tm-participant/handlers-end: a handler that never returns fails, and its branch can continue", async () => {
+  const db = memoryDatabase();
+  const clock = new ManualClock();
+  const { promise: isStalled, resolve } = Promise.withResolvers<void>();
+  let attempts = 0;
+  const rollback = (): unknown => (++attempts === 1 ? new Promise(() => resolve()) : undefined);
+  const branches = new Branches(databaseStore(db), { hold: { call: () => 1, rollback } }, clock, 1_000);
+  const xid = newXid();
+  await branches.call(xid, { number: 1, operation: "hold", input: null, timeoutMs: 5_000 });
+  const first = branches.expire(xid).catch((error: unknown) => error);
+  await isStalled;
+  await clock.advance(1_000);
+  expect(await first).toMatchObject({ code: "TIMEOUT" });
+  expect(await branches.rollback(xid)).toBe("rolled-back");
+});
 
 it("tm-participant/prepared-waits: an active branch expires, and a prepared one ends only with a verdict", async () => {
   const { db, world, branches, call, prepare, statesAfter } = open();

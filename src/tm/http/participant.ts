@@ -29,6 +29,8 @@ export interface ParticipantOptions<C> {
   readonly inquiry?: InquiryOptions;
   /** How long branches that have ended are kept. It must exceed any outage of all managers. Default 30 days. */
   readonly retentionMs?: number;
+  /** The time limit for the handlers of one request. After it they count as failed. Default 60 s. */
+  readonly timeoutMs?: number;
   /** Receives errors that cause status 500, and those of background work. Default: process warnings. */
   readonly onError?: (error: unknown) => void;
 }
@@ -62,7 +64,7 @@ export class ParticipantService<C> {
     checkOptions(options, operations);
     this.#ports = ports;
     this.#options = options;
-    this.#branches = new Branches(options.store, operations, ports.clock);
+    this.#branches = new Branches(options.store, operations, ports.clock, options.timeoutMs);
     this.#inquiry = options.inquiry === undefined ? undefined : new Inquiry(ports, options.inquiry);
   }
 
@@ -142,11 +144,13 @@ export class ParticipantService<C> {
 function checkOptions<C>(options: ParticipantOptions<C>, operations: Operations<C>): void {
   const action = "create a participant";
   const invalid = (reason: string): AlthingError => new AlthingError("REQUEST_INVALID", `Cannot ${action}: ${reason}`);
-  checkKnownOptions(action, options, ["store", "secret", "inquiry", "retentionMs", "onError"]);
+  checkKnownOptions(action, options, ["store", "secret", "inquiry", "retentionMs", "timeoutMs", "onError"]);
   checkSecret(action, options);
-  const { store, retentionMs = RETENTION_MS, onError } = options;
+  const { store, retentionMs = RETENTION_MS, timeoutMs, onError } = options;
   if (typeof store?.update !== "function") throw invalid("it needs a store, such as postgresStore(pool)");
   if (typeof retentionMs !== "number" || !(retentionMs > 0)) throw invalid("retentionMs must be a number above 0");
+  if (timeoutMs !== undefined && (typeof timeoutMs !== "number" || !(timeoutMs > 0)))
+    throw invalid("timeoutMs must be a number above 0");
   if (onError !== undefined && typeof onError !== "function") throw invalid("onError must be a function");
   for (const [name, handlers] of Object.entries(operations)) {
     checkKnownOptions(`create the operation ${name}`, handlers, ["call", "prepare", "commit", "rollback"]);

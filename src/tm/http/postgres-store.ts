@@ -128,7 +128,9 @@ async function inTransaction(
     await connection.query("begin");
     await connection.query(await work(connection));
   } catch (error) {
-    isBroken = (await connection.query("rollback").catch(ignore)) === undefined;
+    // After a timeout, ROLLBACK could wait behind the handler's statement. Closing the connection rolls back too.
+    const hasTimedOut = error instanceof AlthingError && error.code === "TIMEOUT";
+    isBroken = hasTimedOut || (await connection.query("rollback").catch(ignore)) === undefined;
     throw error;
   } finally {
     connection.off?.("error", ignore);

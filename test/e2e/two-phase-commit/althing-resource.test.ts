@@ -4,7 +4,7 @@ import { afterAll, expect, test } from "vitest";
 import { start } from "../../../src/althing.ts";
 import { sqlInternals } from "../../../src/client/sql/sql.ts";
 import { SPARE_CONNECTIONS } from "../../../src/client/sql/sql-service.ts";
-import { CONNECTIONS_MAX } from "../../../src/client/sql/sql-sessions.ts";
+import { CONNECTIONS_MAX, TRANSACTIONS_MAX } from "../../../src/client/sql/sql-sessions.ts";
 import { connect } from "../../../src/client.ts";
 import { formatXid } from "../../../src/tm/xid.ts";
 import {
@@ -111,7 +111,8 @@ test("another resource finishes a prepared branch, and forbids a late one", asyn
 
 test.each(["embedded", "remote"] as const)("resource/spare-connection: %s scans with a full pool", async (name) => {
   const { service } = sqlInternals.get({ embedded: node, remote: client }[name].sql) ?? expect.unreachable();
-  const sessions = await Promise.all(Array.from({ length: CONNECTIONS_MAX }, () => service.open()));
+  const opening = Array.from({ length: CONNECTIONS_MAX }, (_, i) => service.open(undefined, i >= TRANSACTIONS_MAX));
+  const sessions = await Promise.all(opening);
   const waiting = service.open();
   try {
     for (let scans = 0; scans <= SPARE_CONNECTIONS; scans++)
@@ -120,6 +121,26 @@ test.each(["embedded", "remote"] as const)("resource/spare-connection: %s scans 
     await Promise.all(sessions.map((session) => service.close(session)));
     await service.close(await waiting);
   }
+});
+
+test("a pool that has ended is not a reason to retry", async () => {
+  const ended = new pg.Pool(node.pgConfig());
+  await using own = await openTransactionManager({
+    log: node,
+    namespace: "ended",
+    resources: { a: postgresResource(ended) },
+  });
+  await ended.end();
+  await expect(own.run((tx) => tx.use("a"))).rejects.toMatchObject({ reason: "begin-failed", retry: "never" });
+});
+
+test("resource/awaited-work: a branch with an inner transaction that has not ended does not commit", async () => {
+  const { promise: hasBegun, resolve } = Promise.withResolvers<void>();
+  const run = tm.run(async (tx) => {
+    void (await tx.use("embedded")).transaction(() => new Promise(() => resolve()));
+    await hasBegun;
+  });
+  await expect(run).rejects.toThrow("add the missing await");
 });
 
 test("invalid arguments are rejected", async () => {
