@@ -123,3 +123,26 @@ describe("crashEverywhere()", () => {
     await expect(careless).rejects.toThrow(/^the process died at point/);
   });
 });
+
+describe("a rehearsal that cannot end", () => {
+  it("fails if its signal is never sent", async () => {
+    const waits = saga("waits", (ctx) => ctx.signal("paid"));
+    await expect(rehearse(waits, undefined)).rejects.toThrow("a signal that is never sent");
+  });
+
+  it("fails with the error of a step that never succeeds", async () => {
+    const fails = saga("fails", (ctx) => ctx.step("charge", () => Promise.reject(new Error("bank is undefined"))));
+    await expect(rehearse(fails, undefined)).rejects.toThrow(/stays stuck .*bank is undefined/);
+  });
+});
+
+it("a time that has passed and steps without results do not park a run, and an ended run rejects signals", async () => {
+  const late = saga("late", async (ctx) => {
+    await ctx.sleep(-1);
+    return await ctx.map([1, 2], (c) => c.step("send", () => undefined));
+  });
+  const { promise: handle, resolve } = Promise.withResolvers<{ signal(name: string): Promise<unknown> }>();
+  const end = await rehearse(late, undefined, { interact: async (run) => resolve(run) });
+  expect(end.output).toStrictEqual([undefined, undefined]);
+  await expect((await handle).signal("more")).rejects.toMatchObject({ code: "CONFLICT", retry: "never" });
+});

@@ -3,7 +3,7 @@
  * original execution, so programs always get an error that is built from its record.
  * Source  Garcia-Molina & Salem 1987 (Sagas), section 2: the failure decides whether a saga is compensated.
  */
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, type RetrySafety } from "../base/errors.ts";
 import { type JsonCompatible, jsonText } from "../database/value-codec.ts";
 import { cut, type ErrorClass, type ErrorRecord, recordOf, restored } from "./error-record.ts";
 
@@ -167,3 +167,14 @@ function describeError(error: unknown): ErrorRecord {
 
 export const invalid = (doing: string, reason: string): AlthingError =>
   new AlthingError("REQUEST_INVALID", `Cannot ${doing}: ${reason}`);
+
+/** A CONFLICT that no retry resolves: the run has ended, or its id belongs to another. */
+export class PermanentConflict extends AlthingError {
+  constructor(message: string, options?: ConstructorParameters<typeof AlthingError>[2]) {
+    super("CONFLICT", message, options);
+  }
+
+  override get retry(): RetrySafety {
+    return "never";
+  }
+}

@@ -24,7 +24,7 @@ const { value } = fc.letrec((tie) => ({
       fc.uint8Array(),
       fc.uint8Array().map((bytes) => Buffer.from(bytes)),
     ),
-    fc.array(tie("value"), { maxLength: 3 }),
+    fc.array(fc.option(tie("value"), { nil: undefined }), { maxLength: 3 }),
     fc
       .tuple(fc.array(tie("value"), { maxLength: 2 }), fc.nat())
       .map(([rows, count]) => Object.assign(rows, { count, command: "UPDATE" })),
@@ -44,7 +44,7 @@ it("decodePayload() returns what encodePayload() was given, and the text is one 
 it.each([
   [{ a: [new Map()] }, "an instance of Map (at a.0)"],
   [{ at: new Date(0), f: () => 1 }, "a function (at f)"],
-  [[new Date(0), undefined], "undefined (at 1)"],
+  [[new Date(0), () => 1], "a function (at 1)"],
 ])("encodePayload() rejects what would be read back differently: %j", (given, reason) => {
   expect(() => encodePayload(given)).toThrow(reason);
 });

@@ -7,7 +7,7 @@
  * A `Date`, a `bigint`, a `Uint8Array`, a `Buffer` and the numbers that JSON lacks are read back as they were written.
  * A query result and an interval of the npm package `pg` become plain objects with their data. Instances of other
  * classes are rejected, because they would silently lose their methods. The rows of `node.sql` and of postgres.js keep
- * their `count` and `command`.
+ * their `count` and `command`. An array may contain undefined, as `Promise.all` of functions without a result does.
  */
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { DEPTH_MAX, type JsonCompatible, jsonText } from "../database/value-codec.ts";
@@ -85,7 +85,7 @@ function tagged(value: unknown, depth: number): unknown {
   if (!isObject(value)) return value;
   if (depth === 0) throw new TypeError(`the value is nested more than ${DEPTH_MAX} levels deep, or contains itself`);
   if (Array.isArray(value)) {
-    const items = Array.from(value, (item) => tagged(item, depth - 1));
+    const items = Array.from(value, (item) => (item === undefined ? tag("undefined", null) : tagged(item, depth - 1)));
     if (!isRows(value)) return items;
     const { count, command } = value as { readonly count?: unknown; readonly command?: unknown };
     return tag("rows", { items, count: tagged(count, depth - 1), command });
@@ -122,11 +122,14 @@ function untagged(stored: unknown): unknown {
 }
 
 function revived(stored: unknown): unknown {
+  if (Array.isArray(stored) && stored.includes(undefined)) return Array.from(stored); // JSON.parse has left holes
   if (!isObject(stored) || !Object.hasOwn(stored, TAG)) return stored;
   const { [TAG]: type, value } = stored as Readonly<Record<string, unknown>>;
   switch (type) {
     case "Date":
       return new DateClass(Number(value));
+    case "undefined":
+      return undefined;
     case "bigint":
       return BigInt(String(value));
     case "number":

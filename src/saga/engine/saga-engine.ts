@@ -13,7 +13,7 @@ import { retry } from "../../ports/retry.ts";
 import { keyIdOf } from "../admission/keys.ts";
 import { type AdmissionOptions, admissionOf, admissionOptionNames } from "../admission/start-options.ts";
 import type { Saga } from "../context.ts";
-import { failureOfProgram, invalid } from "../failure.ts";
+import { failureOfProgram, invalid, PermanentConflict } from "../failure.ts";
 import { type RunHeader, type RunView, SEED_MARK } from "../journal.ts";
 import { encodePayload, isSamePayload } from "../payload.ts";
 import type { RunServices } from "../run/run-services.ts";
@@ -134,7 +134,7 @@ export class SagaEngine implements api.SagaEngine {
     const [other] = isNew ? [] : await this.#ports.journal.views([run.id], true);
     this.wake();
     if (other === undefined || other.saga === run.saga) return;
-    throw new AlthingError("CONFLICT", `Cannot start the saga ${run.saga}: the id belongs to a run of ${other.saga}`);
+    throw new PermanentConflict(`Cannot start the saga ${run.saga}: the id belongs to a run of ${other.saga}`);
   }
 
   async start<I, O>(saga: Saga<I, O>, input: I, options: StartRunOptions = {}): Promise<Run<O>> {
@@ -205,7 +205,7 @@ export class SagaEngine implements api.SagaEngine {
     if (isSameSaga && (!comparesInput || isSamePayload(other.input, header.input))) return run;
     const what = isSameSaga ? "with another input" : `of ${other.saga}`;
     const reason = `the id ${id} belongs to a run ${what}; nothing was started; use another id, or engine.run(id) for that run`;
-    throw new AlthingError("CONFLICT", `Cannot start the saga ${saga.name}: ${reason}`, { details: { run: id } });
+    throw new PermanentConflict(`Cannot start the saga ${saga.name}: ${reason}`, { details: { run: id } });
   }
 
   run(id: string): Run {

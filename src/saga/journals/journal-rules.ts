@@ -1,5 +1,6 @@
 /** Rules shared by all journals: run ownership and errors. */
 import { AlthingError } from "../../base/errors.ts";
+import { PermanentConflict } from "../failure.ts";
 import type { InboxMessage, Resumption, RunState } from "../journal.ts";
 import type { RunStatus } from "../run/run-events.ts";
 import {
@@ -126,7 +127,7 @@ export const unknownRunError = (run: string): AlthingError =>
   );
 
 export const runEndedError = (run: string, status: RunStatus): AlthingError =>
-  new AlthingError("CONFLICT", `Cannot change the run ${run}: it is ${status}`, { details: { run, status } });
+  new PermanentConflict(`Cannot change the run ${run}: it is ${status}`, { details: { run, status } });
 
 export const notParkedError = (run: string, status: RunStatus): AlthingError =>
   new AlthingError("CONFLICT", `Cannot resume the run ${run}: it is not parked or paused, but ${status}`, {

@@ -80,6 +80,10 @@ const TICKS = 3;
 const JUMPS_MAX = 1_000_000;
 /** No other worker competes for the runs, and signals wake the engine. So a month of sleep is one jump. */
 const YEAR_MS = 366 * 86_400_000;
+/** Longer than the longest sleep. The engine's own timers never end, so a run that only waits gets this far. */
+const DURATION_MS_MAX = 1_100 * YEAR_MS;
+/** Jumps while the run is stuck: the retries of about two days. */
+const STUCK_JUMPS_MAX = 10_000;
 const timings = { leaseMs: 4 * YEAR_MS, beatMs: YEAR_MS, pollMs: YEAR_MS, purgeMs: YEAR_MS };
 
 export async function rehearse<I, O>(
@@ -141,18 +145,19 @@ class Harness<I, O> {
   }
 
   async #untilEnd(run: Run<O>): Promise<RunView> {
-    for (let jumps = 0; jumps < JUMPS_MAX; jumps++) {
+    const endless = (why: string): AlthingError =>
+      new AlthingError("TIMEOUT", `Cannot end the rehearsal of ${this.#saga.name}: ${why}`);
+    let stuckJumps = 0;
+    for (let jumps = 0; jumps < JUMPS_MAX && this.#clock.monotonicMs() < DURATION_MS_MAX; jumps++) {
       await this.#settle();
       if (this.#failure !== undefined) throw this.#failure;
       const view = await run.status();
       if (hasEnded(view.status) || view.status === "parked") return view;
+      stuckJumps = view.status === "stuck" ? stuckJumps + 1 : 0;
+      if (stuckJumps > STUCK_JUMPS_MAX) throw endless(`the run stays stuck (${view.note ?? ""})`);
       this.#clock.jump();
     }
-    const next = "does it wait for a signal that is never sent?";
-    throw new AlthingError(
-      "TIMEOUT",
-      `Cannot end the rehearsal of ${this.#saga.name}: nothing happens any more; ${next}`,
-    );
+    throw endless("nothing happens any more; does it wait for a signal that is never sent?");
   }
 
   /** Attempts may do real work, such as a network call. Virtual time stops for them, but not indefinitely. */

@@ -330,8 +330,9 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
 
   sleep(ms: number): Promise<void> {
     const sleep = async (): Promise<void> => {
-      if (typeof ms !== "number" || !(ms >= 0)) throw invalid("sleep", "the time must be a number of at least 0");
-      await this.#host.call(this.#path("sleep"), { type: "sleep", forMs: Math.min(ms, SLEEP_MS_MAX) });
+      if (typeof ms !== "number" || Number.isNaN(ms)) throw invalid("sleep", "the time must be a number");
+      // `due - now` is negative for a time that has passed, and a replay would compute the same.
+      await this.#host.call(this.#path("sleep"), { type: "sleep", forMs: Math.max(0, Math.min(ms, SLEEP_MS_MAX)) });
     };
     return this.#handled(sleep());
   }

@@ -11,7 +11,7 @@ import type { WaitOptions } from "../../ports/deadline.ts";
 import type { Schedule } from "../engine/engine-options.ts";
 import { publicCall } from "../engine/run-handle.ts";
 import { unservedReason } from "../engine/unserved.ts";
-import { invalid } from "../failure.ts";
+import { invalid, PermanentConflict } from "../failure.ts";
 import { type Journal, LATEST_VERSION, type Served } from "../journal.ts";
 import { BRIEF_CHARS_MAX } from "../journals/journal-rules.ts";
 import { encodePayload } from "../payload.ts";
@@ -120,7 +120,7 @@ export class Schedules {
         if (before === undefined) return created;
         if (!before.isDeclared && definitionFields.every((name) => before[name] === created[name])) return before;
         const reason = "another schedule has this id; nothing was changed; update or delete that one";
-        throw new AlthingError("CONFLICT", `Cannot ${doing}: ${reason}`, { details: { schedule: id } });
+        throw new PermanentConflict(`Cannot ${doing}: ${reason}`, { details: { schedule: id } });
       });
     });
   }
@@ -141,7 +141,7 @@ export class Schedules {
         if (before === undefined) throw unknownScheduleError(id);
         if (before.isDeclared) {
           const reason = "a program declares it in openEngine; change it there, or pause it";
-          throw new AlthingError("CONFLICT", `Cannot ${doing}: ${reason}`, { details: { schedule: id } });
+          throw new PermanentConflict(`Cannot ${doing}: ${reason}`, { details: { schedule: id } });
         }
         const after = { ...before, ...given };
         const nextMs = checkDefinition(doing, after, this.#ports, this.#ports.clock.wallMs());
