@@ -200,10 +200,15 @@ describe("EmbeddedNode", () => {
   });
 });
 
-test("start() rejects the directory of a local cluster, and leaves it unchanged", async () => {
+test("start() rejects a directory with other files, such as that of a local cluster, and leaves it unchanged", async () => {
   const cluster = join(folder, "local-cluster");
   mkdirSync(join(cluster, "node-1"), { recursive: true });
   writeFileSync(join(cluster, "cluster.json"), "{}");
   await expect(start({ dir: cluster, thread: false })).rejects.toMatchObject({ code: "DATA_FOREIGN" });
   expect(readdirSync(cluster).sort()).toEqual(["cluster.json", "node-1"]);
+  const volume = join(folder, "volume");
+  for (const name of ["lost+found", ".git", "src"]) mkdirSync(join(volume, name), { recursive: true });
+  await expect(start({ dir: volume, thread: false })).rejects.toThrow("it contains src, and no data of a node");
+  rmSync(join(volume, "src"), { recursive: true });
+  await (await start({ dir: volume, thread: false, listen: false })).close();
 });

@@ -11,7 +11,8 @@
  * It is the same node that `althing node` runs, with the same data directory. The guide is `docs/guide/embed.md`.
  */
 
-import { resolve } from "node:path";
+import { readdir } from "node:fs/promises";
+import { resolve, sep } from "node:path";
 import { AlthingError } from "./base/errors.ts";
 import { clock } from "./client/clock.ts";
 import { ownerFilesByEndpoints } from "./client/credentials.ts";
@@ -215,7 +216,9 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
     expectsRows: true,
   };
   const deadline = new Deadline(clock, "start the node", options);
-  const opened = await openNode(server, options).finally(() => deadline.close());
+  const opened = await checkDirectory(options)
+    .then(() => openNode(server, options))
+    .finally(() => deadline.close());
   if (options.dir !== undefined) {
     const caFile = certsDir === undefined || publicCertFile !== undefined ? undefined : resolve(certsDir, "ca.crt");
     ownerFilesByEndpoints.set(opened.endpoints, { tokenFile: resolve(options.dir, "admin.token"), caFile });
@@ -223,6 +226,23 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
   if (!deadline.signal.aborted) return opened;
   await opened.close();
   throw deadline.signal.reason;
+}
+
+/** A node must not mix its files, which include a token, with those of a project or of another database. */
+async function checkDirectory(options: StartOptions): Promise<void> {
+  const { dir, certsDir, masterKeyFile, publicCertFile, publicKeyFile, clientCaFile, blobDirs = [] } = options;
+  if (dir === undefined) return;
+  const names = await readdir(dir).catch((): string[] => []); // the node creates it, or reports the error
+  if (names.includes("identity") || names.includes("lock")) return; // the lock is the first file of a node
+  const given = [certsDir, masterKeyFile, publicCertFile, publicKeyFile, clientCaFile, ...blobDirs];
+  const own = given.flatMap((path) => (path === undefined ? [] : [resolve(path) + sep]));
+  if (own.includes(resolve(dir) + sep)) return;
+  const isExpected = (name: string): boolean =>
+    name.startsWith(".") || name === "lost+found" || own.some((path) => path.startsWith(resolve(dir, name) + sep));
+  const foreign = names.find((name) => !isExpected(name));
+  if (foreign === undefined) return;
+  const why = `it contains ${foreign}, and no data of a node; nothing was changed; choose a new or empty directory`;
+  throw new AlthingError("DATA_FOREIGN", `Cannot use the data directory ${resolve(dir)}: ${why}`);
 }
 
 async function openNode(server: ThreadOptions["server"], options: StartOptions): Promise<EmbeddedNode> {

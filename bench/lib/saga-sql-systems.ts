@@ -39,7 +39,8 @@ export async function openAlthing(
   profiles?: string,
 ): Promise<AlthingSystem> {
   const nodes = kind === "nodes" ? await althingOnNodes(folder, profiles) : undefined;
-  const source = nodes === undefined ? await start({ dir: folder, listen: false }) : await connect(nodes.url);
+  const source =
+    nodes === undefined ? await start({ dir: join(folder, "embedded"), listen: false }) : await connect(nodes.url);
   await source.sql.exec(TABLE);
   let ids = 0;
   let stepped = Promise.withResolvers<number>();
