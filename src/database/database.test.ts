@@ -317,7 +317,7 @@ describe("savepoint()", () => {
       const write = async () => (call === "put" ? tx.put("a", 1) : await tx.savepoint(() => tx.put("a", 1)));
       await Promise.allSettled([failing, write().finally(resolve)]);
     });
-    expect((await cluster.failureOf(work)).message).toContain("await each savepoint");
+    expect(String(await cluster.failureOf(work))).toContain("await each savepoint");
   });
 
   it("fails the transaction when two savepoints overlap", async () => {

@@ -82,8 +82,8 @@ const JUMPS_MAX = 1_000_000;
 const YEAR_MS = 366 * 86_400_000;
 /** Longer than the longest sleep. The engine's own timers never end, so a run that only waits gets this far. */
 const DURATION_MS_MAX = 1_100 * YEAR_MS;
-/** Jumps while the run is stuck: the retries of about two days. */
-const STUCK_JUMPS_MAX = 10_000;
+/** Jumps while the run is stuck: the retries of about a day. */
+const STUCK_JUMPS_MAX = 5_000;
 const timings = { leaseMs: 4 * YEAR_MS, beatMs: YEAR_MS, pollMs: YEAR_MS, purgeMs: YEAR_MS };
 
 export async function rehearse<I, O>(

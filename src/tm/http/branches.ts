@@ -90,8 +90,8 @@ export class Branches<C> {
   readonly #clock: BranchClock;
   readonly #timeoutMs: number;
 
-  constructor(store: BranchStore<C>, operations: Operations<C>, clock: BranchClock, timeoutMs = HANDLER_TIMEOUT_MS) {
-    this.#timeoutMs = timeoutMs;
+  constructor(store: BranchStore<C>, operations: Operations<C>, clock: BranchClock, timeoutMs?: number) {
+    this.#timeoutMs = timeoutMs ?? HANDLER_TIMEOUT_MS;
     this.#store = store;
     this.#operations = new Map(Object.entries(operations));
     this.#clock = clock;
