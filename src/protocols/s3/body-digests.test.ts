@@ -7,6 +7,15 @@ import { type BodyAlgorithm, checksumAlgorithms, startDigest } from "./checksums
 const LARGE = 5 * 1024 * 1024;
 const ALL: readonly BodyAlgorithm[] = ["md5", ...checksumAlgorithms];
 
+test("an idle thread does not keep the process alive", async () => {
+  const ports = (): number => process.getActiveResourcesInfo().filter((type) => type === "MessagePort").length;
+  const before = ports();
+  const digests = startDigests(nodeKernels, ["md5"], LARGE);
+  expect(ports()).toBe(before + 1);
+  await digests.digest();
+  expect(ports()).toBe(before);
+});
+
 test("s3-digest/all-parts-in-order: another thread computes the same digests, however the body is cut", async () => {
   const bytes = new Uint8Array(1_300_000).map((_, i) => i * 7 + (i >>> 9));
   const expected = ALL.map((algorithm) => {

@@ -85,7 +85,6 @@ class DigestThread {
   private constructor() {
     const resourceLimits = { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 4 };
     this.#worker = new Worker(siblingModule(import.meta.url, "digest-thread"), { execArgv: [], resourceLimits });
-    this.#worker.unref();
     this.#worker.on("message", (reply: DigestReply) => this.#bodies.get(reply.body)?.receive(reply));
     this.#worker.on("error", (error) => this.#onExit(error));
     this.#worker.on("exit", () => this.#onExit(undefined));
@@ -93,6 +92,7 @@ class DigestThread {
 
   #begin(algorithms: readonly BodyAlgorithm[], chunks: SignedChunks | undefined): BodyDigests {
     clearTimeout(this.#idle);
+    this.#worker.ref();
     const body = this.#count++;
     const digests = new ThreadDigests(body, {
       post: (request) => this.#worker.postMessage(request),
@@ -106,6 +106,7 @@ class DigestThread {
   #ended(body: number): void {
     this.#bodies.delete(body);
     if (this.#bodies.size > 0) return;
+    this.#worker.unref(); // the process of an embedded node must be able to exit after close()
     this.#idle = setTimeout(() => {
       if (DigestThread.#current === this) DigestThread.#current = undefined;
       void this.#worker.terminate();
