@@ -197,3 +197,11 @@ test("a transaction that is open when the node closes fails with CLOSED", async 
   const other = await start({ memory: true, listen: false });
   await expect(other.sql.transaction(() => other.close())).rejects.toMatchObject({ code: "CLOSED", retry: "safe" });
 });
+
+test("the vectors of the system catalog, which are not written as arrays, are strings", async () => {
+  const [index] = await node.sql`select * from pg_index where indrelid = 'counters'::regclass`;
+  expect(index).toMatchObject({ indkey: "1", indisprimary: true });
+  expect(await node.sql`select '23 25'::oidvector as types, ''::int2vector as none`).toEqual([
+    { types: "23 25", none: "" },
+  ]);
+});

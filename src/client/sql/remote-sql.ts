@@ -1,6 +1,6 @@
 /** The connections of `connect().sql`: PostgreSQL sessions over TCP, on the first node that responds. */
 
-import { AlthingError } from "../../base/errors.ts";
+import { AlthingError, messageOf } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { Credentials } from "../credentials.ts";
@@ -100,6 +100,9 @@ const SCALAR_TYPES = [114, 3802, 25, 1042, 1043];
 /** The protocol does not describe types. Asking `pg_type` would take another request. */
 const ELEMENT_TYPE =
   "SELECT CASE WHEN name LIKE '%[]' THEN left(name, -2)::regtype::oid END FROM (SELECT $1::oid::regtype::text AS name) t";
+/** The elements of an array of a domain are values of its base type. */
+const BASE_TYPE = "SELECT typbasetype FROM pg_catalog.pg_type WHERE oid = $1 AND typtype = 'd'";
+const FIRST_USER_OID = 16_384;
 
 class RemoteConnection implements SqlConnection {
   readonly #session: PgSession;
@@ -156,10 +159,23 @@ class RemoteConnection implements SqlConnection {
   async #withElementTypes({ columns, rows, tag }: SqlResponse): Promise<SqlResponse> {
     for (const [i, { oid }] of columns.entries()) {
       if (this.#elements.has(oid) || !/^[{[]/.test(rows.find((row) => row[i] !== null)?.[i] ?? "")) continue;
-      const [found] = await this.#session.query(ELEMENT_TYPE, [String(oid)]);
-      const element = found?.rows[0]?.[0] ?? null;
-      this.#elements.set(oid, element === null ? undefined : Number(element));
+      let element = await this.#lookUp(ELEMENT_TYPE, oid);
+      for (let type = element; type !== undefined && type >= FIRST_USER_OID; element = type ?? element)
+        type = await this.#lookUp(BASE_TYPE, type);
+      this.#elements.set(oid, element);
     }
     return { columns: columns.map((column) => ({ ...column, element: this.#elements.get(column.oid) })), rows, tag };
+  }
+
+  async #lookUp(text: string, oid: number): Promise<number | undefined> {
+    const isCommitted = !this.inTransaction;
+    const [found] = await this.#session.query(text, [String(oid)]).catch((cause: unknown) => {
+      if (!isCommitted) throw cause;
+      // The cause may claim that nothing was changed.
+      const message = `Cannot read the result of the statement, which has taken effect: ${messageOf(cause)}`;
+      throw new AlthingError("OUTCOME_UNKNOWN", message, { cause });
+    });
+    const type = found?.rows[0]?.[0] ?? null;
+    return type === null ? undefined : Number(type);
   }
 }

@@ -34,7 +34,8 @@ export interface ColumnType {
 
 export function valueOf(text: string | null, { oid, element }: ColumnType, int8: Int8Type): unknown {
   if (text === null) return null;
-  if (element !== undefined) return arrayOf(text, element, int8);
+  // int2vector and oidvector have elements too, but are written as `1 2`. They stay strings, as in `pg`.
+  if (element !== undefined && text.endsWith("}")) return arrayOf(text, element, int8);
   if (oid === BOOL) return text === "t";
   if (numbers.has(oid)) return Number(text);
   if (oid === INT8) return int8Of(text, int8);

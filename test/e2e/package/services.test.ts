@@ -74,6 +74,9 @@ describe.each(["thread", "memory", "client"] as const)("%s", (kind) => {
     const [row] = await sql`select 1::int8 as big, ${[1, 2]}::int8[] as list, '{happy}'::mood[] as moods,
       '{x}' as text, ${{ a: [1] }}::jsonb as json, null::int[] as nothing`;
     expect(row).toEqual({ big: 1, list: [1, 2], moods: ["happy"], text: "{x}", json: { a: [1] }, nothing: null });
+    await sql`create domain amount as int`;
+    const rare = await sql`select array[1::amount] as amounts, '1 2'::int2vector as vector`;
+    expect(rare).toEqual([{ amounts: [1], vector: "1 2" }]);
     const text = "select 1::int8 as small, array[9007199254740993] as large";
     expect((await sql.query(text, [], { int8: "bigint" }))[0]).toEqual({ small: 1n, large: [9007199254740993n] });
     const inTransaction = await sql.with({ int8: "string" }).transaction((tx) => tx.query(text));
