@@ -110,7 +110,8 @@ function sqlOf(context: Context): Sql {
       sqlOf({ ...context, defaults: merged("set the SQL options", defaults, options, sqlOptionNames) }),
     pg: <T>(): T => {
       if (block === undefined) throw invalid("use sql.pg()", "it needs a transaction; use a pg.Pool outside of one");
-      return new TransactionAsPg(block, (text, parameters) => run(text, parameters, defaults)) as T; // the caller's claim
+      const adapter = new TransactionAsPg(block, (text, parameters) => run(text, parameters, defaults));
+      return adapter as T; // the caller's claim
     },
   };
   const sql = Object.assign(tagged, methods);
