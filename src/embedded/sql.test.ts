@@ -1,5 +1,6 @@
 /** The options of `node.sql.transaction`, and the shape of its rows and errors. */
 import assert from "node:assert/strict";
+import pg from "pg";
 import { afterAll, expect, test } from "vitest";
 import { type Sql, type SqlTransactionOptions, start } from "../althing.ts";
 import { CONNECTIONS_MAX } from "../client/sql/sql-sessions.ts";
@@ -204,4 +205,9 @@ test("the vectors of the system catalog, which are not written as arrays, are st
   expect(await node.sql`select '23 25'::oidvector as types, ''::int2vector as none`).toEqual([
     { types: "23 25", none: "" },
   ]);
+});
+
+test("a pool is not a transaction for files", async () => {
+  for (const tx of [node.sql, new pg.Pool(node.pgConfig())])
+    await expect(node.files.write("notes/a", "text", { tx })).rejects.toThrow("not a pool");
 });

@@ -17,9 +17,19 @@ const PUT = "select althing.put_file($1, $2, $3, $4, $5, $6, $7) as etag";
 const PUT_PART = "select althing.put_file_part($1, $2, $3) as etag";
 
 export function checkedTransaction(action: string, tx: FileTransaction | undefined): FileTransaction {
-  if (typeof tx?.query === "function") return tx;
-  const what = "the sql of sql.transaction(), or a client of pg";
+  if (typeof tx?.query === "function" && !isPool(tx)) return tx;
+  const what = "the sql of sql.transaction(), or a client of pg, and not a pool";
   throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: tx must be a SQL transaction, such as ${what}`);
+}
+
+/** `pg.Pool` and `node.sql` commit each statement at once, so the file would survive the caller's rollback. */
+function isPool(tx: FileTransaction & { readonly pg?: () => unknown }): boolean {
+  try {
+    tx.pg?.(); // throws outside a transaction
+    return "totalCount" in tx;
+  } catch {
+    return true;
+  }
 }
 
 const partBytesOf = (index: number): number => PART_BYTES * 2 ** Math.floor(index / PARTS_PER_SIZE);
