@@ -127,3 +127,12 @@ whenInstalled(
     });
   },
 );
+
+test("close() succeeds without its journal, so that the rest of a shutdown runs", async () => {
+  const own = await start({ memory: true, listen: false });
+  const onEvent = vi.fn();
+  const engine = await openEngine(own, { sagas: [saga("idle", (ctx) => ctx.sleep(1))], onEvent });
+  await own.close();
+  await engine.close();
+  expect(onEvent).toHaveBeenCalledWith(expect.objectContaining({ type: "journal-failed", operation: "leave" }));
+});

@@ -37,7 +37,8 @@ export interface SagaEngine extends AsyncDisposable {
   list(options?: ListRunsOptions): Promise<readonly RunView[]>;
   /**
    * Starts no more attempts, and waits until the running ones have ended and are recorded. After `shutdownTimeoutMs`
-   * it aborts them. Other workers then resume the runs immediately. A second call waits for the first.
+   * it aborts them. Other workers then resume the runs immediately. A second call waits for the first. It does not
+   * fail if the journal is unavailable: the runs are then taken over as after a crash.
    */
   close(): Promise<void>;
 }

@@ -251,6 +251,9 @@ export class SagaEngine implements api.SagaEngine {
     for (const starting of this.#starting.values()) starting.reject(closedError());
     try {
       await this.#worker?.close();
+    } catch (error) {
+      // The last instance of a cluster has no quorum when it stops. The next worker takes over as after a crash.
+      this.#settings.onEvent({ type: "journal-failed", operation: "leave", error });
     } finally {
       await Promise.all([this.#ports.journal.close?.(), this.#ports.standby?.close()]);
     }
