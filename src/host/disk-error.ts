@@ -4,6 +4,15 @@ import { AlthingError } from "../base/errors.ts";
 /** No space, no quota, or the file-size limit of the process: nothing is broken. */
 const FULL = new Set(["ENOSPC", "EDQUOT", "EFBIG"]);
 
+const RAISE_LIMIT = "raise the limit of open files with ulimit -n, or LimitNOFILE in the unit";
+const CHANGE_OWNER = "make the node's user the owner of the directory and of all files in it, with chown -R";
+/** The errors that are not the fault of the disk. */
+const CAUSES: Readonly<Record<string, { readonly reason: string; readonly next: string }>> = {
+  EMFILE: { reason: "the process has too many open files (EMFILE)", next: RAISE_LIMIT },
+  ENFILE: { reason: "the machine has too many open files (ENFILE)", next: "raise fs.file-max with sysctl" },
+  EACCES: { reason: "permission denied (EACCES)", next: CHANGE_OWNER },
+};
+
 /** The name of the errno, or the message of an error that has none. */
 export function errnoOf(error: unknown): string {
   if (error instanceof Error) {
@@ -17,9 +26,10 @@ export function diskError(operation: string, error: unknown, options: { readonly
   if (error instanceof AlthingError) return error;
   const errno = errnoOf(error);
   const full = FULL.has(errno) && options.final !== true;
-  const reason = FULL.has(errno) ? `the disk is full (${errno})` : `the disk returned ${errno}`;
+  const known = CAUSES[errno];
+  const reason = known?.reason ?? (FULL.has(errno) ? `the disk is full (${errno})` : `the disk returned ${errno}`);
   return new AlthingError(full ? "DISK_FULL" : "DISK_FAILED", `Cannot ${operation}: ${reason}`, {
-    details: { errno },
+    details: { errno, ...(known && { next: known.next }) },
     cause: error,
   });
 }

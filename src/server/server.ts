@@ -27,6 +27,7 @@ import { fanOut } from "../host/observers/fan-out.ts";
 import { MetricsObserver } from "../host/observers/metrics-observer.ts";
 import { rateLimited } from "../host/observers/rate-limited.ts";
 import { RecentLog } from "../host/observers/recent-log.ts";
+import { affordableConnections, openFileLimit } from "../host/open-file-limit.ts";
 import { NodeOutbound } from "../host/outbound/node-outbound.ts";
 import { siblingModule } from "../host/sibling-module.ts";
 import { ChildStatementParser } from "../host/statement-parser.ts";
@@ -70,6 +71,7 @@ import { diskMetrics } from "./disk-metrics.ts";
 import { encryptionMetrics } from "./encryption-metrics.ts";
 import { eventMetrics } from "./event-metrics.ts";
 import { createFirstAdministrator, type FirstAdministrator, firstPassword } from "./first-administrator.ts";
+import { requireNoOtherUse } from "./foreign-directory.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
 import { ChangeLogUpkeep } from "./monitoring/change-log-upkeep.ts";
 import { workloadReader } from "./monitoring/workload.ts";
@@ -223,7 +225,8 @@ export class Server {
 }
 
 /** Fails as `openCertificates`, `AlthingNode.open` and `openProtocolServer` do. */
-export async function openServer(options: ServerOptions): Promise<Server> {
+export async function openServer(given: ServerOptions): Promise<Server> {
+  const options = withinOpenFileLimit(given);
   const guestAccess = guestAccessOf(options);
   const blobDirs = blobDirsOf(options);
   const givenToken = options.adminTokenFile === undefined ? undefined : await readAdminToken(options.adminTokenFile);
@@ -335,6 +338,16 @@ export async function openServer(options: ServerOptions): Promise<Server> {
     metrics.addSource(() => catalogLeaseMetrics(catalogLeaseCounts));
   }
   return new Server({ node, files, sql, events: data?.events }, server, scope.move());
+}
+
+/** open-files/reserved-for-data */
+function withinOpenFileLimit(options: ServerOptions): ServerOptions {
+  const { node, listen, observer } = options;
+  const connectionsMax = affordableConnections("clients", node.limits.connectionsMax);
+  if (listen === false || connectionsMax === node.limits.connectionsMax) return options;
+  const why = `the limit of open files is ${openFileLimit()}; raise it with ulimit -n, or LimitNOFILE in the unit`;
+  observer.observe({ type: "connections-limited", level: "warn", connectionsMax, why });
+  return { ...options, node: { ...node, limits: { ...node.limits, connectionsMax } } };
 }
 
 /** Starts the tasks that copy options into the replicated state. An acceptor has none. */
@@ -505,7 +518,7 @@ async function openStorage(
     const ports = openMemoryPorts(shared);
     return { ports, engines: memoryEngineOpener(ports) };
   }
-  requireNoLocalCluster(dir);
+  requireNoOtherUse(dir);
   const ports = await openNodePorts({ directory: dir, ...shared });
   const readerModule = (directory: string): URL =>
     directory === TABLET_ENGINE_DIRECTORY
@@ -514,14 +527,6 @@ async function openStorage(
   const open = (directory: string): Promise<Engine> =>
     lmdbOpener(dir, { readerModule: readerModule(directory), readersMax }).open(directory);
   return { ports, engines: { ...lmdbOpener(dir), open } };
-}
-
-/** A node would start empty in the directory of `althing dev`, and `dev` would reject that directory from then on. */
-function requireNoLocalCluster(dir: string): void {
-  const has = (name: string): boolean => existsSync(join(dir, name));
-  if (has("identity") || !has("cluster.json") || !has("node-1")) return;
-  const reason = "it holds a local cluster of `althing dev`; nothing was changed; choose another directory";
-  throw new AlthingError("DATA_FOREIGN", `Cannot use the data directory: ${reason}`);
 }
 
 function etcdStats(

@@ -1,11 +1,12 @@
 /** The checks of `althing doctor`. Each one undoes its changes and never throws: an inconclusive check is a warning. */
 
-import { mkdtemp, open, readFile, rm, statfs } from "node:fs/promises";
+import { mkdtemp, open, rm, statfs } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
 import { clock } from "../../client/clock.ts";
 import { defaultLimits, defaultTimings } from "../../config/limits.ts";
 import { probeConfinement } from "../../host/job-sandbox.ts";
+import { affordableConnections, OPEN_FILES_MIN, openFileLimit } from "../../host/open-file-limit.ts";
 import { sleep } from "../../ports/clock.ts";
 import { portHolder, portProblem } from "../dev/port-check.ts";
 import { toFailure } from "../failure.ts";
@@ -122,15 +123,15 @@ export async function checkPort(port: number): Promise<Finding> {
   return ok(`${port} and ${port + 1} are free`);
 }
 
-const DESCRIPTORS_MIN = 4_096;
-
-export async function checkDescriptors(): Promise<Finding> {
+export function checkDescriptors(): Finding {
   const { ok, warn } = findingsOf("open files");
-  const text = await readFile("/proc/self/limits", "utf8").catch(() => "");
-  const soft = /^Max open files\s+(\d+|unlimited)/m.exec(text)?.[1];
-  if (soft === undefined) return ok("the limit is not known on this system");
-  if (soft === "unlimited" || Number(soft) >= DESCRIPTORS_MIN) return ok(`limit ${soft}`);
-  return warn(`limit ${soft}, which also limits a node's connections`, "ulimit -n 65536, or LimitNOFILE in the unit");
+  const limit = openFileLimit();
+  if (limit === undefined) return ok("the limit is not known on this system");
+  const text = `limit ${Number.isFinite(limit) ? limit : "unlimited"}`;
+  const connections = affordableConnections("clients", defaultLimits.connectionsMax);
+  if (connections === defaultLimits.connectionsMax) return ok(text);
+  const limited = `${text}, so a node accepts at most ${connections} connections`;
+  return limit >= OPEN_FILES_MIN ? ok(limited) : warn(limited, "ulimit -n 65536, or LimitNOFILE in the unit");
 }
 
 const MEMORY_BYTES_MIN = 512 * 1024 * 1024;

@@ -6,6 +6,7 @@ import { AlthingError } from "../../base/errors.ts";
 import type { Connection, DialOptions, Listener, ListenOptions, Network, NodeIdentity } from "../../ports/network.ts";
 import { noopObserver, type Observer } from "../../ports/observer.ts";
 import { EventLoopIteration } from "../event-loop-iteration.ts";
+import { affordableConnections } from "../open-file-limit.ts";
 import { nodeOf } from "../tls/certificate.ts";
 import { certificateProblem } from "../tls/handshake-error.ts";
 import { NodeCertificates } from "../tls/node-certificates.ts";
@@ -22,7 +23,7 @@ export interface NodeNetworkOptions extends ConnectionOptions {
   readonly observer?: Observer;
   /** Those of the node that uses this network. Default: from the user's local CA. */
   readonly certificates?: NodeCertificates | undefined;
-  /** Maximum number of connections per listener. Further ones are closed immediately. Default 1,024. */
+  /** Maximum number of connections per listener. Further ones are closed immediately. Default: up to 1,024. */
   readonly connectionsMax?: number;
 }
 
@@ -58,7 +59,7 @@ export class NodeNetwork implements Network {
       if (acceptor === undefined) onConnection(this.#connection(socket));
       else acceptor.accept(socket);
     });
-    server.maxConnections = this.#options.connectionsMax ?? CONNECTIONS_MAX;
+    server.maxConnections = this.#options.connectionsMax ?? affordableConnections("peers", CONNECTIONS_MAX);
     server.on("drop", () => {
       this.#observer.observe({ type: "connection-dropped", level: "warn", address, limit: server.maxConnections });
     });

@@ -3,12 +3,14 @@
  * next step, with the documented exit code, and without changing the data directory. Errors in the flags alone:
  * `cli-usage.test.ts`. These tests use a real data directory and real ports.
  */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type Server } from "node:net";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { connect, createServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type CliResult, type RunningCli, startCli } from "../../../src/cli/testing/run-cli.ts";
+import { CLI, type CliResult, type RunningCli, startCli } from "../../../src/cli/testing/run-cli.ts";
 import { DATA_FORMAT } from "../../../src/node/data-directory.ts";
 import { folderDigest } from "../lib/faults/folder-digest.ts";
 import { freePorts } from "../lib/free-ports.ts";
@@ -130,6 +132,15 @@ describe("a data directory that this node must not use", () => {
     await expectRefusal(flags({ config }), 5, line);
   });
 
+  it("that has another use: exit 5 (foreign-directory/rejected)", async () => {
+    await expectRefusal(flags({ dir: folder }), 5, /: it contains the data directory .*data; nothing was changed/);
+    const disk = join(folder, "disk");
+    mkdirSync(join(disk, "blobs"), { recursive: true });
+    writeFileSync(join(disk, "disk"), "{}");
+    await expectRefusal(flags({ dir: disk }), 5, /: it is one of the blobDirs of a node; nothing was changed/);
+    expect(readdirSync(disk).sort()).toEqual(["blobs", "disk"]);
+  });
+
   it("for a local cluster: exit 5", async () => {
     const line = /^error: Cannot start a cluster in .*: it is the data directory of one node\. Next: /;
     await expectRefusal(["dev", "--dir", data, "--port", String(ports[0])], 5, line);
@@ -152,6 +163,36 @@ describe("a data directory that this node must not use", () => {
     expect(readFileSync(file, "utf8")).toBe("x");
   });
 });
+
+it("more connections than the process may open files do not stop it (open-files/reserved-for-data)", async () => {
+  const args = [process.execPath, CLI, ...flags({ dir: join(folder, "few-files") })];
+  const child = spawn("sh", ["-c", 'ulimit -n 256 && exec "$@"', "sh", ...args]);
+  const exited = once(child, "exit");
+  let log = "";
+  child.stderr.on("data", (chunk: Buffer) => (log += chunk.toString()));
+  const sockets: Socket[] = [];
+  const kv = new KvClient(`127.0.0.1:${ports[0] ?? 0}`);
+  try {
+    await until("the node", 3 * LIMIT_MS, () => log.includes('"event":"ready"') || undefined);
+    expect(log).toMatch(/"connections-limited".*"connectionsMax":128/);
+    for (const port of ports) {
+      for (let i = 0; i < 300; i++)
+        sockets.push(
+          connect(port, "127.0.0.1")
+            .on("error", () => undefined)
+            .resume(),
+        );
+    }
+    await until("evictions", LIMIT_MS, () => log.includes("client-connections-idle") || undefined);
+    await until("a write", LIMIT_MS, async () => (await kv.put("k", "v")).type === "done" || undefined);
+    expect(log).not.toContain("EMFILE");
+  } finally {
+    kv.close();
+    for (const socket of sockets) socket.destroy();
+    child.kill("SIGKILL");
+    await exited;
+  }
+}, 120_000);
 
 describe("an address that this node cannot use", () => {
   it.each<[name: string, index: number]>([
