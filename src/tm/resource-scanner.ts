@@ -11,7 +11,7 @@ import { backoffMs } from "../base/backoff.ts";
 import { messageOf } from "../base/errors.ts";
 import { BackgroundTask } from "../ports/background-task.ts";
 import { noopObserver } from "../ports/observer.ts";
-import { contradicts, recordEnds } from "./log/branch-ends.ts";
+import { contradicts, recordAbort, recordEnds } from "./log/branch-ends.ts";
 import {
   type BranchRecord,
   isDecisionRecord,
@@ -26,7 +26,7 @@ import { prunableRanges } from "./log/retention.ts";
 import { endStateOf, type ManagedResource, ownerAmong } from "./managed-resource.ts";
 import type { ManagerContext } from "./manager-settings.ts";
 import type { PreparedBranch } from "./resource.ts";
-import { judge } from "./verdict.ts";
+import { judge, outcomeOf } from "./verdict.ts";
 import { formatXid, parseTxId, parseXid, type XidParts } from "./xid.ts";
 
 const SCAN_INTERVAL_MS = 10_000;
@@ -163,7 +163,7 @@ export class ResourceScanner {
     if (owner === managed.id && contradicts(verdict, end.state)) {
       const branches = [{ branch, resource: managed.name, state: end.state }];
       await recordEnds(this.#context, { txId, decision: verdict, branches, complete: false });
-    }
+    } else if (end.state === "rolled-back" && outcomeOf(facts) === "unknown") await recordAbort(this.#context, txId);
     return { ...found, finished: true };
   }
 

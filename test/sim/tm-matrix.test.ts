@@ -50,6 +50,8 @@ describe("the failure matrix", () => {
       code: "CONFLICT",
     });
     await world.within(5_000, "tm/takeover-bound", () => world.prepared.length === 0);
+    const isExplained = async (): Promise<boolean> => (await world.log.explain(idOf(call))).outcome === "aborted";
+    await world.within(1_000, "the log knows the outcome before the resources are asked", isExplained);
     await ends("aborted", 1_000);
   });
 

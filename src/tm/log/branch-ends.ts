@@ -54,6 +54,14 @@ export async function recordEnds(context: ManagerContext, report: BranchReport):
   return heuristic;
 }
 
+/** Call after a prepared branch was rolled back by presumption. Its transaction cannot have committed in one phase. */
+export async function recordAbort({ rows }: ManagerContext, txId: string): Promise<void> {
+  const record = async (tx: LogTransaction): Promise<void> => {
+    if (judge(await rows.facts(tx, txId)).basis === "presumed") rows.put(tx, ["ended", txId], "abort");
+  };
+  await retryIdempotent(() => rows.db.transaction(record));
+}
+
 /** The first state that is recorded for a branch stays. */
 function merged(facts: Facts, report: BranchReport): BranchReport["branches"] {
   const known: BranchReport["branches"] = facts.decision?.branches ?? facts.heuristic?.branches ?? [];
