@@ -312,7 +312,7 @@ test("recover/keeps-removed the new cluster rejects the removed nodes, and does 
   const removed = new Map([1, 9].map((id) => [nodeId(id), logIndex(50)]));
   await new StoredIdentity(old.disk, await identityOn(old.disk)).storeRemoved(removed);
   const { disk } = await recovered(copyOf(old.disk), config.cluster);
-  expect((await identityOn(disk)).removed).toEqual(new Map([[9, 50]]));
+  expect((await identityOn(disk)).removed).toEqual(new Map([[9, 1]]));
   const site = await world.start(config, disk);
   const request = MemberAddRequest.make({ peerUrls: ["http://n10:1"], isLearner: true });
   expect((await world.settled(site.node.coordination.cluster.add(request))).member?.id).toBe(10n);

@@ -14,6 +14,7 @@ import type { Kernels } from "../ports/kernels.ts";
 import type { Random } from "../ports/random.ts";
 import { type KeyspaceRows, type KeyspaceSize, measureKeyspace } from "./keyspace-rows.ts";
 import { createCluster, type NewClusterPlan, type RestoredMember } from "./restored-node.ts";
+import type { StoppedSubscribers } from "./restored-subscribers.ts";
 import type { SurvivingNode } from "./survivor/surviving-node.ts";
 
 const DIGEST_BYTES = 32;
@@ -34,6 +35,7 @@ export interface RecoveryPlan extends Pick<NewClusterPlan, "open" | "signal" | "
 export interface RecoveredNode {
   readonly member: Omit<RestoredMember, "directory">;
   readonly keyspace: Pick<KeyspaceSize, "keys" | "bytes">;
+  readonly subscribers: StoppedSubscribers;
 }
 
 /** Fails with DATA_CORRUPT if a value in the old directory is damaged, and with errors of the new directory's disk. */
@@ -48,11 +50,10 @@ export async function recoverNode(survivor: SurvivingNode, plan: RecoveryPlan): 
     address: self?.address ?? UNKNOWN_ADDRESS,
     clientUrls: self?.clientUrls ?? [],
   };
-  const removed = new Map([...(identity.removed ?? [])].filter(([one]) => one !== id)); // recover/keeps-removed
   const rows = rowsOf(survivor, signal);
   const keyspace = await measureKeyspace(rows, { onProgress: ({ keys }) => onProgress?.("counting", keys) });
   while (store.compactStep()); // otherwise the snapshot would do it
-  await createCluster({
+  const { webhooks, slots } = await createCluster({
     ...rest,
     content: {
       snapshot: async function* () {
@@ -71,12 +72,12 @@ export async function recoverNode(survivor: SurvivingNode, plan: RecoveryPlan): 
     consensus,
     members: [{ ...member, directory }],
     oldSecret: identity.key?.secret,
-    usedIds: Math.max(id, ...members.map((one) => one.id), ...removed.keys()),
-    removed,
+    usedIds: Math.max(id, ...members.map((one) => one.id)),
+    removed: [...(identity.removed?.keys() ?? [])], // recover/keeps-removed
     onProgress: (_, keys) => onProgress?.("copying", keys),
     ...(signal === undefined ? {} : { signal }),
   });
-  return { member, keyspace };
+  return { member, keyspace, subscribers: { webhooks, slots } };
 }
 
 function rowsOf({ keyspace }: SurvivingNode, signal: AbortSignal | undefined): KeyspaceRows {

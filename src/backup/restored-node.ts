@@ -14,6 +14,8 @@
  *     clock.
  * restore/marked-joined. A directory is marked as joined before a node can run on it. A node that later finds an empty
  *     log there knows that it has lost its data, and does not mistake this for a first start.
+ * restore/keeps-removed. The new cluster rejects the nodes that were removed from the old one, unless it has a member
+ *     with that id, and does not reuse their ids. Their certificates are still valid if it has the old name and CA.
  * restore/no-stale-tablets. No tablet is declared without its data: only the users remain of the old tablet directory.
  * restore/same-state. All directories start with the same state. Random values, such as those that encrypt access keys,
  *     are generated once.
@@ -27,7 +29,7 @@
  */
 import { type MigratedKeys, migrateKeys } from "../access/migrate-keys.ts";
 import { assert } from "../base/assert.ts";
-import { type Incarnation, logIndex, META_GROUP, nodeId, sessionId, term } from "../base/ids.ts";
+import { type Incarnation, logIndex, META_GROUP, type NodeId, nodeId, sessionId, term } from "../base/ids.ts";
 import { Scope } from "../base/scope.ts";
 import { timestamp } from "../base/timestamp.ts";
 import { defaultLimits } from "../config/limits.ts";
@@ -38,12 +40,12 @@ import { META_VOTERS_MAX, withVoterLimit } from "../consensus/contract/learners.
 import { chainHash } from "../consensus/contract/record.ts";
 import { startRecord } from "../consensus/contract/start-record.ts";
 import type { Directory } from "../coordination/directory.ts";
+import { leavingMembers, markLeaving } from "../coordination/leaving-members.ts";
 import { AlarmAction, AlarmRequest } from "../coordination/messages.ts";
 import { readSnapshotFile } from "../coordination/snapshot-file.ts";
 import { CommandTag, command, MemberIdRequest, TimestampsRestored } from "../coordination/store/command.ts";
 import { Store } from "../coordination/store/store.ts";
 import { type ClusterKey, generateClusterKey } from "../group/peers/cluster-key.ts";
-import type { RemovedList } from "../group/peers/removed-nodes.ts";
 import type { ApplyPoint } from "../group/state-machine.ts";
 import { lmdbOpener } from "../host/lmdb/lmdb-engine.ts";
 import { openNodePorts } from "../host/node-ports.ts";
@@ -57,6 +59,7 @@ import { firstCheckpointMeta } from "./first-checkpoint-meta.ts";
 import type { KeyspaceRows, KeyspaceSize } from "./keyspace-rows.ts";
 import { fillBlobs, type SavedBlobs } from "./restored-blobs.ts";
 import { changeAll, clearDirectory, declareTablets, fillTablets } from "./restored-keyspace.ts";
+import { RestoredSubscribers, type StoppedSubscribers } from "./restored-subscribers.ts";
 
 /** The subdirectories in which `node/` stores the log and the meta group's engine. */
 const WAL_DIRECTORY = "wal";
@@ -102,10 +105,12 @@ export interface NewClusterPlan {
   readonly oldSecret?: Uint8Array | undefined;
   /** Disables restore/revision-bump: old revisions stay readable, but watches may miss changes. Default false. */
   readonly keepRevisions?: boolean;
+  /** restore/no-webhooks. Default false. */
+  readonly omitsWebhooks?: boolean;
   /** Ids up to this one were used in the old cluster. New members get higher ones. */
   readonly usedIds?: number;
-  /** The nodes that the new cluster rejects (peers/removed-stay-out). Their ids must not exceed `usedIds`. */
-  readonly removed?: RemovedList;
+  /** Removed nodes in addition to those that `content` knows of (restore/keeps-removed). */
+  readonly removed?: readonly NodeId[];
   /** Default: on this machine's disk, with LMDB. */
   readonly open?: (directory: string) => Promise<DirectorySite>;
   /** Called before and while a directory is written, with the keys read so far, and later the bytes of files. */
@@ -113,7 +118,7 @@ export interface NewClusterPlan {
   readonly signal?: AbortSignal;
 }
 
-export interface Restored {
+export interface Restored extends StoppedSubscribers {
   /** True if the old cluster had a keyspace that the backup does not contain. */
   readonly lacksKeyspace: boolean;
   /** The number of access keys that do not work in the new cluster. */
@@ -145,19 +150,21 @@ export async function createCluster(plan: NewClusterPlan): Promise<Restored> {
   // One reading for all directories
   const wallUs = Math.max(0, Math.floor((created[0]?.ports.clock.wallMs() ?? 0) * 1_000));
   let lacksKeyspace = false;
+  const subscribers = new RestoredSubscribers(plan);
   let keys: MigratedKeys | undefined;
   const moveKeys = (directory: Pick<Directory, "list">, ports: Ports): MigratedKeys =>
     (keys ??= migrateKeys(directory, secrets, ports)); // restore/same-state
   for (const { member, ports, engines, identity } of created) {
     plan.signal?.throwIfAborted();
     plan.onProgress?.(member, 0);
-    lacksKeyspace = await restoreState({ ports, engines }, plan, { start, wallUs, member, moveKeys });
+    const state = await restoreState({ ports, engines }, plan, { start, wallUs, member, moveKeys, subscribers });
+    lacksKeyspace = state.lacksKeyspace;
     await beginLog(ports, metaStart(start));
-    const { removed = new Map() } = plan;
+    const removed = new Map(state.removed.map((id) => [id, FIRST.index]));
     await markJoined(ports.disk, removed.size === 0 ? identity : { ...identity, removed }); // restore/marked-joined
     await ports.disk.syncDirectory("");
   }
-  return { lacksKeyspace, lostKeys: keys?.lost ?? 0 };
+  return { lacksKeyspace, lostKeys: keys?.lost ?? 0, ...subscribers.stopped };
 }
 
 function configurationOf(members: readonly (InitialMember & { readonly incarnation: Incarnation })[]): Configuration {
@@ -191,14 +198,15 @@ interface RestorePoint {
   readonly wallUs: number;
   readonly member: RestoredMember;
   readonly moveKeys: (directory: Pick<Directory, "list">, ports: Ports) => MigratedKeys;
+  readonly subscribers: RestoredSubscribers;
 }
 
-/** Writes the checkpoint at `start`, and fills the tablets. True: the backup lacks the old cluster's tablets. */
+/** Writes the checkpoint at `start`, and fills the tablets. */
 async function restoreState(
   { ports, engines }: DirectorySite,
   plan: NewClusterPlan,
-  { start, wallUs, member, moveKeys }: RestorePoint,
-): Promise<boolean> {
+  { start, wallUs, member, moveKeys, subscribers }: RestorePoint,
+): Promise<Pick<Restored, "lacksKeyspace"> & { readonly removed: readonly NodeId[] }> {
   const { disk, kernels, clock } = ports;
   const { content, keyspace, members, usedIds = 0 } = plan;
   await disk.makeDirectory(META_DIRECTORY);
@@ -207,8 +215,16 @@ async function restoreState(
   const store = new Store({ engine, kernels, clock });
   await readSnapshotFile(content.snapshot(), kernels, (state) => store.restore(state));
   const point = { ...FIRST, session: sessionId(0), sequence: 0 };
-  resetClusterState(store, Math.max(usedIds, ...members.map(({ id }) => id)), point);
+  const marked = new Set([...(plan.removed ?? []), ...leavingMembers(store.directory).map(({ id }) => id)]);
+  const removed = [...marked].filter((id) => members.every((one) => one.id !== id)); // restore/keeps-removed
+  resetClusterState(store, Math.max(usedIds, ...removed, ...members.map(({ id }) => id)), point);
   const hadTablets = clearDirectory(store, point); // restore/no-stale-tablets
+  // For a later restore of the new cluster's backups
+  changeAll(
+    store,
+    point,
+    removed.flatMap((id) => markLeaving({ id, listedAt: FIRST.index }).changes),
+  );
   changeAll(store, point, moveKeys(store.directory, ports).changes);
   if (content.rows !== undefined && keyspace !== undefined && keyspace.keys > 0) {
     const { cuts } = keyspace;
@@ -217,7 +233,7 @@ async function restoreState(
       engines,
       tablets: declareTablets(store, point, { configuration: start.configuration, cuts }),
       start,
-      rows: content.rows,
+      rows: subscribers.rowsOf(content.rows),
       at: timestamp(Math.max(1, store.timestampBound)), // restore/kept-state: the new cluster begins above it
       onProgress: (keys) => {
         plan.signal?.throwIfAborted();
@@ -240,7 +256,7 @@ async function restoreState(
   store.apply(command(CommandTag.timestampsRestored, TimestampsRestored, { wallUs }), point);
   await store.durable.checkpoint(firstCheckpointMeta(store, metaStart(start)));
   await disk.syncDirectory(META_DIRECTORY);
-  return hadTablets && content.rows === undefined;
+  return { lacksKeyspace: hadTablets && content.rows === undefined, removed };
 }
 
 /** restore/kept-state. The ids of the old members are not reused. */

@@ -11,7 +11,7 @@
 import * as v from "valibot";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type AlthingError, hasCode } from "../../base/errors.ts";
-import type { Timestamp } from "../../base/timestamp.ts";
+import { type Timestamp, timestamp } from "../../base/timestamp.ts";
 import { checkReadableVersion } from "../../config/cluster-version.ts";
 import { DATA_FORMAT } from "../../node/data-directory.ts";
 import { BackupChain, OpenBackup } from "./backup-chain.ts";
@@ -145,7 +145,7 @@ export class BackupCollection {
       id === undefined ? at !== undefined || one.id > (newest?.id ?? "") : one.id === id,
     );
     const matching = manifests.filter(
-      (one) => (id ?? one.id) === one.id && (at === undefined || (one.from <= at && at <= one.to)),
+      (one) => (id ?? one.id) === one.id && (at === undefined || (wholeMs(one.from) <= at && at <= one.to)),
     );
     if (suspect !== undefined && (at === undefined || matching.length === 0)) throw suspect.error;
     const last = matching.at(at === undefined ? -1 : 0);
@@ -161,7 +161,11 @@ export class BackupCollection {
     }
     const ancestors: OpenBackup[] = [];
     for (const manifest of this.ancestorsOf(last, listing)) ancestors.push(await this.openBackup(manifest));
-    return new BackupChain(at ?? last.to, ancestors, await this.openBackup(last));
+    return new BackupChain(
+      at === undefined ? last.to : timestamp(Math.max(at, last.from)),
+      ancestors,
+      await this.openBackup(last),
+    );
   }
 
   /** backup-collection/unbroken-chain: the full backup first. Fails with NOT_FOUND or DATA_CORRUPT. */
@@ -266,3 +270,6 @@ function coverageText(manifests: readonly Manifest[]): string {
   const texts = intervals.map(({ from, to }) => (from === to ? timeText(to) : `${timeText(from)} to ${timeText(to)}`));
   return [...(texts.length > 3 ? ["…"] : []), ...texts.slice(-3)].join(", ");
 }
+
+/** Users are shown milliseconds, and a full backup covers only one microsecond. */
+const wholeMs = (at: Timestamp): number => at - (at % 1_000);

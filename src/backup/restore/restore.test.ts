@@ -2,11 +2,12 @@
  * Restores through the command line, with real nodes in this process. A random history of a table is backed up in a
  * chain, and a restore at any recorded time must equal the state at that time.
  */
-import { chmod, mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { chmod, mkdtemp, readdir, readFile, rename, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import pg from "pg";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { nodeId } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";
 import type { CliResult } from "../../cli/testing/run-cli.ts";
 import { runInProcess } from "../../cli/testing/run-in-process.ts";
@@ -50,8 +51,10 @@ async function connect({ address }: Server, database = "althing"): Promise<pg.Cl
   return client.on("error", () => undefined);
 }
 
-const run = (...args: readonly string[]): Promise<CliResult> =>
-  runInProcess([...args, "--encryption-key-file", at("key"), "--endpoints", node.address, "--timeout", "120s"]);
+const run = (...args: readonly string[]): Promise<CliResult> => althing(...args, "--encryption-key-file", at("key"));
+
+const althing = (...args: readonly string[]): Promise<CliResult> =>
+  runInProcess([...args, "--endpoints", node.address, "--timeout", "120s"]);
 
 async function succeed(...args: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await run(...args);
@@ -104,6 +107,10 @@ beforeAll(async () => {
   await sql.query(`create table t (id int primary key, n int, text text); create index on t (n);
     insert into t select i, i % 7, 'ü' from generate_series(1, 1000) i`);
   await filesOf(node).call("create-bucket", { bucket: "photos" });
+  await sql.query("select pg_create_logical_replication_slot('search', 'pgoutput')");
+  await althing("events", "webhook", "set", "thumbnails", "http://127.0.0.1:1/real");
+  await althing("member", "add", "gone", "--peer", "127.0.0.1:1");
+  await althing("member", "remove", "2");
   await succeed("backup", "create", at("backups"), "--keep-history", "1h");
   for (let step = 0; step < STEPS; step++) {
     await sql.query(change(step));
@@ -160,11 +167,46 @@ test("a whole cluster at a point in time", async () => {
     const client = await connect(restored);
     expect(await stateOf(client, "t")).toEqual(states.get(timeWithFiles));
     await client.query("update t set n = 0");
-    await client.end();
     await expectFiles(restored, "photos");
+
+    // restore/invalid-slots
+    expect(stderr).toMatch(/replication slots are invalid.*althing\/search/);
+    expect((await client.query("select wal_status from pg_replication_slots")).rows).toEqual([{ wal_status: "lost" }]);
+    await client.end();
+    // restore/no-webhooks
+    expect(stderr).toMatch(/webhooks are not called.*: thumbnails/);
+    const webhooks = await runInProcess(["events", "webhook", "list", "--endpoints", restored.address]);
+    expect([webhooks.code, webhooks.stdout]).toEqual([0, expect.not.stringContaining("thumbnails")]);
+    // restore/keeps-removed
+    expect(restored.node.isRemoved(nodeId(2))).toBe(true);
   } finally {
     await restored.close();
   }
+});
+
+test("a full backup is found at the time that an error shows for it", async () => {
+  const args = ["restore", "table", at("backups"), "t", "--new-name", "first", "--at"];
+  const [, first = ""] = /backups cover (\S+Z)/.exec((await run(...args, "2020-01-01 00:00")).stderr) ?? [];
+  expect(await succeed(...args, first)).toContain("1000 rows");
+});
+
+test("a destination that cannot be renamed to is rejected before the backup is read", async () => {
+  await symlink(folder, at("link"));
+  for (const [dir, kind] of [
+    [at("link"), "symbolic link"],
+    ["/dev", "mount point"],
+  ] as const) {
+    const { code, stderr } = await runInProcess(["restore", "cluster", at("backups"), "--dir", dir]);
+    expect([code, stderr]).toEqual([5, expect.stringContaining(`it is a ${kind}. Next: choose a directory in it`)]);
+  }
+});
+
+test("a member that is removed again is named in the error", async () => {
+  const { code, stderr } = await althing("member", "remove", "2");
+  expect([code, stderr]).toEqual([
+    4,
+    expect.stringContaining("Cannot remove member 2: the cluster has no such member"),
+  ]);
 });
 
 test("an increment to a target without backups fails, and does not initialize the target", async () => {

@@ -8,7 +8,7 @@
  *     file must identify a staging directory, and every name in it must be one that a restore creates.
  */
 
-import { readdir, rename, rm } from "node:fs/promises";
+import { lstat, readdir, rename, rm, stat } from "node:fs/promises";
 import path from "node:path";
 import { DEV_PROFILE_FILE } from "../../client/client-profile.ts";
 import { syncDirectory } from "../../host/sync-directory.ts";
@@ -16,6 +16,8 @@ import { hasErrno } from "../../host/system-error.ts";
 import type { DiskLock } from "../../ports/disk.ts";
 import { DEV_LOCK_FILE, lockDirectory } from "../dev/directory-lock.ts";
 import { CliFailure } from "../failure.ts";
+import { shellWord } from "../invocation.ts";
+import { ifMissing } from "../local-files.ts";
 
 const OWNER_FILE = `${DEV_LOCK_FILE}.owner`;
 const OWN_NAMES = new RegExp(`^(node-[0-9]+|${DEV_PROFILE_FILE.replace(".", "\\.")}(\\.new)?)$`);
@@ -78,6 +80,27 @@ export class StagingDirectory {
     await rm(this.path, { recursive: true, force: true });
     await this.#lock.close();
   }
+}
+
+/**
+ * Fails with `conflict` unless a staging directory can be renamed to `destination`, which the user has called `name`.
+ * It must be missing or empty, so that nothing is overwritten and no clusters are mixed.
+ */
+export async function requireReplaceable(
+  verb: "restore" | "recover",
+  destination: string,
+  name: string,
+): Promise<void> {
+  const rejected = (reason: string, next = "choose another --dir"): CliFailure =>
+    new CliFailure("conflict", `Cannot ${verb} into ${name}: ${reason}`, { next: `${next}; nothing was changed` });
+  const found = await lstat(destination).catch(ifMissing);
+  if (found === undefined) return;
+  if (found.isFile()) throw rejected("it is a file");
+  if (found.isSymbolicLink() || found.dev !== (await stat(path.dirname(destination))).dev) {
+    const kind = found.isSymbolicLink() ? "symbolic link" : "mount point";
+    throw rejected(`it is a ${kind}`, `choose a directory in it, such as --dir ${shellWord(path.join(name, "data"))}`);
+  }
+  if ((await readdir(destination)).length > 0) throw rejected("the directory is not empty");
 }
 
 function stagingPathOf(destination: string): string {

@@ -1,7 +1,10 @@
 /** A backup's summary, as text and as JSON. */
 
 import type { ContentSummary } from "../../backup/restore/chain-content.ts";
+import type { StoppedSubscribers } from "../../backup/restored-subscribers.ts";
+import { hint } from "../invocation.ts";
 import { plural, showBytes } from "../show.ts";
+import { printable } from "../text-width.ts";
 
 export function summaryText({ revision, keys, changes, leases, bytes, keyspace, blobs }: ContentSummary): string {
   const contents = blobs === undefined || blobs.blobs === 0 ? "" : `, with ${showBytes(blobs.bytes)} of files`;
@@ -23,4 +26,16 @@ export function summaryJson(summary: ContentSummary): Readonly<Record<string, un
     files: blobs === undefined ? undefined : { blobs: blobs.blobs, bytes: blobs.bytes },
     sha256: Buffer.from(digest).toString("hex"),
   };
+}
+
+/** What the operator has to do before events and changes are delivered again. */
+export function subscriberNotes({ webhooks, slots }: StoppedSubscribers): readonly string[] {
+  const list = (names: readonly string[]): string => printable(names.join(", "));
+  const set = hint("events webhook set NAME URL");
+  return [
+    ...(webhooks.length === 0 ? [] : [`These webhooks are not called until you run ${set}: ${list(webhooks)}`]),
+    ...(slots.length === 0
+      ? []
+      : [`These replication slots are invalid; create them again, and copy their tables again: ${list(slots)}`]),
+  ];
 }

@@ -22,6 +22,8 @@ export async function targetFrom(
   options: TargetOptions,
 ): Promise<TargetInput> {
   const key = options.encryptionKeyFile === undefined ? undefined : keyIn(options.encryptionKeyFile);
+  if (/^s3:(?!\/\/)/i.test(location))
+    throw new CliFailure("usage", `Cannot use the backup target ${location}: an S3 location is s3://BUCKET/PREFIX`);
   if (!/^\w+:\/\//.test(location)) return { url: path.resolve(location), key };
   const bundle = env["AWS_CA_BUNDLE"] ?? "";
   return {

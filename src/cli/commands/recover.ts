@@ -9,7 +9,7 @@ import { blobBytesIn, blobDirsOf, copyBlobs } from "../../backup/recovered-blobs
 import { type RecoveredNode, recoverNode } from "../../backup/recovered-node.ts";
 import { openSurvivingNode, type SurvivingGroup, type SurvivingNode } from "../../backup/survivor/surviving-node.ts";
 import { hasCode } from "../../base/errors.ts";
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { nodeDefaults } from "../../config/node-config.ts";
 import { lmdbOpener } from "../../host/lmdb/lmdb-engine.ts";
@@ -20,7 +20,8 @@ import type { KeyRange } from "../../keyspace/key-range.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { keyToJson } from "../../protocols/api/keys-json.ts";
-import { StagingDirectory } from "../backup/staging-directory.ts";
+import { requireReplaceable, StagingDirectory } from "../backup/staging-directory.ts";
+import { subscriberNotes } from "../backup/summary.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { hint, shellWord } from "../invocation.ts";
@@ -51,7 +52,7 @@ export async function recover(context: CommandContext, name: string, options: Re
   const to = options.dir === undefined ? undefined : path.resolve(options.dir);
   if (to !== undefined) {
     requireOutside(from, to, options.dir ?? "");
-    await requireEmpty(to, options.dir ?? "");
+    await requireReplaceable("recover", to, options.dir ?? "");
   }
   output.progress("Reading the data directory");
   const ports = await openNodePorts({ directory: from, observer: noopObserver });
@@ -158,7 +159,7 @@ async function requireFreeSpace(directory: string, usedBytes: number): Promise<v
 function describe({ output }: CommandContext, survivor: SurvivingNode): void {
   const { groups, identity, keyspace, lostKeys, members, store } = survivor;
   const others = members.filter(({ id }) => id !== identity.nodeId);
-  const lost = others.map(({ id, name, address }) => `${name} (id ${formatId(BigInt(id))}, ${address})`);
+  const lost = others.map(({ id, name, address }) => `${name} (id ${formatMemberId(id)}, ${address})`);
   output.line(`Node ${identity.nodeId} of cluster ${identity.cluster}, on ${identity.consensus}`);
   if (lost.length > 0) output.line(`The other members were ${lost.join(" and ")}`);
   output.line(`etcd's data: revision ${store.revision}, ${plural(store.keyCount, "key")}`);
@@ -188,6 +189,8 @@ function describe({ output }: CommandContext, survivor: SurvivingNode): void {
       `- ${plural(kept + rolledBack, "transaction")} did not finish: ${kept} committed, ${rolledBack} rolled back.`,
     );
   }
+  if (rolledBack > 0)
+    output.line("  That includes those prepared in SQL, even if their coordinator has decided to commit.");
   for (const range of lostKeys) output.line(`- LOST: this node has no tablet with ${rangeText(range)}.`);
   output.line();
 }
@@ -277,9 +280,11 @@ function printStartCommands(
     ...(isOpen ? ["--certs-dir CERTS"] : []),
   ];
   output.note(`The keyspace has ${plural(recovered.keyspace.keys, "key")}, ${showBytes(recovered.keyspace.bytes)}`);
+  for (const note of subscriberNotes(recovered.subscribers)) output.note(note);
   if (blobDirs.length > 0) output.note("The blobDirs were not copied. The new node takes them over, and changes them.");
   output.note(`Start it, or set "dir" in the node's configuration file: ${hint(`node ${flags.join(" ")}`)}`);
   output.note(`Then add nodes with new ids: ${hint("member add NAME --peer HOST:PORT")}`);
+  output.note("Create its backup schedules again, with a new target");
   output.note("Never restart a node on a data directory of the old cluster. The new cluster rejects it.");
 }
 
@@ -304,13 +309,6 @@ function requireOutside(from: string, to: string, name: string): void {
   if (!to.startsWith(`${from}${path.sep}`)) return;
   const reason = "it is inside the old data directory, which must stay unchanged";
   throw new CliFailure("usage", `Cannot recover into ${name}: ${reason}`, {
-    next: "choose another --dir; nothing was changed",
-  });
-}
-
-async function requireEmpty(directory: string, name: string): Promise<void> {
-  if (((await readdir(directory).catch(ifMissing)) ?? []).length === 0) return;
-  throw new CliFailure("conflict", `Cannot recover into ${name}: the directory is not empty`, {
     next: "choose another --dir; nothing was changed",
   });
 }

@@ -3,7 +3,7 @@
  * `etcdctl snapshot save` (of Althing or etcd). No node needs to be running, and the old cluster is not changed.
  */
 import { randomBytes } from "node:crypto";
-import { readdir, stat } from "node:fs/promises";
+import { stat } from "node:fs/promises";
 import path from "node:path";
 import { type CheckedContent, type ContentSummary, chainContent } from "../../backup/restore/chain-content.ts";
 import { snapshotFileContent } from "../../backup/restore/snapshot-content.ts";
@@ -16,8 +16,8 @@ import { hasErrno } from "../../host/system-error.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import { initialMembersOf, parseInitialCluster } from "../../server/config/node-config.ts";
-import { StagingDirectory } from "../backup/staging-directory.ts";
-import { summaryJson, summaryText } from "../backup/summary.ts";
+import { requireReplaceable, StagingDirectory } from "../backup/staging-directory.ts";
+import { subscriberNotes, summaryJson, summaryText } from "../backup/summary.ts";
 import { type TargetOptions, withCollection } from "../backup/target-options.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { type ClusterPlan, dirFlag, HOST, planCluster, profileOf } from "../dev/plan.ts";
@@ -55,7 +55,7 @@ export async function restore(context: CommandContext, name: string, options: Re
   const target = targetOf(directory, options);
   const { oldSecretFile } = options;
   const oldSecret = oldSecretFile === undefined ? undefined : await readClusterSecret(oldSecretFile);
-  if (options.check !== true) await requireEmpty(directory, options.dir);
+  if (options.check !== true) await requireReplaceable("restore", directory, options.dir);
   const plan = { directory, target, oldSecret };
   if (!name.includes("://") && (await stat(file).catch(() => undefined))?.isDirectory() !== true) {
     if ((options.at ?? options.backup ?? options.encryptionKeyFile) !== undefined)
@@ -149,24 +149,6 @@ async function readSnapshot(file: string, name: string): Promise<CheckedContent>
   }
 }
 
-/** The directory must be missing or empty, so that nothing is overwritten and no clusters are mixed. */
-async function requireEmpty(directory: string, name: string): Promise<void> {
-  let entries: readonly string[];
-  try {
-    entries = await readdir(directory);
-  } catch (error) {
-    if (hasErrno(error) && error.code === "ENOENT") return;
-    if (hasErrno(error) && error.code === "ENOTDIR") {
-      throw new CliFailure("conflict", `Cannot restore into ${name}: it is a file`, { cause: error });
-    }
-    throw error;
-  }
-  if (entries.length === 0) return;
-  throw new CliFailure("conflict", `Cannot restore into ${name}: the directory is not empty`, {
-    next: "choose another --dir; nothing was changed",
-  });
-}
-
 interface Restore extends CheckedContent {
   readonly directory: string;
   readonly target: Target;
@@ -182,8 +164,8 @@ async function writeDataDirectories(
   const staging = await StagingDirectory.open(directory);
   if (staging.clearedLeftovers) output.note(`Deleted the files of an earlier, interrupted restore in ${staging.path}`);
   try {
-    await requireEmpty(directory, dir); // another restore may have finished first
-    const { lacksKeyspace, lostKeys } = await createCluster({
+    await requireReplaceable("restore", directory, dir); // another restore may have finished first
+    const { lacksKeyspace, lostKeys, ...subscribers } = await createCluster({
       content,
       digest: summary.digest,
       keyspace: summary.keyspace,
@@ -191,6 +173,7 @@ async function writeDataDirectories(
       consensus: target.consensus,
       oldSecret,
       keepRevisions,
+      omitsWebhooks: true,
       members: target.members.map((member) => ({ ...member, directory: path.join(staging.path, member.dir) })),
       onProgress: (member, keys, bytes) => output.progress(progressText(member, { keys, bytes }, summary)),
       signal,
@@ -214,6 +197,7 @@ async function writeDataDirectories(
           : "that file contains a different secret";
       output.note(`${which} not work in the new cluster: ${reason}. All users and passwords were restored`);
     }
+    for (const note of subscriberNotes(subscribers)) output.note(note);
     if (target.local !== undefined) await writeProfile(staging.path, profileOf(target.local));
     await staging.finish({ isLocalCluster: target.local !== undefined });
   } catch (error) {

@@ -38,7 +38,10 @@ export async function callWebhook(
   const { logs, encryption, bodyOf } = options;
   const name = subscription.notification.webhook;
   const webhook = await options.webhook(name);
-  if (webhook === undefined) throw new AlthingError("NOT_FOUND", `Cannot call the webhook ${name}: it does not exist`);
+  if (webhook === undefined) {
+    const reason = "it has no URL, as after a restore; its events wait for `althing events webhook set`";
+    throw new AlthingError("NOT_FOUND", `Cannot call the webhook ${name}: ${reason}`);
+  }
   let sent: LogPosition | undefined;
   try {
     for (const { bytes, position } of entries) {

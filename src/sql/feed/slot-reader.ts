@@ -155,6 +155,7 @@ function columnsOf({ columns, schema, name }: ChangedTable, via: readonly Publis
 
 export const invalidSlot = (name: string): SqlError =>
   new SqlError("55000", `can no longer get changes from replication slot "${name}"`, {
-    detail: "This slot has been invalidated because its unacknowledged changes exceeded max_slot_wal_keep_size.",
+    detail:
+      "This slot has been invalidated because its unacknowledged changes exceeded max_slot_wal_keep_size, or the cluster was restored.",
     hint: "Drop the slot, create it again, and copy the tables again.",
   });
