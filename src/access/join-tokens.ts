@@ -68,13 +68,13 @@ export class JoinTokens {
     const entry = directory.get(name);
     if (entry === undefined) throw denied("it is unknown to this cluster, has expired or was replaced", "ID");
     const { node, expiresAtMs, sealed } = decode(entry);
-    const used = denied("it was already used", node.toString(16));
+    const used = denied("it was already used", String(node));
     if (sealed.length === 0) throw used;
-    if (expiresAtMs <= ports.clock.wallMs()) throw denied("it has expired", node.toString(16));
+    if (expiresAtMs <= ports.clock.wallMs()) throw denied("it has expired", String(node));
     // A node that does not know of the removal yet would accept the certificate.
     if (!this.#options.isMember(node)) throw denied("its member was removed", "ID");
     const content = this.#box().open(sealed, { id: name, user: OWNER });
-    if (content === undefined) throw denied("it belongs to an earlier cluster", node.toString(16));
+    if (content === undefined) throw denied("it belongs to an earlier cluster", String(node));
     const changes = [{ name, bytes: encode({ node, expiresAtMs, sealed: new Uint8Array(0) }) }];
     if (!(await directory.update({ expect: [{ name, version: entry.version }], changes }))) throw used;
     return { node, content };

@@ -2,7 +2,7 @@
 
 import { ApiClient } from "../client/http/api-client.ts";
 import { type ClientOptions, type CommandContext, DEFAULT_TIMEOUT_MS } from "./context.ts";
-import { resolveEndpoints } from "./endpoints.ts";
+import { endpointsOf } from "./endpoints.ts";
 
 /** `timeoutMs` applies if there is no `--timeout`. */
 export async function apiClient(
@@ -10,6 +10,6 @@ export async function apiClient(
   options: ClientOptions,
   timeoutMs: number = DEFAULT_TIMEOUT_MS,
 ): Promise<ApiClient> {
-  const { urls, credentials } = resolveEndpoints(options, context.env, process.cwd());
+  const { urls, credentials } = endpointsOf(context, options);
   return new ApiClient(urls, { timeoutMs: options.timeout ?? timeoutMs, signal: context.signal, credentials });
 }

@@ -55,11 +55,11 @@ export async function runCommand(
     signal: stop.signal,
     async client(clientOptions) {
       if (opened !== undefined) return opened;
-      const [{ GrpcClient }, { resolveEndpoints }] = await Promise.all([
+      const [{ GrpcClient }, { endpointsOf }] = await Promise.all([
         import("../client/grpc/client.ts"),
         import("./endpoints.ts"),
       ]);
-      const { urls, credentials } = resolveEndpoints(clientOptions, process.env, process.cwd());
+      const { urls, credentials } = endpointsOf(context, clientOptions);
       opened = new GrpcClient(urls, { timeoutMs: clientOptions.timeout ?? DEFAULT_TIMEOUT_MS, credentials });
       return opened;
     },

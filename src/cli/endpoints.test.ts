@@ -1,8 +1,9 @@
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { parseEndpoints, resolveEndpoints } from "./endpoints.ts";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import type { CommandContext } from "./context.ts";
+import { endpointsOf, parseEndpoints, resolveEndpoints } from "./endpoints.ts";
 import { type Profile, readProfile, writeProfile } from "./profile.ts";
 
 describe("parseEndpoints()", () => {
@@ -52,6 +53,22 @@ describe("resolveEndpoints()", () => {
       urls: ["https://a:1", "http://b:2"],
       credentials: { accessKey: { id: "id", secret: "secret" } },
     });
+  });
+
+  test("endpointsOf() warns once if the local administrator's token takes the place of an access key", async () => {
+    await writeFile(path.join(root, ".althing", "admin.token"), "t".repeat(40), { mode: 0o600 });
+    using _ = vi.spyOn(process, "cwd").mockReturnValue(root);
+    const notesWith = (env: CommandContext["env"]): readonly string[] => {
+      const notes: string[] = [];
+      const context = { env, output: { note: (text: string) => notes.push(text) } } as unknown as CommandContext;
+      for (const options of [{}, {}]) endpointsOf(context, options);
+      return notes;
+    };
+    const env = { AWS_ACCESS_KEY_ID: `AL${"X".repeat(18)}` };
+    expect(notesWith(env)).toEqual([expect.stringContaining("acts as the local administrator")]);
+    expect(notesWith({ ...env, ALTHING_TOKEN: "u".repeat(40) })).toEqual([]);
+    expect(notesWith({ AWS_ACCESS_KEY_ID: `AKIA${"X".repeat(16)}` })).toEqual([]);
+    await rm(path.join(root, ".althing", "admin.token"));
   });
 
   test("ETCDCTL_ENDPOINTS does not redirect a named profile", () => {

@@ -22,6 +22,24 @@ export interface Endpoints {
   readonly profile: FoundProfile | undefined;
 }
 
+const warned = new WeakSet<CommandContext>();
+
+/** As `resolveEndpoints`, in the working directory. Warns once if the user may believe that they act as another user. */
+export function endpointsOf(context: CommandContext, options: ClientOptions): Endpoints {
+  const { env, output } = context;
+  const endpoints = resolveEndpoints(options, env, process.cwd());
+  const { profile, credentials } = endpoints;
+  const isImplicit =
+    profile?.isDev === true && (options.tokenFile ?? env["ALTHING_TOKEN"] ?? env["ALTHING_TOKEN_FILE"]) === undefined;
+  const hasOwnKey = /^AL\w{18}$/.test(env["AWS_ACCESS_KEY_ID"] ?? ""); // and not one of AWS
+  if (isImplicit && credentials.token !== undefined && hasOwnKey && !warned.has(context)) {
+    warned.add(context);
+    const next = "to act as another user, set ALTHING_TOKEN";
+    output.note(`Warning: this command ignores AWS_ACCESS_KEY_ID, and acts as the local administrator; ${next}`);
+  }
+  return endpoints;
+}
+
 export function resolveEndpoints(options: ClientOptions, env: CommandContext["env"], directory: string): Endpoints {
   // ETCDCTL_ENDPOINTS may name another cluster, which must not receive the credentials of the profile.
   const hasProfile = (options.profile ?? env["ALTHING_PROFILE"] ?? "") !== "";

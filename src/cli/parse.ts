@@ -52,6 +52,13 @@ export function hexId(text: string): bigint {
   return BigInt(`0x${match[1]}`);
 }
 
+/** Parses what `formatMemberId` prints. */
+export function memberId(text: string): bigint {
+  if (/^\d{1,9}$/.test(text)) return BigInt(text);
+  if (/^(0x[0-9a-f]{1,16}|[0-9a-f]{8,16})$/i.test(text)) return hexId(text);
+  throw new InvalidArgumentError("It must be a member's id, as `althing member list` prints it.");
+}
+
 /** A flag that may be repeated, or have several values separated by commas. */
 export function commaList(text: string, previous: readonly string[] = []): readonly string[] {
   return [...previous, ...text.split(",").map((one) => one.trim())];

@@ -190,6 +190,7 @@ test("the master key is rotated without a restart, and the old one is retired", 
   node = await openNode("data", "old", "first-keys");
   expect((await s3(node, { path: "/vault/small" })).text).toContain(`needs the master key ${second}`);
   expect(await cli(node, "encryption", "status")).toMatch(new RegExp(`^exit 3: [^]*lacks ${second}`));
+  await expect.poll(() => cli(node, "status"), { timeout: 60_000 }).toContain(`node 1 lacks the master key ${second}`);
   await node.close();
   node = await openNode("data", "old", "keys");
   await expectObjects(node, "vault");

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatId, formatMemberId } from "../../client/etcd/format-id.ts";
 import { GrpcError } from "../../client/grpc/status.ts";
 import { CompareResult, CompareTarget } from "../../coordination/messages.ts";
 import { failureReason } from "../call-failure.ts";
@@ -10,7 +10,7 @@ import { keyRange, prefixEnd } from "../etcd/range.ts";
 import { asText, jsonBytes, showBytesOf } from "../etcd/text.ts";
 import { exitCodes, exitCodesHelp } from "../exit-codes.ts";
 import { CliFailure, toFailure } from "../failure.ts";
-import { duration, hexId, integerIn } from "../parse.ts";
+import { duration, hexId, integerIn, memberId } from "../parse.ts";
 import { commonFlagsLast, createProgram, helpAsFlag } from "../program.ts";
 import { showBytes, showDuration } from "../show.ts";
 import { parseTxn } from "./kv-txn.ts";
@@ -215,7 +215,13 @@ describe("strings and numbers of flags", () => {
     for (const text of ["0", "10", "1.5", "", "x", "1e0", " 1"]) expect(() => parse(text)).toThrow("from 1 to 9");
   });
 
-  test("ids are hexadecimal and unsigned for people", () => {
+  test("a member's id is decimal as in logs and errors, unless it is one of etcd", () => {
+    expect([10, -1n].map(formatMemberId)).toEqual(["10", "ffffffffffffffff"]);
+    expect(["10", "0xa", "8211f1d0f64f3269"].map(memberId)).toEqual([10n, 10n, 0x8211f1d0f64f3269n]);
+    expect(() => memberId("a")).toThrow("member list");
+  });
+
+  test("lease ids are hexadecimal and unsigned for people", () => {
     expect(hexId("0xff")).toBe(255n);
     expect(formatId(-1n)).toBe("ffffffffffffffff");
     for (const text of ["", "xyz", "12345678901234567"]) expect(() => hexId(text)).toThrow("hexadecimal");

@@ -7,7 +7,7 @@ import { writeFile } from "node:fs/promises";
 import { gzipSync } from "node:zlib";
 import * as v from "valibot";
 import { AlthingError, messageOf } from "../../base/errors.ts";
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatMemberId } from "../../client/etcd/format-id.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import { ApiClient, type ResponseSchema } from "../../client/http/api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -56,7 +56,7 @@ class Bundle {
   }
 
   async addNode({ member, status, unreachableReason = "unreachable" }: MemberReport): Promise<void> {
-    const directory = `node-${formatId(member.id)}`;
+    const directory = `node-${formatMemberId(member.id)}`;
     if (status === undefined) return void this.missing.push({ part: directory, reason: unreachableReason });
     const paths = member.isAcceptor ? ["node"] : ["node", "tasks"];
     const [debug] = await Promise.all([

@@ -4,24 +4,17 @@ import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { chown, open, realpath, rename, stat } from "node:fs/promises";
 import path from "node:path";
-import * as v from "valibot";
 import { KEY_BYTES, masterKeyId } from "../../fs/encryption/keyring.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
+import type { EncryptionStatus } from "../../node/master-key-rotation.ts";
 import { keyOnLine, readMasterKeyLines } from "../../server/config/master-key-file.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
 import { hint, shellWord } from "../invocation.ts";
-
-const statusResponse = v.looseObject({
-  masterKey: v.nullable(v.string()),
-  rotatedMs: v.nullable(v.number()),
-  dataKeys: v.number(),
-  nodes: v.array(v.looseObject({ node: v.number(), keys: v.array(v.string()), error: v.nullable(v.string()) })),
-});
-type Status = v.InferOutput<typeof statusResponse>;
+import { encryptionResponse } from "../status/master-keys.ts";
 
 const columns = ["NODE", "STATE", "KEYS IN ITS FILE"].map((title) => ({ title }));
 
@@ -40,7 +33,7 @@ export async function addKey({ output }: CommandContext, file: string, _: Global
 }
 
 export async function status(context: CommandContext, options: ClientOptions): Promise<ExitName> {
-  return show(context, await (await apiClient(context, options)).get("encryption", statusResponse));
+  return show(context, await (await apiClient(context, options)).get("encryption", encryptionResponse));
 }
 
 export async function rotate(
@@ -48,9 +41,9 @@ export async function rotate(
   options: ClientOptions & { readonly force?: boolean },
 ): Promise<ExitName> {
   const client = await apiClient(context, options);
-  const before = await client.get("encryption", statusResponse);
+  const before = await client.get("encryption", encryptionResponse);
   const request = { force: options.force === true };
-  const after = await client.post("encryption/rotate", request, statusResponse, { idempotent: true });
+  const after = await client.post("encryption/rotate", request, encryptionResponse, { idempotent: true });
   show(context, after);
   context.output.note(
     after.masterKey === before.masterKey
@@ -63,7 +56,7 @@ export async function rotate(
 export async function retireKeys(context: CommandContext, file: string, options: ClientOptions): Promise<ExitName> {
   const lines = await readMasterKeyLines(file);
   const ids = idsOn(file, lines);
-  const { masterKey } = await (await apiClient(context, options)).get("encryption", statusResponse);
+  const { masterKey } = await (await apiClient(context, options)).get("encryption", encryptionResponse);
   const at = masterKey === null ? -1 : ids.indexOf(masterKey);
   if (at < 0) {
     const why = masterKey === null ? "the cluster has no master key yet" : `it lacks the master key ${masterKey}`;
@@ -84,7 +77,7 @@ export async function retireKeys(context: CommandContext, file: string, options:
   return "success";
 }
 
-function show({ output }: CommandContext, current: Status): ExitName {
+function show({ output }: CommandContext, current: EncryptionStatus): ExitName {
   const { masterKey, rotatedMs, dataKeys, nodes } = current;
   output.record(current);
   const since = `${new Date(rotatedMs ?? 0).toISOString().slice(0, 19)}Z`;

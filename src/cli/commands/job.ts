@@ -4,7 +4,7 @@ import type { JobRunEvent } from "../../jobs/job-options.ts";
 import { runJobFile } from "../../jobs/run-job.ts";
 import type { StreamingCommands } from "../../jobs/shipped-commands.ts";
 import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import { endpointsOf } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
 import { showBytes } from "../show.ts";
 
@@ -39,13 +39,10 @@ interface JobRunOptions extends Omit<ClientOptions, "timeout"> {
   readonly sparkConf?: readonly string[];
 }
 
-export async function run(
-  { output, env, signal }: CommandContext,
-  file: string | undefined,
-  options: JobRunOptions,
-): Promise<void> {
+export async function run(context: CommandContext, file: string | undefined, options: JobRunOptions): Promise<void> {
+  const { output, env, signal } = context;
   const { input, param = [], executors, memory, taskTimeout } = options;
-  const { urls, source, credentials } = resolveEndpoints(options, env, process.cwd());
+  const { urls, source, credentials } = endpointsOf(context, options);
   const startedMs = performance.now();
   const progress = new ProgressLine();
   const result = await runJobFile(programOf(file, options), {

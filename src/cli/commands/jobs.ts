@@ -2,7 +2,7 @@
 import { JobClient } from "../../jobs/cluster/job-client.ts";
 import { type JobView, outputOf, queueOf } from "../../mapreduce/cluster/job-rows.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import { endpointsOf } from "../endpoints.ts";
 import { showBytes, showTime } from "../show.ts";
 import type { Column } from "../table.ts";
 
@@ -77,7 +77,7 @@ export async function cancel(context: CommandContext, id: string, options: Clien
 }
 
 const jobsOf = (context: CommandContext, options: ClientOptions): JobClient =>
-  new JobClient(resolveEndpoints(options, context.env, process.cwd()));
+  new JobClient(endpointsOf(context, options));
 
 function recordOf({ header, state, summary }: JobView): Readonly<Record<string, unknown>> {
   const { id, name, createdMs } = header;

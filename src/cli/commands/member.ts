@@ -4,17 +4,20 @@ import { existsSync } from "node:fs";
 import path from "node:path";
 import { DEFAULT_DIRECTORY } from "../../client/client-profile.ts";
 import { cluster, maintenance } from "../../client/etcd/api.ts";
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatMemberId } from "../../client/etcd/format-id.ts";
+import { GrpcError } from "../../client/grpc/status.ts";
 import { nodeDefaults } from "../../config/node-config.ts";
 import { formatQuorums, parseQuorums } from "../../consensus/quorum/spec-text.ts";
+import { etcdErrors } from "../../coordination/etcd-error.ts";
 import { formatAddress } from "../../host/network/address.ts";
 import { showTime } from "../../host/tls/certificate.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { apiClient } from "../api-client.ts";
+import { callFailure } from "../call-failure.ts";
 import { CA_KEY_FILE, ClusterDirectory } from "../certs/cluster-directory.ts";
 import { createJoinToken } from "../certs/join.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import { endpointsOf } from "../endpoints.ts";
 import { memberColumns, memberJson, memberRow, peerUrl } from "../etcd/members.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { hint, hintDirectory, shellWord } from "../invocation.ts";
@@ -57,25 +60,24 @@ export async function add(context: CommandContext, name: string, options: Member
   const peer = peerUrl(options.peer);
   const directory = authorityOf(context, options, (options.altNames ?? options.expiresIn) !== undefined);
   const client = await context.client(options);
-  const response = await client.unary(
-    cluster.memberAdd,
-    { peerUrls: [peer], isLearner: options.learner, isAcceptor: options.acceptor, ...quorumsField(options.quorums) },
-    { signal: context.signal },
-  );
+  const request = { peerUrls: [peer], isLearner: options.learner, isAcceptor: options.acceptor };
+  const response = await client
+    .unary(cluster.memberAdd, { ...request, ...quorumsField(options.quorums) }, { signal: context.signal })
+    .catch(explained(`add the member ${name}`));
   const id = response.member?.id ?? 0n;
-  output.line(formatId(id));
+  output.line(formatMemberId(id));
   const created =
     directory &&
     (await tokenFor(context, directory, { id, peer }, options).catch((error: unknown) => {
       const { exit, message, code } = toFailure(error);
-      const next = `the member was added; ${hint(`member token ${formatId(id)}`)} creates its join token`;
+      const next = `the member was added; ${hint(`member token ${formatMemberId(id)}`)} creates its join token`;
       throw new CliFailure(exit, message, { code, next, cause: error });
     }));
   output.record({ member: response.member === undefined ? undefined : memberJson(response.member), ...created });
   const named = options.cluster ?? directory?.cluster ?? context.env["ALTHING_CLUSTER"];
   const known = await clusterName(response.header?.clusterId, named);
   const { consensus } = await client.unary(maintenance.status, {}, { signal: context.signal });
-  const { profile } = resolveEndpoints(options, context.env, process.cwd());
+  const { profile } = endpointsOf(context, options);
   const isDev = profile?.isDev === true && profile.endpoints.includes(client.endpoint.replace(/^https:/, "http:"));
   const start = joinCommand({
     devTokenFile: isDev ? profile.tokenFile : undefined,
@@ -103,7 +105,7 @@ export async function token(context: CommandContext, id: bigint, options: TokenO
   const { members } = await client.unary(cluster.memberList, {}, { signal: context.signal });
   const peer = members.find((member) => member.id === id)?.peerUrls[0];
   if (directory === undefined || peer === undefined)
-    throw new CliFailure("notFound", `Cannot create a token: there is no member ${formatId(id)}`, {
+    throw new CliFailure("notFound", `Cannot create a token: there is no member ${formatMemberId(id)}`, {
       next: hint("member list"),
     });
   const created = await tokenFor(context, directory, { id, peer }, options);
@@ -116,11 +118,11 @@ export async function token(context: CommandContext, id: bigint, options: TokenO
 
 /** The directory of the profile, if it has the CA's key. */
 function authorityOf(
-  { env }: CommandContext,
+  context: CommandContext,
   options: ClientOptions,
   isRequired: boolean,
 ): ClusterDirectory | undefined {
-  const { profile } = resolveEndpoints(options, env, process.cwd());
+  const { profile } = endpointsOf(context, options);
   const directory = profile && new ClusterDirectory(profile.directory);
   if (directory?.hasAuthority === true) {
     directory.authority(); // an unusable key fails before the cluster is changed
@@ -197,7 +199,9 @@ async function clusterName(id: bigint | undefined, named: string | undefined): P
 
 export async function promote(context: CommandContext, id: bigint, options: MemberChangeOptions): Promise<void> {
   const client = await context.client(options);
-  await client.unary(cluster.memberPromote, { id, ...quorumsField(options.quorums) }, { signal: context.signal });
+  await client
+    .unary(cluster.memberPromote, { id, ...quorumsField(options.quorums) }, { signal: context.signal })
+    .catch(explained(`promote member ${formatMemberId(id)}`));
   done(context, id, "promoted");
 }
 
@@ -208,7 +212,9 @@ interface MemberRemoveOptions extends MemberChangeOptions {
 export async function remove(context: CommandContext, id: bigint, options: MemberRemoveOptions): Promise<void> {
   const client = await context.client(options);
   const { force = false } = options;
-  await client.unary(cluster.memberRemove, { id, force, ...quorumsField(options.quorums) }, { signal: context.signal });
+  await client
+    .unary(cluster.memberRemove, { id, force, ...quorumsField(options.quorums) }, { signal: context.signal })
+    .catch(explained(`remove member ${formatMemberId(id)}`));
   done(context, id, "removed");
 }
 
@@ -227,11 +233,30 @@ function quorumsField(spec: string | undefined): { readonly quorums?: string } {
 
 export async function update(context: CommandContext, id: bigint, options: MemberUpdateOptions): Promise<void> {
   const client = await context.client(options);
-  await client.unary(cluster.memberUpdate, { id, peerUrls: [peerUrl(options.peer)] }, { signal: context.signal });
+  await client
+    .unary(cluster.memberUpdate, { id, peerUrls: [peerUrl(options.peer)] }, { signal: context.signal })
+    .catch(explained(`update member ${formatMemberId(id)}`));
   done(context, id, "updated");
 }
 
+const reasons: ReadonlyMap<string, string> = new Map([
+  [etcdErrors.MEMBER_NOT_FOUND.text, "the cluster has no such member; it may have been removed already"],
+  [etcdErrors.PEER_URL_EXISTS.text, "a member has this peer address already"],
+  [etcdErrors.MEMBER_NOT_LEARNER.text, "it is not a learner"],
+  [etcdErrors.LEARNER_NOT_READY.text, "it has not caught up with the leader"],
+]);
+
+/** Replaces the fixed texts of etcd's protocol, which name neither the member nor the change. */
+function explained(action: string): (error: unknown) => never {
+  return (error) => {
+    const reason = error instanceof GrpcError ? reasons.get(error.message) : undefined;
+    if (reason === undefined) throw error;
+    const { exit, code, next } = callFailure(error, []);
+    throw new CliFailure(exit, `Cannot ${action}: ${reason}; nothing was changed`, { code, next, cause: error });
+  };
+}
+
 function done(context: CommandContext, id: bigint, what: "promoted" | "removed" | "updated"): void {
-  context.output.record({ id: formatId(id), [what]: true });
-  context.output.line(`${what} ${formatId(id)}`);
+  context.output.record({ id: formatMemberId(id), [what]: true });
+  context.output.line(`${what} ${formatMemberId(id)}`);
 }

@@ -8,7 +8,7 @@ import { http } from "../../host/node-http.ts";
 import { MountPoint } from "../../mount/fuse/mount-point.ts";
 import { type Mount, mount } from "../../mount/mount.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import { endpointsOf } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
 import { plural, showBytes, showTime } from "../show.ts";
@@ -44,7 +44,7 @@ export async function mountCommand(
   if (flags.snapshot !== undefined) folders.push(".snapshot", flags.snapshot);
   const source = [bucket, ...folders].join("/");
   const point = new MountPoint(directory);
-  const { urls, credentials } = resolveEndpoints(flags, context.env, process.cwd());
+  const { urls, credentials } = endpointsOf(context, flags);
   const service = new HttpInodes({ urls, clock, credentials, timeoutMs: flags.timeout ?? TIMEOUT_MS });
   let mounted: Mount | undefined;
   const metrics = await serveMetrics(flags.metricsPort, () => mounted?.metrics() ?? "");

@@ -1,6 +1,6 @@
 /** `althing ring list | place` and `althing member drain`: the nodes, and how many tablets they hold. */
 
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
@@ -37,7 +37,7 @@ export async function list(context: CommandContext, options: ClientOptions): Pro
     nodes.map(({ node, name, zone, weight, tablets, drained }) => {
       const state = drained ? (tablets > 0 ? "draining" : "drained") : "";
       const paint = (text: string): string => style.warn(text);
-      return [formatId(BigInt(node)), name, zone, String(weight), String(tablets), { text: state, paint }];
+      return [formatMemberId(node), name, zone, String(weight), String(tablets), { text: state, paint }];
     }),
   );
 }
@@ -47,8 +47,8 @@ export async function drain(context: CommandContext, id: bigint, options: DrainO
   const drained = options.undo !== true;
   const client = await apiClient(context, options);
   await client.post(`nodes/${id}/drain`, { drained, force: options.force === true }, anyResponse, { idempotent: true });
-  output.record({ id: formatId(id), drained });
-  output.line(drained ? `draining ${formatId(id)}` : `${formatId(id)} can hold tablets again`);
+  output.record({ id: formatMemberId(id), drained });
+  output.line(drained ? `draining ${formatMemberId(id)}` : `${formatMemberId(id)} can hold tablets again`);
   if (drained)
     output.note(
       `Its tablets and files move to other nodes; ${hint("ring list")} and ${hint("fs doctor")} show what is left`,
@@ -63,6 +63,6 @@ export async function place(context: CommandContext, id: bigint, options: PlaceO
   const change = { ...(zone === undefined ? {} : { zone }), ...(weight === undefined ? {} : { weight }) };
   const client = await apiClient(context, options);
   await client.post(`nodes/${id}/place`, change, anyResponse, { idempotent: true });
-  context.output.record({ id: formatId(id), ...change });
-  context.output.line(`placed ${formatId(id)}`);
+  context.output.record({ id: formatMemberId(id), ...change });
+  context.output.line(`placed ${formatMemberId(id)}`);
 }

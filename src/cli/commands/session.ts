@@ -1,6 +1,6 @@
 /** `althing session list | cancel | terminate | top`: the SQL sessions and statements of all nodes. */
 import * as v from "valibot";
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatMemberId } from "../../client/etcd/format-id.ts";
 import type { SessionJson } from "../../protocols/api/cluster-sessions.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -60,7 +60,7 @@ function rowOf(session: SessionJson): readonly string[] {
   const { pid, node, user, database, client, state, stateMs, waitsFor, blockedBy, statement } = session;
   const blockers = blockedBy.length === 0 ? "-" : blockedBy.join(",");
   return [
-    ...[String(pid), formatId(BigInt(node)), printable(user), printable(database), client ?? "-"],
+    ...[String(pid), formatMemberId(node), printable(user), printable(database), client ?? "-"],
     ...[waitsFor === null ? state : "waiting", showDuration(stateMs), blockers, printable(statement)],
   ];
 }

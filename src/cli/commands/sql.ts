@@ -7,7 +7,7 @@ import { PgSession } from "../../client/sql/pg-session.ts";
 import type { SqlResponse } from "../../client/sql/sql-service.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import { endpointsOf } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
 import type { Output } from "../output.ts";
 import { plural } from "../show.ts";
@@ -58,8 +58,9 @@ async function textOfFile(path: string): Promise<string> {
   }
 }
 
-async function connectTo({ env, output }: CommandContext, options: SqlOptions): Promise<PgSession> {
-  const { urls, credentials } = resolveEndpoints(options, env, process.cwd());
+async function connectTo(context: CommandContext, options: SqlOptions): Promise<PgSession> {
+  const { output } = context;
+  const { urls, credentials } = endpointsOf(context, options);
   const { user = credentials.user ?? "althing" } = options;
   try {
     return await PgSession.open(urls, {

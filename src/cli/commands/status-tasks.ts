@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 import { AlthingError } from "../../base/errors.ts";
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatMemberId } from "../../client/etcd/format-id.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import { ApiClient } from "../../client/http/api-client.ts";
 import { FAILURES_TO_WARN, type TaskStatus } from "../../ports/task-registry.ts";
@@ -70,7 +70,7 @@ export async function statusTasks(context: CommandContext, options: ClientOption
 }
 
 async function tasksOf({ member, status }: MemberReport, limits: QueryOptions): Promise<MemberTasks> {
-  const unknown = { id: formatId(member.id), name: member.name, nowMs: null, tasks: [] };
+  const unknown = { id: formatMemberId(member.id), name: member.name, nowMs: null, tasks: [] };
   if (status === undefined) return { ...unknown, error: "it is unreachable" };
   try {
     return { ...unknown, ...(await new ApiClient(member.clientUrls, limits).get("tasks", tasksResponse)), error: null };

@@ -7,6 +7,7 @@ import type { ExitName } from "../exit-codes.ts";
 import { hint } from "../invocation.ts";
 import { confinementAdvice, diagnose, hintFor } from "../status/advice.ts";
 import { inDoubtWarnings } from "../status/in-doubt.ts";
+import { masterKeyAdvice } from "../status/master-keys.ts";
 import { nodeDetails } from "../status/node-details.ts";
 import { queryMembers } from "../status/query-members.ts";
 import { diskColumns, diskRows, queryReplication, replicationSummary } from "../status/replication.ts";
@@ -41,8 +42,14 @@ export async function status(context: CommandContext, options: ClientOptions & {
   const warnings = [...ofTls.filter(({ isProblem }) => !isProblem), ...confinementAdvice(reports, details)];
   if (replication !== undefined) warnings.push(...replicationWarnings(replication, command));
   warnings.push(...upgradeAdvice(details));
-  if (replication !== undefined && replication.tablets.total > 0 && replication.tablets.unavailable === 0)
-    warnings.push(...(await inDoubtWarnings(reports, limits, command)));
+  if (replication !== undefined && replication.tablets.total > 0 && replication.tablets.unavailable === 0) {
+    const [inDoubt, ofKeys] = await Promise.all([
+      inDoubtWarnings(reports, limits, command),
+      masterKeyAdvice(client.endpoint, limits),
+    ]);
+    warnings.push(...inDoubt);
+    advice.push(...ofKeys);
+  }
   const applied = appliedBy(reports);
   output.record({
     healthy: advice.length === 0,

@@ -1,6 +1,6 @@
 /** `althing tablet list | split | merge | move | unpin`: the ranges of the transactional keyspace. */
 
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatMemberId } from "../../client/etcd/format-id.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -69,13 +69,13 @@ function rowOf(tablet: TabletJson, largest: number, style: Style): readonly Cell
 
 /** The current members, and assigned nodes that have not joined yet. */
 function nodesOf({ leader, replicas }: TabletJson): string {
-  if (leader === null) return replicas.map((id) => formatId(BigInt(id))).join(" ");
+  if (leader === null) return replicas.map((id) => formatMemberId(id)).join(" ");
   const roles = new Map(leader.members.map(({ id, role }) => [id, role]));
   const all = [...replicas, ...[...roles.keys()].filter((id) => !replicas.includes(id))];
   return all
     .map((id) => {
       const mark = id === leader.node ? "*" : roles.get(id) === "voter" ? "" : "+";
-      return `${formatId(BigInt(id))}${mark}${replicas.includes(id) ? "" : "-"}`;
+      return `${formatMemberId(id)}${mark}${replicas.includes(id) ? "" : "-"}`;
     })
     .join(" ");
 }
@@ -125,7 +125,7 @@ export async function move(
   if (options.force !== true) await requireReplicaCount(client, tablet, to.length);
   await client.post(`tablets/${tablet}/move`, { to }, anyResponse, { idempotent: true });
   context.output.record({ tablet, to });
-  context.output.line(`tablet ${tablet} moves to ${nodes.map(formatId).join(", ")} and is pinned there`);
+  context.output.line(`tablet ${tablet} moves to ${nodes.map(formatMemberId).join(", ")} and is pinned there`);
 }
 
 /** Each given node holds one replica, so fewer nodes than now would tolerate fewer disk failures. */

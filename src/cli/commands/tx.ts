@@ -1,6 +1,6 @@
 /** `althing tx list | why | resolve`: transactions that block others. Those in doubt go to `tx-in-doubt.ts`. */
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { preparedAction } from "../../client/health/in-doubt-advice.ts";
 import type { ApiClient } from "../../client/http/api-client.ts";
 import { WINDOW_US } from "../../coordination/timestamps/timestamp-window.ts";
@@ -89,7 +89,7 @@ function printBlocked(output: Output, transactions: readonly TransactionJson[]):
       one.transaction,
       ageOf(one),
       one.state,
-      formatId(BigInt(one.gateway)),
+      formatMemberId(one.gateway),
       keysOf(one),
       [...new Set(one.waitsFor.map(({ transaction }) => transaction))].join(" "),
     ]),
@@ -224,7 +224,7 @@ function lineOf({ transaction, depth, key, view, isRepeated }: WaitStep, isPrepa
 
 function gatewayOf(transaction: string): string {
   const id = parseTransactionId(transaction);
-  return id === undefined ? "?" : formatId(BigInt(nodeOfProcess(processOf(id))));
+  return id === undefined ? "?" : formatMemberId(nodeOfProcess(processOf(id)));
 }
 
 /** Explains what will release a root blocker. */

@@ -1,6 +1,6 @@
 /** `althing upgrade status | finalize`. */
 import * as v from "valibot";
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { showVersions } from "../../config/cluster-version.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
@@ -40,7 +40,7 @@ export async function status(context: CommandContext, options: ClientOptions): P
   output.table(
     columns,
     response.members.map(({ node, name, build }) => [
-      formatId(BigInt(node)),
+      formatMemberId(node),
       name === "" ? "-" : name,
       ...(build === null
         ? ["-", "-", { text: "no response", paint: (text: string) => output.style.bad(text) }]

@@ -8,7 +8,7 @@ import { NodeClock } from "../../host/node-clock.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import { endpointsOf } from "../endpoints.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { hint } from "../invocation.ts";
 
@@ -26,7 +26,7 @@ export async function withFiles<T>(
   options: ClientOptions,
   work: (connection: FilesConnection) => Promise<T>,
 ): Promise<T> {
-  const { urls, credentials } = resolveEndpoints(options, context.env, process.cwd());
+  const { urls, credentials } = endpointsOf(context, options);
   const service = new HttpFiles({
     urls,
     clock,

@@ -1,6 +1,6 @@
 /** The grammar of the administrative commands `status`, `doctor` and `member`. */
 import type { Command } from "commander";
-import { commaList, duration, hexId, integerIn } from "../parse.ts";
+import { commaList, duration, integerIn, memberId } from "../parse.ts";
 import { clientCommand, common, group, oneShot } from "./command.ts";
 
 export function defineStatus(program: Command): void {
@@ -22,7 +22,7 @@ export function defineDoctor(program: Command): void {
     .action(oneShot(async () => (await import("../commands/doctor.ts")).doctor));
 }
 
-const hexIds = (text: string, before: readonly bigint[] = []): readonly bigint[] => [...before, hexId(text)];
+const memberIds = (text: string, before: readonly bigint[] = []): readonly bigint[] => [...before, memberId(text)];
 
 function withToken(command: Command): Command {
   return command
@@ -46,16 +46,16 @@ export function defineMember(program: Command): void {
     .action(oneShot(async () => (await import("../commands/member.ts")).add));
   withToken(clientCommand(member.command("token")))
     .description("create a new one-time join token for a member that has no certificate")
-    .argument("<id>", "the member's id, as `member list` prints it", hexId)
+    .argument("<id>", "the member's id, as `member list` prints it", memberId)
     .action(oneShot(async () => (await import("../commands/member.ts")).token));
   clientCommand(member.command("promote"))
     .description("promote a learner to a voter")
-    .argument("<id>", "the member's id, as `member list` prints it", hexId)
+    .argument("<id>", "the member's id, as `member list` prints it", memberId)
     .option("--quorums <spec>", "with Paxos: the quorums after this change, for example sizes:3,2")
     .action(oneShot(async () => (await import("../commands/member.ts")).promote));
   clientCommand(member.command("remove"))
     .description("remove a member; its data directory cannot be reused")
-    .argument("<id>", "the member's id, as `member list` prints it", hexId)
+    .argument("<id>", "the member's id, as `member list` prints it", memberId)
     .option("--quorums <spec>", "with Paxos: the quorums after this change, for example sizes:3,2")
     .option("--force", "remove it even if it holds tablet replicas; data that exists only there is lost")
     .action(oneShot(async () => (await import("../commands/member.ts")).remove));
@@ -65,18 +65,18 @@ export function defineMember(program: Command): void {
     .action(oneShot(async () => (await import("../commands/member.ts")).quorums));
   clientCommand(member.command("update"))
     .description("change the address of a member's peer port")
-    .argument("<id>", "the member's id, as `member list` prints it", hexId)
+    .argument("<id>", "the member's id, as `member list` prints it", memberId)
     .requiredOption("--peer <address>", "host:port of the peer port")
     .action(oneShot(async () => (await import("../commands/member.ts")).update));
   clientCommand(member.command("drain"))
     .description("move all tablets and files off a node before you remove it")
-    .argument("<id>", "the member's id, as `member list` prints it", hexId)
+    .argument("<id>", "the member's id, as `member list` prints it", memberId)
     .option("--undo", "allow tablets on the node again")
     .option("--force", "drain it even if the data then has fewer copies, or is in fewer zones")
     .action(oneShot(async () => (await import("../commands/ring.ts")).drain));
   clientCommand(member.command("ok-to-stop"))
     .description("check that all data stays available if these members stop; otherwise exit with 3")
-    .argument("<id...>", "the members' ids, as `member list` prints them", hexIds)
+    .argument("<id...>", "the members' ids, as `member list` prints them", memberIds)
     .option("--retry-for <duration>", "repeat the check until it passes, for at most this long", duration)
     .action(oneShot(async () => (await import("../commands/ok-to-stop.ts")).okToStop));
 }

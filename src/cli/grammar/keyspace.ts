@@ -1,7 +1,7 @@
 /** The grammar of the transactional keyspace: `db` (its data), `tablet` (its ranges) and `tx` (its transactions). */
 import { Argument, type Command, Option } from "commander";
 import { valueForms } from "../choices.ts";
-import { hexId, integerIn } from "../parse.ts";
+import { integerIn, memberId } from "../parse.ts";
 import { clientCommand, group, oneShot } from "./command.ts";
 
 const KEY_HELP = 'a string, a tuple like ["user",7], or bytes like 0x00ff';
@@ -29,7 +29,7 @@ export function defineTablet(program: Command): void {
     .argument(
       "<node...>",
       "ids of the nodes, as `member list` prints them; the first one becomes the leader",
-      (id, ids: readonly bigint[] | undefined) => [...(ids ?? []), hexId(id)],
+      (id, ids: readonly bigint[] | undefined) => [...(ids ?? []), memberId(id)],
     )
     .option("--force", "even if the tablet gets fewer replicas than it has now")
     .action(oneShot(async () => (await import("../commands/tablet.ts")).move));

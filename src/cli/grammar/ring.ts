@@ -1,7 +1,7 @@
 /** The grammar of `ring`: data placement. */
 import { type Command, Option } from "commander";
 import { planAlgorithms } from "../choices.ts";
-import { hexId, integerIn, positiveNumber } from "../parse.ts";
+import { integerIn, memberId, positiveNumber } from "../parse.ts";
 import { clientCommand, common, group, oneShot } from "./command.ts";
 
 export function defineRing(program: Command): void {
@@ -11,7 +11,7 @@ export function defineRing(program: Command): void {
     .action(oneShot(async () => (await import("../commands/ring.ts")).list));
   clientCommand(ring.command("place"))
     .description("set a node's zone and weight")
-    .argument("<id>", "the node's id, as `member list` prints it", hexId)
+    .argument("<id>", "the node's id, as `member list` prints it", memberId)
     .option("--zone <name>", "the failure domain, for example a rack or data center")
     .option(
       "--weight <number>",

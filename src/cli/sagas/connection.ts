@@ -22,7 +22,7 @@ import { prepareTables } from "../../saga/journals/postgres/tables.ts";
 import { checkNamespace, DEFAULT_NAMESPACE } from "../../saga/namespace.ts";
 import type { AnySaga } from "../../saga/saga.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import { endpointsOf } from "../endpoints.ts";
 
 export interface ExecutionOptions {
   readonly sagas: readonly AnySaga[];
@@ -99,7 +99,7 @@ async function openJournal(
     await prepareTables(postgres);
     return { journal: new PostgresJournal(postgres), address: { postgres: url }, close: () => undefined };
   }
-  const { urls, credentials } = resolveEndpoints(options, context.env, process.cwd());
+  const { urls, credentials } = endpointsOf(context, options);
   const transactions = await openRemoteTransactions(urls, credentials);
   const address = { urls, credentials, namespace };
   const journal = new NodeJournal(openDatabase(transactions, { clock, random }), { ...address, isWorker });

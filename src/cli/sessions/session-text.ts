@@ -1,6 +1,6 @@
 /** SQL sessions and their locks in the responses of the JSON API, and as text. */
 import * as v from "valibot";
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatMemberId } from "../../client/etcd/format-id.ts";
 import type { ResponseSchema } from "../../client/http/api-client.ts";
 import type { SessionJson } from "../../protocols/api/cluster-sessions.ts";
 import type { KeyName } from "../../sql/contract/activity.ts";
@@ -40,7 +40,7 @@ export function showSession({ pid, user, database, client, application, state, s
 /** `missing`: what the result lacks, such as "sessions". Returns false if all nodes have responded. */
 export function noteSilentNodes(output: Output, nodes: readonly number[], missing: string): boolean {
   for (const node of nodes) {
-    const problem = `node ${formatId(BigInt(node))} did not respond, so ${missing} may be missing`;
+    const problem = `node ${formatMemberId(node)} did not respond, so ${missing} may be missing`;
     output.note(`${output.noteStyle.bad("!")} ${problem}. Next: ${hint("status")}`);
   }
   return nodes.length > 0;

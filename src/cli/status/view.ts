@@ -1,6 +1,6 @@
 /** A member's report as a row of the table, and as JSON. */
 
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { isRemoved, type MemberReport } from "../../client/health/member-report.ts";
 import { showBytes, showTerm } from "../show.ts";
 import type { Style } from "../style.ts";
@@ -91,7 +91,7 @@ export function reportRow(
   const health = healthOf(report);
   const size = sizeOf(report, details);
   return [
-    formatId(member.id),
+    formatMemberId(member.id),
     member.name === "" ? "-" : member.name,
     role === "leader" ? { text: role, paint: style.accent } : role,
     member.clientUrls[0]?.replace(/^https?:\/\//, "") ?? "-",
@@ -114,7 +114,7 @@ export function reportJson(
 ): Readonly<Record<string, unknown>> {
   const { member, status } = report;
   return {
-    id: formatId(member.id),
+    id: formatMemberId(member.id),
     name: member.name,
     role: roleOf(report),
     clientUrls: member.clientUrls,

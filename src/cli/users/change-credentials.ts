@@ -3,7 +3,7 @@ import { hasCode } from "../../base/errors.ts";
 import type { ResponseSchema } from "../../client/http/api-client.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
-import { resolveEndpoints } from "../endpoints.ts";
+import { endpointsOf } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
 import { readSecret } from "./password.ts";
 
@@ -19,7 +19,7 @@ export async function changeCredentials<T>(
   } catch (error) {
     if (!hasCode(error, "ACCESS_DENIED") || error.details["reason"] !== "password-required") throw error;
   }
-  const { password } = resolveEndpoints(options, context.env, process.cwd()).credentials;
+  const { password } = endpointsOf(context, options).credentials;
   if (password === undefined && !process.stdin.isTTY) {
     throw new CliFailure("permission", "Cannot change the credentials: the current password is required", {
       next: "set PGPASSWORD, or use a terminal",

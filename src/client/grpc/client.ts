@@ -100,6 +100,8 @@ export class GrpcClient {
     let detailedError: GrpcError | undefined;
     /** The last rejection that was retried. It explains a read whose last attempt runs out of time. */
     let rejection: GrpcError | undefined;
+    /** A failed handshake. It explains more than a node that is down. */
+    let refusal: GrpcError | undefined;
     for (let tried = 0; ; tried++) {
       const index = (this.#preferred + tried) % this.endpoints.length;
       const endpoint = this.endpoints[index] ?? "";
@@ -115,13 +117,15 @@ export class GrpcClient {
         if (!mayFailOver(error, idempotent))
           throw reads && error.code === grpcCode.deadlineExceeded ? (rejection ?? error) : error;
         if (error.progress === "rejected") rejection = error;
+        if (error.progress === "not-sent" && /certificate|TLS/.test(error.message)) refusal = error;
         if (error.detail !== undefined) detailedError = error;
         // A removed node will not return, and a node that names the cause knows that waiting does not help.
         else if (error.progress !== "not-sent" && error.message !== REMOVED_TEXT) transient = true;
         const roundOver = (tried + 1) % this.endpoints.length === 0;
         if (!roundOver) continue;
         // A further round makes sense only if a node responded: its cluster exists, but has no leader yet.
-        if (!transient || !(await rounds.wait())) throw detailedError ?? error;
+        if (!transient || !(await rounds.wait()))
+          throw detailedError ?? (error.progress === "not-sent" ? (refusal ?? error) : error);
       }
       transient = false;
       detailedError = undefined;

@@ -9,7 +9,7 @@ import { parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import type { MemberErrorCode } from "../../coordination/maintenance-service.ts";
 import type { StatusResponse } from "../../coordination/messages.ts";
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
-import { formatId } from "../etcd/format-id.ts";
+import { formatMemberId } from "../etcd/format-id.ts";
 import { isRemoved, type MemberReport } from "./member-report.ts";
 import { unreachableRemedy } from "./unreachable-remedy.ts";
 
@@ -82,7 +82,10 @@ export function diagnoseCluster(
       if (code === "no-majority" && shortfall !== undefined) continue; // also reported once
       advice.push({
         problem: `${name} reports ${text}`,
-        next: remedyFor(code, status?.consensus === "" ? command(`member remove ${formatId(member.id)}`) : undefined),
+        next: remedyFor(
+          code,
+          status?.consensus === "" ? command(`member remove ${formatMemberId(member.id)}`) : undefined,
+        ),
       });
     }
   }
@@ -103,7 +106,7 @@ export function diagnoseCluster(
         next: `stop it and delete its data directory; ${command("member add NAME --peer HOST:PORT")} adds a new member`,
       });
     } else if (isNonMember === true) {
-      const address = member.clientUrls[0] ?? formatId(member.id);
+      const address = member.clientUrls[0] ?? formatMemberId(member.id);
       const isForeign = own !== undefined && status?.header?.clusterId !== own;
       advice.push({
         problem: `${address} responds, but is not a member of this cluster`,
@@ -120,7 +123,9 @@ export function diagnoseCluster(
 function nameOf({ id, name, clientUrls }: MemberReport["member"]): string {
   if (name !== "") return name;
   const [url] = clientUrls;
-  return url === undefined ? `member ${formatId(id)}` : `member ${formatId(id)} at ${url.replace(/^https?:\/\//, "")}`;
+  return url === undefined
+    ? `member ${formatMemberId(id)}`
+    : `member ${formatMemberId(id)} at ${url.replace(/^https?:\/\//, "")}`;
 }
 
 /** Explains why the reachable voters are not a quorum. Returns undefined if they are one. */

@@ -3,7 +3,7 @@
  * not depend on Node.js.
  */
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
-import { formatId } from "../etcd/format-id.ts";
+import { formatMemberId } from "../etcd/format-id.ts";
 import type { Advice } from "./diagnose-cluster.ts";
 import { ADD, type Command, canRepair } from "./unreachable-remedy.ts";
 
@@ -98,7 +98,7 @@ function repairAdvice(report: ReplicationReport, command: Command): string {
   const drained = nodes.find((node) => node.drained && node.state === "live");
   if (!canRepair(report)) {
     if (drained === undefined) return `start the unreachable nodes, or ${command(ADD)}`;
-    return `${command(`member drain ${formatId(BigInt(drained.node))} --undo`)}, or ${command(ADD)}`;
+    return `${command(`member drain ${formatMemberId(drained.node)} --undo`)}, or ${command(ADD)}`;
   }
   const withFreeSpace = nodes.filter((node) => node.state === "live" && !node.drained && !node.isNearlyFull);
   if (withFreeSpace.length < copiesWanted) return `free space on the nearly full disks, or ${command(ADD)}`;

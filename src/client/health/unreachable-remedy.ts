@@ -1,6 +1,6 @@
 /** Chooses the commands that replace an unreachable member, from what it holds and where that can go. */
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
-import { formatId } from "../etcd/format-id.ts";
+import { formatMemberId } from "../etcd/format-id.ts";
 
 /** Formats a command that connects to the cluster being checked. */
 export type Command = (args: string) => string;
@@ -9,7 +9,10 @@ export const ADD = "member add NAME --peer HOST:PORT";
 
 /** What to do about an unreachable member. The commands are accepted in this order, without `--force`. */
 export function unreachableRemedy(id: bigint, report: ReplicationReport | undefined, command: Command): string {
-  const [drain, remove] = [command(`member drain ${formatId(id)}`), command(`member remove ${formatId(id)}`)];
+  const [drain, remove] = [
+    command(`member drain ${formatMemberId(id)}`),
+    command(`member remove ${formatMemberId(id)}`),
+  ];
   const node = report?.nodes.find((one) => BigInt(one.node) === id);
   if (report === undefined || node === undefined) return `start it, or ${remove}`;
   const hasTarget = canRepair(report);

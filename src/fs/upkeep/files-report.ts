@@ -50,7 +50,7 @@ export class FilesReporter {
     for (const node of (await erasure?.shardNodes()) ?? []) owners.add(node);
     if (owners.has(leaving)) {
       throw rejection(
-        `it has parts of files; run \`althing member drain ${leaving.toString(16)}\` once, and try again until they have moved`,
+        `it has parts of files; run \`althing member drain ${leaving}\` once, and try again until they have moved`,
       );
     }
     for (const { node, state } of await this.#statesOf(placement.allNodes.filter((id) => owners.has(id)))) {

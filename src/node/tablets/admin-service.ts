@@ -232,7 +232,7 @@ export class AdminService implements KeyspaceAdmin {
       ? `tablet ${first.tablet} has no leader now, so it is unknown whether the node has a replica of it`
       : `it has replicas of ${held.length} tablet${held.length === 1 ? "" : "s"}, for example ${first.tablet}`;
     const { drained } = nodeRecord(this.#options.directory, node);
-    const drain = drained ? "the node is still draining" : `\`althing member drain ${node.toString(16)}\` moves them`;
+    const drain = drained ? "the node is still draining" : `\`althing member drain ${node}\` moves them`;
     const next = `${drain}, and \`althing tablet list\` shows when they have moved`;
     throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${node}: ${reason}; ${next}`);
   }
@@ -245,7 +245,7 @@ export class AdminService implements KeyspaceAdmin {
     if (isSpare || !map().isBootstrapped || !eligible.some(({ id }) => id === String(node))) return undefined;
     const drained = nodes().find(({ id }) => nodeRecord(directory, id).drained && !isDead(directory, id))?.id;
     if (drained === undefined) return undefined;
-    const next = `first add a node or run \`althing member drain ${drained.toString(16)} --undo\`, or use --force`;
+    const next = `first add a node or run \`althing member drain ${drained} --undo\`, or use --force`;
     return `no other node can take the copies of the drained node ${drained}; nothing was changed; ${next}`;
   }
 

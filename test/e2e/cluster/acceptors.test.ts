@@ -88,7 +88,7 @@ describe("a cluster of two full members and one acceptor", () => {
       const voters = without < 0 ? [] : told.slice(without).filter((line) => line.includes('"voters":[1,2,3]'));
       return voters.length > 0 ? true : undefined;
     });
-    expect((await shown(first)).find(({ id }) => Number.parseInt(id, 16) === 3)).toMatchObject({
+    expect((await shown(first)).find(({ id }) => Number(id) === 3)).toMatchObject({
       role: "acceptor",
       health: "ok",
     });
@@ -116,7 +116,7 @@ describe("a cluster of two full members and one acceptor", () => {
     const added = await run("member", "add", "four", "--peer", `127.0.0.1:${peerPort}`, "--acceptor");
     expect(added.code, added.stderr).toBe(0);
     expect(added.stderr).toContain("--acceptor");
-    const id = Number.parseInt(added.stdout.trim(), 16);
+    const id = Number(added.stdout.trim());
     const plan = { ...leader.plan, id, folder: `${leader.plan.folder}-four`, clientPort, peerPort };
     const command = althingJoin(plan);
     const paxos = { ...command, args: [...command.args, "--consensus", "paxos"] };

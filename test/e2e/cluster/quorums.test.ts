@@ -53,7 +53,7 @@ describe("a cluster of four with sizes:3,2", () => {
     const id = added.stdout.trim();
     const plan = {
       ...leader.plan,
-      id: Number.parseInt(id, 16),
+      id: Number(id),
       folder: `${leader.plan.folder}-five`,
       clientPort,
       peerPort,
