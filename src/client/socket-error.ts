@@ -30,3 +30,6 @@ export function reasonOf(error: unknown): string {
   }
   return error.message;
 }
+
+/** A node that has failed a TLS handshake is running, so this reason explains more than that of a node that is down. */
+export const isAboutTls = (reason: string): boolean => /certificate|TLS/.test(reason);

@@ -54,6 +54,6 @@ function keyIn(file: string): string {
   const text = readPrivateFile("backup key", file).trim();
   if (text.length === 2 * KEY_BYTES && /^[0-9a-f]+$/i.test(text)) return toBase64(Buffer.from(text, "hex"));
   throw new CliFailure("usage", `Cannot use the key in ${file}: it must have ${2 * KEY_BYTES} hexadecimal digits`, {
-    next: `create one with: (umask 077; openssl rand -hex ${KEY_BYTES} > FILE)`,
+    next: `for a new target, create one with: (umask 077; openssl rand -hex ${KEY_BYTES} > NEW-FILE)`,
   });
 }

@@ -13,6 +13,7 @@ import { Retries } from "../../ports/retry.ts";
 import { REMOVED_TEXT } from "../../protocols/grpc/status-mapping.ts";
 import { clock } from "../clock.ts";
 import type { Credentials } from "../credentials.ts";
+import { isAboutTls } from "../socket-error.ts";
 import { type CallOptions, GrpcConnection, type GrpcMethod, type GrpcStream } from "./connection.ts";
 import { GrpcError } from "./status.ts";
 
@@ -100,7 +101,7 @@ export class GrpcClient {
     let detailedError: GrpcError | undefined;
     /** The last rejection that was retried. It explains a read whose last attempt runs out of time. */
     let rejection: GrpcError | undefined;
-    /** A failed handshake. It explains more than a node that is down. */
+    /** The last failed TLS handshake. */
     let refusal: GrpcError | undefined;
     for (let tried = 0; ; tried++) {
       const index = (this.#preferred + tried) % this.endpoints.length;
@@ -117,7 +118,7 @@ export class GrpcClient {
         if (!mayFailOver(error, idempotent))
           throw reads && error.code === grpcCode.deadlineExceeded ? (rejection ?? error) : error;
         if (error.progress === "rejected") rejection = error;
-        if (error.progress === "not-sent" && /certificate|TLS/.test(error.message)) refusal = error;
+        if (error.progress === "not-sent" && isAboutTls(error.message)) refusal = error;
         if (error.detail !== undefined) detailedError = error;
         // A removed node will not return, and a node that names the cause knows that waiting does not help.
         else if (error.progress !== "not-sent" && error.message !== REMOVED_TEXT) transient = true;

@@ -18,6 +18,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { SESSION_ENDED } from "../../fs/inodes/inode-service.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Retries } from "../../ports/retry.ts";
+import { isAboutTls } from "../socket-error.ts";
 
 export interface FailoverOptions {
   /** True if executing the request twice has the same effect as executing it once. */
@@ -103,7 +104,7 @@ export class Failover {
           if (kind === "permanent") throw error;
           leave();
           if ((kind === "unknown" || kind === "foreign") && !idempotent) throw error; // failover/at-most-once
-          if (kind === "unreachable") unreachable = error;
+          if (kind === "unreachable") unreachable = isAboutTls(whyOf(unreachable)) ? unreachable : error;
           else if (kind !== "foreign" || reported === undefined) reported = error;
           transient ||= kind === "busy" || kind === "unknown";
         } finally {
@@ -117,10 +118,12 @@ export class Failover {
 
   #noneReachable(last: AlthingError | undefined): AlthingError {
     if (last !== undefined && this.endpoints.length === 1) return last;
-    const message = `Cannot reach any of ${this.endpoints.join(", ")}: ${String(last?.details["why"])}`;
+    const message = `Cannot reach any of ${this.endpoints.join(", ")}: ${whyOf(last)}`;
     return new AlthingError("UNREACHABLE", message, { cause: last });
   }
 }
+
+const whyOf = (error: AlthingError | undefined): string => String(error?.details["why"]);
 
 type FailureKind =
   /** A retry would fail in the same way. */

@@ -1,0 +1,16 @@
+import { expect, test } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
+import { ManualClock } from "../../sim/testing/manual-clock.ts";
+import { Failover } from "./failover.ts";
+
+test.each([
+  ["a", "b"],
+  ["b", "a"],
+])("Failover.run() reports a rejected certificate rather than a node that is down: %s, %s", async (...endpoints) => {
+  const attempt = (endpoint: string): Promise<never> => {
+    const why = endpoint === "a" ? "its certificate has expired" : "connection refused";
+    return Promise.reject(new AlthingError("UNREACHABLE", why, { details: { endpoint, why } }));
+  };
+  const options = { idempotent: true, readOnly: true, retryForMs: 0 };
+  await expect(new Failover(endpoints, new ManualClock()).run(options, attempt)).rejects.toThrow("has expired");
+});
