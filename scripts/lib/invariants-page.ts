@@ -57,6 +57,9 @@ const seeds = "test/sim/group-seeds.test.ts";
  * A module without an entry is checked by the test next to it.
  */
 export const witnesses: Readonly<Record<string, readonly string[]>> = {
+  "server/foreign-directory.ts": ["test/e2e/faults/bad-input-process.test.ts"],
+  "host/open-file-limit.ts": ["test/e2e/faults/bad-input-process.test.ts"],
+  "backup/restored-subscribers.ts": ["src/backup/restore/restore.test.ts"],
   "node/replication": ["test/sim/repair.test.ts"],
   "client/resources": [
     "test/e2e/two-phase-commit/sql-resources.test.ts",

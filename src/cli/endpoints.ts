@@ -24,7 +24,7 @@ export interface Endpoints {
 
 const warned = new WeakSet<CommandContext>();
 
-/** As `resolveEndpoints`, in the working directory. Warns once if the user may believe that they act as another user. */
+/** As `resolveEndpoints`, in the working directory. Warns once if an access key is ignored for the local token. */
 export function endpointsOf(context: CommandContext, options: ClientOptions): Endpoints {
   const { env, output } = context;
   const endpoints = resolveEndpoints(options, env, process.cwd());

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { zstdDecompressSync } from "node:zlib";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { masterKeyAdvice } from "../cli/status/master-keys.ts";
 import { runInProcess } from "../cli/testing/run-in-process.ts";
 import { nodeDefaults } from "../config/node-config.ts";
 import { digestOf } from "../fs/files/upload.ts";
@@ -190,7 +191,10 @@ test("the master key is rotated without a restart, and the old one is retired", 
   node = await openNode("data", "old", "first-keys");
   expect((await s3(node, { path: "/vault/small" })).text).toContain(`needs the master key ${second}`);
   expect(await cli(node, "encryption", "status")).toMatch(new RegExp(`^exit 3: [^]*lacks ${second}`));
-  await expect.poll(() => cli(node, "status"), { timeout: 60_000 }).toContain(`node 1 lacks the master key ${second}`);
+  const limits = { timeoutMs: 120_000, signal: new AbortController().signal, credentials: {} };
+  expect(await masterKeyAdvice(`http://${node.address}`, limits)).toMatchObject([
+    { problem: expect.stringContaining(`node 1 lacks the master key ${second}`) },
+  ]);
   await node.close();
   node = await openNode("data", "old", "keys");
   await expectObjects(node, "vault");

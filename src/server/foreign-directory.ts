@@ -19,6 +19,7 @@ export function requireNoOtherUse(dir: string): void {
 function otherUseOf(dir: string): string | undefined {
   const has = (...names: readonly string[]): boolean => existsSync(join(dir, ...names));
   if (has("identity")) return undefined;
+  if (has("wal") && has("meta")) return "it has the data of a node, but the file identity is missing";
   if (has("cluster.json") && has("node-1")) return "it holds a local cluster of `althing dev`";
   if (has("disk") && has("blobs")) return "it is one of the blobDirs of a node";
   if (has("althing-backup.json")) return "it holds backups, which `althing restore cluster` reads";

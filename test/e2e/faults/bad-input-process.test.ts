@@ -5,7 +5,7 @@
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -139,6 +139,12 @@ describe("a data directory that this node must not use", () => {
     writeFileSync(join(disk, "disk"), "{}");
     await expectRefusal(flags({ dir: disk }), 5, /: it is one of the blobDirs of a node; nothing was changed/);
     expect(readdirSync(disk).sort()).toEqual(["blobs", "disk"]);
+    renameSync(join(data, "identity"), join(folder, "saved"));
+    try {
+      await expectRefusal(flags(), 5, /: it has the data of a node, but the file identity is missing/);
+    } finally {
+      renameSync(join(folder, "saved"), join(data, "identity"));
+    }
   });
 
   it("for a local cluster: exit 5", async () => {
