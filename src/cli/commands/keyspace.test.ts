@@ -205,7 +205,7 @@ describe("tablet", () => {
     expect((await run("tablet", "split", "4", "g")).stdout).toBe("split 4: its upper part is now tablet 99\n");
     expect(await json("tablet", "split", "4")).toEqual([{ left: 4, right: 99 }]);
     expect((await run("tablet", "merge", "4")).code).toBe(0);
-    expect((await run("tablet", "move", "4", "3", "a")).stdout).toBe("tablet 4 moves to 3, a and is pinned there\n");
+    expect((await run("tablet", "move", "4", "3", "10")).stdout).toBe("tablet 4 moves to 3, 10 and is pinned there\n");
     expect((await run("tablet", "unpin", "4")).code).toBe(0);
     expect(keyspace.admin.changes).toEqual([
       ["split", 4, storedKey("g")],
@@ -323,13 +323,13 @@ describe("nodes that hold tablets", () => {
       [
         "NODE  NAME     ZONE  WEIGHT  TABLETS  STATE",
         "1     node-1   a          1        3",
-        "a     node-10           1.5        1  draining",
+        "10    node-10           1.5        1  draining",
         "",
       ].join("\n"),
     );
-    expect((await run("ring", "place", "a", "--zone", "b", "--weight", "0.5")).stdout).toBe("placed a\n");
-    expect((await run("member", "drain", "a")).stdout).toBe("draining a\n");
-    expect(await json("member", "drain", "a", "--undo")).toEqual([{ id: "a", drained: false }]);
+    expect((await run("ring", "place", "10", "--zone", "b", "--weight", "0.5")).stdout).toBe("placed 10\n");
+    expect((await run("member", "drain", "10")).stdout).toBe("draining 10\n");
+    expect(await json("member", "drain", "10", "--undo")).toEqual([{ id: "10", drained: false }]);
     expect(await run("ring", "place", "1")).toMatchObject({ code: 2 });
     expect(keyspace.admin.changes).toEqual([
       ["place", 10, { zone: "b", weight: 500 }],
