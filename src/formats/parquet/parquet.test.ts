@@ -5,43 +5,16 @@ import { ByteWriter } from "hyparquet-writer/src/bytewriter.js";
 import { serializeTCompactProtocol } from "hyparquet-writer/src/thrift.js";
 import { expect, test } from "vitest";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
-import { Prng } from "../../base/prng.ts";
 import { nodeCompression as compression } from "../../host/node-compression.ts";
-import type { Column, ColumnType } from "../columns.ts";
+import type { ColumnType } from "../columns.ts";
 import { comparisonWith, holds } from "../conditions.ts";
 import { FormatError } from "../format-error.ts";
-import { fileOf, opened, rowsOf } from "../testing/parquet-files.ts";
+import { sampleColumns as columns, fileOf, opened, rowsOf, sampleRows, samples } from "../testing/parquet-files.ts";
 import { type Condition, parquetCodecs } from "./parquet.ts";
 import { openParquet } from "./parquet-reader.ts";
 
 const scale = process.env["ALTHING_LONG"] === "1" ? 50 : 1;
 const string = { type: "string" } as const;
-
-const samples: readonly (readonly [ColumnType, ...unknown[]])[] = [
-  [{ type: "boolean" }, true, false],
-  [{ type: "int32" }, -(2 ** 31), 0, 2 ** 31 - 1],
-  [{ type: "int64" }, -(2n ** 63n), 1 - 2 ** 53, -1, 2 ** 53 - 1, 2n ** 53n],
-  [{ type: "float" }, 0.25, Number.NaN],
-  [{ type: "double" }, -0.1, -0, 0, Number.POSITIVE_INFINITY, Number.NaN],
-  [string, "", "\ufeffZoë", "\uffff", "😀", "é".repeat(40)],
-  [{ type: "uuid" }, "00000000-0000-4000-8000-0000000000ff", "ffffffff-0000-4000-8000-000000000000"],
-  [{ type: "decimal", precision: 5, scale: 2 }, "-999.99", "-0.05", "0.00"],
-  [{ type: "decimal", precision: 38, scale: 1 }, `-${"9".repeat(37)}.9`, "1.0"],
-  [{ type: "date" }, "0044-03-15 BC", "1969-12-31", "12026-02-28", "infinity"],
-  [{ type: "time" }, "00:00:00", "23:59:59.999999"],
-  [{ type: "timestamp", isUtc: true }, "-infinity", "1969-12-31T23:59:59.999999Z", "9999-01-01T00:00:00.000001Z"],
-  [{ type: "json" }, '{"n": 12345678901234567890}'],
-  [{ type: "bytes" }, new Uint8Array(0), Uint8Array.of(0, 255)],
-  [{ type: "list", element: { type: "list", element: string } }, [], [null, [], ["ä", null]]],
-  [{ type: "map", key: string, value: { type: "int32" } }, {}, JSON.parse('{"__proto__":1,"b":null}')],
-  [{ type: "struct", fields: [{ name: "ü", type: { type: "list", element: string } }] }, { ü: null }, { ü: ["a"] }],
-];
-const columns = samples.map(([type], i): Column => ({ name: `côl.${i}`, type }));
-
-function sampleRows(count: number): readonly unknown[][] {
-  const random = new Prng(count);
-  return Array.from({ length: count }, () => samples.map(([, ...values]) => random.pick([null, ...values]) ?? null));
-}
 
 test.each(parquetCodecs)("every type survives a round trip with %s, in several row groups", async (codec) => {
   const rows = sampleRows(300);

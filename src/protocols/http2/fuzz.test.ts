@@ -3,6 +3,7 @@
  * Any exception other than `ConnectionError` would be uncaught, and then vitest fails the run.
  */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { type Draw, makeFrame, mutateFrame } from "../testing/http2-frames.ts";
 import {
   blockBytes,
   frameBytes,
@@ -17,9 +18,7 @@ import { HpackDecoder } from "./hpack-decoder.ts";
 
 const T = FrameType;
 
-/** Pseudo-random numbers below a bound, from a seed (mulberry32). */
-type Draw = (below: number) => number;
-
+/** The generator is mulberry32. */
 function draws(seed: number): Draw {
   let state = seed * 0x9e37_79b1;
   return (below) => {
@@ -105,67 +104,6 @@ describe("random bytes", () => {
 
 const PATHS = ["/whole", "/echo", "/hold", "/paused", "/bytes/0", "/bytes/70000", "/fat"];
 
-/** A frame that a client might send now, usually a valid one. */
-function makeFrame(draw: Draw, state: { nextId: number }, ids: number[]): Buffer {
-  const id = ids.length === 0 ? 1 : (ids[draw(ids.length)] ?? 1);
-  switch (draw(12)) {
-    case 0:
-    case 1:
-    case 2: {
-      const fresh = state.nextId;
-      state.nextId += 2;
-      ids.push(fresh);
-      const head = blockBytes([
-        [":method", "POST"],
-        [":scheme", "http"],
-        [":path", PATHS[draw(PATHS.length)] ?? "/whole"],
-        ["x-field", "v".repeat(draw(30))],
-      ]);
-      const last = draw(2) === 0 ? Flag.endStream : 0;
-      if (draw(4) !== 0) return frameBytes(T.headers, Flag.endHeaders | last, fresh, head);
-      const cut = draw(head.length);
-      return Buffer.concat([
-        frameBytes(T.headers, last, fresh, head.subarray(0, cut)),
-        frameBytes(T.continuation, Flag.endHeaders, fresh, head.subarray(cut)),
-      ]);
-    }
-    case 3:
-    case 4:
-    case 5:
-      return frameBytes(T.data, draw(3) === 0 ? Flag.endStream : 0, id, Buffer.alloc(draw(2_000), id));
-    case 6:
-      return frameBytes(T.data, Flag.padded, id, Buffer.alloc(1 + draw(40), draw(20)));
-    case 7:
-      return frameBytes(T.windowUpdate, 0, draw(2) === 0 ? 0 : id, uint32Bytes(1 + draw(70_000)));
-    case 8:
-      return settingsBytes([[Setting.initialWindowSize, draw(100_000)]]);
-    case 9:
-      return settingsBytes([[Setting.headerTableSize, draw(2) * 8_192]]);
-    case 10:
-      return frameBytes(T.headers, Flag.endHeaders | Flag.endStream, id, blockBytes([["x-trailer", "1"]]));
-    default:
-      return frameBytes(T.ping, 0, 0, new Uint8Array(8));
-  }
-}
-
-function mutate(draw: Draw, frame: Buffer): Buffer {
-  const copy = Buffer.from(frame);
-  const at = draw(copy.length);
-  switch (draw(4)) {
-    case 0:
-      copy[at] = draw(256);
-      return copy;
-    case 1:
-      copy[3] = draw(11);
-      return copy;
-    case 2:
-      copy[4] = draw(256);
-      return copy;
-    default:
-      return copy.subarray(0, at); // the next frame is read as its rest
-  }
-}
-
 describe("random frames", () => {
   it("that are valid or almost valid get responses that follow the rules, and none on a stream that was reset", async () => {
     let survived = 0;
@@ -181,10 +119,10 @@ describe("random frames", () => {
         const seen = peer.frames.length;
         const batch: Buffer[] = [];
         for (let i = 0; i < 8; i++) {
-          const frame = makeFrame(draw, state, ids);
+          const frame = makeFrame(draw, state, ids, PATHS);
           const isMutant = hasMutants && draw(30) === 0;
           if (isMutant) mutants++;
-          batch.push(isMutant ? mutate(draw, frame) : frame);
+          batch.push(isMutant ? mutateFrame(draw, frame) : frame);
         }
         const bytes = Buffer.concat(batch);
         const cut = draw(bytes.length);
