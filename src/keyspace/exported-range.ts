@@ -14,7 +14,6 @@
  * removes a@5, because there is a@15. The thread finds no version of a at 10. Its result is discarded.
  */
 import { type ByteReader, ByteWriter, compareBytes, EMPTY_BYTES } from "../base/bytes.ts";
-import { groupId } from "../base/ids.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { EngineReader } from "../storage/engine/engine.ts";
@@ -31,6 +30,7 @@ import type { TabletPiece } from "./tablet-piece.ts";
 import type { Version, VersionReader } from "./tablet-state.ts";
 import { TabletView } from "./tablet-view.ts";
 import { type VersionEntry, versionAt } from "./version-chain.ts";
+import { readGroupId } from "./wire-ids.ts";
 
 export interface ExportedRange {
   /** The input of `openExportedRange`, in a buffer of its own. */
@@ -138,7 +138,7 @@ export function openExportedRange(
   kernels: Pick<Kernels, "crc32" | "latin1">,
 ): OpenedRange {
   const latin1: Latin1 = (bytes) => kernels.latin1(bytes);
-  const keys = new TabletKeys(input.varint(), groupId(input.varint()));
+  const keys = new TabletKeys(input.varint(), readGroupId(input));
   const at = timestamp(input.u53());
   const range = decodeRange(input);
   const mayHaveEntries = input.u8() === 1;

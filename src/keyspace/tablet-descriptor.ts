@@ -13,9 +13,10 @@
  * would leave the keys from "m" on without a tablet.
  */
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
-import { type GroupId, groupId, type NodeId, nodeId } from "../base/ids.ts";
+import type { GroupId, NodeId } from "../base/ids.ts";
 import { type Configuration, decodeConfiguration, encodeConfiguration } from "../consensus/contract/configuration.ts";
 import { decodeRange, encodeRange, type KeyRange } from "./key-range.ts";
+import { readGroupId, readNodeId } from "./wire-ids.ts";
 
 export interface TabletDescriptor {
   readonly tablet: GroupId;
@@ -83,11 +84,11 @@ export function decodeDescriptor(bytes: Uint8Array): TabletDescriptor {
   if (input.u8() !== VERSION) throw new BytesError("a tablet's descriptor of another version");
   const flags = input.u8();
   if (flags > (PINNED | BOOTSTRAP | STICKY_END)) throw new BytesError("unknown flags of a tablet");
-  const tablet = groupId(input.varint());
+  const tablet = readGroupId(input);
   const range = decodeRange(input);
   const epoch = input.varint();
   const replicas: NodeId[] = [];
-  for (let left = input.varint(); left > 0; left--) replicas.push(nodeId(input.varint()));
+  for (let left = input.varint(); left > 0; left--) replicas.push(readNodeId(input));
   const bootstrap = (flags & BOOTSTRAP) === 0 ? undefined : decodeConfiguration(input.bytes());
   const change = decodeChange(input);
   input.end();
@@ -102,11 +103,11 @@ function decodeChange(input: ByteReader): TabletChange | undefined {
     case changes.none:
       return undefined;
     case changes.split:
-      return { type: "split", at: input.bytes().slice(), child: groupId(input.varint()), isSticky: input.u8() === 1 };
+      return { type: "split", at: input.bytes().slice(), child: readGroupId(input), isSticky: input.u8() === 1 };
     case changes.merge:
-      return { type: "merge", right: groupId(input.varint()) };
+      return { type: "merge", right: readGroupId(input) };
     case changes.merged:
-      return { type: "merged", left: groupId(input.varint()) };
+      return { type: "merged", left: readGroupId(input) };
     default:
       throw new BytesError(`unknown change ${kind} of a tablet`);
   }

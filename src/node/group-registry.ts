@@ -19,6 +19,7 @@ import { assert } from "../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { type GroupId, groupId, type LogIndex, logIndex, type Term, term } from "../base/ids.ts";
+import { readGroupId } from "../keyspace/wire-ids.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { readSmallFile, replaceFile } from "./small-files.ts";
@@ -203,7 +204,7 @@ function decode(bytes: Uint8Array, kernels: Kernels): Content {
     if (count > input.remaining / ENTRY_BYTES_LEAST) throw corrupt("more groups than bytes");
     const replicas = new Map<GroupId, ReplicaRecord>();
     for (let i = 0; i < count; i++) {
-      const group = groupId(input.varint());
+      const group = readGroupId(input);
       const log = input.varint();
       const index = input.varint();
       const voted = input.varint();

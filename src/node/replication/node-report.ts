@@ -1,7 +1,8 @@
 /** What one node reports about its own copies of tablets and blobs in a survey, and the wire format of that report. */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
-import { type GroupId, groupId, type Incarnation, type NodeId, nodeId } from "../../base/ids.ts";
+import type { GroupId, Incarnation, NodeId } from "../../base/ids.ts";
 import type { SlotCopies } from "../../fs/upkeep/upkeep-nodes.ts";
+import { readGroupId, readNodeId } from "../../keyspace/wire-ids.ts";
 import { type DiskStatus, diskStates } from "../files/disks/disk-status.ts";
 import type { TabletService } from "../tablets/tablet-service.ts";
 
@@ -102,7 +103,7 @@ export function decodeNodeReport(bytes: Uint8Array): NodeReport {
     return items;
   };
   const member = (): LeaderReport["members"][number] => {
-    const id = nodeId(input.varint());
+    const id = readNodeId(input);
     const state = memberStates[input.u8()];
     if (state === undefined) throw new BytesError("an unknown state of a member");
     return { id, state };
@@ -124,9 +125,9 @@ export function decodeNodeReport(bytes: Uint8Array): NodeReport {
     freeBytes: input.varint(),
     dataBytes: input.varint(),
     reserveBytes: input.varint(),
-    intact: list(() => groupId(input.varint())),
+    intact: list(() => readGroupId(input)),
     led: list(() => ({
-      tablet: groupId(input.varint()),
+      tablet: readGroupId(input),
       term: input.varint(),
       bytes: input.varint(),
       work: input.varint(),

@@ -4,8 +4,9 @@
  * Source  the requests and responses of `txn/tablet-wire.ts`, one after the other.
  */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
-import { type GroupId, groupId } from "../../base/ids.ts";
+import type { GroupId } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
+import { readGroupId } from "../../keyspace/wire-ids.ts";
 import type { ReadRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
 import { putRequest, putResponse, takeRequest, takeResponse } from "../../txn/tablet-wire.ts";
 import { readCount, readFlag, readTimestamp } from "../../txn/wire-parts.ts";
@@ -41,10 +42,10 @@ export function encodeBatch({ terms, requests }: FreshReadBatch): Uint8Array {
 export function decodeBatch(bytes: Uint8Array): FreshReadBatch {
   const input = new ByteReader(bytes);
   const terms = new Map<GroupId, number>();
-  for (let left = readCount(input, 2); left > 0; left--) terms.set(groupId(input.varint()), input.varint());
+  for (let left = readCount(input, 2); left > 0; left--) terms.set(readGroupId(input), input.varint());
   const requests: BatchedRequest[] = [];
   for (let last = -1; input.remaining > 0; ) {
-    const [read, tablet, request] = [input.varint(), groupId(input.varint()), takeRequest(input)];
+    const [read, tablet, request] = [input.varint(), readGroupId(input), takeRequest(input)];
     if (read !== last && read !== last + 1) throw new BytesError("the reads of a batch are not consecutive");
     if (request.type !== "read" && request.type !== "scan") throw new BytesError("a request of a batch is no read");
     requests.push({ read, tablet, request });

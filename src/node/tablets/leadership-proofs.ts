@@ -14,9 +14,10 @@
  */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { type GroupId, groupId, type NodeId } from "../../base/ids.ts";
+import type { GroupId, NodeId } from "../../base/ids.ts";
 import type { GroupHandle } from "../../group/handle.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
+import { readGroupId } from "../../keyspace/wire-ids.ts";
 import type { Clock } from "../../ports/clock.ts";
 
 export type ProvableGroup = Pick<
@@ -61,7 +62,7 @@ export class LeadershipProofs {
     this.#options = options;
     options.calls.handle(CallService.terms, async (bytes, from) => {
       const [input, out] = [new ByteReader(bytes), new ByteWriter(32)];
-      while (input.remaining > 0) out.varint(termUnder(options.groupOf(groupId(input.varint())), from));
+      while (input.remaining > 0) out.varint(termUnder(options.groupOf(readGroupId(input)), from));
       return out.finish();
     });
   }

@@ -5,8 +5,9 @@
  */
 
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
-import { type GroupId, groupId, nodeId } from "../../base/ids.ts";
+import type { GroupId } from "../../base/ids.ts";
 import { decodeRange, encodeRange } from "../../keyspace/key-range.ts";
+import { readGroupId, readNodeId } from "../../keyspace/wire-ids.ts";
 import { putLeftMerge, putRightMerge, readLeftMerge, readRightMerge } from "../../txn/tablet/merge-records.ts";
 import { decodeCommand, encodeCommand } from "../../txn/tablet/tablet-command-codec.ts";
 import type { MergeReport, TabletQuery } from "../../txn/tablet/tablet-machine.ts";
@@ -76,7 +77,7 @@ export function encodeTabletIds(tablets: readonly GroupId[]): Uint8Array {
 export function decodeTabletIds(bytes: Uint8Array): readonly GroupId[] {
   const input = new ByteReader(bytes);
   const tablets: GroupId[] = [];
-  for (let left = input.varint(); left > 0; left--) tablets.push(groupId(input.varint()));
+  for (let left = input.varint(); left > 0; left--) tablets.push(readGroupId(input));
   return tablets;
 }
 
@@ -114,7 +115,7 @@ export function decodeTabletCall(bytes: Uint8Array): TabletCall {
   const input = new ByteReader(bytes.slice()); // the call outlives the message
   if (input.u8() !== VERSION) throw new BytesError("a call of another version");
   const type = callTags[input.u8()];
-  const tablet = groupId(input.varint());
+  const tablet = readGroupId(input);
   if (type === undefined) throw new BytesError("an unknown call");
   switch (type) {
     case "info":
@@ -150,10 +151,10 @@ export function encodeTabletLeaderInfo(view: TabletLeaderInfo): Uint8Array {
 
 export function decodeTabletLeaderInfo(bytes: Uint8Array): TabletLeaderInfo {
   const input = new ByteReader(bytes);
-  const node = nodeId(input.varint());
+  const node = readNodeId(input);
   const members: TabletLeaderInfo["members"][number][] = [];
   for (let left = input.varint(); left > 0; left--) {
-    const id = nodeId(input.varint());
+    const id = readNodeId(input);
     members.push({ id, role: roles[input.u8()] ?? "learner" });
   }
   const sizeBytes = input.u53();

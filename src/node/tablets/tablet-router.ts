@@ -13,10 +13,11 @@
  */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import { type GroupId, groupId, type NodeId, nodeId } from "../../base/ids.ts";
+import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
 import type { TermConfirmation } from "../../group/handle.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
+import { readGroupId } from "../../keyspace/wire-ids.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { DeadlockMessage } from "../../txn/deadlock.ts";
 import { firstKeyOf } from "../../txn/gateway/first-reads.ts";
@@ -215,7 +216,7 @@ export function decodeRoutedRequest(
 ): Pick<RoutedRequest, "tablet" | "timeoutMs" | "request"> & { readonly term: number } {
   const input = new ByteReader(bytes);
   if (input.u8() !== 0) throw new BytesError("a request of another version");
-  const tablet = groupId(input.varint());
+  const tablet = readGroupId(input);
   const timeoutMs = input.varint();
   return { tablet, timeoutMs, term: input.varint(), request: decodeRequest(input.raw(input.remaining)) };
 }

@@ -5,10 +5,11 @@
  */
 
 import { ByteReader, ByteWriter, concatBytes } from "../../base/bytes.ts";
-import { type GroupId, groupId } from "../../base/ids.ts";
+import type { GroupId } from "../../base/ids.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
+import { readGroupId } from "../../keyspace/wire-ids.ts";
 import { readTag, readTimestamp } from "../wire-parts.ts";
 import type { MergeId } from "./tablet-command.ts";
 
@@ -71,7 +72,7 @@ export function putLeftMerge(out: ByteWriter, merge: LeftMerge): ByteWriter {
 export function readLeftMerge(input: ByteReader): LeftMerge {
   const type = readTag(input, leftTypes);
   const merge = readTimestamp(input);
-  const right = groupId(input.varint());
+  const right = readGroupId(input);
   const rest = input.varint();
   return type === "open" ? { type, merge, right, received: rest } : { type, merge, right, isNotified: rest === 1 };
 }

@@ -7,9 +7,10 @@
  */
 
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
-import { groupId, term } from "../../base/ids.ts";
+import { term } from "../../base/ids.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
 import { decodeRange, encodeRange, type KeyRange } from "../../keyspace/key-range.ts";
+import { readGroupId } from "../../keyspace/wire-ids.ts";
 import { rankOf } from "../lock-strength.ts";
 import { putFlushResponse, putRunRequest, readFlush, readFlushResponse, readSpanRequest } from "../runs/run-wire.ts";
 import type { LockedKey, TabletWork, Write } from "../tablet-protocol.ts";
@@ -198,7 +199,7 @@ function readCommand(input: ByteReader): TabletCommand {
     case "collect":
       return { type, horizon: readTimestamp(input), forget: readTimestamp(input) };
     case "split":
-      return { type, at: input.bytes(), child: groupId(input.varint()), epoch: input.varint(), meta: input.bytes() };
+      return { type, at: input.bytes(), child: readGroupId(input), epoch: input.varint(), meta: input.bytes() };
     default:
       return readMergeCommand(input, type, readTimestamp(input));
   }
@@ -207,9 +208,9 @@ function readCommand(input: ByteReader): TabletCommand {
 function readMergeCommand(input: ByteReader, type: MergeCommand["type"], merge: MergeId): MergeCommand {
   switch (type) {
     case "open-merge":
-      return { type, merge, right: groupId(input.varint()), epoch: input.varint(), horizon: readTimestamp(input) };
+      return { type, merge, right: readGroupId(input), epoch: input.varint(), horizon: readTimestamp(input) };
     case "abort-merge":
-      return { type, merge, right: groupId(input.varint()), epoch: input.varint() };
+      return { type, merge, right: readGroupId(input), epoch: input.varint() };
     case "merge-part":
       return { type, merge, offset: input.varint(), bytes: input.bytes() };
     case "commit-merge":
