@@ -4,7 +4,7 @@
  */
 import type { AlterSeqStmt, CreateSeqStmt, DefElem, Node } from "@pgsql/types";
 import type { Column, Sequence, Table } from "../catalog/relation.ts";
-import { notSupported } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { as, namesOf, nodesOf, optionNamed } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
@@ -17,10 +17,15 @@ const ranges: ReadonlyMap<number, readonly [min: bigint, max: bigint]> = new Map
 
 type SequenceParameters = Pick<Sequence, "type" | "start" | "increment" | "min" | "max" | "cache" | "isCycled">;
 
-const numberOf = (node: Node | undefined): bigint => {
-  const integer = as(node, "Integer");
-  return integer === undefined ? BigInt(as(node, "Float")?.fval ?? "0") : BigInt(integer.ival ?? 0);
-};
+/** The parser has a `Float` for every number that is not a 32-bit integer. Fails with 22P02 or 22003. */
+function numberOf(node: Node | undefined): bigint {
+  const text = as(node, "Float")?.fval ?? String(as(node, "Integer")?.ival ?? 0);
+  if (!/^-?\d+$/.test(text)) throw new SqlError("22P02", `invalid input syntax for type bigint: "${text}"`);
+  const value = BigInt(text);
+  if (value !== BigInt.asIntN(64, value))
+    throw new SqlError("22003", `value "${text}" is out of range for type bigint`);
+  return value;
+}
 
 /** Computes a sequence's parameters from its options. `before`: the sequence being altered. */
 export function sequenceParameters(ddl: DdlContext, options: readonly Node[], before?: Sequence): SequenceParameters {
