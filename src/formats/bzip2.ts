@@ -99,8 +99,8 @@ class Decoder {
   /** 0 before the header of a stream. */
   #blockBytesMax = 0;
   #streamCrc = 0;
-  readonly #links = new Uint32Array(900_000);
-  readonly #block = new Uint8Array(900_000);
+  #links = new Uint32Array(0);
+  #block = new Uint8Array(0);
   readonly #piece = new Uint8Array(PIECE_BYTES + 256);
 
   constructor(path: string) {
@@ -128,6 +128,8 @@ class Decoder {
       const level = bits.read(24) === 0x42_5a_68 ? bits.read(8) - 0x30 : 0;
       if (level < 1 || level > 9) throw new RangeError("no bzip2 stream starts here");
       [this.#blockBytesMax, this.#streamCrc] = [level * 100_000, 0];
+      if (this.#block.length < this.#blockBytesMax)
+        [this.#links, this.#block] = [new Uint32Array(this.#blockBytesMax), new Uint8Array(this.#blockBytesMax)];
     }
     const magic = bits.read(24) * 2 ** 24 + bits.read(24);
     const declaredCrc = bits.word();
