@@ -22,7 +22,7 @@ const directories: Readonly<Record<Project, RegExp>> = {
   scenario: /^test\/(?:paper|scenario|conformance)\//,
   repository: /^test\/repository\//,
   sim: /^test\/sim\//,
-  e2e: /^(?:test\/e2e|examples)\//,
+  e2e: /^(?:test\/e2e|test\/fuzz|examples)\//,
 };
 
 /** The simulations and end-to-end tests of the quick tier. */
