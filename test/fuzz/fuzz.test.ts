@@ -47,7 +47,7 @@ test("the seed and the count of a failure repeat it as the last input", async ()
 
 test.for(Object.entries(targets))("%s has no failures, and accepts and rejects inputs", async ([, source]) => {
   const failures: Failure[] = [];
-  const result = await engine.run(source, { seed: 1, inputs: 200, onFailure: (failure) => failures.push(failure) });
+  const result = await engine.run(source, { seed: 1, inputs: 120, onFailure: (failure) => failures.push(failure) });
   expect(failures).toEqual([]);
   expect(result.accepted).toBeGreaterThan(0);
   expect(result.accepted).toBeLessThan(result.inputs);

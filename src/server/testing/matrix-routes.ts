@@ -1,4 +1,4 @@
-/** A request for every RPC and HTTP route, and the first level that may send it. For the access matrix and the fuzzer. */
+/** A request for every RPC and HTTP route, and the first level that may send it. For tests and the fuzzer. */
 import { utf8 } from "../../base/bytes.ts";
 import * as auth from "../../coordination/auth-messages.ts";
 import * as m from "../../coordination/messages.ts";

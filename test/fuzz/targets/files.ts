@@ -22,7 +22,8 @@ function fileTarget(
 ): Awaited<ReturnType<Target>> {
   return {
     run: (random) => {
-      const bytes = mutateBytes(random, random.pick(samples));
+      const sample = random.pick(samples);
+      const bytes = random.chance(0.08) ? sample : mutateBytes(random, sample);
       probe.sending(bytes);
       return outcomeOfParser(["JOB_FAILED"], () => read(bytes));
     },

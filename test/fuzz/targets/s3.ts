@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { assert } from "../../../src/base/assert.ts";
 import type { Prng } from "../../../src/base/prng.ts";
+import type { RawCall } from "../../../src/protocols/testing/s3-rig.ts";
 import {
   FORM_HEADERS,
   formBody,
@@ -49,13 +50,18 @@ function mutateFields(
   );
 }
 
-function operationRequest(random: Prng, sample: SampleBucket): readonly [string, HttpRequest] {
+/** All operations, those with documents or many parameters, and those with many headers. */
+const GROUPS = [/./, /^(?:ListObject.*|.*Upload.*|Put.*)$/, /^(?:(?:Get|Put|Copy|Head)Object|UploadPart.*)$/];
+
+type Sample = SampleBucket & { readonly groups: readonly (readonly [string, RawCall])[][] };
+
+function withRequests(sample: SampleBucket): Sample {
   const all = Object.entries(sampleRequests(sample));
-  const common = all.filter(([name]) => /^(?:(?:Get|Put|Copy)Object|ListObject.*|.*Upload.*|Put.*)$/.test(name));
-  const objects = all.filter(([name]) => /^(?:(?:Get|Put|Copy|Head)Object|UploadPart.*)$/.test(name));
-  const [name, { method = "GET", path, headers = {}, body: short = "" }] = random.pick(
-    random.pick([all, common, objects]),
-  );
+  return { ...sample, groups: GROUPS.map((group) => all.filter(([name]) => group.test(name))) };
+}
+
+function operationRequest(random: Prng, sample: Sample): readonly [string, HttpRequest] {
+  const [name, { method = "GET", path, headers = {}, body: short = "" }] = random.pick(random.pick(sample.groups));
   let body = (random.chance(0.7) ? fullBodies[name] : undefined) ?? Buffer.from(short).toString();
   if (name === "PutBucketPolicy") body = mutateJson(random, policyOf(sample.bucket, false));
   else if (body !== "" && random.chance(0.7)) body = mutateXml(random, body);
@@ -143,7 +149,7 @@ export const s3: Target = async (probe) => {
   await node.administer("roles", { name: "reader" });
   const key = await node.users.createKey("ada");
   const [client, host] = [new HttpClient(node.server.address), node.server.address];
-  let [sample, inputs] = [await sampleBucket(store), 0];
+  let [sample, inputs] = [withRequests(await sampleBucket(store)), 0];
   const signedRequest = (random: Prng): readonly [string, HttpRequest] => {
     const withHost = (request: HttpRequest): HttpRequest => ({ ...request, headers: { host, ...request.headers } });
     const signer = new S3Signer(key);
@@ -163,7 +169,9 @@ export const s3: Target = async (probe) => {
   return {
     run: async (random) => {
       if (++inputs % BUCKET_INPUTS === 0)
-        sample = await sampleBucket(store, random.pick(["never", "enabled", "suspended", "locked"] as const));
+        sample = withRequests(
+          await sampleBucket(store, random.pick(["never", "enabled", "suspended", "locked"] as const)),
+        );
       const [name, request] = signedRequest(random);
       const bytes = requestBytes(random.chance(0.07) ? tamper(random, request) : request);
       probe.sending(bytes);
