@@ -12,7 +12,7 @@
  * placement/no-stuck-copy. A replica that is no copy and whose disk is nearly full may never catch up, so it is
  *     replaced like one on a dead node.
  * placement/zones-kept. Only a repair may put a replica into a zone that has more of the tablet's other replicas, and
- *     only if no better zone has a node with room.
+ *     only if no better zone has a node with space.
  * placement/converges. Every change improves one goal and worsens no more important one. The measure of evenness is
  *     the sum of level² / weight over the nodes. So with steady sizes and loads the changes end, and none is undone.
  *
@@ -121,7 +121,7 @@ class Planner {
 
   // Repair
 
-  /** A tablet without a leader could not move, and its descriptor still tells which nodes must come back. */
+  /** A tablet without a leader could not move, and its descriptor still shows which nodes must come back. */
   #needsRepair({ surveyed, replicas }: ModelTablet): boolean {
     if (surveyed.leader === undefined) return false;
     if (replicas.some((id) => this.#isLost(surveyed, id))) return true;
@@ -163,11 +163,11 @@ class Planner {
     return replicas.reduce((worst, id) => (compareRanks(ranks(id), ranks(worst)) >= 0 ? id : worst));
   }
 
-  /** placement/zones-kept. Undefined: no node has room, or the nodes in the best zones are busy receiving. */
+  /** placement/zones-kept. Undefined: no node has space, or the nodes in the best zones are busy receiving. */
   #repairTarget({ bytes, surveyed }: ModelTablet, others: readonly NodeId[]): ModelNode | undefined {
     const model = this.#model;
     const kept = others.filter((id) => isUsable(model.nodes.get(id)));
-    const fits = (node: ModelNode): boolean => !others.includes(node.id) && model.hasRoom(node, bytes, true);
+    const fits = (node: ModelNode): boolean => !others.includes(node.id) && model.hasSpace(node, bytes, true);
     const crowding = (node: ModelNode): number => model.countInZone(kept, node.zone);
     // The old replica of an interrupted move has the data already.
     const holders = surveyed.copies.flatMap((id) => model.nodes.get(id) ?? []).filter((node) => model.hasBudget(node));
@@ -201,7 +201,7 @@ class Planner {
   /** placement/zones-kept. `zoneGain` 1: the move must lead to a zone with fewer of the tablet's replicas. */
   #accepts(to: ModelNode, { replicas, bytes }: ModelTablet, from: ModelNode, zoneGain: 0 | 1 = 0): boolean {
     const model = this.#model;
-    if (replicas.includes(to.id) || !model.hasRoom(to, bytes, false)) return false;
+    if (replicas.includes(to.id) || !model.hasSpace(to, bytes, false)) return false;
     return model.countInZone(replicas, to.zone, from.id) + zoneGain <= model.countInZone(replicas, from.zone, from.id);
   }
 
@@ -226,9 +226,9 @@ class Planner {
 
   #relieveDisks(): void {
     for (const from of this.#model.nodes.values()) {
-      if (from.roomBytes >= 0) continue;
+      if (from.spareBytes >= 0) continue;
       for (const tablet of from.tablets.toSorted((a, b) => b.bytes - a.bytes)) {
-        if (!this.#mayCopy || from.roomBytes + from.leavingBytes >= 0) break;
+        if (!this.#mayCopy || from.spareBytes + from.leavingBytes >= 0) break;
         if (!this.#isMovable(tablet)) continue;
         const to = this.#receiversFor("other").find((node) => this.#accepts(node, tablet, from));
         if (to !== undefined) this.#assign(tablet, [...without(tablet.replicas, from.id), to.id], "disk");

@@ -28,7 +28,8 @@ import type { Random } from "../../ports/random.ts";
 import { UsageError } from "../failure.ts";
 import type { ClaimedRun, RunHeader, Served, WorkerView } from "../journal.ts";
 import { isSuspended } from "../journals/journal-rules.ts";
-import { type ChildRuns, LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
+import type { ChildRuns } from "../run/child-runs.ts";
+import { LiveRun, type RunChange, type RunHost } from "../run/live-run.ts";
 import type { StatusChange } from "../run/run-events.ts";
 import type { RunServices } from "../run/run-services.ts";
 import type { AnySaga } from "../saga.ts";
@@ -60,7 +61,7 @@ export interface WorkerHost {
   finished(run: string, last: StatusChange | undefined): void;
   /** The run has left memory, and has not ended. */
   evicted(run: string): void;
-  /** Told of the entries that this worker adds to due lists, and of its polls. */
+  /** Notified of the entries that this worker adds to due lists, and of its polls. */
   readonly queues: Pick<Queues, "changed" | "expect" | "poll">;
   /** The first write of a new run is durable. */
   begun(run: string): void;

@@ -83,7 +83,7 @@ export interface KeyspaceRunOptions
   readonly tuning?: KeyspaceTuning;
   readonly awakeGroupsMax?: number;
   readonly writeBufferRowsMax?: number;
-  /** Leaders have leases, and clients read what a node can answer at once. */
+  /** Leaders have leases, and clients read what a node can serve immediately. */
   readonly readsNow?: boolean;
   /** Default: 400 with `readsNow`, otherwise no leases. */
   readonly leaseMs?: number;
@@ -569,7 +569,7 @@ export function configOf(id: number, nodes: number, options: KeyspaceRunOptions)
       ...defaultLimits,
       diskReserveBytes: 256 * 1024,
       dirtyBytesMax: 8 * 1024,
-      logBytesKept: 4 * 1024,
+      logRetentionBytes: 4 * 1024,
       awakeGroupsMax,
       writeBufferRowsMax: options.writeBufferRowsMax ?? defaultLimits.writeBufferRowsMax,
     },
