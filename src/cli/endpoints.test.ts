@@ -68,6 +68,8 @@ describe("resolveEndpoints()", () => {
     expect(notesWith(env)).toEqual([expect.stringContaining("acts as the local administrator")]);
     expect(notesWith({ ...env, ALTHING_TOKEN: "u".repeat(40) })).toEqual([]);
     expect(notesWith({ AWS_ACCESS_KEY_ID: `AKIA${"X".repeat(16)}` })).toEqual([]);
+    await writeFile(path.join(root, ".althing", "credentials"), `aws_access_key_id = ${env.AWS_ACCESS_KEY_ID}\n`);
+    expect(notesWith(env)).toEqual([]);
     await rm(path.join(root, ".althing", "admin.token"));
   });
 

@@ -3,6 +3,8 @@
  * ETCDCTL_ENDPOINTS, else the nearest local cluster, else the default port on loopback. `client/connection-settings.ts`
  * resolves the profile and the credentials.
  */
+import { readFileSync } from "node:fs";
+import path from "node:path";
 import type { FoundProfile } from "../client/client-profile.ts";
 import { resolveConnection } from "../client/connection-settings.ts";
 import type { Credentials } from "../client/credentials.ts";
@@ -29,15 +31,24 @@ export function endpointsOf(context: CommandContext, options: ClientOptions): En
   const { env, output } = context;
   const endpoints = resolveEndpoints(options, env, process.cwd());
   const { profile, credentials } = endpoints;
-  const isImplicit =
-    profile?.isDev === true && (options.tokenFile ?? env["ALTHING_TOKEN"] ?? env["ALTHING_TOKEN_FILE"]) === undefined;
-  const hasOwnKey = /^AL\w{18}$/.test(env["AWS_ACCESS_KEY_ID"] ?? ""); // and not one of AWS
-  if (isImplicit && credentials.token !== undefined && hasOwnKey && !warned.has(context)) {
+  const isTokenNamed = (options.tokenFile ?? env["ALTHING_TOKEN"] ?? env["ALTHING_TOKEN_FILE"]) !== undefined;
+  const isImplicit = profile?.isDev === true && credentials.token !== undefined && !isTokenNamed;
+  if (isImplicit && !warned.has(context) && isOtherUsersKey(env["AWS_ACCESS_KEY_ID"] ?? "", profile)) {
     warned.add(context);
     const next = "to act as another user, set ALTHING_TOKEN";
     output.note(`Warning: this command ignores AWS_ACCESS_KEY_ID, and acts as the local administrator; ${next}`);
   }
   return endpoints;
+}
+
+/** False for a key of AWS, and for the administrator's key that `althing dev` has stored. */
+function isOtherUsersKey(id: string, { directory }: FoundProfile): boolean {
+  if (!/^AL\w{18}$/.test(id)) return false;
+  try {
+    return !readFileSync(path.join(directory, "credentials"), "utf8").includes(id);
+  } catch {
+    return true;
+  }
 }
 
 export function resolveEndpoints(options: ClientOptions, env: CommandContext["env"], directory: string): Endpoints {
