@@ -79,7 +79,7 @@ export async function retireKeys(context: CommandContext, file: string, options:
 
 function show({ output }: CommandContext, current: EncryptionStatus): ExitName {
   const { masterKey, rotatedMs, dataKeys, nodes } = current;
-  output.record(current);
+  output.record({ ...current });
   const since = `${new Date(rotatedMs ?? 0).toISOString().slice(0, 19)}Z`;
   output.line(
     masterKey === null
