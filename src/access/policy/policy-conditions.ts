@@ -120,7 +120,10 @@ function ordered(name: "Numeric" | "Date"): Readonly<Record<string, Operator>> {
 }
 
 const equals = strings((value, expected) => value === expected);
-const equalsIgnoreCase = strings((value, expected) => value.toLowerCase() === expected.toLowerCase());
+const equalsIgnoreCase = strings(
+  // Lower case is at most twice as long. A header may have 16 KiB, and a policy thousands of values.
+  (value, expected) => value.length <= 2 * expected.length && value.toLowerCase() === expected.toLowerCase(),
+);
 const like = strings((value, pattern) => isLike(pattern, value));
 const ipAddress: Operator = {
   type: "address",

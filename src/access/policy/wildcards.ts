@@ -1,5 +1,28 @@
-/** Patterns of policies and CORS rules, and the policy variable that they may contain. */
+/**
+ * Patterns of policies and CORS rules, and the policy variable that they may contain.
+ *
+ * wildcards/bounded-work. Clients choose both the patterns and the texts, so the matching for one decision is limited.
+ */
 import { MalformedPolicy } from "./malformed-policy.ts";
+
+/** A few milliseconds. A hundred patterns such as `*.csv` need a tenth of it for the longest key. */
+const STEPS_MAX = 1_000_000;
+const TOO_MUCH_WORK = new RangeError("wildcards/bounded-work");
+
+let stepsLeft = Number.POSITIVE_INFINITY;
+
+/** wildcards/bounded-work. Returns `otherwise` if the calls of `isLike` in the synchronous `decide` exceed the limit. */
+export function withinMatchLimit<T>(decide: () => T, otherwise: T): T {
+  stepsLeft = STEPS_MAX;
+  try {
+    return decide();
+  } catch (error) {
+    if (error === TOO_MUCH_WORK) return otherwise;
+    throw error;
+  } finally {
+    stepsLeft = Number.POSITIVE_INFINITY;
+  }
+}
 
 /** `*` matches any characters, `?` one code point. Takes at most the product of both lengths, whatever the pattern. */
 export function isLike(pattern: string, text: string): boolean {
@@ -7,8 +30,11 @@ export function isLike(pattern: string, text: string): boolean {
   let [at, from] = [0, 0];
   let star = -1;
   let starFrom = 0;
+  if ((stepsLeft -= pattern.length + 1) < 0) throw TOO_MUCH_WORK;
   while (from < text.length) {
+    if (--stepsLeft < 0) throw TOO_MUCH_WORK;
     if (pattern[at] === "*") {
+      if (at === pattern.length - 1) return true;
       star = at++;
       starFrom = from;
     } else if (pattern[at] === "?" || pattern[at] === text[from]) {

@@ -80,13 +80,14 @@ export const pathInBucket = (snapshot: SnapshotInfo, path: string): string => pa
 
 /**
  * For a path that may lead into a snapshot, returns the paths that the file could have had when the snapshot was taken.
- * Usually there is one, but a client may also have stored a folder named `.snapshot/`.
+ * Usually there is one, but a client may also have stored a folder named `.snapshot/`. Returns at most `limit`.
  */
-export function pathsOutsideSnapshots(path: string): readonly string[] {
+export function pathsOutsideSnapshots(path: string, limit = 1): readonly string[] {
   if (!path.includes(SNAPSHOTS)) return []; // fast path: every object read calls this
-  return [...path.matchAll(/(?<=^|\/)(?=(\.snapshot\/[^/]+\/))/g)].map(
-    ({ index, 1: folders = "" }) => path.slice(0, index) + path.slice(index + folders.length),
-  );
+  const paths: string[] = [];
+  for (const { index, 1: folders = "" } of path.matchAll(/(?<=^|\/)(?=(\.snapshot\/[^/]+\/))/g))
+    if (paths.push(path.slice(0, index) + path.slice(index + folders.length)) === limit) break;
+  return paths;
 }
 
 /** Adds a snapshot to the row of its bucket. */

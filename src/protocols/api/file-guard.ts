@@ -18,7 +18,14 @@ import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import { UNSIGNED_PAYLOAD } from "../aws/signature.ts";
 import { securityOf } from "../connection-security.ts";
 import type { HttpAccess, Requirement } from "../http/http-access.ts";
-import { type Access, isAllowed, isBucketVisible, type Listing, type RequestContext } from "../s3/permission.ts";
+import {
+  type Access,
+  isAllowed,
+  isAllowedInTurn,
+  isBucketVisible,
+  type Listing,
+  type RequestContext,
+} from "../s3/permission.ts";
 import { s3CallerOf } from "../s3/s3-request.ts";
 import type { HttpClient } from "../trusted-proxies.ts";
 
@@ -212,6 +219,9 @@ type Sender = Omit<RequestContext, "caller" | "nowMs">;
 /** Records the denial and returns its error. Undefined: all accesses are allowed. */
 type Denial = (() => AlthingError) | undefined;
 
+/** Those of a rename. */
+const FEW_ACCESSES = 5;
+
 /** Fails with NOT_FOUND if there is no such bucket. */
 export async function fileDenial(
   authorizer: Authorizer,
@@ -222,6 +232,7 @@ export async function fileDenial(
 ): Promise<Denial> {
   if (hasAllFiles(authorizer, principal)) return undefined;
   const context: RequestContext = { ...sender(), caller: s3CallerOf(authorizer, principal), nowMs: Date.now() };
+  const decide = accesses.length > FEW_ACCESSES ? isAllowedInTurn : isAllowed; // s3-access/bounded-work
   for (const [action, path, { isPrefix, versionId, ifVersioned, delimiter, maxKeys } = {}] of accesses) {
     const { bucket, key } = bucketAndPrefix("use", path);
     const { on, permission } = s3Actions[action];
@@ -229,7 +240,7 @@ export async function fileDenial(
     if (ifVersioned === true && settings?.versioning === "never") continue;
     const listing = permission === "list" ? { prefix: key, delimiter, maxKeys } : undefined;
     const access = { action, bucket, key: on === "object" ? key : "", versionId, isPrefix, listing };
-    if (await isAllowed(objects, context, access, settings)) continue;
+    if (await decide(objects, context, access, settings)) continue;
     const missing: Requirement = [permission, { type: "bucket", name: bucket, prefix: access.key }];
     const cause = authorizer.allow(principal, ...missing) ? "the bucket's policy denies it" : missing;
     return () => authorizer.denial(principal, `${permission} ${path} (${action})`, cause);

@@ -3,7 +3,7 @@
  * Source  "Using cross-origin resource sharing (CORS)" of the Amazon S3 user guide; the Fetch standard, section 3.2.
  */
 
-import { isLike } from "../../access/policy/wildcards.ts";
+import { isLike, withinMatchLimit } from "../../access/policy/wildcards.ts";
 import { S3Error } from "../aws/s3-error.ts";
 import { childrenOf, numberOf, onlyChildren, readXml, textOf, type XmlElement } from "../aws/xml-reader.ts";
 import { element, field, xmlDocument } from "../aws/xml-writer.ts";
@@ -80,12 +80,12 @@ export function corsHeaders(
   request: { readonly origin: string; readonly method: string; readonly headers?: readonly string[] },
 ): Readonly<Record<string, string>> | undefined {
   const { origin, method, headers = [] } = request;
-  const rule = rules.find(
-    (one) =>
-      one.origins.some((pattern) => isLike(pattern, origin)) &&
-      one.methods.includes(method) &&
-      headers.every((name) => one.headers.some((pattern) => isLike(pattern.toLowerCase(), name.toLowerCase()))),
-  );
+  const names = headers.map((name) => name.toLowerCase());
+  const matches = (one: CorsRule): boolean =>
+    one.origins.some((pattern) => isLike(pattern, origin)) &&
+    one.methods.includes(method) &&
+    names.every((name) => one.headers.some((pattern) => isLike(pattern.toLowerCase(), name)));
+  const rule = withinMatchLimit(() => rules.find(matches), undefined);
   if (rule === undefined) return undefined;
   const isWildcard = rule.origins.includes("*");
   return {

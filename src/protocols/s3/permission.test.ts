@@ -5,7 +5,8 @@ import { firstSettings } from "../../fs/objects/bucket-table.ts";
 import { ObjectWorld } from "../../fs/testing/object-world.ts";
 import { rawCall, S3Rig } from "../testing/s3-rig.ts";
 import { SAMPLE_PATH, sampleBucket } from "../testing/s3-samples.ts";
-import { isAllowed } from "./permission.ts";
+import { corsHeaders } from "./cors.ts";
+import { isAllowed, isAllowedInTurn } from "./permission.ts";
 import { headerBytes, s3CallerOf } from "./s3-request.ts";
 
 test("s3-access/deny-in-snapshots: a file that a policy denies is denied in every snapshot", async () => {
@@ -117,3 +118,32 @@ test.each([
     expect([await mayPut(value), await mayPut("photos/other")]).toEqual([false, true]);
   },
 );
+
+test("s3-access/bounded-work, wildcards/bounded-work: costly decisions are denials, and many of them yield", async () => {
+  const costly = `*${"a".repeat(4_000)}b`;
+  const all = { Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::photos/*" };
+  const Statement = [
+    { ...all, Effect: "Allow" },
+    { ...all, Effect: "Deny", Condition: { StringLike: { "aws:Referer": costly } } },
+  ];
+  const { store } = new ObjectWorld();
+  const caller = s3CallerOf(memoryAccess().access, ANONYMOUS);
+  const request = (key: string, referer = ""): Parameters<typeof isAllowed> => [
+    store,
+    { caller, address: "", isSecure: false, headers: { referer }, nowMs: 0 },
+    { action: "s3:GetObject", bucket: "photos", key },
+    { ...firstSettings, documents: { policy: JSON.stringify({ Statement }) } },
+  ];
+  expect([4, 5, 100_000].map((n) => isAllowed(...request(".snapshot/a/".repeat(n))))).toEqual([true, false, false]);
+  expect([100, 16_000].map((n) => isAllowed(...request("a", "a".repeat(n))))).toEqual([true, false]);
+
+  const rule = { id: "", origins: [costly, "*"], methods: ["GET"], headers: [], exposed: [], maxAgeSeconds: 0 };
+  const isOpenTo = (origin: string): boolean => corsHeaders([rule], { origin, method: "GET" }) !== undefined;
+  expect([isOpenTo("a"), isOpenTo("a".repeat(16_000))]).toEqual([true, false]);
+
+  // Without a yield this loop would never end.
+  await isAllowedInTurn(...request("a"));
+  const iteration = { hasPassed: false };
+  setImmediate(() => (iteration.hasPassed = true));
+  while (!iteration.hasPassed) expect(await isAllowedInTurn(...request("a"))).toBe(true);
+});

@@ -14,11 +14,15 @@
  *     satisfies no condition.
  * s3-access/null-version. In a bucket that never had versions, `?versionId=null` is the object itself, and does not
  *     evade a `Deny` for it.
+ * s3-access/bounded-work. Anyone can make a node evaluate a policy. A request whose evaluation would take more than a
+ *     few milliseconds is denied, and a request for many keys yields to the event loop between them.
  */
 
+import { setImmediate } from "node:timers/promises";
 import { type S3Action, s3Actions } from "../../access/policy/actions.ts";
 import { type BucketPolicy, parsePolicy } from "../../access/policy/policy.ts";
 import type { ConditionContext, ConditionKey } from "../../access/policy/policy-conditions.ts";
+import { withinMatchLimit } from "../../access/policy/wildcards.ts";
 import { DAY_MS } from "../../fs/objects/lifecycle-rules.ts";
 import type { BucketSettings, ObjectInfo, ObjectStore } from "../../fs/objects/object-store.ts";
 import { pathsOutsideSnapshots } from "../../fs/objects/snapshots.ts";
@@ -106,6 +110,20 @@ export function isAllowed(
   return access.isPrefix !== true && infoOf(store, access).then((info) => decide(info?.tags));
 }
 
+const SLICE_MS = 5;
+let sliceEndMs = 0;
+let nextSlice: Promise<void> | undefined;
+
+/** s3-access/bounded-work: `isAllowed` for one of many keys. All such requests share a slice of each iteration. */
+export const isAllowedInTurn: (...args: Parameters<typeof isAllowed>) => Promise<boolean> = async (...args) => {
+  while (performance.now() > sliceEndMs) {
+    await (nextSlice ??= setImmediate().then(() => {
+      [nextSlice, sliceEndMs] = [undefined, performance.now() + SLICE_MS];
+    }));
+  }
+  return await isAllowed(...args);
+};
+
 /** s3-access/session-policy */
 export function isWithinSession(context: RequestContext, access: Access, settings?: BucketSettings): boolean {
   const text = context.caller.session?.policy;
@@ -162,14 +180,21 @@ function evaluate(
     return policy.evaluate({ user, action, resource, isPrefix, conditionContext, ignoresPublic });
   };
   const isDeniedOutside = (name: ConditionKey): boolean =>
-    pathsOutsideSnapshots(given(name) ?? "").some(
-      (path) => at(key, (requested) => (requested === name ? path : given(requested))) === "deny",
-    );
-  const isDenied =
-    pathsOutsideSnapshots(key).some((path) => at(path, given) === "deny") ||
+    isAnyOutsideDenied(given(name) ?? "", (path) => at(key, (asked) => (asked === name ? path : given(asked))));
+  const isDenied = (): boolean =>
+    isAnyOutsideDenied(key, (path) => at(path, given)) ||
     isDeniedOutside("s3:prefix") ||
     isDeniedOutside("s3:x-amz-copy-source");
-  return isDenied ? "deny" : at(key, given); // s3-access/deny-in-snapshots
+  return withinMatchLimit(() => (isDenied() ? "deny" : at(key, given)), "deny"); // s3-access/bounded-work
+}
+
+/** Each of these folders in a path needs another evaluation. */
+const SNAPSHOT_FOLDERS_MAX = 4;
+
+/** s3-access/deny-in-snapshots */
+function isAnyOutsideDenied(path: string, verdictOn: (outside: string) => Verdict): boolean {
+  const paths = pathsOutsideSnapshots(path, SNAPSHOT_FOLDERS_MAX + 1);
+  return paths.length > SNAPSHOT_FOLDERS_MAX || paths.some((outside) => verdictOn(outside) === "deny");
 }
 
 /** s3-access/used-values-only */

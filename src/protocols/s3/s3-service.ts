@@ -45,7 +45,7 @@ import { isMissing, s3Failure } from "./failure.ts";
 import { FormBody } from "./form-body.ts";
 import { bypassesGovernance } from "./lock-operations.ts";
 import { operationOf, type S3Operation } from "./operations.ts";
-import { type Access, isAllowed, isWithinSession, testsDeclaredValues } from "./permission.ts";
+import { type Access, isAllowed, isAllowedInTurn, isWithinSession, testsDeclaredValues } from "./permission.ts";
 import { headersOfForm, isForm, keyOfForm, postObject, withFileName } from "./post-operation.ts";
 import { accessesOf, audited, creations, declaredValues } from "./request-access.ts";
 import { checkFeatures, checkHeaders, checkRequest, withHoistedHeaders } from "./request-checks.ts";
@@ -318,7 +318,10 @@ export class S3Service {
     const rules: DeleteRules = {
       bypassGovernance,
       authorize: async (key, versionId) => {
-        for (const one of actions) await this.#authorize(request, { action: one, bucket, key, versionId }, settings);
+        for (const one of actions) {
+          const access = { action: one, bucket, key, versionId };
+          if (!(await isAllowedInTurn(this.#options.store, request, access, settings))) throw denied(caller, one);
+        }
       },
       failureOf: (error, hasVersion) => this.#failureOf(error, `/${bucket}?delete`, hasVersion),
     };
