@@ -239,6 +239,28 @@ describe("a bucket", () => {
       await paths.write("d/f", [3, "y"]);
       expect(await world.store.usage("photos", "d/")).toEqual({ bytes: 20, objects: 1 });
     }));
+
+  it("folder-quota/counts-kept: a deleted file counts until it is released, also after a rename of its folder", () =>
+    inWorld(async (world, paths) => {
+      const { store } = world;
+      const used = (...folders: readonly string[]): Promise<readonly number[]> =>
+        Promise.all(folders.map(async (folder) => (await store.usage("photos", folder)).bytes));
+      for (const folder of ["a/", "a/d/", "b/"]) await store.changeFolderQuota("photos", folder, () => ({ bytes: 40 }));
+      await world.put("a/d/f", "x".repeat(30));
+      const file = await paths.ref("a/d/f");
+      const { kept = file } = await paths.unlink("a/d/f", [file.inode]);
+      expect(await outcomeOf(world.put("a/d/g", "x".repeat(11)))).toBe("QUOTA_EXCEEDED");
+      await store.rename("photos", "a/d/", "b/d/");
+      await paths.write(kept, ["end", "y".repeat(5)]);
+      expect(await outcomeOf(paths.write(kept, ["end", "y".repeat(6)]))).toBe("QUOTA_EXCEEDED");
+      expect(await used("a/", "b/", "b/d/")).toEqual([35, 0, 35]);
+      await paths.call("release", { file: kept });
+      expect(await used("a/", "b/", "b/d/")).toEqual([0, 0, 0]);
+
+      await world.put("a/large", "x".repeat(30));
+      await store.changeFolderQuota("photos", "a/", () => ({ bytes: 5 }));
+      expect(await paths.unlink("a/large", [(await paths.ref("a/large")).inode])).toHaveProperty("kept");
+    }));
 });
 
 describe("the options of a call", () => {

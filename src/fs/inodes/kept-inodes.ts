@@ -1,6 +1,6 @@
 /**
  * Files that have lost their last name while a session has them open. They are objects `SESSION/INODE` in a hidden tree
- * of their bucket, so the quota counts them and the audit sees them.
+ * of their bucket, so the quotas count them and the audit sees them.
  *
  * kept-inode/until-released. A kept inode can be read and written until its session releases it or ends.
  */
@@ -32,7 +32,8 @@ export async function keeping(
   const isShared = await shareVersion(versions, work.change, target, undefined, newest);
   await giveUpNumber(versions, work.change, target, newest);
   await remove();
-  const posix = { ...newest.posix, inode, isIndexed: true as const, keptAs: target.key, changed: work.now };
+  const place = { keptAs: target.key, keptIn: await versions.quotas.keptIn(work.rows, target) };
+  const posix = { ...newest.posix, inode, isIndexed: true as const, ...place, changed: work.now };
   // The trash or an older version may count the bytes too, and a deletion must not fail for that.
   const { settings, ...kept } = keptBucket(target.bucket);
   const { quota: _, ...unlimited } = settings;

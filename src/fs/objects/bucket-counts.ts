@@ -70,10 +70,11 @@ const greater = (a: Amount, b: Amount): Amount => ({
   objects: Math.max(a.objects, b.objects),
 });
 
-/** Returns the sum of the counters of all nodes. */
-export async function countedIn(reader: RowReader, id: string): Promise<Amount> {
+/** Returns the sum of the counters of all nodes, except for the one with that name. */
+export async function countedIn(reader: RowReader, id: string, except?: string): Promise<Amount> {
   let total = NOTHING;
-  for await (const [, value] of reader.scan(countsOf(id))) total = sum(total, decode(value));
+  for await (const [key, value] of reader.scan(countsOf(id)))
+    if (key.at(-1) !== except) total = sum(total, decode(value));
   return total;
 }
 

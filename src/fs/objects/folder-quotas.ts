@@ -10,6 +10,8 @@
  *     the folder's first quota on, even with concurrent writes while the existing objects are being counted.
  * folder-quota/follows-rename. When a folder is renamed, its quota and those of its subfolders move with it, and the
  *     quotas above the old and the new path are updated in the same transaction.
+ * folder-quota/counts-kept. A deleted file that is still open counts in the quotas that were above it when it was
+ *     deleted. It has its own counter in each, because it does not move with a renamed folder.
  *
  * Example for folder-quota/exact-count: `2024/` has 70 bytes when it gets a quota.
  *     1. The row is created without limits, and every change now counts. A client stores 5 bytes: 5 are counted.
@@ -30,6 +32,7 @@ import { type BucketRow, bucketIn, encodeBucket } from "./bucket-table.ts";
 import { bucketKey, countKey, countsOf, quotaKey, quotasOf } from "./object-keys.ts";
 import { decodeObjectValue } from "./object-row.ts";
 import { type FolderQuota, ObjectStoreError, type QuotaLimits } from "./object-store.ts";
+import type { PosixFields } from "./posix-fields.ts";
 import { storedBytesOf } from "./stored-content.ts";
 
 interface QuotaRow {
@@ -50,6 +53,8 @@ const PATH_BYTES_MAX = 900;
 const MOVED_MAX = 10_000;
 /** The node name in the counter of the usage that predates the quota. No real node has this name. */
 const BEFORE = "";
+/** Likewise, for folder-quota/counts-kept. */
+const KEPT = "~kept";
 /** A sum yields to the event loop after this many objects. */
 const SUM_ROWS = 256;
 
@@ -97,6 +102,30 @@ export class FolderQuotas {
   /** Counts a change of an object in all ancestor folders. Fails with QUOTA_EXCEEDED. */
   async count(rows: TransactionRows, { bucket, key }: ObjectIn, change: Amount): Promise<void> {
     if (bucket.hasFolderQuotas === true) await this.#count(rows, bucket, foldersOf(key), change);
+  }
+
+  /** folder-quota/counts-kept: the quotas that will count an object after its deletion. */
+  async keptIn(rows: TransactionRows, { bucket, key }: ObjectIn): Promise<PosixFields["keptIn"]> {
+    const found: [folder: string, id: string][] = [];
+    for (const folder of bucket.hasFolderQuotas === true ? foldersOf(key) : []) {
+      const quota = await quotaAt(rows, quotaKey(bucket.id, folder));
+      if (quota?.isCounted === true) found.push([folder, quota.id]);
+    }
+    return found.length === 0 ? undefined : found;
+  }
+
+  /** folder-quota/counts-kept. Fails with QUOTA_EXCEEDED if the file grows, but never for its deletion. */
+  async countKept(rows: TransactionRows, root: string, keptIn: PosixFields["keptIn"], change: Amount): Promise<void> {
+    for (const [folder, id] of keptIn ?? []) {
+      const found = await quotaWithId(rows, root, folder, id);
+      if (found === undefined) continue;
+      const counted = { id, what: `the folder ${found.folder}`, quotaNumber: found.row.number };
+      // Also for a deletion the limit is tried first, because that revokes the shares that nodes could still use.
+      await countChange(rows, { ...counted, quota: found.row.limits }, KEPT, change).catch((error: unknown) => {
+        if (change.objects <= 0 || !hasCode(error, "QUOTA_EXCEEDED")) throw error;
+        return countChange(rows, counted, KEPT, change);
+      });
+    }
   }
 
   /** folder-quota/exact-count. Empty limits remove it. Fails with CONFLICT on a concurrent rename or removal. */
@@ -161,11 +190,11 @@ export class FolderQuotas {
     return found;
   }
 
-  /** Returns the usage of a folder from its counters, if it has a quota. */
-  async counted(reader: RowReader, bucket: BucketRow, folder: string): Promise<Amount | undefined> {
+  /** Returns the usage of a folder from its counters, if it has a quota. `except`: as in `countedIn`. */
+  async counted(reader: RowReader, bucket: BucketRow, folder: string, except?: string): Promise<Amount | undefined> {
     if (bucket.hasFolderQuotas !== true || !canHaveQuota(folder)) return undefined;
     const quota = await quotaAt(reader, quotaKey(bucket.id, folder));
-    return quota?.isCounted === true ? await countedIn(reader, quota.id) : undefined;
+    return quota?.isCounted === true ? await countedIn(reader, quota.id, except) : undefined;
   }
 
   /** The quotas of a folder and of its ancestors. */
@@ -211,7 +240,7 @@ export class FolderQuotas {
     const lost = await this.#withQuota(rows, bucket, without(before, after));
     const gained = await this.#withQuota(rows, bucket, without(after, before));
     if (lost.length + gained.length > 0) {
-      const size = (await this.counted(rows, bucket, from)) ?? (await this.#sizeOfMoved(rows, bucket, from, to));
+      const size = (await this.counted(rows, bucket, from, KEPT)) ?? (await this.#sizeOfMoved(rows, bucket, from, to));
       await this.#count(rows, bucket, lost, difference(NOTHING, size));
       await this.#count(rows, bucket, gained, size);
     }
@@ -271,6 +300,19 @@ export async function removeSomeQuotas(rows: TransactionRows, bucket: string, li
 async function quotaAt(reader: RowReader, key: Parameters<RowReader["get"]>[0]): Promise<QuotaRow | undefined> {
   const stored = await reader.get(key);
   return stored === undefined ? undefined : decode(stored);
+}
+
+/** The quota may have moved since it was that of `folder`. Undefined: it was removed. */
+async function quotaWithId(
+  reader: RowReader,
+  root: string,
+  folder: string,
+  id: string,
+): Promise<{ readonly folder: string; readonly row: QuotaRow } | undefined> {
+  const row = await quotaAt(reader, quotaKey(root, folder));
+  if (row?.id === id) return { folder, row };
+  for await (const found of quotasBelow(reader, { id: root }, "")) if (found.row.id === id) return found;
+  return undefined;
 }
 
 async function removeQuota(rows: TransactionRows, key: Parameters<TransactionRows["get"]>[0]): Promise<void> {

@@ -93,8 +93,8 @@ export class ObjectVersions {
   readonly links: HardLinks;
   readonly locks: ObjectLocks;
   readonly events: ObjectEvents;
+  readonly quotas: FolderQuotas;
   readonly #names: NameTree;
-  readonly #quotas: FolderQuotas;
   readonly #node: string;
   readonly #newId: () => string;
 
@@ -113,7 +113,7 @@ export class ObjectVersions {
     this.events = options.events;
     this.links = new HardLinks(this, options.clock);
     this.#names = options.names;
-    this.#quotas = options.quotas;
+    this.quotas = options.quotas;
     this.#node = options.node;
     this.#newId = options.newId;
   }
@@ -229,7 +229,7 @@ export class ObjectVersions {
     await countChange(work.rows, countedBucket(target.bucket), this.#node, left);
     await this.#names.put(work.rows, found.location, encodeObject({ ...checked, lineage: undefined }));
     const bytes = storedBytesOf(row.content) - storedBytesOf(found.newest.content);
-    await this.#count(work, target, { bytes, objects: 0 });
+    await this.#count(work, target, found.newest, { bytes, objects: 0 });
     this.events.report(work, target, "modified", row);
   }
 
@@ -255,7 +255,7 @@ export class ObjectVersions {
     const stored = await this.layouts.store(work.rows, grown);
     await this.#names.put(work.rows, found.location, encodeObject({ ...grown, ...stored }));
     const bytes = storedBytesOf(row.content) - storedBytesOf(found.newest.content);
-    await this.#count(work, target, { bytes, objects: 0 });
+    await this.#count(work, target, found.newest, { bytes, objects: 0 });
     if (row.etag !== found.newest.etag) this.events.report(work, target, "modified", row); // else blobs were merged
     return { ...grown, ...stored };
   }
@@ -419,7 +419,7 @@ export class ObjectVersions {
     else if (successor === "none") await this.layouts.drop(work, newest.content, isShared);
     if (successor === "object") await this.#countVersion(work, target, newest, -1);
     else if (successor === "none" && !isRetained) await this.#countRemoved(work, target, newest);
-    else await this.#quotas.count(work.rows, target, { bytes: -storedBytesOf(newest.content), objects: -1 });
+    else await this.quotas.count(work.rows, target, { bytes: -storedBytesOf(newest.content), objects: -1 });
     return { isShared, lineage };
   }
 
@@ -464,7 +464,7 @@ export class ObjectVersions {
 
   #countVersion(work: QueuedChange, target: Target, row: ObjectRow, sign: 1 | -1): Promise<void> {
     if (row.isDeleteMarker) return Promise.resolve();
-    return this.#count(work, target, { bytes: sign * storedBytesOf(row.content), objects: sign });
+    return this.#count(work, target, row, { bytes: sign * storedBytesOf(row.content), objects: sign });
   }
 
   /** Counts a permanent removal. The bucket still counts the bytes that snapshots retain; the folders do not. */
@@ -473,12 +473,14 @@ export class ObjectVersions {
     const own = { bytes: storedBytesOf(row.content), objects: 1 };
     const left = await leaveToSnapshots(work.rows, row);
     await countChange(work.rows, countedBucket(target.bucket), this.#node, difference(left, own));
-    await this.#quotas.count(work.rows, target, { bytes: -own.bytes, objects: -1 });
+    await this.quotas.count(work.rows, target, { bytes: -own.bytes, objects: -1 });
   }
 
-  async #count({ rows }: QueuedChange, target: Target, change: Amount): Promise<void> {
+  async #count({ rows }: QueuedChange, target: Target, { posix }: ObjectRow, change: Amount): Promise<void> {
     await countChange(rows, countedBucket(target.bucket), this.#node, change);
-    if (target.bucket.hasFolderQuotas === true) await this.#quotas.count(rows, target, change);
+    if (target.bucket.hasFolderQuotas === true) await this.quotas.count(rows, target, change);
+    if (target.bucket.partOf !== undefined)
+      await this.quotas.countKept(rows, target.bucket.partOf, posix?.keptIn, change);
   }
 }
 

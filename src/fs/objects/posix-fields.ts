@@ -38,6 +38,8 @@ export interface PosixFields {
   readonly draftMs?: number | undefined;
   /** Only in a kept inode: its last key. */
   readonly keptAs?: string | undefined;
+  /** Only in a kept inode: the folder quotas that count it (folder-quota/counts-kept). */
+  readonly keptIn?: readonly (readonly [folder: string, id: string])[] | undefined;
 }
 
 const shortNames: Readonly<Record<keyof PosixFields, string>> = {
@@ -57,6 +59,7 @@ const shortNames: Readonly<Record<keyof PosixFields, string>> = {
   links: "l",
   draftMs: "v",
   keptAs: "k",
+  keptIn: "q",
 };
 const fieldNames = Object.entries(shortNames);
 
@@ -79,7 +82,7 @@ export function decodePosix(stored: StoredPosix): PosixFields {
 export function detached(fields: PosixFields | undefined): PosixFields | undefined {
   if (fields === undefined) return undefined;
   const generation = fields.inode === undefined ? fields.generation : (fields.generation ?? 0) + 1;
-  const { inode: _, isIndexed: __, links: ___, draftMs: ____, keptAs: _____, ...rest } = fields;
+  const { inode: _, isIndexed: __, links: ___, draftMs: ____, keptAs: _____, keptIn: ______, ...rest } = fields;
   return { ...rest, generation };
 }
 
