@@ -165,6 +165,15 @@ describe("sessions", () => {
     await open(other);
   });
 
+  it("session-table/bounded: the last sessions are for users who have few", async () => {
+    const ports = { clock: world.cluster.link.clock, observer: world.observer, random: fakeRandom(2) };
+    const tuning = { sessionsMax: 4, reservedSessionsMax: 1 };
+    const small = new NodeInodes({ store: world.inodes, database: world.cluster.db, ports, tuning });
+    for (let i = 0; i < 3; i++) await openSilent(small);
+    await expect(openSilent(small)).rejects.toThrow(/has 3 sessions, the maximum while the cluster has 3/);
+    await openSilent(small.as({ user: "ada", address: "" }));
+  });
+
   it("ClientSessions opens another session after a loss", async () => {
     const sessions = new ClientSessions({ service: inodes, bucket, client: "test", clock: world.cluster.link.clock });
     const [first, same] = await until(Promise.all([sessions.current(), sessions.current()]));

@@ -9,7 +9,8 @@
  *     because the clients may have been unable to send heartbeats too.
  * session-table/quiescent. A node polls only while sessions exist. It starts when it serves a heartbeat, finds a
  *     conflicting lock, or is woken by its owner.
- * session-table/bounded. The cluster and each user have a limited number of sessions.
+ * session-table/bounded. The cluster and each user have a limited number of sessions. The last quarter of the
+ *     cluster's is reserved for users who have few, so that a few users cannot lock out all others.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
@@ -40,6 +41,8 @@ import {
 export interface SessionTuning extends Partial<SessionTimings> {
   readonly sessionsMax?: number;
   readonly userSessionsMax?: number;
+  /** A user with this many gets no session from the reserve. */
+  readonly reservedSessionsMax?: number;
   /** The files whose locks one transaction releases. */
   readonly stepFiles?: number;
 }
@@ -71,8 +74,10 @@ const DEFAULTS: Required<SessionTuning> = {
   heartbeatMs: 3_000,
   sessionsMax: 4_000,
   userSessionsMax: 1_000,
+  reservedSessionsMax: 10,
   stepFiles: 32,
 };
+const RESERVED_SHARE = 0.25;
 const POLLS_PER_TTL = 10;
 const LISTED_LOCKS_MAX = 1_000;
 
@@ -126,7 +131,7 @@ export class SessionTable {
   /** Fails with NOT_FOUND if there is no such bucket, and with QUOTA_EXCEEDED (session-table/bounded). */
   async open(client: Omit<SessionOwner, "openedMs">): Promise<InodeCalls["open-session"]["response"]> {
     const { clock, random } = this.#options.ports;
-    const { ttlMs, heartbeatMs, sessionsMax, userSessionsMax } = this.#tuning;
+    const { ttlMs, heartbeatMs, sessionsMax, userSessionsMax, reservedSessionsMax } = this.#tuning;
     const { bucket, user } = client;
     const session = newSessionId(random);
     await this.transaction(async (rows) => {
@@ -134,10 +139,13 @@ export class SessionTable {
       await bucketIn(rows, bucket);
       const markers = [...(await markersIn(rows)).values()];
       const own = markers.filter((marker) => marker.user === user).length;
-      if (markers.length >= sessionsMax || own >= userSessionsMax) {
-        const who = own >= userSessionsMax ? `${user} has ${own}` : `the cluster has ${markers.length}`;
+      const isInReserve = markers.length >= (1 - RESERVED_SHARE) * sessionsMax;
+      const hasMost = own >= userSessionsMax || (isInReserve && own >= reservedSessionsMax);
+      if (markers.length >= sessionsMax || hasMost) {
+        const who = hasMost ? `${user} has ${own}` : `the cluster has ${markers.length}`;
+        const when = hasMost && own < userSessionsMax ? ` while the cluster has ${markers.length}` : "";
         const next = "unmount a file system, or see `althing fs session list`";
-        throw new AlthingError("QUOTA_EXCEEDED", `Cannot open a session: ${who} sessions, the maximum; ${next}`);
+        throw new AlthingError("QUOTA_EXCEEDED", `Cannot open a session: ${who} sessions, the maximum${when}; ${next}`);
       }
       for (const key of [sessionKey(session), markerKey(session)]) rows.noteAbsent(key);
       rows.put(sessionKey(session), encodeRow({ ...client, openedMs: clock.wallMs() } satisfies SessionOwner));
