@@ -194,6 +194,29 @@ describe("on", () => {
     const parts = { access, objects, sql: { open: () => expect.unreachable() } };
     await expect(checkOwner(parts, { ...row, user: "gone" })).rejects.toThrow("the user gone was deleted");
   });
+
+  test("event-access/withheld-backlog: neither another table nor a drop releases withheld events", async () => {
+    const { sql } = client;
+    const mia = await node.addUser("mia", "work saga:mia/*", "connect database:althing");
+    await sql.exec("create table pay (id int); grant select, trigger on pay to mia; create schema authorization mia");
+    const source = { table: "pay" };
+    const subscribe = () => node.post(mia, "events/subscribe", { namespace: "mia", saga: "spy", version: 1, source });
+    expect(await subscribe()).toMatchObject({ status: 200 });
+    await sql.exec("revoke all on pay from mia; insert into pay values (1)");
+    await sql.exec("create table mia.pay (id int); grant all on mia.pay to mia");
+    const denied = {
+      status: 403,
+      json: { error: { message: expect.stringContaining("events delete mia/spy") as unknown } },
+    };
+    expect(await subscribe()).toMatchObject(denied);
+    await vi.waitFor(async () => expect((await cli(ada, "list")).stdout).toMatch(/^mia\/spy: .* table pay/m), WAIT);
+    await sql`drop table public.pay`;
+    expect(await subscribe()).toMatchObject(denied);
+    await vi.waitFor(async () => expect((await cli(ada, "list")).stdout).toMatch(/^mia\/spy: .* dropped table/m), WAIT);
+    await cli(mia, "delete", "mia/spy");
+    expect(await subscribe()).toMatchObject({ status: 200 });
+    expect(await sql`select id from althing.runs where namespace = 'mia'`).toHaveLength(0);
+  });
 });
 
 test("webhook/at-least-once, event-dispatch/isolated: notifications are retried, and a silent webhook delays no other", async () => {

@@ -170,7 +170,7 @@ export class EventDispatcher {
     }
     const beganMs = clock.monotonicMs();
     if (beganMs >= delivery.recheckMs) {
-      await checkOwner(subscription);
+      await checkOwner({ ...subscription, failure: delivery.failure });
       delivery.recheckMs = beganMs + RECHECK_MS;
     }
     const started = await this.#runs.start(subscription, page);

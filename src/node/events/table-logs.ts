@@ -16,11 +16,16 @@ const listener: SqlListener = { notice: ignore, notification: ignore, setting: i
 
 type Server = Pick<SqlServer, "open">;
 
-async function inSession(sql: Server, client: TableClient, database: string, work: (session: SqlSession) => unknown) {
+async function inSession<T>(
+  sql: Server,
+  client: TableClient,
+  database: string,
+  work: (session: SqlSession) => Promise<T>,
+) {
   const permissions = client.permissionsOf(database);
   const session = await sql.open({ user: client.user, database, settings: new Map(), listener, permissions });
   try {
-    await work(session);
+    return await work(session);
   } finally {
     await session.close();
   }
@@ -29,9 +34,11 @@ async function inSession(sql: Server, client: TableClient, database: string, wor
 export function tableLogs(sql: Server, client: TableClient = NODE): TableLogs {
   return {
     attach: (database, table, log) =>
-      inSession(sql, client, database, (it) => it.subscriptions.subscribe(table, log)).catch((error: unknown) => {
-        throw translated(`subscribe to the table ${table}`, error, "; create it before the engine opens");
-      }),
+      inSession(sql, client, database, async (it) => void (await it.subscriptions.subscribe(table, log))).catch(
+        (error: unknown) => {
+          throw translated(`subscribe to the table ${table}`, error, "; create it before the engine opens");
+        },
+      ),
     detach: (database, log) =>
       inSession(sql, client, database, (it) => it.subscriptions.unsubscribe(log)).catch((error: unknown) => {
         if (!hasState(error, "3D000")) throw translated("remove the subscription", error); // else it was dropped
@@ -39,10 +46,11 @@ export function tableLogs(sql: Server, client: TableClient = NODE): TableLogs {
   };
 }
 
-/** Fails with ACCESS_DENIED unless the client could attach the log now. */
-export function authorizeTableLog(sql: Server, client: TableClient, database: string, log: string): Promise<void> {
+/** Fails with ACCESS_DENIED unless the client could attach the log now. False: the log has no table. */
+export function authorizeTableLog(sql: Server, client: TableClient, database: string, log: string): Promise<boolean> {
   return inSession(sql, client, database, (it) => it.subscriptions.authorize(log)).catch((error: unknown) => {
-    if (!hasState(error, "3D000")) throw translated("subscribe to the table", error); // else it was dropped
+    if (!hasState(error, "3D000")) throw translated("subscribe to the table", error);
+    return false; // the database was dropped
   });
 }
 

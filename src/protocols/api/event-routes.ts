@@ -21,7 +21,7 @@ import { fields, integer, none, parseRequest, text } from "./fields.ts";
 import type { FileGuard } from "./file-guard.ts";
 import type { ApiCall, ApiRoute } from "./route.ts";
 import { allowsNamespace } from "./saga-access.ts";
-import { checkSubscriber, sqlClientOf } from "./subscription-access.ts";
+import { checkSubscriber, checkSuccessor, sqlClientOf } from "./subscription-access.ts";
 
 export interface EventRoutesOptions {
   readonly subscriptions: Subscriptions;
@@ -104,7 +104,10 @@ async function subscribe({ subscriptions, access, guard, sql }: EventRoutesOptio
   checkName("subscribe", saga, "the name of its saga");
   const source = resolvedSource(`subscribe the saga ${saga}`, request.source as EventSource); // which validates it
   const client = guard.clientOf(call.request);
-  await checkSubscriber({ access, objects: guard.objects, sql }, principal, client, { ...request, source });
+  const parts = { access, objects: guard.objects, sql };
+  await checkSubscriber(parts, principal, client, { ...request, source });
+  const old = await subscriptions.get(`${namespace}/${saga}`);
+  if (old?.type === "saga") await checkSuccessor(parts, principal, client, old);
   const owner = isUser(principal) ? { user: principal.user, client } : undefined;
   return await subscriptions.subscribe({ ...request, source }, owner, tableLogs(sql, sqlClientOf(access, principal)));
 }

@@ -6,6 +6,8 @@
  *     permissions to read what it reports.
  * event-access/current-owner. Events are delivered only while the user who has last declared the subscription has these
  *     permissions. The user's credentials do not matter, so replacing a token interrupts nothing.
+ * event-access/withheld-backlog. A new declaration keeps the backlog, so it also needs the permissions for the old
+ *     source. Events that were withheld are not released by dropping their table either.
  */
 import type { Authorizer } from "../../access/authorizer.ts";
 import { isUser, type Principal } from "../../access/principal.ts";
@@ -49,10 +51,42 @@ export async function checkSubscriber(
   if (deny !== undefined) throw deny();
 }
 
+/** event-access/withheld-backlog. Fails with ACCESS_DENIED, and with the errors of reads. */
+async function checkBacklog(
+  parts: SubscriptionAccess,
+  principal: Principal,
+  client: HttpClient,
+  subscription: SagaSubscription,
+): Promise<void> {
+  const { access, sql } = parts;
+  const { source, log, failure } = subscription;
+  await checkSubscriber(parts, principal, client, subscription);
+  if (!("table" in source)) return;
+  const hasTable = await authorizeTableLog(sql, sqlClientOf(access, principal), source.database, log);
+  if (!hasTable && failure !== undefined)
+    access.require(principal, "ddl", { type: "database", name: source.database }, "read the events of a dropped table");
+}
+
+/** event-access/withheld-backlog. `old`: the subscription that the principal declares again. */
+export async function checkSuccessor(
+  parts: SubscriptionAccess,
+  principal: Principal,
+  client: HttpClient,
+  old: SagaSubscription,
+): Promise<void> {
+  if (parts.access.isAdministrator(principal) || !old.isAttached) return;
+  await checkBacklog(parts, principal, client, old).catch((error: unknown) => {
+    if (!hasCode(error, "ACCESS_DENIED")) throw error;
+    const why = `the caller may not read its earlier events (${messageOf(error)})`;
+    const next = `nothing was changed; \`althing events delete ${old.name}\` discards them`;
+    throw new AlthingError("ACCESS_DENIED", `Cannot subscribe the saga ${old.saga}: ${why}; ${next}`, { cause: error });
+  });
+}
+
 /** event-access/current-owner. Fails with ACCESS_DENIED, and with the errors of reads. */
 export async function checkOwner(parts: SubscriptionAccess, subscription: SagaSubscription): Promise<void> {
-  const { access, sql } = parts;
-  const { user, client = { address: "", isSecure: false }, source, log } = subscription;
+  const { access } = parts;
+  const { user, client = { address: "", isSecure: false } } = subscription;
   if (user === "") return;
   const owner = access.principalOf(user);
   if (access.isAdministrator(owner)) return;
@@ -62,8 +96,7 @@ export async function checkOwner(parts: SubscriptionAccess, subscription: SagaSu
   };
   if (!isUser(owner)) throw denial("was deleted");
   try {
-    await checkSubscriber(parts, owner, client, subscription);
-    if ("table" in source) await authorizeTableLog(sql, sqlClientOf(access, owner), source.database, log);
+    await checkBacklog(parts, owner, client, subscription);
   } catch (error) {
     throw hasCode(error, "ACCESS_DENIED") ? denial(`has lost a permission (${messageOf(error)})`, error) : error;
   }

@@ -13,8 +13,8 @@ export interface TableSubscriptions {
    * SELECT and TRIGGER on it, and is exempt from its row security. Detaches `log` from any other table.
    */
   subscribe(table: string, log: string): Promise<TableName>;
-  /** Fails with 42501 unless the user could subscribe to the table of `log` now. */
-  authorize(log: string): Promise<void>;
+  /** Fails with 42501 unless the user could subscribe to the table of `log` now. False: it has no table. */
+  authorize(log: string): Promise<boolean>;
   /** Detaches `log` from all tables, and does not drop it. Idempotent. The caller checks permissions. */
   unsubscribe(log: string): Promise<void>;
 }

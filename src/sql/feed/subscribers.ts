@@ -128,10 +128,11 @@ export async function subscribeTable(session: SessionContext, name: string, log:
 }
 
 /** Implements `TableSubscriptions.authorize`. */
-export async function authorizeSubscriber(session: SessionContext, log: string): Promise<void> {
+export async function authorizeSubscriber(session: SessionContext, log: string): Promise<boolean> {
   const catalog = await catalogForSubscriber(session);
   const table = catalog.tableOf(subscribersOf(catalog).find((it) => it.log === log)?.table ?? 0);
   if (table !== undefined) checkPrivileges(session.roles.authority, catalog, table);
+  return table !== undefined;
 }
 
 async function catalogForSubscriber({ roles, database, services }: SessionContext): Promise<Catalog> {
