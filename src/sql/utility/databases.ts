@@ -72,13 +72,18 @@ async function createFromTemplate(
   name: string,
   owner: string,
 ): Promise<boolean> {
+  session.roles.requireClass("read", source);
   const databases = await session.services.store.databases();
   const template = databases.find((it) => it.name === source);
   if (template === undefined) throw new SqlError("3D000", `template database "${source}" does not exist`);
-  const { scope, user } = session.roles.authority;
-  const authority = new Authority({ ...scope, database: template }, user);
-  if (!authority.ownsAll && !authority.hasPrivilegesOf(template.owner))
-    throw new SqlError("42501", `permission denied to copy database "${source}"`);
+  const authority = authorityIn(session, template);
+  const denied = new SqlError("42501", `permission denied to copy database "${source}"`);
+  if (!authority.ownsAll && !authority.hasPrivilegesOf(template.owner)) throw denied;
+  // The owner of a database cannot read the tables of other roles, but could in the copy.
+  if (!authority.ownsAll && authorityIn(session, { name, owner }).ownsAll)
+    throw denied.with({
+      detail: `User "${authority.user}" has the permission ddl on "${name}", but not on "${source}".`,
+    });
   return !databases.some((it) => it.name === name) && (await copyDatabase(session, template, name, owner));
 }
 
