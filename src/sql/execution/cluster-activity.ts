@@ -4,7 +4,8 @@
  * activity/partial-results. A node that does not respond delays a request by at most the timeout of its call. The
  *     client gets a warning that names the node, so that a missing session is not mistaken for an ended one.
  * activity/own-sessions. A role sees the statements of a session, and may signal it, only if it has the privileges of
- *     that session's user or is an administrator. A narrowed token limits this to its databases.
+ *     that session's user or is an administrator. This applies only to the databases that the client may connect to or
+ *     drop, also for a superuser.
  */
 import { fromBase64 } from "../../base/base64.ts";
 import { sleep } from "../../ports/clock.ts";
@@ -75,13 +76,14 @@ export async function askCluster<R extends ActivityRequest>(
 
 /** activity/own-sessions. `role`: the predefined role that extends the right to all sessions. */
 export function accessTo(
-  { roles, permissions }: SessionContext,
+  { roles, permissions, database: own }: SessionContext,
   user: string,
   database: string,
   role: "pg_read_all_stats" | "pg_signal_backend",
 ): "owner" | "administrator" | "member" | undefined {
   const { authority } = roles;
-  if (permissions?.isWithinToken("connect", database) === false) return undefined;
+  if (permissions?.allows("connect", database) === false && !permissions.allows("ddl", database)) return undefined;
+  if (database !== own.name && roles.untrustedAuthor !== undefined) return undefined; // session-roles/trusted-code
   if (authority.inherited.has(user)) return "owner";
   // The name of a guest counts as a superuser, whatever guests are allowed to do.
   const isAllowed = roles.usesPrivileges

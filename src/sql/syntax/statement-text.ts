@@ -76,3 +76,9 @@ export function redactedStatement(text: string): string {
   const line = parts.join("").replaceAll(/\s+/g, " ").trim();
   return line.replaceAll(CUSTOM_SETTING, "$1 …").toWellFormed();
 }
+
+/** Redacts a text that may set the password of a role, also in a DO block. Other texts are unchanged. */
+export const withoutPasswords = (text: string): string =>
+  /\bpassword\b/i.test(text) && /\b(?:create|alter)\b/i.test(text) && /\b(?:role|user|group)\b/i.test(text)
+    ? redactedStatement(text)
+    : text;
