@@ -27,6 +27,7 @@ import {
   type ResourceType,
   type TokenOptions,
 } from "./principal.ts";
+import { hasExpired } from "./sql-roles.ts";
 import type { StoredUsers } from "./stored-users.ts";
 import { decodePrincipal, encodePrincipal, type TokenSigner } from "./token-signer.ts";
 import type { RoleRecord, UserRecord } from "./user-rows.ts";
@@ -296,6 +297,9 @@ export class Authorizer implements AccessControl {
       return undefined;
     // authenticate/guest-passwords
     if (credential.type === "password" && record.sql?.origin === "guest" && !this.#admitsGuests()) return undefined;
+    // The token of a login would otherwise open new sessions after NOLOGIN or VALID UNTIL.
+    if (credential.type === "password" && tokenKey !== undefined && record.sql !== undefined)
+      if (!record.sql.canLogin || hasExpired(record.sql, this.#clock.wallMs())) return undefined;
     if (credential.type === "access-key" && !found.keys.has(credential.id)) return undefined;
     return credential.type === "token" && !found.tokens.has(credential.id) ? undefined : grants;
   }

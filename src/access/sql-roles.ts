@@ -95,6 +95,8 @@ export interface SqlRoles {
 export interface SqlRoleStore extends SqlRoles {
   /** As `Users.refresh`. */
   refresh(): Promise<void>;
+  /** Whether a user with this name, who was not only for SQL, has been removed (users/no-inherited-privileges). */
+  wasRemoved(name: string): boolean;
   /** Applies all changes or none. False: a role differs from its `before`. Fails as `Directory.update` does. */
   apply(changes: readonly RoleChange[]): Promise<boolean>;
 }

@@ -3,21 +3,34 @@
  *
  * sql-roles/connect-only. A change through this view gives a new user only `connect`, and never changes the
  *     permissions, the cluster roles or the administrator flag of an existing one.
+ * sql-roles/bounded. SQL adds to the users' entries only while they fill less than half of the directory. Otherwise a
+ *     role with CREATEROLE could leave no room for tablets, members and administrators.
  */
+import { AlthingError } from "../base/errors.ts";
 import type { Directory, DirectoryEntry, DirectoryUpdate } from "../coordination/directory.ts";
+import { DIRECTORY_BYTES_MAX, DIRECTORY_ENTRIES_MAX } from "../coordination/store/directory-state.ts";
 import type { Random } from "../ports/random.ts";
 import { newSerial, replaceEntry } from "./entry-updates.ts";
 import { Grants } from "./grants.ts";
 import {
   type DatabaseAction,
   defaultSqlAttributes,
+  isOnlyForSql,
   isSameRole,
   type RoleChange,
   type SqlRole,
   type SqlRoleStore,
 } from "./sql-roles.ts";
 import type { StoredRoles } from "./stored-roles.ts";
-import { accessKeyRow, encodeUser, ROLE_PREFIX, USER_PREFIX, type UserRecord, userRow } from "./user-rows.ts";
+import {
+  accessKeyRow,
+  encodeUser,
+  ROLE_PREFIX,
+  TOMBSTONE_PREFIX,
+  USER_PREFIX,
+  type UserRecord,
+  userRow,
+} from "./user-rows.ts";
 
 /** The part of `StoredUsers` that this view reads. */
 interface UserRecords {
@@ -70,6 +83,10 @@ export class StoredSqlRoles implements SqlRoleStore {
     return new Grants(permissions, record.isAdmin).covers(action, { type: "database", name: database });
   }
 
+  wasRemoved(name: string): boolean {
+    return this.#directory.get(TOMBSTONE_PREFIX + name) !== undefined;
+  }
+
   refresh(): Promise<void> {
     return this.#users.refresh();
   }
@@ -77,13 +94,28 @@ export class StoredSqlRoles implements SqlRoleStore {
   async apply(changes: readonly RoleChange[]): Promise<boolean> {
     if (!changes.every(({ name, before }) => isSameRole(this.role(name), before))) return false;
     const updates = changes.map((change) => this.#updateOf(change));
-    return await this.#directory.update({
-      expect: updates.flatMap(({ expect }) => expect),
-      changes: updates.flatMap((update) => update.changes),
-    });
+    const entries = updates.flatMap((update) => update.changes);
+    this.#checkRoom(entries);
+    return await this.#directory.update({ expect: updates.flatMap(({ expect }) => expect), changes: entries });
   }
 
-  #updateOf({ name, after }: RoleChange): DirectoryUpdate {
+  /** sql-roles/bounded. Fails with REQUEST_TOO_LARGE. */
+  #checkRoom(changes: DirectoryUpdate["changes"]): void {
+    const directory = this.#directory;
+    const isGrowing = changes.some(
+      ({ name, bytes }) =>
+        name.startsWith(USER_PREFIX) && (bytes?.length ?? 0) > (directory.get(name)?.bytes.length ?? 0),
+    );
+    if (!isGrowing) return;
+    const users = directory.list(USER_PREFIX);
+    const used = users.reduce((sum, { bytes }) => sum + bytes.length, 0);
+    if (2 * users.length < DIRECTORY_ENTRIES_MAX && 2 * used < DIRECTORY_BYTES_MAX) return;
+    const why = `the ${users.length} roles of the cluster have ${used} bytes, which is the limit`;
+    const next = "nothing was changed; drop roles, or remove their comments and settings";
+    throw new AlthingError("REQUEST_TOO_LARGE", `Cannot change the roles: ${why}; ${next}`);
+  }
+
+  #updateOf({ name, before, after }: RoleChange): DirectoryUpdate {
     const stored = this.#users.record(name);
     const kept = stored?.serial === after?.serial ? stored : undefined;
     const { expect, changes } = replaceEntry(
@@ -93,7 +125,10 @@ export class StoredSqlRoles implements SqlRoleStore {
     );
     // users/key-has-user
     const keys = kept === undefined ? (stored?.keys ?? []) : [];
-    return { expect, changes: [...changes, ...keys.map((id) => ({ name: accessKeyRow(id), bytes: undefined }))] };
+    const removedKeys = keys.map((id) => ({ name: accessKeyRow(id), bytes: undefined }));
+    const isUserRemoved = after === undefined && before !== undefined && !isOnlyForSql(before);
+    const tombstone = isUserRemoved ? [{ name: TOMBSTONE_PREFIX + name, bytes: Uint8Array.of(1) }] : [];
+    return { expect, changes: [...changes, ...removedKeys, ...tombstone] };
   }
 
   /** sql-roles/connect-only */

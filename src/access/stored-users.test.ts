@@ -9,6 +9,7 @@ import { fakeRandom } from "../sim/testing/fake-ports.ts";
 import { ManualClock, settle } from "../sim/testing/manual-clock.ts";
 import { withoutPermission, withPermission } from "./permissions.ts";
 import type { Permission, Resource } from "./principal.ts";
+import { defaultSqlAttributes } from "./sql-roles.ts";
 import { StoredUsers, type StoredUsersOptions } from "./stored-users.ts";
 import { USER_KEYS_MAX } from "./user-rows.ts";
 import type { User } from "./users.ts";
@@ -256,4 +257,19 @@ describe("permissions", () => {
     expect(withoutPermission([photos], { ...photos, resource: bucketOf("photos", "2024/05/") })).toBeUndefined();
     expect(withoutPermission([photos], { ...photos, actions: ["delete"] })).toBeUndefined();
   });
+});
+
+test("sql-roles/bounded: SQL leaves half of the directory free, and can still drop roles", async () => {
+  const users = usersOf(new MapDirectory());
+  const { sqlRoles } = users;
+  const role = { ...defaultSqlAttributes, serial: 1, verifier: undefined, isAdmin: false, connectsTo: "shop" };
+  const comment = "x".repeat(60_000);
+  const create = (name: string) => sqlRoles.apply([{ name, before: undefined, after: { ...role, name, comment } }]);
+  const fill = async (): Promise<void> => {
+    for (let i = 0; i < 600; i++) await create(`r${i}`);
+  };
+  await expect(fill()).rejects.toMatchObject({ code: "REQUEST_TOO_LARGE" });
+  await sqlRoles.apply([{ name: "r0", before: sqlRoles.role("r0"), after: undefined }]);
+  expect(await create("again")).toBe(true);
+  await users.create({ name: "operator", isAdmin: true, permissions: [] });
 });

@@ -5,6 +5,8 @@
  *     are never returned.
  * user-api/self-service. Without the permission `users`, a caller manages only their own credentials, and only after a
  *     login with a password or a certificate. Otherwise a narrowed or revocable token could create a wider one.
+ * user-api/sql-roles-stay-sql. A role from CREATE ROLE cannot create a key or a token for itself. These would outlive
+ *     VALID UNTIL, and a role with CREATEROLE could no longer change or drop it.
  * user-api/current-password. The token of a login creates a credential only together with the password. Otherwise one
  *     stolen token would be a permanent takeover.
  */
@@ -14,6 +16,7 @@ import type { Authorizer } from "../../access/authorizer.ts";
 import { userError } from "../../access/entry-updates.ts";
 import { unlessEmpty, withoutPermission, withPermission } from "../../access/permissions.ts";
 import { CLUSTER, isWholeUser, type Permission, type Principal } from "../../access/principal.ts";
+import { isOnlyForSql } from "../../access/sql-roles.ts";
 import { changeRole, ROOT_ROLE, type User, type Users } from "../../access/users.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Requirement } from "../http/http-access.ts";
@@ -141,6 +144,10 @@ function credentialRoutes(users: Users, authenticator: Authenticator): readonly 
       const authorize = (): void => {
         if (!isLoginOf(principal, ownerOf(name))) access.require(principal, ...MANAGE_USERS, operation);
         else if (!access.isAuthenticated(principal)) throw access.denial(principal, operation);
+        const role = action.endsWith(".create") ? users.sqlRoles.role(name) : undefined;
+        // user-api/sql-roles-stay-sql
+        if (role !== undefined && isOnlyForSql(role))
+          access.require(principal, ...MANAGE_USERS, "create a key or a token for a role from CREATE ROLE");
       };
       authorize();
       if (!action.endsWith(".remove")) {

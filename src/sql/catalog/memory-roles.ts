@@ -17,6 +17,10 @@ export class MemoryRoles implements SqlRoleStore {
     return false;
   }
 
+  wasRemoved(): boolean {
+    return false;
+  }
+
   refresh(): Promise<void> {
     return Promise.resolve();
   }

@@ -102,6 +102,13 @@ async function checkNewName(ddl: DdlContext, name: string): Promise<void> {
       hint: "The OID of a role is a hash of its name. Choose another name.",
     });
   }
+  if (roles.client.wasRemoved(name) && !roles.client.managesUsers) {
+    // users/no-inherited-privileges
+    throw denied(`permission denied to create role "${name}"`).with({
+      detail: "A removed user of the cluster had this name, and bucket policies or ACLs may still grant access to it.",
+      hint: "Choose another name, or create the role with the permission users.",
+    });
+  }
   if ((await usesOf(ddl, name)).length === 0) return;
   if (roles.isUnrestricted)
     return ddl.warn(
