@@ -6,7 +6,7 @@ import { MemoryRoles } from "../sql/catalog/memory-roles.ts";
 import type { SqlServerOptions } from "../sql/contract/sql-server-options.ts";
 import { MemoryServer } from "../sql/session/testing/memory-server.ts";
 import { LazySqlServer } from "./lazy-sql-server.ts";
-import { PASSWORD, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
+import { type Account, PASSWORD, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
 
 let node: SecuredNode;
 let admin: pg.Client;
@@ -226,6 +226,116 @@ describe("rows that a policy hides", () => {
     expect(json).toMatchObject({ results: [{ rows: [["0"]] }], failure: { sqlState: "42501" } });
     const client = await node.connectSql(copier.name);
     expect((await client.query("copy notes to stdout")).rowCount).toBe(0);
+  });
+});
+
+describe("one tenant against another", () => {
+  const narrowed = async (account: Account, ...grants: readonly string[]): Promise<Account> => {
+    const { json } = await node.post(account, "tokens/narrow", { ttlMs: 600_000, permissions: permissionsOf(grants) });
+    return { ...account, token: String(json["token"]) };
+  };
+
+  test("a template is copied only by a client that may read all of it", async () => {
+    const token = await narrowed(await node.addUser("ci", "admin"), "all database:althing", "all database:copy");
+    const copy = "create database copy template other";
+    expect(await run(await node.connectSql(token), copy)).toBe("42501");
+    const former = await node.addUser(
+      "former",
+      "all database:althing",
+      "all database:copy",
+      "connect,read database:other",
+    );
+    await admin.query("alter database other owner to former");
+    const client = await node.connectSql("former");
+    expect(await run(client, copy)).toBe("42501");
+    await node.administer(`users/${former.name}/grant`, { permissions: permissionsOf(["ddl database:other"]) });
+    expect(await run(client, copy)).toBe("");
+  });
+
+  test("session-roles/trusted-code: ddl does not become superuser through code that runs as another role", async () => {
+    await admin.query("create database rented");
+    await node.addUser("tenant", "all database:rented", "connect database:other");
+    const [tenant, root] = [await node.connectSql("tenant", "rented"), await node.connectSql("root", "rented")];
+    await root.query(`
+      create user helper password '${PASSWORD}';
+      create table parent (id int primary key);
+      create table child (id int references parent on delete cascade);
+      insert into parent values (1); insert into child values (1); grant all on parent to public;
+      create function definer() returns void language sql security definer as 'delete from child'`);
+    const helper = await node.connectSql("helper", "rented");
+    const plant = (statement: string): Promise<unknown> =>
+      tenant.query(`
+        create or replace function planted() returns trigger language plpgsql
+          as $f$ begin execute $e$ do $$ begin ${statement}; end $$ $e$; return null; end $f$;
+        create or replace trigger planted before delete on child for each row execute function planted()`);
+    for (const statement of [
+      "create role mole superuser",
+      "grant pg_read_all_data to tenant",
+      "alter database other owner to tenant",
+    ]) {
+      await plant(statement);
+      for (const client of [tenant, helper, root])
+        for (const text of ["delete from parent", "select definer()"]) expect(await run(client, text)).toBe("42501");
+    }
+    await root.query(`
+      create function peek() returns text language sql security definer as $$
+        select string_agg(distinct query, '') || (select count(rolpassword) from pg_authid)
+        from pg_stat_activity where datname = 'althing' $$`);
+    expect(await run(helper, "select peek()")).toBe("<insufficient privilege>0");
+    await root.query("create function onboard() returns void language sql security definer as 'create role customer'");
+    expect(await run(root, "do $$ begin create role trusted; end $$")).toBe("");
+    expect(await run(helper, "select onboard()")).toBe("42501");
+    await root.query("grant root to tenant");
+    expect(await run(helper, "select onboard()")).toBe("");
+  });
+
+  test("activity/own-sessions: shows no passwords, and no statements of databases beyond the client's", async () => {
+    await node.addUser("local", "all database:other");
+    await admin.query("alter role local superuser; create role rotated");
+    const [local, root] = [await node.connectSql("local", "other"), await node.connectSql("root", "other")];
+    await root.query("do $$ begin alter role rotated password 'top secret'; end $$");
+    const seen = await run(local, "select query from pg_stat_activity where datname = 'other' and usename = 'root'");
+    expect(seen).toContain("do $1");
+    const elsewhere = "from pg_stat_activity where datname = 'althing'";
+    expect(await run(local, `select distinct query ${elsewhere}`)).toBe("<insufficient privilege>");
+    expect(await run(local, `select pg_cancel_backend(pid) ${elsewhere}`)).toBe("42501");
+  });
+
+  test("user-api/sql-roles-stay-sql: a role does not outlive VALID UNTIL or NOLOGIN with a token", async () => {
+    await admin.query(`create user leased password '${PASSWORD}'`);
+    const { json } = await node.post({ name: "", token: "" }, "login", { name: "leased", password: PASSWORD });
+    const login = { name: "leased", token: String(json["token"]) };
+    for (const path of ["users/leased/tokens", "users/leased/access-keys"])
+      expect((await node.post(login, path, { currentPassword: PASSWORD })).status).toBe(403);
+    const statuses: number[] = [];
+    for (const options of ["valid until '2001-01-01'", "valid until 'infinity'", "nologin"]) {
+      await admin.query(`alter role leased ${options}`);
+      statuses.push((await node.post(login, "console/sql", { text: "select 1" })).status);
+    }
+    expect(statuses).toEqual([401, 200, 401]);
+  });
+
+  test("users/no-inherited-privileges: CREATEROLE does not take the name of a removed user", async () => {
+    const creator = await newRole("creator", "createrole");
+    for (const name of ["deleted", "dropped"]) await node.addUser(name);
+    await node.users.remove("deleted");
+    await admin.query("drop role dropped");
+    expect(await run(creator, "create role own; drop role own; create role own")).toBe("");
+    for (const text of ["create role deleted", "create role dropped", "alter role own rename to deleted"])
+      expect(await run(creator, text), text).toBe("42501");
+    expect(await run(admin, "create role deleted")).toBe("");
+  });
+
+  test("a statistics object needs CREATE on its schema (CVE-2025-12817)", async () => {
+    const client = await newRole("analyst");
+    await admin.query("create schema authorization analyst");
+    await client.query("create table pairs (a int, b int); create statistics s on a, b from pairs");
+    for (const text of [
+      "create statistics public.s on a, b from pairs",
+      "alter statistics s set schema public",
+      "alter statistics s owner to root",
+    ])
+      expect(await run(client, text), text).toBe("42501");
   });
 });
 

@@ -187,6 +187,8 @@ export type BoundParameters = Pick<RunOptions, "parameters" | "parameterTypes">;
 /** `routines/routine-runner.ts` */
 export interface SessionRoutines extends RoutineCalls<SessionExecution> {
   readonly isRunning: boolean;
+  /** A function or a procedure is running, and not only DO blocks. */
+  readonly isInStoredCode: boolean;
   /** The `statement_timestamp()` of the statement whose routines are running. */
   readonly startedAt: bigint | undefined;
   readonly triggerDepth: number;

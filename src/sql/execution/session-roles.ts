@@ -7,13 +7,17 @@
  * session-roles/owners-code. An index build and a refresh of a materialized view run the owner's functions as the
  *     owner, and these can leave nothing in the session that would later run as its user. Otherwise an "immutable"
  *     function that grants SUPERUSER to its author would succeed when an administrator rebuilds the index.
+ * session-roles/trusted-code. A user with the permission `ddl` can change every function of the database, and have it
+ *     run as another role: by a trigger, a referential action or a SECURITY DEFINER function. So a function reaches
+ *     beyond its database, to roles and to other databases and their sessions, only if all these users are members of
+ *     the current user.
  * session-roles/removal-last. A transaction removes roles only after it has committed, so a failed commit never costs a
  *     user its permissions, keys or tokens.
  * session-roles/applied-everywhere. A commit that changes roles returns when every node that responds has applied them.
  */
 
 import { BOOTSTRAP_ROLE } from "../../access/role-oids.ts";
-import { isSameRole, type RoleChange, type SqlRoleStore } from "../../access/sql-roles.ts";
+import { isSameRole, type RoleChange, type SqlRole, type SqlRoleStore } from "../../access/sql-roles.ts";
 import { isCoreError } from "../../base/errors.ts";
 import { Authority } from "../catalog/authority.ts";
 import type { SqlDatabase } from "../catalog/catalog-store.ts";
@@ -32,7 +36,7 @@ interface RoleSession {
   settings: SessionSettings;
   readonly block: TransactionBlock | undefined;
   readonly permissions: SqlPermissions | undefined;
-  readonly runner: { readonly routines: { readonly isRunning: boolean } };
+  readonly runner: { readonly routines: { readonly isRunning: boolean; readonly isInStoredCode: boolean } };
 }
 
 export class SessionRoles implements RoleRules, RoleClient {
@@ -51,6 +55,8 @@ export class SessionRoles implements RoleRules, RoleClient {
   #catalog: RoleCatalog | undefined;
   /** The last authorities of `#catalog`, by user. */
   readonly #authorities = new Map<string, Authority>();
+  /** The last `untrustedAuthor`. Views ask for each row. */
+  #author: { readonly catalog: RoleCatalog; readonly user: string; readonly name: string | undefined } | undefined;
 
   constructor(session: RoleSession, store: SqlRoleStore, login: string) {
     this.#session = session;
@@ -183,6 +189,34 @@ export class SessionRoles implements RoleRules, RoleClient {
 
   get isNested(): boolean {
     return this.#session.runner.routines.isRunning;
+  }
+
+  /** session-roles/trusted-code: a user who may have written the running function, and lacks its privileges. */
+  get untrustedAuthor(): string | undefined {
+    const { runner, database } = this.#session;
+    if (!runner.routines.isInStoredCode) return undefined;
+    const { user, catalog } = this;
+    if (this.#author?.catalog !== catalog || this.#author.user !== user) {
+      const isAuthor = ({ name, connectsTo }: SqlRole): boolean =>
+        connectsTo === undefined &&
+        catalog.holds(name, "ddl", database.name) &&
+        !this.authorityOf(name).isMemberOf(user);
+      this.#author = { catalog, user, name: this.#store.list().find(isAuthor)?.name };
+    }
+    return this.#author.name;
+  }
+
+  requireTrustedCode(action: string): void {
+    const { user, untrustedAuthor: author } = this;
+    if (author === undefined) return;
+    throw new SqlError("42501", `permission denied to ${action} from within a function`, {
+      detail: `User "${author}" can change the functions of this database, and is not a member of "${user}".`,
+      hint: "Run the statement directly, or in a DO block.",
+    });
+  }
+
+  wasRemoved(name: string): boolean {
+    return this.#store.wasRemoved(name);
   }
 
   mayConnectTo(database: string): boolean {

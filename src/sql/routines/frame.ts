@@ -133,6 +133,8 @@ export class Frame {
   /** The error that an exception handler is handling. */
   handled: { readonly error: SqlError; readonly place: Place } | undefined;
   isTrigger = false;
+  /** It runs a DO block. */
+  isInline = false;
   #hasPreparedCaller = false;
 
   constructor(stack: CallStack, options: FrameOptions, slots: SqlValue[]) {

@@ -64,6 +64,11 @@ export class RoutineRunner implements SessionRoutines {
     return this.#stack.top !== undefined;
   }
 
+  get isInStoredCode(): boolean {
+    for (let frame = this.#stack.top; frame !== undefined; frame = frame.parent) if (!frame.isInline) return true;
+    return false;
+  }
+
   get startedAt(): bigint | undefined {
     return this.#stack.startedAt;
   }
@@ -336,9 +341,10 @@ async function runInline(
     session.check();
   }
   const options = { caller: undefined, isReadOnly: false, mayEndTransaction };
-  await invoke(stack, undefined, options, NONE, (frame) =>
-    located(() => inlineProgram(frame, source, body, compileCall)),
-  );
+  await invoke(stack, undefined, options, NONE, (frame) => {
+    frame.isInline = true;
+    return located(() => inlineProgram(frame, source, body, compileCall));
+  });
 }
 
 function runProcedure(

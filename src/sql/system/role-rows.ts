@@ -65,7 +65,8 @@ function secretRows(call: SystemCall, relation: string): readonly SystemRow[] {
     isOnlyForSql(role)
       ? !roles.isNarrowed && roles.mayConnectTo(role.connectsTo ?? "") && (role.origin === "guest" || !roles.isGuest)
       : roles.managesUsers && !roles.isNested;
-  return [...rolesOf(call).values()].map((role) => roleRow(role, isEditable(role) ? role.verifier : undefined));
+  const isShown = (role: SqlRole): boolean => isEditable(role) && roles.untrustedAuthor === undefined;
+  return [...rolesOf(call).values()].map((role) => roleRow(role, isShown(role) ? role.verifier : undefined));
 }
 
 const canLogIn = (row: SystemRow): boolean => row["rolcanlogin"] === true;

@@ -55,6 +55,7 @@ export async function changeDatabase(
   change: (database: SqlDatabase) => SqlDatabase,
 ): Promise<void> {
   ddl.roles.client.requireClass("ddl", name);
+  if (oid !== ddl.change.database) ddl.roles.client.requireTrustedCode("change another database");
   const { statement } = ddl.change;
   const key = objectKey(CLUSTER, oid);
   const own = changed.get(ddl) ?? new Map<number, SqlDatabase>();

@@ -34,6 +34,10 @@ export interface RoleClient {
   readonly isNested: boolean;
   /** session-roles/owners-code */
   readonly isRestricted: boolean;
+  /** Fails with 42501 if another user may have written the running function. `action` follows "denied to". */
+  requireTrustedCode(action: string): void;
+  /** As `SqlRoleStore.wasRemoved`. */
+  wasRemoved(name: string): boolean;
   /** `database` may be `ANY`. */
   mayConnectTo(database: string): boolean;
   /** Fails with 42501 unless the client may run statements of this class in the database. */
@@ -148,6 +152,7 @@ export class RoleChanges {
 
   /** Stores a role. One that has existed only by its name, such as that of a guest, becomes a user. */
   put(role: SqlRole): void {
+    this.client.requireTrustedCode("change roles");
     if (isPredefinedRole(role.name)) throw reservedRole(role.name, "Cannot alter reserved roles.");
     if (role.serial !== 0) return this.#change(role.name, role);
     if (!this.isUnrestricted) throw new SqlError("42501", "must be superuser to alter superusers");
@@ -155,6 +160,7 @@ export class RoleChanges {
   }
 
   drop(name: string): void {
+    this.client.requireTrustedCode("change roles");
     this.#change(name, undefined);
   }
 
