@@ -44,7 +44,7 @@ export async function openProtocolServer(
   loadProtocols: () => Promise<(port: Port) => readonly Protocol[]>,
 ): Promise<ProtocolServer> {
   const { address, limits, observer, health, mapStatus, traffic, calls, hasLeader, timings = {} } = options;
-  const { services, routes } = etcdServices(options.coordination, options.authenticator);
+  const { services, routes } = etcdServices(options.coordination, options.authenticator, options.limits);
   const isServing = (): boolean => health.livez().length === 0 && health.readyz().length === 0;
   const messageBytesMax = limits.requestBytesMax + MESSAGE_OVERHEAD_BYTES;
   const unread = new ByteBudget(limits.unreadBytesMax);

@@ -119,6 +119,7 @@ function etcdGateway(port: Port): Protocol {
   const gateway = new JsonGateway({
     ...{ routes, unread, observer },
     bodyBytesMax: port.messageBytesMax * 2, // base64 adds a third, and the field names are short
+    itemsMax: Math.max(10_000, 20 * port.limits.txnOperationsMax),
     proxies: new TrustedProxies(port.trustedProxies),
     budget: port.pending,
     lane: port.lane ?? new BackgroundLane(new NodeClock()),

@@ -28,6 +28,8 @@ export interface RpcOptions<Request> {
   readonly rule: Rule<Request> | "public";
   /** The request is served from this node's state without a leader, so it is authorized by the same state. */
   readonly isLocal?: (request: () => Request) => boolean;
+  /** Runs before a unary request is decoded, and throws if that would take too long. */
+  readonly checkSize?: (bytes: Uint8Array) => void;
   /** The call may wait indefinitely (etcd-access/revocable). */
   readonly blocks?: boolean;
 }
@@ -123,6 +125,7 @@ export class RpcGuard {
       return run(rpc, this.#callerOf(atAddress(ANONYMOUS, context.client.address)), bytes, context);
     let caller: EtcdCaller;
     try {
+      rpc.checkSize?.(bytes);
       const principal = this.#identify(context);
       if (principal instanceof Promise) return void this.#serveLater(rpc, rule, principal, bytes.slice(), context);
       caller = this.#callerOf(principal);

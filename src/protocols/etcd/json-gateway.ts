@@ -50,6 +50,8 @@ export interface JsonGatewayOptions {
   readonly routes: ReadonlyMap<string, JsonGatewayRoute>;
   /** The maximum size of a JSON request. JSON is longer than the protobuf message. */
   readonly bodyBytesMax: number;
+  /** Its objects, arrays and commas (etcd-access/bounded-decoding). Default: as for `JsonSplitter`. */
+  readonly itemsMax?: number;
   readonly budget: ByteBudget;
   /** Bytes of responses that all clients together have not read yet. */
   readonly unread: ByteBudget;
@@ -138,7 +140,7 @@ export class JsonGateway {
         request.resume();
         return;
       }
-      const message = requestBytes(route, () => firstValue(body.bytes, bodyBytesMax), grpcCode.invalidArgument);
+      const message = requestBytes(route, () => firstValue(body.bytes, this.#options), grpcCode.invalidArgument);
       if (message.type === "rejected") {
         call.fail(message.status);
         return;
@@ -164,9 +166,9 @@ export class JsonGateway {
 }
 
 /** The first JSON value of a body. An empty body counts as an empty message. Later values are ignored. */
-function firstValue(bytes: Uint8Array, bytesMax: number): unknown {
-  const splitter = new JsonSplitter(bytesMax);
-  const text = splitter.push(bytes)[0] ?? splitter.finish();
+function firstValue(bytes: Uint8Array, { bodyBytesMax, itemsMax }: JsonGatewayOptions): unknown {
+  const splitter = new JsonSplitter(bodyBytesMax, itemsMax);
+  const text = splitter.push(bytes, 1)[0] ?? splitter.finish();
   return text === undefined ? {} : parseJson(text);
 }
 

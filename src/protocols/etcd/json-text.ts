@@ -41,6 +41,10 @@ function isPlainInteger(value: number, source: string): boolean {
   return Number.isSafeInteger(value) && /^-?[0-9]+$/.test(source);
 }
 
+/** Enough for every request but a large transaction. */
+const ITEMS_MAX = 10_000;
+
+const COMMA = 0x2c;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 
@@ -50,21 +54,29 @@ const BACKSLASH = 0x5c;
  */
 export class JsonSplitter {
   readonly #valueBytesMax: number;
+  readonly #itemsMax: number;
+  /** The objects, arrays and commas of the current value. Each costs much more than a byte to convert. */
+  #items = 0;
   #parts: Uint8Array[] = [];
   #bytes = 0;
   #depth = 0;
   #inString = false;
   #escaped = false;
 
-  constructor(valueBytesMax: number) {
+  constructor(valueBytesMax: number, itemsMax: number = ITEMS_MAX) {
+    this.#itemsMax = itemsMax;
     this.#valueBytesMax = valueBytesMax;
   }
 
-  /** The values that end in `chunk`. Throws `BytesError` if one is too large or nested too deeply. */
-  push(chunk: Uint8Array): string[] {
+  /**
+   * The values that end in `chunk`. It stops after `limit` of them, and must then not be used again. Throws
+   * `BytesError` if one is too large or nested too deeply.
+   */
+  push(chunk: Uint8Array, limit: number = Number.POSITIVE_INFINITY): string[] {
     const values: string[] = [];
     let start = 0;
     for (let at = 0; at < chunk.length; at++) {
+      if (values.length >= limit) return values;
       const byte = chunk[at] as number; // in range by the loop bound
       if (this.#inString) {
         if (this.#escaped) this.#escaped = false;
@@ -73,12 +85,14 @@ export class JsonSplitter {
         continue;
       }
       if (byte === QUOTE) this.#inString = true;
+      else if (byte === COMMA) this.#countItem();
       else if (byte === 0x7b || byte === 0x5b) {
         if (this.#depth === 0) {
           this.#emitValue(chunk, start, at, values); // a value right before the bracket
           start = at;
         }
         if (++this.#depth > DEPTH_MAX) throw tooDeep();
+        this.#countItem();
       } else if (byte === 0x7d || byte === 0x5d) {
         if (this.#depth > 0) this.#depth--;
         if (this.#depth === 0) {
@@ -99,6 +113,10 @@ export class JsonSplitter {
     return this.#bytes === 0 ? undefined : this.#text();
   }
 
+  #countItem(): void {
+    if (++this.#items > this.#itemsMax) throw new BytesError(`the JSON has more than ${this.#itemsMax} items`);
+  }
+
   #append(part: Uint8Array): void {
     if (part.length === 0) return;
     this.#bytes += part.length;
@@ -115,6 +133,7 @@ export class JsonSplitter {
     const text = Buffer.concat(this.#parts).toString("utf8");
     this.#parts = [];
     this.#bytes = 0;
+    this.#items = 0;
     return text;
   }
 }

@@ -71,6 +71,15 @@ describe("parseJson()", () => {
   });
 });
 
+describe("etcd-access/bounded-decoding", () => {
+  it("limits the items of each value, and splits no more values than are needed", () => {
+    const split = (text: string, limit?: number) => new JsonSplitter(1_000, 4).push(Buffer.from(text), limit);
+    expect(split('[1,2,{}] [",,,,,",2]')).toHaveLength(2);
+    expect(() => split("[1,2,3,{}]")).toThrow("the JSON has more than 4 items");
+    expect(split("{}{}{}", 1)).toEqual(["{}"]);
+  });
+});
+
 describe("endless nesting", () => {
   const split = (text: string): readonly string[] => new JsonSplitter(1_000_000).push(Buffer.from(text));
   const nested = (depth: number): string => `{"a":${"[".repeat(depth - 1)}${"]".repeat(depth - 1)}}`;

@@ -5,6 +5,7 @@
  */
 import type { Authenticator } from "../../access/authenticator.ts";
 import type { ActionOn } from "../../access/principal.ts";
+import { defaultLimits, type Limits } from "../../config/limits.ts";
 import type { Coordination } from "../../coordination/coordination.ts";
 import { EtcdError } from "../../coordination/etcd-error.ts";
 import * as m from "../../coordination/messages.ts";
@@ -14,6 +15,7 @@ import { type EtcdCaller, etcdKeys } from "./etcd-caller.ts";
 import { call, isAuthenticated, RpcGuard, type RpcOptions, type Rpcs, type Rule, rpc } from "./guarded-rpc.ts";
 import type { JsonGatewayRoute } from "./json-gateway.ts";
 import { inOrder, serverStream, unaryBytes, unaryLarge } from "./rpc.ts";
+import { checkTxnSize, txnPartsMax } from "./txn-size.ts";
 import { watchMethod } from "./watch-method.ts";
 
 /**
@@ -39,14 +41,18 @@ export interface EtcdServices {
 }
 
 /** All of etcd's services, implemented by `backend`. */
-export function etcdServices(backend: EtcdBackend, authenticator: Authenticator): EtcdServices {
+export function etcdServices(
+  backend: EtcdBackend,
+  authenticator: Authenticator,
+  { txnOperationsMax }: Pick<Limits, "txnOperationsMax"> = defaultLimits,
+): EtcdServices {
   const services: Record<string, Record<string, Method>> = {};
   const routes = new Map<string, JsonGatewayRoute>();
   const guard = new RpcGuard(authenticator, backend.leases);
   const header = async (): Promise<m.ResponseHeader | undefined> =>
     (await backend.cluster.list({ linearizable: false })).header;
   const all: Readonly<Record<string, Rpcs>> = {
-    "etcdserverpb.KV": kvRpcs(backend),
+    "etcdserverpb.KV": kvRpcs(backend, txnPartsMax(txnOperationsMax)),
     "etcdserverpb.Watch": watchRpcs(backend),
     "etcdserverpb.Lease": leaseRpcs(backend),
     "etcdserverpb.Cluster": clusterRpcs(backend),
@@ -67,7 +73,7 @@ export function etcdServices(backend: EtcdBackend, authenticator: Authenticator)
 
 /** A rule about keys or leases. It is skipped for a caller that may use them all. */
 function onKeys<Request>(rule: (caller: EtcdCaller, request: Request) => boolean): Rule<Request> {
-  return (caller, request) => caller.isUnrestricted || rule(caller, request());
+  return (caller, request) => caller.isUnrestricted || (caller.isAuthenticated && rule(caller, request()));
 }
 
 function onCluster(action: ActionOn<"cluster">): Rule<unknown> {
@@ -76,7 +82,7 @@ function onCluster(action: ActionOn<"cluster">): Rule<unknown> {
 
 const isLocal = (): boolean => true;
 
-function kvRpcs({ kv }: EtcdBackend): Rpcs {
+function kvRpcs({ kv }: EtcdBackend, partsMax: number): Rpcs {
   return {
     Range: rpc(
       m.RangeRequest,
@@ -103,7 +109,11 @@ function kvRpcs({ kv }: EtcdBackend): Rpcs {
     Txn: rpc(
       m.TxnRequest,
       m.TxnResponse,
-      { paths: ["/kv/txn"], rule: onKeys((caller, q) => caller.isAuthenticated && caller.mayRun(q)) },
+      {
+        paths: ["/kv/txn"],
+        rule: onKeys((caller, q) => caller.mayRun(q)),
+        checkSize: (bytes) => checkTxnSize(bytes, partsMax),
+      },
       unaryLarge(m.TxnRequest, (q, o, responder) => kv.txnBytes(q, o, responder)),
     ),
     // It deletes the history of all keys.
