@@ -3,12 +3,14 @@ import { createHmac } from "node:crypto";
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import { GetObjectCommand, S3Client } from "@aws-sdk/client-s3";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { RequestSigner } from "../client/request-signer.ts";
+import { TxnRequest } from "../coordination/messages.ts";
 import { encodeKey, encodeSpan } from "../database/database-key.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
 import { type CallAction, decodeCallResponse, encodeCall } from "../database/remote/call-wire.ts";
 import { SQL_ROWS } from "../database/reserved-rows.ts";
+import { frame, GrpcClient } from "../protocols/testing/grpc-client.ts";
 import { type Account, PASSWORD, permissionsOf, SecuredNode } from "./testing/secured-node.ts";
 
 let node: SecuredNode;
@@ -404,5 +406,42 @@ describe("files and backups", () => {
     expect(found).toEqual([true, false, false, false, false, false]);
     const password = node.users.passwordVerifier(anna.name) ?? "";
     expect(await statusOf(anna, "login", { name: anna.name, password })).toBe(401);
+  });
+});
+
+describe("a request whose cost is out of proportion to its bytes", () => {
+  const times = <T>(length: number, item: T): readonly T[] => Array.from({ length }, () => item);
+
+  test("etcd-access/bounded-decoding: is rejected before etcd's API decodes it", async () => {
+    const anonymous = { name: "", token: "" };
+    const { json } = await node.post(anonymous, "/v3/kv/txn", { success: times(6_000, {}) });
+    expect(json["message"]).toBe("the JSON has more than 10000 items");
+    const grpc = new GrpcClient(node.server.address);
+    onTestFinished(() => grpc.session.destroy());
+    const messageFor = async (width: number): Promise<string | undefined> => {
+      const inner = { success: times(width, {}), compare: times(60, { key: new Uint8Array(10) }) };
+      const bytes = TxnRequest.encode({
+        failure: times(60, { request: { type: "requestTxn", value: inner } } as const),
+      });
+      return (await grpc.call("/etcdserverpb.KV/Txn", { chunks: [frame(bytes)], timeoutMs: 60_000 })).grpcMessage;
+    };
+    expect(await messageFor(60)).toBe("etcdserver: user name is empty");
+    expect(await messageFor(120)).toBe("etcdserver: too many operations in txn request");
+  });
+
+  test("is rejected before the JSON API parses it, or stores it for every listing", async () => {
+    const body = `{"statements":[${"{},".repeat(800_000)}{}]}`;
+    expect((await node.fetch(await addUser(), "transactions/run", { method: "POST", body })).status).toBe(413);
+    await node.administer("files/create-bucket", { bucket: "described" });
+    const start = (attributes: object) =>
+      statusOf(node.root, "files/start-upload", { path: "described/a", ...attributes });
+    expect(await start({ metadata: { a: "é".repeat(1_023) } })).toBe(200);
+    expect(await start({ metadata: { a: "é".repeat(1_024) } })).toBe(413);
+    expect(await start({ contentType: "a".repeat(1_025) })).toBe(413);
+    const headers = {
+      authorization: `Bearer ${node.root.token}`,
+      "x-althing-metadata": `{"a":"${"b".repeat(2_048)}"}`,
+    };
+    expect((await node.fetch(node.root, "files/described/a", { method: "PUT", headers })).status).toBe(413);
   });
 });

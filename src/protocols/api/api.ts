@@ -40,7 +40,7 @@ import { parseRequest } from "./fields.ts";
 import { type FileGuard, signedDigest } from "./file-guard.ts";
 import { fileRoutes } from "./file-routes.ts";
 import { type JoinService, joinRoutes } from "./join-routes.ts";
-import { isDeeper } from "./json-depth.ts";
+import { hasMoreValues, isDeeper } from "./json-depth.ts";
 import { loginRoutes } from "./login-routes.ts";
 import { roleRoutes } from "./role-routes.ts";
 import type { ApiCall, ApiRoute, JsonObject } from "./route.ts";
@@ -268,6 +268,9 @@ function queryOf(url: string): unknown {
 /** A value may be nested as deeply as in the embedded API, and the enclosing request adds a few levels. */
 const LEVELS_MAX: number = DEPTH_MAX + 10;
 
+/** Admits the largest input of a saga. A body of only `{}` would otherwise block the node for seconds. */
+const VALUES_MAX = 1_500_000;
+
 const strict = new TextDecoder("utf-8", { fatal: true });
 
 /** http-api/body-digest. Fails with REQUEST_INVALID. */
@@ -283,7 +286,7 @@ export function verified(body: Uint8Array, headers: IncomingMessage["headers"]):
   return body;
 }
 
-/** An empty body is an empty object. Fails with REQUEST_INVALID or VALUE_TOO_DEEP. */
+/** An empty body is an empty object. Fails with REQUEST_INVALID, REQUEST_TOO_LARGE or VALUE_TOO_DEEP. */
 export function jsonOf(body: Uint8Array): unknown {
   if (body.length === 0) return {};
   if (isDeeper(body, LEVELS_MAX)) {
@@ -292,6 +295,8 @@ export function jsonOf(body: Uint8Array): unknown {
       `Cannot read the request: it is nested more than ${LEVELS_MAX} levels deep`,
     );
   }
+  if (body.length > VALUES_MAX && hasMoreValues(body, VALUES_MAX))
+    throw new AlthingError("REQUEST_TOO_LARGE", `Cannot read the request: it has over ${VALUES_MAX} values; split it`);
   try {
     return JSON.parse(strict.decode(body)) as unknown;
   } catch (error) {

@@ -83,7 +83,7 @@ export function fileRoutes(files: FileService, guard: FileGuard): readonly ApiRo
     method: "POST",
     path: `files/${name}`,
     rule: name === "health" ? MONITOR : "handler",
-    carriesData: true,
+    carriesData: name === "remove" || name === "complete-upload",
     handle: async ({ input, signal, request, principal }) => {
       const parsed = parseRequest(requests[name], input, `serve files/${name}`);
       await guard.check(request, principal, accessesOf[name](parsed));
