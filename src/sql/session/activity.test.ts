@@ -11,8 +11,8 @@ async function setUp() {
   const overJson = <T>(value: T): T => JSON.parse(JSON.stringify(value)) as T;
   const nodeOf = (node: number, peer: number): LocalSqlServer =>
     memory.newServer(node, {
-      askPeers: (request: ActivityRequest) => {
-        const reports = silent.has(peer) ? undefined : overJson((peer === 2 ? here : there).answer(overJson(request)));
+      queryPeers: (request: ActivityRequest) => {
+        const reports = silent.has(peer) ? undefined : overJson((peer === 2 ? here : there).report(overJson(request)));
         return Promise.resolve([{ node: peer, reports }]);
       },
     });
@@ -92,7 +92,7 @@ describe("pg_stat_activity", () => {
 });
 
 describe("DROP DATABASE", () => {
-  it("is refused while another node has a session, which FORCE ends", async () => {
+  it("is rejected while another node has a session, which FORCE ends", async () => {
     const { memory, there, ask } = await setUp();
     await ask("create database shop");
     const client = await memory.connect(there, "shop");

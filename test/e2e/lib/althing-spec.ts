@@ -36,7 +36,7 @@ export function althingSpec(
     readonly flags?: readonly string[];
     /** Further flags for single nodes. */
     readonly flagsOf?: ((node: number) => readonly string[]) | undefined;
-    /** With these, the nodes accept TLS beside plaintext. */
+    /** With these, the nodes accept TLS in addition to plaintext. */
     readonly certificates?: ClusterCertificates | undefined;
   } = {},
 ): ClusterSpec {
@@ -49,7 +49,8 @@ export function althingSpec(
         const peer = to === self ? `${to.host}:${to.peerPort}` : peerAddress(to);
         return `${to.id}=${peer}@${to.host}:${to.clientPort}`;
       });
-      const tls = options.certificates === undefined ? [] : ["--certs-dir", options.certificates.node(self.id)];
+      const tls =
+        options.certificates === undefined ? [] : ["--certs-dir", options.certificates.node(self.id, self.host)];
       const flags = [...(options.flags ?? []), ...(options.flagsOf?.(self.id) ?? [])];
       return nodeCommand(program, self, ["--initial-cluster", members.join(","), ...tls, ...flags]);
     },

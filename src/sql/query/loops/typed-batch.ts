@@ -6,7 +6,7 @@
  *
  * typed-batch/borrowed. A batch is valid until its consumer asks for the next one, because the producer reuses its
  *     buffers. A consumer copies what it keeps.
- * typed-batch/bounded. A copy of a batch has at most a few megabytes, or one row for which the budget has room. So a
+ * typed-batch/bounded. A copy of a batch has at most a few megabytes, or one row for which the budget has space. So a
  *     shared value counts each time it occurs: the default of an added column, a repeated column, a joined row.
  */
 import { EMPTY_BYTES } from "../../../base/bytes.ts";
@@ -73,8 +73,8 @@ export function sliceOf(batch: TypedBatch, from: number, to: number = batch.leng
   return { length: to - from, columns };
 }
 
-/** Returns `array` if it has room for `length` items, and otherwise a longer one without its content. */
-export const withRoom = (array: Int32Array, length: number): Int32Array =>
+/** Returns `array` if it has capacity for `length` items, and otherwise a longer one without its content. */
+export const withCapacity = (array: Int32Array, length: number): Int32Array =>
   array.length >= length ? array : new Int32Array(Math.max(length, 2 * array.length));
 
 export const NO_INTEGERS: Int32Array = new Int32Array(0);
@@ -93,7 +93,7 @@ export class RowSelector {
       let at = sources.indexOf(column.rows);
       if (at < 0) {
         at = sources.push(column.rows) - 1;
-        const rows = withRoom(this.#buffers[at - 1] ?? NO_INTEGERS, length);
+        const rows = withCapacity(this.#buffers[at - 1] ?? NO_INTEGERS, length);
         this.#buffers[at - 1] = rows;
         gather(column.rows, selection, length, rows);
         results.push(rows);
