@@ -11,7 +11,7 @@ const TOO_MUCH_WORK = new RangeError("wildcards/bounded-work");
 
 let stepsLeft = Number.POSITIVE_INFINITY;
 
-/** wildcards/bounded-work. Returns `otherwise` if the calls of `isLike` in the synchronous `decide` exceed the limit. */
+/** wildcards/bounded-work. Returns `otherwise` if the synchronous `decide` exceeds the limit in `isLike`. */
 export function withinMatchLimit<T>(decide: () => T, otherwise: T): T {
   stepsLeft = STEPS_MAX;
   try {

@@ -10,7 +10,7 @@ import { EtcdError } from "../../coordination/etcd-error.ts";
 /** The fields of `TxnRequest` that hold a `RequestOp`, and the field of that which holds a `TxnRequest`. */
 const [SUCCESS, FAILURE, NESTED_TXN] = [2, 3, 4];
 
-/** The limit for all levels together. It admits a comparison and two operations, of two parts each, for each allowed. */
+/** The limit for all levels together. A comparison is one part, and an operation two. */
 export const txnPartsMax = (operationsMax: number): number => Math.max(10_000, 5 * operationsMax);
 
 /** etcd-access/bounded-decoding. Fails with TOO_MANY_OPS, and with `BytesError` if a long request is malformed. */
