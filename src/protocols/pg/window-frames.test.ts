@@ -118,5 +118,22 @@ whenInstalled(postgresBinDirectory !== undefined, "window frames (PostgreSQL, De
       }
     }
     expect(succeeded).toBeGreaterThan(all / 2);
+
+    const sliding = `count(*)|count(n)|sum(n)|avg(n)|sum(n / 4.0) FILTER (WHERE id % 50 > 30)|avg(n::numeric)|min(n)
+      |max(n::text)|max(round(k, id % 3))|bool_and(n > 0)|avg(n * interval '1 hour')|sum(n / 7::float8)`.split("|");
+    for (const frame of [
+      "id ROWS BETWEEN 30 PRECEDING AND 10 FOLLOWING",
+      "id ROWS BETWEEN 3 FOLLOWING AND UNBOUNDED FOLLOWING",
+      "id RANGE BETWEEN 60 PRECEDING AND 2 PRECEDING",
+      "id / 2 DESC GROUPS BETWEEN CURRENT ROW AND 25 FOLLOWING",
+    ]) {
+      const calls = sliding.filter((call) => !frame.includes("GROUPS") || !/round|float/.test(call));
+      const sql = `SELECT id, ${calls.map((call) => `${call} OVER w`).join()}
+        FROM (SELECT id, id / 9 AS k, nullif(id * id * ${seed} % 61, 3) AS n FROM generate_series(1, 300) id) t
+        WINDOW w AS (PARTITION BY id > 120 ORDER BY ${frame}) ORDER BY id`;
+      const { althing, postgres } = await pair.send(query(sql));
+      expect(postgres).not.toMatch(/^ERROR/);
+      expect(althing, sql).toBe(postgres);
+    }
   });
 });

@@ -26,6 +26,8 @@ export function folding(
   };
 }
 
+const exact = (body: AggregateBody): AggregateBody => ({ ...body, isAssociative: true });
+
 /** Uses a number while the sum is exact, then a bigint, which sums of int4 rarely need. */
 function addExact(a: SqlValue, b: SqlValue): SqlValue {
   if (typeof a === "number" && typeof b === "number") {
@@ -73,10 +75,10 @@ function averaging<T extends SqlValue>(
   };
 }
 
-const sumOfSmallIntegers = folding(addExact, (sum) => (sum === null ? null : checkedBigint(toBigint(sum))));
+const sumOfSmallIntegers = exact(folding(addExact, (sum) => (sum === null ? null : checkedBigint(toBigint(sum)))));
 
-const averageOfIntegers = averaging<SqlValue>(addExact, (sum, count) =>
-  divideNumeric(numericOf(toBigint(sum)), numericOf(count)),
+const averageOfIntegers = exact(
+  averaging<SqlValue>(addExact, (sum, count) => divideNumeric(numericOf(toBigint(sum)), numericOf(count))),
 );
 
 function addFloats(a: number, b: number): number {
@@ -90,21 +92,24 @@ const counting: AggregateBody = {
   start: () => 0,
   add: (state) => (state as number) + 1, // `start` returns a number, here and below
   merge: (left, right) => (left as number) + (right as number),
+  isAssociative: true,
   finish: (state) => BigInt(state as number),
 };
 
 /** For types that JavaScript compares as SQL does. */
-const smaller = folding((a, b) => ((b as number) < (a as number) ? b : a));
-const greater = folding((a, b) => ((b as number) > (a as number) ? b : a));
+const smaller = exact(folding((a, b) => ((b as number) < (a as number) ? b : a)));
+const greater = exact(folding((a, b) => ((b as number) > (a as number) ? b : a)));
 
 /** max (1) or min (−1) by the type's `compare`. */
 export function extremeOf(type: SqlType, sign: 1 | -1): AggregateBody {
   // Among equal values such as 1.0 and 1.00, PostgreSQL returns the last, except for padded strings.
   const prefersLast = type.name !== "bpchar";
-  return folding((a, b) => {
-    const order = sign * type.compare(b, a);
-    return order > 0 || (order === 0 && prefersLast) ? b : a;
-  });
+  return exact(
+    folding((a, b) => {
+      const order = sign * type.compare(b, a);
+      return order > 0 || (order === 0 && prefersLast) ? b : a;
+    }),
+  );
 }
 
 export const extremesOf = (type: string): readonly FunctionDefinition[] => [
@@ -132,23 +137,25 @@ export const aggregates: readonly FunctionDefinition[] = [
   aggregate("count() int8", () => counting, lax),
   aggregate("count(any) int8", () => counting),
   ...["int2", "int4"].map((type) => aggregate(`sum(${type}) int8`, () => sumOfSmallIntegers)),
-  aggregate("sum(int8) numeric", () => folding(addExact, (sum) => (sum === null ? null : numericOf(toBigint(sum))))),
-  aggregate("sum(numeric) numeric", () => folding((a, b) => addNumeric(a as Numeric, b as Numeric))),
+  aggregate("sum(int8) numeric", () =>
+    exact(folding(addExact, (sum) => (sum === null ? null : numericOf(toBigint(sum))))),
+  ),
+  aggregate("sum(numeric) numeric", () => exact(folding((a, b) => addNumeric(a as Numeric, b as Numeric)))),
   aggregate("sum(float4) float4", () => folding((a, b) => Math.fround(addFloats(a as number, b as number)))),
   aggregate("sum(float8) float8", () => folding((a, b) => addFloats(a as number, b as number))),
-  aggregate("sum(interval) interval", () => folding((a, b) => addIntervals(a as Interval, b as Interval))),
+  aggregate("sum(interval) interval", () => exact(folding((a, b) => addIntervals(a as Interval, b as Interval)))),
   ...["int2", "int4", "int8"].map((type) => aggregate(`avg(${type}) numeric`, () => averageOfIntegers)),
   aggregate("avg(numeric) numeric", () =>
-    averaging<Numeric>(addNumeric, (sum, count) => divideNumeric(sum, numericOf(count))),
+    exact(averaging<Numeric>(addNumeric, (sum, count) => divideNumeric(sum, numericOf(count)))),
   ),
   ...["float4", "float8"].map((type) =>
     aggregate(`avg(${type}) float8`, () => averaging<number>(addFloats, (sum, count) => sum / count)),
   ),
-  aggregate("avg(interval) interval", () => averaging<Interval>(addIntervals, divideInterval)),
+  aggregate("avg(interval) interval", () => exact(averaging<Interval>(addIntervals, divideInterval))),
   ...extremes,
-  aggregate("bool_and(bool) bool", () => folding((a, b) => a === true && b === true)),
-  aggregate("every(bool) bool", () => folding((a, b) => a === true && b === true)),
-  aggregate("bool_or(bool) bool", () => folding((a, b) => a === true || b === true)),
+  aggregate("bool_and(bool) bool", () => exact(folding((a, b) => a === true && b === true))),
+  aggregate("every(bool) bool", () => exact(folding((a, b) => a === true && b === true))),
+  aggregate("bool_or(bool) bool", () => exact(folding((a, b) => a === true || b === true))),
   ...Object.entries(bits).flatMap(([name, combine]) => [
     ...["int2", "int4"].map((type) =>
       aggregate(`${name}(${type}) ${type}`, () =>

@@ -97,6 +97,8 @@ export interface ResolvedAggregate {
   readonly bytesOf?: (state: unknown) => number;
   /** Undefined if the aggregate needs all rows on one node, because the result depends on their order. */
   readonly merge: ((left: unknown, right: unknown) => unknown) | undefined;
+  /** `merge` changes no state, and any grouping of the rows gives the same result. Not so for sums of floats. */
+  readonly isAssociative?: boolean;
   readonly finish: (state: unknown, environment: SqlEnvironment, ...directArguments: readonly SqlValue[]) => SqlValue;
 }
 

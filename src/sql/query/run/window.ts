@@ -1,12 +1,14 @@
 /**
  * Window functions: sorts the input, stores one partition at a time, and evaluates each function over the frame of each
  * row (`window-frames.ts`). An aggregate continues from the previous row if the frame has only grown at its end.
+ * One with `isAssociative` also continues if the start has advanced (`frame-suffixes.ts`).
  */
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
 import type { Variable, WindowCall } from "../bound/bound-tree.ts";
 import type { Compute } from "./compute.ts";
+import { FrameSuffixes, isSliding } from "./frame-suffixes.ts";
 import {
   type Batch,
   batchesOf,
@@ -44,6 +46,9 @@ export function window(spec: WindowSpec): Operator {
   return { variables: spec.variables, info: spec.info, open: (runtime) => fromGenerator(aggregator.run(runtime)) };
 }
 
+/** For each call, if its frame can slide. */
+type Suffixes = readonly (FrameSuffixes | undefined)[];
+
 /** Holds no execution state, because sessions share plans. */
 class WindowAggregate {
   readonly #spec: WindowSpec;
@@ -61,7 +66,7 @@ class WindowAggregate {
   }
 
   /** `batch` holds the finished rows that are not yielded yet. */
-  async *#compute(rows: Partition, batch: SqlRow[], runtime: Runtime): AsyncGenerator<Batch, void> {
+  async *#compute(rows: Partition, batch: SqlRow[], suffixes: Suffixes, runtime: Runtime): AsyncGenerator<Batch, void> {
     const { frame, start, end, calls } = this.#spec;
     const { count } = rows.rows;
     const first = rows.rows.loaded(0) ?? (await rows.read(() => rows.at(0)));
@@ -69,6 +74,7 @@ class WindowAggregate {
     const endOffset = this.#frames.offsetOf(end, "ending", first, runtime);
     const argument = (one: CompiledWindowCall, index: number, row: number): SqlValue =>
       one.args[index]?.(rows.at(row), runtime) ?? null;
+    for (const one of suffixes) one?.clear();
     const running = calls.map(() => ({
       state: undefined as unknown,
       from: -1,
@@ -106,23 +112,35 @@ class WindowAggregate {
           out.push(at.result);
           continue;
         }
-        if (!canContinue) {
+        const own = suffixes[i];
+        const hasAdvanced = own !== undefined && at.hasResult && at.from < frameStart && at.to <= frameEnd;
+        let rebuilt: FrameSuffixes | undefined;
+        if (!canContinue && !(hasAdvanced && frameStart < own.end)) {
+          own?.clear();
+          if (hasAdvanced && isSliding(frameStart - at.from, frameEnd - frameStart)) rebuilt = own;
           at.state = call.start();
-          at.from = frameStart;
           at.to = frameStart;
         }
+        at.from = frameStart;
         for (let other = at.to; other < frameEnd; other++) {
           const pause = runtime.spend(1);
           if (pause !== undefined) await pause;
           if (this.#frames.isExcluded(rows, row, other)) continue;
           const item = rows.rows.loaded(other) ?? (await rows.read(() => rows.at(other)));
-          if (one.filter !== undefined && one.filter(item, runtime) !== true) continue;
-          const values = one.args.map((arg) => arg(item, runtime));
-          if (call.isStrict && values.includes(null)) continue;
-          at.state = call.add(at.state, runtime.environment, ...values);
+          if (one.filter === undefined || one.filter(item, runtime) === true) {
+            const values = one.args.map((arg) => arg(item, runtime));
+            if (!call.isStrict || !values.includes(null)) at.state = call.add(at.state, runtime.environment, ...values);
+          }
+          if (rebuilt === undefined) continue;
+          rebuilt.push(at.state);
+          at.state = call.start();
         }
+        if (rebuilt !== undefined) await rebuilt.complete(frameEnd, runtime);
         at.to = frameEnd;
-        at.result = call.finish(at.state, runtime.environment);
+        at.result = call.finish(
+          own === undefined ? at.state : own.stateFrom(frameStart, at.state),
+          runtime.environment,
+        );
         at.hasResult = true;
         out.push(at.result);
       }
@@ -160,7 +178,7 @@ class WindowAggregate {
   }
 
   async *run(runtime: Runtime): AsyncGenerator<Batch, void> {
-    const { input, partition } = this.#spec;
+    const { input, partition, calls, frame } = this.#spec;
     const types = this.#sortKeys.map(({ type }) => type);
     const format = (): RowFormat => rowFormat(input, runtime, [...types, sequenceType(runtime)]);
     const rows = this.#withKeys(runtime);
@@ -172,6 +190,11 @@ class WindowAggregate {
     let before: SqlRow | undefined;
     let group = 0;
     const finished: SqlRow[] = [];
+    const suffixes = calls.map(({ call: { call: one } }) =>
+      one.type === "aggregate" && one.call.isAssociative === true && one.call.merge && frame.exclude === "none"
+        ? new FrameSuffixes(one.call.merge, runtime.budget)
+        : undefined,
+    );
     try {
       for await (const batch of sorted) {
         for (const row of batch) {
@@ -181,7 +204,7 @@ class WindowAggregate {
           before = row;
           if (differsAt >= partition.length) group++;
           else if (differsAt >= 0) {
-            yield* this.#compute(new Partition(store), finished, runtime);
+            yield* this.#compute(new Partition(store), finished, suffixes, runtime);
             await store.close();
             [store, group] = [new RowStore(runtime, format), 0];
           }
@@ -190,10 +213,11 @@ class WindowAggregate {
         }
         await runtime.spend(batch.length);
       }
-      if (store.count > 0) yield* this.#compute(new Partition(store), finished, runtime);
+      if (store.count > 0) yield* this.#compute(new Partition(store), finished, suffixes, runtime);
     } catch (error) {
       yield* failAfter(finished, error, runtime);
     } finally {
+      for (const one of suffixes) one?.clear();
       await store.close();
     }
   }
