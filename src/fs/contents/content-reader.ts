@@ -14,6 +14,7 @@ import type { ShardReader } from "../erasure/shard-reader.ts";
 import { type BlobNodes, type BlobPlacement, READ_BYTES_MAX, slotOfBlob } from "./blob-nodes.ts";
 import { type BlobPart, isHole, partsOf } from "./content-blobs.ts";
 import type { Content } from "./content-store.ts";
+import { extentsAround, nextIteration, STEP_EXTENTS } from "./extent-steps.ts";
 import { hedgedCall, TooFewNodes } from "./hedged-calls.ts";
 import type { OpenReads } from "./open-reads.ts";
 
@@ -45,10 +46,11 @@ export class ContentReader {
       if (bytes.length > 0) yield bytes;
       return;
     }
-    const range = { from, to: Math.min(to, content.byteCount) };
-    const end = this.#options.openReads.begin(content.extents, range);
+    const { clock, openReads, blobBytes } = this.#options;
+    const { extents, ...range } = extentsAround(content.extents, { from, to: Math.min(to, content.byteCount) });
+    const end = extents.length > STEP_EXTENTS ? await openReads.beginInSteps(clock, extents) : openReads.begin(extents);
     try {
-      const parts = partsOf(content.extents, range, { partBytes: READ_BYTES_MAX, blobBytes: this.#options.blobBytes });
+      const parts = partsOf(extents, range, { partBytes: READ_BYTES_MAX, blobBytes });
       const ahead: Promise<Uint8Array>[] = [];
       const fetchNext = (): void => {
         const { value } = parts.next();
@@ -70,7 +72,7 @@ export class ContentReader {
 
   /** Yields to the event loop like any other read: a checksum over a hole of terabytes would otherwise block it. */
   async #zeros({ from, to }: BlobPart): Promise<Uint8Array> {
-    await new Promise<void>((resolve) => this.#options.clock.laterIteration(resolve));
+    await nextIteration(this.#options.clock);
     return new Uint8Array(to - from);
   }
 

@@ -7,20 +7,19 @@
 import type { BlobId } from "../../storage/blobs/blob-id.ts";
 import { runOf } from "./content-blobs.ts";
 import type { Extent } from "./content-store.ts";
+import { inSteps, type StepClock } from "./extent-steps.ts";
+
+const runOfExtent = ({ session, first }: Extent): string => runOf({ session, counter: first });
 
 export class OpenReads {
   /** The number of reads for each run of blobs. */
   readonly #reads = new Map<string, number>();
+  /** extent-steps/bounded-step. The runs of each read with many extents, so that it ends in one step. */
+  readonly #fragmented = new Set<ReadonlySet<string>>();
 
-  /** Returns the function that ends the read. */
-  begin(extents: readonly Extent[], range: { readonly from: number; readonly to: number }): () => void {
-    const runs = new Set<string>();
-    let at = 0;
-    for (const { session, first, byteCount } of extents) {
-      if (at + byteCount > range.from) runs.add(runOf({ session, counter: first }));
-      at += byteCount;
-      if (at >= range.to) break;
-    }
+  /** For at most `STEP_EXTENTS` extents. Returns the function that ends the read. */
+  begin(extents: readonly Extent[]): () => void {
+    const runs = new Set(extents.map(runOfExtent));
     for (const run of runs) this.#reads.set(run, (this.#reads.get(run) ?? 0) + 1);
     return () => {
       for (const run of runs) {
@@ -32,8 +31,19 @@ export class OpenReads {
     };
   }
 
+  /** As `begin`, for any number of extents. */
+  async beginInSteps(clock: StepClock, extents: readonly Extent[]): Promise<() => void> {
+    const runs = new Set<string>();
+    this.#fragmented.add(runs);
+    await inSteps(clock, extents, (some) => {
+      for (const extent of some) runs.add(runOfExtent(extent));
+    });
+    return () => void this.#fragmented.delete(runs);
+  }
+
   /** Returns the indexes of the blobs that belong to a run with an open read. */
   among(ids: readonly BlobId[]): readonly number[] {
-    return ids.flatMap((id, index) => (this.#reads.has(runOf(id)) ? [index] : []));
+    const sets = [this.#reads, ...this.#fragmented];
+    return ids.map(runOf).flatMap((run, index) => (sets.some((runs) => runs.has(run)) ? [index] : []));
   }
 }

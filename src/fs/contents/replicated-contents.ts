@@ -20,6 +20,7 @@ import type { Content, ContentStore, ContentWriter, Extent, LocatedRange, Releas
 import { BlobContentWriter, inlineLimit } from "./content-writer.ts";
 import { CopyFetcher } from "./copy-fetcher.ts";
 import { CopyWriter } from "./copy-writer.ts";
+import { STEP_EXTENTS } from "./extent-steps.ts";
 import { HintedHandoff } from "./hinted-handoff.ts";
 import { OpenReads } from "./open-reads.ts";
 import { Releases } from "./releases.ts";
@@ -122,6 +123,8 @@ export class ReplicatedContents implements ContentStore {
 
   locate(content: Content): readonly LocatedRange[] {
     if (content.type === "inline") return [{ from: 0, to: content.bytes.length, nodes: [] }];
+    // extent-steps/bounded-step. No node has a large part of such a file.
+    if (content.extents.length > 4 * STEP_EXTENTS) return [{ from: 0, to: content.byteCount, nodes: [] }];
     const { placement } = this.#options;
     return slotRanges(content.extents, this.#blobBytes).map(({ from, to, slot }) => ({
       from,

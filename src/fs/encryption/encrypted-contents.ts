@@ -13,8 +13,9 @@ import { toBase64 } from "../../base/base64.ts";
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 import type { Ports } from "../../ports/ports.ts";
 import type { Content, ContentStore, ContentWriter, Extent } from "../contents/content-store.ts";
+import { extentsAround, inSteps } from "../contents/extent-steps.ts";
 import { needsCustomerKey } from "./encryption-error.ts";
-import { isEncrypted, type StreamPosition, streamOf, withCipher } from "./extent-cipher.ts";
+import { isEncrypted, keyIdOf, type StreamPosition, streamOf, withCipher } from "./extent-cipher.ts";
 import type { Keyring } from "./keyring.ts";
 
 /** `managed` is SSE-S3: the cluster's data key. `customer` is SSE-C: 32 bytes that the client sends each time. */
@@ -27,7 +28,7 @@ export type WriteOptions = NonNullable<Parameters<ContentStore["write"]>[0]> & {
   readonly encryption?: EncryptionKey | undefined;
 };
 
-export interface EncryptedContentsOptions extends Pick<Ports, "kernels" | "random"> {
+export interface EncryptedContentsOptions extends Pick<Ports, "clock" | "kernels" | "random"> {
   readonly contents: ContentStore;
   readonly keyring: Keyring;
   readonly blobBytes: number;
@@ -39,6 +40,7 @@ interface Span {
   readonly stream: (StreamPosition & { readonly key: Uint8Array }) | undefined;
 }
 
+type Keys = ReadonlyMap<string, Uint8Array>;
 type Transform = (bytes: Uint8Array) => Uint8Array;
 
 export const SALT_BYTES = 16;
@@ -95,7 +97,7 @@ export class EncryptedContents implements ContentStore {
   /** Fails as `read` would for a missing key. For callers that cannot report an error once they have begun. */
   async checkKeys(content: Content, customerKey?: Uint8Array): Promise<void> {
     if (content.type === "inline" || !content.extents.some(isEncrypted)) return;
-    await this.#spans(content.extents, { from: 0, to: content.byteCount }, customerKey);
+    await this.#keysOf(content.extents, customerKey);
   }
 
   async *#decrypted(
@@ -103,7 +105,8 @@ export class EncryptedContents implements ContentStore {
     range: { readonly from: number; readonly to: number },
     customerKey: Uint8Array | undefined,
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    const spans = (await this.#spans(content.extents, range, customerKey)).values(); // encryption/no-ciphertext-out
+    const around = extentsAround(content.extents, range);
+    const spans = this.#spans(around, await this.#keysOf(around.extents, customerKey)); // encryption/no-ciphertext-out
     let left = 0;
     let decrypt: Transform | undefined;
     for await (const part of this.#inner.read(content, range.from, range.to)) {
@@ -127,29 +130,32 @@ export class EncryptedContents implements ContentStore {
     }
   }
 
-  async #spans(
-    extents: readonly Extent[],
-    { from, to }: { readonly from: number; readonly to: number },
-    customerKey: Uint8Array | undefined,
-  ): Promise<readonly Span[]> {
-    const { keyring, blobBytes } = this.#options;
-    const spans: Span[] = [];
+  /** The keys of these extents, by their ids. */
+  async #keysOf(extents: readonly Extent[], customerKey: Uint8Array | undefined): Promise<Keys> {
+    const { keyring, clock } = this.#options;
+    const keys = new Map<string, Uint8Array>();
+    await inSteps(clock, extents, async (some) => {
+      for (const id of new Set(some.map(keyIdOf))) {
+        if (id === undefined || keys.has(id)) continue;
+        const key = id === "" ? customerKey : await keyring.dataKey(id);
+        if (key === undefined) throw needsCustomerKey("the file");
+        keys.set(id, key);
+      }
+    });
+    return keys;
+  }
+
+  *#spans({ extents, from, to }: ReturnType<typeof extentsAround>, keys: Keys): Generator<Span, void, undefined> {
     let at = 0;
     for (const extent of extents) {
       const begin = Math.max(from - at, 0);
       const byteCount = Math.min(to - at, extent.byteCount) - begin;
       at += extent.byteCount;
       if (byteCount <= 0) continue;
-      const stream = streamOf(extent, blobBytes);
-      if (stream === undefined) {
-        spans.push({ byteCount, stream });
-        continue;
-      }
-      const key = stream.keyId === "" ? customerKey : await keyring.dataKey(stream.keyId);
-      if (key === undefined) throw needsCustomerKey("the file");
-      spans.push({ byteCount, stream: { ...stream, key, position: stream.position + begin } });
+      const stream = streamOf(extent, this.#options.blobBytes);
+      const key = (stream && keys.get(stream.keyId)) as Uint8Array; // `#keysOf` has loaded it
+      yield { byteCount, stream: stream && { ...stream, key, position: stream.position + begin } };
     }
-    return spans;
   }
 
   /** The keystream of one write, from `position` on. */

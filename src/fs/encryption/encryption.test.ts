@@ -1,5 +1,5 @@
 /** Encryption in the object store and the file API, with blobs of four bytes. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { concatBytes, fromUtf8, hexOf, utf8 } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { collected } from "../../database/testing/memory-database.ts";
@@ -175,6 +175,28 @@ describe("inodes", () => {
   }
   const setDefault = ({ store }: InodeWorld, isEncrypted: boolean): Promise<void> =>
     store.changeBucket("photos", (settings) => ({ ...settings, isEncrypted }));
+
+  test("extent-steps/bounded-step: a file with many extents is loaded and decrypted in steps", async () => {
+    const world = new InodeWorld({ blobBytes: 4_096 }, () => Promise.resolve([A]));
+    const { paths, store } = world;
+    const read = async (): Promise<void> => {
+      await setDefault(world, true);
+      const file = await paths.create("f");
+      for (let at = 0; at < 3_000; at += 1_000)
+        await paths.write(file, ...Array.from({ length: 1_000 }, (_, i) => [2 * (at + i) + 1, `${i % 10}`] as const));
+      using pauses = vi.spyOn(store.parts.clock, "laterIteration");
+      const { content } = await store.get(world.nameOf("f"));
+      const afterLoad = pauses.mock.calls.length;
+      await store.contents.checkKeys(content);
+      expect([afterLoad, pauses.mock.calls.length]).toEqual([1, 2]);
+      const parts: string[] = [];
+      for await (const part of store.contents.read(content, 5_995, 5_999)) parts.push(fromUtf8(part));
+      expect(parts.join("")).toBe("7\x008\x00");
+      expect(await paths.read(file)).toBe("0123456789".replace(/./g, "\x00$&").repeat(300));
+    };
+    await world.bucket();
+    await world.until(read(), 3_600_000);
+  });
 
   test.each([true, false])("random writes, truncations and compaction store no plaintext (default: %s)", (byDefault) =>
     inEncryptedWorld(async (world, written) => {

@@ -29,6 +29,8 @@ export function streamOf({ cipher, first, skip = 0 }: Extent, blobBytes: number)
   return { keyId, salt, position: Number(position) + (first - Number(blob)) * blobBytes + skip };
 }
 
+export const keyIdOf = ({ cipher }: Extent): string | undefined => cipher?.slice(0, cipher.indexOf("."));
+
 export const isEncrypted = ({ cipher }: Extent): boolean => cipher !== undefined;
 
 export const hasCustomerKey = ({ cipher }: Extent): boolean => cipher?.startsWith(".") === true;

@@ -16,6 +16,7 @@ import { hasCode } from "../../base/errors.ts";
 import { BackgroundTask, type StepResult, type TaskPorts } from "../../ports/background-task.ts";
 import { blobCount, bytesIn } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
+import { nextIteration } from "../contents/extent-steps.ts";
 import { MANAGED } from "../encryption/encrypted-contents.ts";
 import { isEncrypted } from "../encryption/extent-cipher.ts";
 import { isRequestError } from "../objects/change-queue.ts";
@@ -131,6 +132,7 @@ export class Compactor {
       await this.#compactWindow(written, this.#slicesOf(extents, from), signal);
       from += bytesIn(extents);
       if (from >= size) return;
+      await nextIteration(this.#options.parts.clock); // a local tablet responds within the same iteration
     }
   }
 

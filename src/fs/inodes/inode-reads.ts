@@ -138,7 +138,7 @@ export async function contentIn(
   const to = Math.min(range.to, byteCountOf(content));
   const from = Math.min(range.from, to);
   if (content.type === "inline") return { type: "inline", bytes: content.bytes.subarray(from, to) };
-  return { type: "blobs", byteCount: to - from, extents: await pages.extentsIn(rows, content, { from, to }) };
+  return { type: "blobs", byteCount: to - from, extents: await pages.allExtentsIn(rows, content, { from, to }) };
 }
 
 export async function dataRanges(

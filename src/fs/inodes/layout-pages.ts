@@ -9,6 +9,7 @@
  */
 import { bytesIn } from "../contents/content-blobs.ts";
 import type { Extent } from "../contents/content-store.ts";
+import { nextIteration, STEP_EXTENTS } from "../contents/extent-steps.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import {
   addUsers,
@@ -42,11 +43,11 @@ export const rootOf = ({ layout, extents, byteCount }: StoredBlobs): readonly Pi
   layout === undefined ? extents : [{ ...layout, byteCount: byteCount - bytesIn(extents), height: 1 }, ...extents];
 
 export class LayoutPages {
-  readonly #parts: Pick<StoreParts, "versions" | "newId" | "blobBytes">;
+  readonly #parts: Pick<StoreParts, "versions" | "newId" | "blobBytes" | "clock">;
   readonly #cached = new Map<string, readonly Piece[]>();
   #cachedPieces = 0;
 
-  constructor(parts: Pick<StoreParts, "versions" | "newId" | "blobBytes">) {
+  constructor(parts: Pick<StoreParts, "versions" | "newId" | "blobBytes" | "clock">) {
     this.#parts = parts;
   }
 
@@ -120,6 +121,19 @@ export class LayoutPages {
       list = next.flat();
     }
     return cutExtents(extentsAmong(list), { from: from - start, to: to - start }, this.#parts.blobBytes);
+  }
+
+  /** As `extentsIn`, for a range with any number of extents (extent-steps/bounded-step). */
+  async allExtentsIn(rows: TransactionRows, content: StoredBlobs, { from, to }: Range): Promise<readonly Extent[]> {
+    const all: Extent[] = [];
+    for (let at = from; at < to; ) {
+      if (at > from) await nextIteration(this.#parts.clock);
+      for (const extent of await this.extentsIn(rows, content, { from: at, to }, STEP_EXTENTS)) {
+        all.push(extent);
+        at += extent.byteCount;
+      }
+    }
+    return all;
   }
 
   /** The first ranges without holes from an offset on. It reads only pages that have both data and holes. */

@@ -49,8 +49,8 @@ async function* blobsOfBucket(reader: RowReader, bucket: string): AsyncGenerator
   for await (const row of versionsIn(reader, bucket)) {
     const { content, isShared } = decodeObject(row);
     yield { extents: content.type === "blobs" ? content.extents : [], isShared };
-    if (content.type === "blobs" && content.layout !== undefined)
-      yield { extents: await extentsOfLayout(content.layout, layoutRows), isShared: true };
+    if (content.type === "inline" || content.layout === undefined) continue;
+    for await (const extents of extentsOfLayout(content.layout, layoutRows)) yield { extents, isShared: true };
   }
 }
 

@@ -228,7 +228,9 @@ async function copyContent(
   if (stored.type === "inline") return { type: "inline", bytes: stored.bytes.slice() };
   const rowsOf = async (id: string): Promise<readonly Uint8Array[]> =>
     (await valuesBelow(source, layoutKey(id))).slice(1);
-  const extents: readonly Extent[] = [...(await extentsOfLayout(stored.layout, rowsOf)), ...stored.extents];
+  const extents: Extent[] = [];
+  for await (const some of extentsOfLayout(stored.layout, rowsOf)) extents.push(...some);
+  extents.push(...stored.extents);
   if (!extents.some(isHole) && !extents.some(isEncrypted))
     return await copyExtents(store, source, extents, { signal, inline: true });
   const copies: Content[] = [];

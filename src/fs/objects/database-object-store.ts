@@ -178,10 +178,10 @@ class DatabaseObjectStore implements OpenObjectStore {
     const names = new NameTree(NAMES, newId, (rows, root, id) => new InodeIndex(rows, root).removeFolder(id));
     const { blobBytes = BLOB_BYTES_MAX } = tuning;
     const keyring = new Keyring({ database, clock, random, kernels, masterKeys });
-    const contents = new EncryptedContents({ contents: options.contents, keyring, kernels, random, blobBytes });
+    const contents = new EncryptedContents({ contents: options.contents, keyring, clock, kernels, random, blobBytes });
     this.contents = contents;
     this.encryption = new ObjectEncryption({ keyring, contents, kernels, random });
-    const layouts = new Layouts(newId, new SharedBlobs(blobBytes), tuning);
+    const layouts = new Layouts({ newId, clock }, new SharedBlobs(blobBytes), tuning);
     const removeGarbage = (): void => this.removeGarbage();
     const own = {
       ...tuning,

@@ -83,21 +83,21 @@ export async function headOf(rows: TransactionRows, { id }: Layout): Promise<Lay
   return decodeHead(row);
 }
 
-export async function rowsOf(rows: TransactionRows, layout: Layout): Promise<readonly LayoutRow[]> {
+export async function rowsOf(rows: TransactionRows, layout: Layout): Promise<readonly Uint8Array[]> {
   const keys = rowKeysOf(layout);
   await rows.load(keys);
   return await Promise.all(
     keys.map(async (key) => {
       const row = await rows.get(key);
       assert(row !== undefined, "layout/user-count: a layout has all its rows", { key });
-      return decodeRow(row);
+      return row;
     }),
   );
 }
 
 /** The entries of a layout. The one that it extends is the first. */
 export async function piecesOf(rows: TransactionRows, page: Page): Promise<readonly Piece[]> {
-  const stored = await rowsOf(rows, page);
+  const stored = (await rowsOf(rows, page)).map(decodeRow);
   const pieces = stored.flatMap(piecesIn);
   const base = stored[0]?.b;
   if (base === undefined) return pieces;
@@ -133,21 +133,27 @@ export async function dropUser(work: QueuedChange, layout: Layout): Promise<void
 }
 
 export interface LayoutSource {
-  read(layout: Layout): Promise<readonly LayoutRow[]>;
+  /** The numbered rows. It may return more than the layout has, if a later version has grown. */
+  read(layout: Layout): Promise<readonly Uint8Array[]>;
   prefetch?(layouts: readonly Layout[]): Promise<void>;
 }
 
-/** The rows of a layout after those of the layouts that it extends, with each page replaced by its own rows. */
-export async function flatRows(layout: Layout, source: LayoutSource): Promise<readonly LayoutRow[]> {
-  const chain: (readonly LayoutRow[])[] = [];
-  for (let next: Layout | undefined = layout; next !== undefined; next = chain.at(-1)?.[0]?.b) {
-    chain.push(await source.read(next));
+/**
+ * The rows of a layout after those of the layouts that it extends, with each page replaced by its own rows. They are
+ * decoded on demand (extent-steps/bounded-step).
+ */
+export async function* flatRows(layout: Layout, source: LayoutSource): AsyncGenerator<LayoutRow, void, undefined> {
+  const chain: (readonly [first: LayoutRow, rest: readonly Uint8Array[]])[] = [];
+  for (let next: Layout | undefined = layout; next !== undefined; next = chain.at(-1)?.[0].b) {
+    const [first, ...rest] = (await source.read(next)).slice(0, next.rowCount);
+    chain.push([first === undefined ? {} : decodeRow(first), rest]);
   }
-  const flat: (readonly LayoutRow[])[] = [];
-  for (const row of chain.reverse().flat()) {
-    if (row.c === undefined) flat.push([row]);
-    else await source.prefetch?.(layoutsIn(row));
-    for (const entry of row.c ?? []) flat.push(isPage(entry) ? await flatRows(entry, source) : [{ x: [entry] }]);
+  for (const [first, rest] of chain.reverse()) {
+    for (const stored of [first, ...rest]) {
+      const row = stored instanceof Uint8Array ? decodeRow(stored) : stored;
+      if (row.c === undefined) yield row;
+      else await source.prefetch?.(layoutsIn(row));
+      for (const entry of row.c ?? []) yield* isPage(entry) ? flatRows(entry, source) : [{ x: [entry] }];
+    }
   }
-  return flat.flat();
 }

@@ -9,11 +9,12 @@
  *     hold.
  * layout/copy-on-write. A layout with several users never changes. A version that grows gets a new layout that extends
  *     the old one.
- * layout/bounded-extents. No write or append takes a file beyond `FILE_EXTENTS_MAX`, because S3 requests and backups
- *     load all its extents. Concurrent readers share one load.
+ * layout/bounded-extents. No write or append takes a file beyond `FILE_EXTENTS_MAX`, because an S3 request loads all
+ *     its extents. Concurrent readers share one load, and long lists are loaded one at a time, in steps.
  */
 import { holeOf, isHole } from "../contents/content-blobs.ts";
 import type { Content, Extent } from "../contents/content-store.ts";
+import { nextIteration, STEP_EXTENTS, type StepClock } from "../contents/extent-steps.ts";
 import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import type { QueuedChange } from "./change-queue.ts";
 import { extentOf, numbersOf } from "./extent-numbers.ts";
@@ -79,21 +80,25 @@ export interface Assembled<C> {
 export class Layouts {
   readonly blobs: SharedBlobs;
   readonly #newId: () => string;
+  readonly #clock: StepClock;
   readonly #extentsMax: number;
   readonly #rowExtents: number;
   readonly #fileExtentsMax: number;
   readonly #loading = new Map<string, Promise<Assembled<readonly Extent[]>>>();
   readonly #known = new Map<string, Assembled<readonly Extent[]>>();
   #knownExtents = 0;
+  /** layout/bounded-extents. Resolves when the last load of a long list has ended. */
+  #longLoads: Promise<unknown> = Promise.resolve();
 
   constructor(
-    newId: () => string,
+    { newId, clock }: { readonly newId: () => string; readonly clock: StepClock },
     blobs: SharedBlobs,
     limits: { extentsMax?: number; rowExtents?: number; fileExtentsMax?: number } = {},
   ) {
     this.blobs = blobs;
     this.#rowExtents = limits.rowExtents ?? ROW_EXTENTS;
     this.#newId = newId;
+    this.#clock = clock;
     this.#extentsMax = limits.extentsMax ?? EXTENTS_MAX;
     this.#fileExtentsMax = limits.fileExtentsMax ?? FILE_EXTENTS_MAX;
   }
@@ -156,7 +161,7 @@ export class Layouts {
       content: {
         type: "blobs",
         byteCount,
-        extents: extents.length === 0 ? known.content : [...known.content, ...extents],
+        extents: extents.length === 0 ? known.content : known.content.concat(extents),
       },
       ...(inParts === byteCount && partsOf(parts)),
     };
@@ -172,9 +177,13 @@ export class Layouts {
     const known = this.#known.get(name);
     if (known !== undefined) return known;
     const prefetch = (pages: readonly Layout[]): Promise<void> => rows.load(pages.flatMap(rowKeysOf));
-    const loading = flatRows(layout, { read: (one) => rowsOf(rows, one), prefetch })
-      .then((stored) => this.#cache(name, assembled(stored)))
+    const load = (): Promise<Assembled<readonly Extent[]>> =>
+      assembled(flatRows(layout, { read: (one) => rowsOf(rows, one), prefetch }), this.#clock);
+    const isLong = layout.extentCount > CACHED_EXTENTS_MAX;
+    const loading = (isLong ? this.#longLoads.then(load) : load())
+      .then((loaded) => this.#cache(name, loaded))
       .finally(() => this.#loading.delete(name));
+    if (isLong) this.#longLoads = loading.then(ignore, ignore);
     this.#loading.set(name, loading);
     return await loading;
   }
@@ -220,11 +229,18 @@ export class Layouts {
   }
 }
 
-function assembled(stored: readonly LayoutRow[]): Assembled<readonly Extent[]> {
+const ignore = (): void => undefined;
+
+async function assembled(stored: AsyncIterable<LayoutRow>, clock: StepClock): Promise<Assembled<readonly Extent[]>> {
   const content: Extent[] = [];
   const partSizes: number[] = [];
   const partChecksums: string[] = [];
-  for (const { x = [], p = [], q = [] } of stored) {
+  let pausedAt = 0;
+  for await (const { x = [], p = [], q = [] } of stored) {
+    if (content.length - pausedAt >= STEP_EXTENTS) {
+      pausedAt = content.length;
+      await nextIteration(clock); // extent-steps/bounded-step
+    }
     for (const numbers of x) content.push(extentOf(numbers));
     for (const size of p) partSizes.push(size);
     for (const checksum of q) partChecksums.push(checksum);
@@ -239,15 +255,13 @@ function partsOf({ partSizes = [], partChecksums = [] }: Parts): Parts {
   return { ...(partSizes.length > 0 && { partSizes }), ...(partChecksums.length > 0 && { partChecksums }) };
 }
 
-/** The extents of a layout and of those that it extends. `numberedRows` returns the numbered rows of a layout. */
-export async function extentsOfLayout(
+/** The extents of a layout and of those that it extends, row by row. `numberedRows` returns those of a layout. */
+export async function* extentsOfLayout(
   layout: Layout | undefined,
   numberedRows: (id: string) => Promise<readonly Uint8Array[]>,
-): Promise<readonly Extent[]> {
-  if (layout === undefined) return [];
-  const read = async ({ id, rowCount }: Layout): Promise<readonly LayoutRow[]> =>
-    (await numberedRows(id)).slice(0, rowCount).map(decodeRow);
-  return assembled(await flatRows(layout, { read })).content;
+): AsyncGenerator<readonly Extent[], void, undefined> {
+  if (layout === undefined) return;
+  for await (const { x = [] } of flatRows(layout, { read: ({ id }) => numberedRows(id) })) yield x.map(extentOf);
 }
 
 /** The extents that a layout row references. For the audit. */

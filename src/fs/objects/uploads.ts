@@ -20,9 +20,11 @@
  * multipart/parts-counted. Parts count in the bytes of their bucket, and so in its quota, until they become an object
  *     or are removed.
  */
+
 import { toBase64 } from "../../base/base64.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { bytesIn } from "../contents/content-blobs.ts";
+import { extentsAround } from "../contents/extent-steps.ts";
 import { checkHoles, reencrypt } from "../encryption/encrypted-writes.ts";
 import { type DigestSeal, isCustomerMark } from "../encryption/object-encryption.ts";
 import { NameTree } from "../namespace/name-tree.ts";
@@ -226,13 +228,14 @@ export class Uploads {
     const { customerKey } = source;
     encryption.keyOf(row.attributes.encryption, customerKey, source.key);
     const key = encryption.keyOf(header.attributes.encryption, upload.customerKey, `the upload of ${upload.key}`);
-    const extents = content.type === "inline" ? [] : cutExtents(content.extents, { from, to }, blobBytes);
-    const isFragmented = extents.length > SHARED_EXTENTS_MAX + (to - from) / partBytesMin;
+    const around = extentsAround(content.type === "inline" ? [] : content.extents, { from, to });
+    const isFragmented = around.extents.length > SHARED_EXTENTS_MAX + (to - from) / partBytesMin;
     if (content.type === "inline" || isFragmented || !encryption.matches(row.attributes.encryption, key)) {
       const keys = { source: customerKey, target: key };
       const copy = await reencrypt({ contents, kernels }, { content, from, to }, keys, header.checksum?.algorithm);
       return await this.putPart(upload, { ...copy, partNumber, encryption: key });
     }
+    const extents = cutExtents(around.extents, around, blobBytes);
     if (header.checksum !== undefined) checkHoles(content, { from, to });
     const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]); // the bytes were not read
     const checksum =
