@@ -53,11 +53,14 @@ export interface PublishedAs {
 /** One value for each column, in PostgreSQL's text format with DateStyle ISO and the time zone UTC. */
 export type TextRow = readonly (string | null)[];
 
-/** If the table has only replication slots, `old` has just the key columns, and the others are null. */
+/**
+ * If the table has only replication slots, `old` has just the key columns, and the others are null.
+ * `isUpdate`: it is one half of an update (feed/applicable-order), and is published as updates are.
+ */
 export type RowChange =
-  | { readonly type: "insert"; readonly new: TextRow }
+  | { readonly type: "insert"; readonly new: TextRow; readonly isUpdate?: true | undefined }
   | { readonly type: "update"; readonly old: TextRow; readonly new: TextRow }
-  | { readonly type: "delete"; readonly old: TextRow }
+  | { readonly type: "delete"; readonly old: TextRow; readonly isUpdate?: true | undefined }
   | { readonly type: "truncate"; readonly isCascade?: boolean; readonly restartsIdentity?: boolean };
 
 export interface ChangedTable extends TableName {

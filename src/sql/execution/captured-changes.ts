@@ -7,7 +7,8 @@
  *     complete before a nested statement runs, because its writes are sent then.
  * feed/applicable-order. A subscriber can apply the changes one at a time without a duplicate primary key, although a
  *     statement checks its keys only at its end. Deletions come first, then updates of keys, then all other changes.
- *     Updates of keys that might depend on each other become a deletion and an insertion.
+ *     Updates of keys that might depend on each other become a deletion and an insertion. So do those that
+ *     vacate a key of another unique index for an earlier change (`unique-keys.ts`).
  *
  * Without feed/applicable-order: `UPDATE t SET id = 3 - id` swaps the keys 1 and 2. A subscriber that applies
  * "1 becomes 2" fails, or overwrites the other row.
@@ -35,6 +36,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import { requireType, type SqlType } from "../values/sql-type.ts";
 import { defaultValueSettings, type ValueEnvironment } from "../values/value-environment.ts";
 import { sizeOf } from "../values/value-size.ts";
+import { type UniqueKey, UniqueKeyChanges, uniqueKeyOf } from "./unique-keys.ts";
 
 /** The size of an entry, and the most that a statement buffers. */
 const ENTRY_CHANGES = 256;
@@ -53,6 +55,7 @@ interface Described {
   readonly logs: readonly string[];
   /** The positions of the columns that identify a row, if they are unique. */
   readonly keyPositions: readonly number[];
+  readonly otherKeys: readonly UniqueKey[];
   readonly hasWholeOldRows: boolean;
 }
 
@@ -72,6 +75,7 @@ export class CapturedChanges implements PendingWrites, RowRecorder {
   readonly #id: string;
   readonly #origin: string | undefined;
   readonly #buffers = new Map<Described, TableBuffer>();
+  readonly #otherKeys = new UniqueKeyChanges();
   #entries = 0;
   #changes = 0;
   #bytes = 0;
@@ -94,16 +98,23 @@ export class CapturedChanges implements PendingWrites, RowRecorder {
   /** Fails with 54000. */
   add(capture: TableCapture, before: SqlRow | undefined, after: SqlRow | undefined): void {
     const described = describe(this.#catalog, capture);
-    const { keyPositions, hasWholeOldRows } = described;
+    const { keyPositions, otherKeys, hasWholeOldRows } = described;
     const old = before && this.#textOf(described, before, hasWholeOldRows);
     const row = after && this.#textOf(described, after, true);
     let buffer = this.#buffers.get(described);
     if (buffer === undefined) this.#buffers.set(described, (buffer = { deletions: [], moves: [], others: [] }));
-    if (old !== undefined && row !== undefined) {
-      const isMove = keyPositions.some((at) => old[at] !== row[at]);
+    const isMove = old !== undefined && row !== undefined && keyPositions.some((at) => old[at] !== row[at]);
+    const isSplit =
+      otherKeys.length > 0 &&
+      row !== undefined &&
+      this.#otherKeys.add(otherKeys, before && this.#keysOf(described, before), row, isMove);
+    if (old !== undefined && row !== undefined && !isSplit)
       (isMove ? buffer.moves : buffer.others).push({ type: "update", old, new: row });
-    } else if (old !== undefined) buffer.deletions.push({ type: "delete", old });
-    else if (row !== undefined) buffer.others.push({ type: "insert", new: row });
+    else {
+      const isUpdate = isSplit || undefined;
+      if (old !== undefined) buffer.deletions.push({ type: "delete", old, isUpdate });
+      if (row !== undefined) buffer.others.push({ type: "insert", new: row, isUpdate });
+    }
     if (++this.#changes < ENTRY_CHANGES && this.#bytes < ENTRY_BYTES) return;
     this.#splitsMoves ||= [...this.#buffers.values()].flatMap(({ moves }) => moves).length > 1;
     this.#writeBuffers();
@@ -134,6 +145,13 @@ export class CapturedChanges implements PendingWrites, RowRecorder {
     return texts;
   }
 
+  #keysOf({ types, otherKeys }: Described, row: SqlRow): TextRow {
+    return types.map((type, i) => {
+      const value = otherKeys.some(({ watched }) => watched.includes(i)) ? (row[i] ?? null) : null;
+      return value === null ? null : type.textOf(value, this.#environment);
+    });
+  }
+
   write(): void {
     this.#splitsMoves ||= this.#hasDependentMoves();
     this.#writeBuffers();
@@ -144,8 +162,8 @@ export class CapturedChanges implements PendingWrites, RowRecorder {
   #writeBuffers(): void {
     for (const [described, { deletions, moves, others }] of this.#buffers) {
       for (const move of this.#splitsMoves ? moves.splice(0) : []) {
-        deletions.push({ type: "delete", old: move.old });
-        others.push({ type: "insert", new: move.new });
+        deletions.push({ type: "delete", old: move.old, isUpdate: true });
+        others.push({ type: "insert", new: move.new, isUpdate: true });
       }
       this.#append(described, PHASE.deletions, deletions.splice(0));
       this.#append(described, PHASE.others, others.splice(0));
@@ -221,11 +239,20 @@ function describe(catalog: Catalog, capture: TableCapture): Described {
   const hasRowSecurity = [table, ...ancestorsOf(catalog, table)].some((it) => it.hasRowSecurity === true) || undefined;
   const letter = kind === undefined ? "d" : kind === "full" ? "f" : kind === "nothing" ? "n" : "i";
   const primaryKey = primary.flatMap((number) => positionsOf([number]));
+  const keyPositions = kind === "full" ? primaryKey : positionsOf(identity);
+  // Subscriptions to tables have no indexes, and start work for each insertion.
+  const otherKeys = table.indexes
+    .filter(({ isUnique }) => isUnique && tableLogs.length === 0)
+    .map((index) => uniqueKeyOf(table, index))
+    .filter(
+      ({ watched }) => watched.length !== keyPositions.length || watched.some((at) => !keyPositions.includes(at)),
+    );
   const described: Described = {
     table: { ...tableNameOf(catalog, table), columns, identity: letter, primaryKey, publications, hasRowSecurity },
     types,
     logs: [...slotLogs, ...tableLogs],
-    keyPositions: kind === "full" ? primaryKey : positionsOf(identity),
+    keyPositions,
+    otherKeys,
     hasWholeOldRows: tableLogs.length > 0,
   };
   descriptions.set(capture, described);

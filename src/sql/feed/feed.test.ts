@@ -130,6 +130,39 @@ describe("the change feed", () => {
     },
   );
 
+  it("publishes the halves of an update as updates", async () => {
+    const { ok } = await setUp(`create table t (id int primary key); insert into t values (1), (2);
+      create publication added for table t with (publish = 'insert');
+      create publication kept for table t with (publish = 'insert, update')`);
+    await ok(createSlot("s"));
+    await ok("update t set id = id + 1; insert into t values (9); delete from t");
+    expect([await ok(peek("added")), await ok(peek("kept"))]).toEqual(["BRIC", "BRDDIIIC"]);
+  });
+
+  it("feed/applicable-order: a subscriber with the same unique indexes can apply each statement", async () => {
+    const { ok, replica, expectEqual } = await setUp(`create table list (id int primary key, pos int unique);
+      create table cards (id int primary key, owner text, is_main bool);
+      create unique index on cards (lower(owner)) where is_main; create publication p for all tables`);
+    replica.uniqueKeys.set("list", (row) => row["pos"]);
+    replica.uniqueKeys.set("cards", (row) => (row["is_main"] === "t" ? row["owner"]?.toLowerCase() : null));
+    await ok(createSlot("s"));
+    await ok("insert into list values (1, 1), (2, 2); update list set pos = pos + 10");
+    expect(await ok(peek("p")), "independent updates stay updates").toContain("IIUU");
+    for (const statement of [
+      "update list set pos = 23 - pos",
+      "update list set pos = 23 - pos, id = id * id",
+      "merge into list using (values (0), (1)) s (id) on list.id = s.id when matched then update set pos = 5 when not matched then insert values (0, 11)",
+      "truncate list; insert into list select g, g from generate_series(1, 270) g",
+      "update list set pos = pos + 1",
+    ]) {
+      await ok(statement);
+      await expectEqual("list", "id, pos", statement);
+    }
+    await ok("insert into cards values (1, 'Zoë', false), (2, 'zoë', true)");
+    await ok("update cards set is_main = id = 1");
+    await expectEqual("cards", "id, owner");
+  });
+
   it.each([
     ["small statements", eagerLeases],
     ["large statements and values", withBatchesOf(4, 1_000)],

@@ -36,6 +36,8 @@ export interface PublishedChanges {
 
 export type FeedItem = PublishedChanges | { readonly type: "commit"; readonly at: number };
 
+const actionOf = (change: RowChange): RowChange["type"] => ("isUpdate" in change ? "update" : change.type);
+
 export class SlotReader {
   readonly #session: SessionContext;
   readonly #slot: Subscriber;
@@ -102,7 +104,7 @@ export class SlotReader {
       const { table, changes: all } = decodeTableChanges(bytes);
       // A publication may have been renamed, or dropped and created again.
       const via = table.publications.filter((it) => oids.includes(it.oid) || this.#names.includes(it.publication));
-      const changes = all.filter(({ type }) => via.some(({ actions }) => actions.includes(type)));
+      const changes = all.filter((change) => via.some(({ actions }) => actions.includes(actionOf(change))));
       if (changes.length === 0) continue;
       this.#checkPolicies(catalog, table);
       assert(position.at > this.completedAt, "feed/whole-transactions: no change follows its commit", { position });

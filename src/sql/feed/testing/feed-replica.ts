@@ -13,6 +13,8 @@ export class FeedReplica {
   transactions = 0;
   readonly #tables = new Map<string, Map<string, ReplicaRow>>();
   #pending: FeedChanges[] = [];
+  /** Another unique index of a table: the key of a row, or null if it has none. */
+  readonly uniqueKeys = new Map<string, (row: ReplicaRow) => unknown>();
 
   /** The statement that returns the next page. */
   query(slot: string, publication: string): string {
@@ -59,7 +61,12 @@ export class FeedReplica {
       if ("old" in change) assert(rows.delete(keyOf(change.old)), "feed/applicable-order: the old row exists", change);
       if (!("new" in change)) continue;
       assert(!rows.has(keyOf(change.new)), "feed/applicable-order: the new key is free", change);
-      rows.set(keyOf(change.new), Object.fromEntries(columns.map(({ name }, i) => [name, change.new[i] ?? null])));
+      const row = Object.fromEntries(columns.map(({ name }, i) => [name, change.new[i] ?? null]));
+      const otherKey = this.uniqueKeys.get(table);
+      const isTaken =
+        otherKey && otherKey(row) !== null && [...rows.values()].some((it) => otherKey(it) === otherKey(row));
+      assert(isTaken !== true, "feed/applicable-order: the other unique key is free", change);
+      rows.set(keyOf(change.new), row);
     }
   }
 }
