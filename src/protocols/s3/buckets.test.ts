@@ -203,10 +203,18 @@ describe("listings", () => {
     expect(none).toMatchObject({ KeyCount: 0, IsTruncated: false });
     const wrong = new s3.ListObjectsV2Command({ Bucket, ContinuationToken: "?" });
     await expect(client.send(wrong)).rejects.toEqual(refused(400, "InvalidArgument"));
+    const first = await client.send(new s3.ListObjectsV2Command({ Bucket, ContinuationToken: "" }));
+    expect(first.ContinuationToken).toBe("");
   });
 });
 
 describe("versions", () => {
+  test("a write has no version id while they are suspended", async () => {
+    const Bucket = await newBucket();
+    await client.send(new s3.PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: "Suspended" } }));
+    expect((await client.send(new s3.PutObjectCommand({ Bucket, Key: "k", Body: "" }))).VersionId).toBeUndefined();
+  });
+
   test("are kept, listed, read and deleted one by one", async () => {
     const Bucket = await newBucket("k");
     const versioning = async () => (await client.send(new s3.GetBucketVersioningCommand({ Bucket }))).Status;

@@ -23,7 +23,7 @@ import { expirationOf } from "./lifecycle.ts";
 import { lockOfHeaders } from "./lock-operations.ts";
 import { partNumberOf, uploadOf } from "./multipart-operations.ts";
 import { PUT_BYTES_MAX } from "./object-operations.ts";
-import { type S3Context, type S3Request, type S3Response, versionOf, versionText, xmlResponse } from "./s3-request.ts";
+import { type S3Context, type S3Request, type S3Response, versionOf, xmlResponse } from "./s3-request.ts";
 
 /** A concurrent writer may change the source during a copy; after this many attempts the client gets the error. */
 const ATTEMPTS_MAX = 5;
@@ -119,7 +119,7 @@ export async function copyObject(
       field("ChecksumType", checksum === undefined ? undefined : typeText(checksum.type)),
     ),
     {
-      "x-amz-version-id": versionText(result.versionId),
+      "x-amz-version-id": result.versionId ?? undefined,
       "x-amz-expiration": expirationOf({ ...found.info, key, tags, modifiedMs: result.modifiedMs }, settings),
       "x-amz-copy-source-version-id": found.info.versionId ?? undefined,
       ...encryptionHeaders(keys.target !== undefined, headers),

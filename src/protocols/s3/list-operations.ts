@@ -64,7 +64,7 @@ export async function listObjectsV2({ store }: S3Context, request: S3Request): P
   const token = query.get("continuation-token");
   const startAfter = query.get("start-after");
   const range =
-    token === undefined
+    token === undefined || token === ""
       ? optional("after", startAfter === "" ? undefined : startAfter)
       : { continuation: readToken(token) };
   const page =

@@ -45,7 +45,6 @@ import {
   type S3Request,
   type S3Response,
   UPLOAD_ID_MAX,
-  versionText,
   xmlResponse,
 } from "./s3-request.ts";
 
@@ -203,7 +202,7 @@ export async function completeMultipartUpload(
       field("ChecksumType", result.checksum === undefined ? undefined : typeText(result.checksum.type)),
     ),
     {
-      "x-amz-version-id": versionText(result.versionId),
+      "x-amz-version-id": result.versionId ?? undefined,
       "x-amz-expiration": expiration,
       ...markHeaders(result.encryption, headers),
     },

@@ -73,7 +73,7 @@ export async function putObject(
     status: 200,
     headers: {
       etag: `"${result.etag}"`,
-      "x-amz-version-id": versionText(result.versionId),
+      "x-amz-version-id": result.versionId ?? undefined,
       "x-amz-expiration": expirationOf({ key, tags, byteCount, modifiedMs: result.modifiedMs }, settings),
       ...checksumHeaders(checksum),
       ...encryptionHeaders(encryption !== undefined, headers),

@@ -21,7 +21,6 @@ import {
   type S3Context,
   type S3Request,
   type S3Response,
-  versionText,
   xmlResponse,
 } from "./s3-request.ts";
 import { readTags } from "./tags.ts";
@@ -103,7 +102,7 @@ export async function postObject(
   });
   return successResponse(request, fields, {
     etag: `"${result.etag}"`,
-    "x-amz-version-id": versionText(result.versionId),
+    "x-amz-version-id": result.versionId ?? undefined,
     "x-amz-expiration": expirationOf(
       { key, tags: attributes.tags, byteCount, modifiedMs: result.modifiedMs },
       settings,

@@ -174,7 +174,7 @@ export class S3Service {
     const document = settings?.documents["cors"];
     if (document === undefined) return undefined;
     const names = given["access-control-request-headers"]?.split(",") ?? [];
-    const method = sent === "OPTIONS" ? (given["access-control-request-method"] ?? "") : sent;
+    const method = given["access-control-request-method"] ?? sent;
     const headers = names.map((name) => name.trim()).filter((name) => name !== "");
     return corsHeaders(await readCors(document), { origin, method, headers });
   }
