@@ -161,10 +161,20 @@ function isLossy(value: unknown): boolean {
 
 /** For output. Throws TypeError for what has no JSON, or would be written as `null` or `{}`. */
 export function jsonText(value: unknown): string {
-  const text = stringify(value);
-  if (MAYBE_LOSSY.test(text) && isLossy(value)) JSON.stringify(value, rejectLossy);
-  return text;
+  try {
+    const text = stringify(value);
+    if (!MAYBE_LOSSY.test(text) || !isLossy(value)) return text;
+  } catch (error) {
+    // As in `losslessJson`
+    if (typeof value !== "object" && typeof value !== "bigint") throw error;
+  }
+  return JSON.stringify(value, (name, one: unknown) =>
+    typeof one === "bigint" ? rawJSON(String(one)) : rejectLossy(name, one),
+  );
 }
+
+/** The types of the library do not have it yet. */
+const { rawJSON } = JSON as unknown as { readonly rawJSON: (text: string) => unknown };
 
 function rejectLossy(_name: string, value: unknown): unknown {
   if (isNonFinite(value)) throw new TypeError(`Cannot write ${String(value)} as JSON: convert it to null or a string`);

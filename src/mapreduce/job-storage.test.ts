@@ -11,6 +11,9 @@ test.each([
   ["b/***", "b/a/a", true],
   ["b/**/a*/*", "b/a/x/ab/c", true],
   ["b/**/a*/*", "b/x/ab/c/d", false],
+  ["b/**/*.txt", "b/a.txt", true],
+  ["b/**/a/**/*.txt", "b/x/y/a/b.txt", true],
+  ["b/**/a.txt", "b/xa.txt", false],
   ["b/(a)+*", "b/(a)+", true],
   ["*", "", true],
 ])("the pattern %j matches %j: %s", (pattern, path, isMatch) => {

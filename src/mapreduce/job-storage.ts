@@ -73,11 +73,12 @@ export const isCompressed = (path: string): boolean => /\.(gz|zst|bz2)$/.test(pa
 export const hasFrames = (path: string): boolean => path.endsWith(".zst");
 
 /**
- * Turns a pattern into a test for whole paths. A star stands for any characters but a slash, two stars for any.
+ * Turns a pattern into a test for whole paths. A star stands for any characters but a slash, two stars for any. As in
+ * shells, two stars between slashes also stand for no directory.
  * It does not backtrack as a regular expression does, because a submitter's pattern is matched in the shared worker.
  */
 export function patternOf(pattern: string): { test(path: string): boolean } {
-  const parts = pattern.split(/(\*+)/).filter((part) => part !== "");
+  const parts = pattern.split(/((?<=\/)\*\*\/|\*+)/).filter((part) => part !== "");
   return {
     test(path) {
       let ends: readonly number[] = [0];
@@ -93,6 +94,10 @@ export function patternOf(pattern: string): { test(path: string): boolean } {
 /** The offsets in `path` at which `part` can end if it begins at one of `starts`. Both are in ascending order. */
 function endsAfter(part: string, path: string, starts: readonly number[]): readonly number[] {
   if (!part.startsWith("*")) return starts.filter((at) => path.startsWith(part, at)).map((at) => at + part.length);
+  if (part === "**/") {
+    const below = endsAfter("/", path, endsAfter("**", path, starts));
+    return [...new Set([...starts, ...below])].sort((a, b) => a - b);
+  }
   const ends: number[] = [];
   for (const start of starts) {
     if (start <= (ends.at(-1) ?? -1)) continue;
@@ -108,4 +113,5 @@ export function fixedPart(pattern: string): string {
   return beforeStar.slice(0, beforeStar.lastIndexOf("/") + 1);
 }
 
-export const isHidden = (relativePath: string): boolean => relativePath.split("/").some((part) => /^[_.]/.test(part));
+/** As in Spark, `_column=value` is a partition directory. */
+export const isHidden = (relativePath: string): boolean => /(?:^|\/)(?:\.|_[^/=]*(?:\/|$))/.test(relativePath);

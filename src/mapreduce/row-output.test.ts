@@ -68,6 +68,7 @@ test("row-output/validate-first a record that fits into no row keeps all the oth
   for (const [bad, why] of [
     ["7\n", /the record has no key/],
     ["word\t7\n", /Cannot create a row from word\t7: it is not JSON/],
+    ['{"key":"a","value":9007199254740993}\n', /9007199254740993 would be rounded/],
     ['{"key":{"a":1},"value":1}\n', /Cannot store a row/],
     [`{"key":"${"x".repeat(4_000)}","value":1}\n`, /Cannot store a row/],
   ] as const) {

@@ -14,12 +14,14 @@
  * retries. The job gives up and tries to remove its rows. The receipt shows that readers may have seen all of them, so
  * they stay and the job is done.
  */
+
 import { concatBytes, fromUtf8 } from "../base/bytes.ts";
 import { AlthingError, messageOf } from "../base/errors.ts";
 import { defaultLimits } from "../config/limits.ts";
 import { encodeKey, type Key } from "../database/database-key.ts";
 import type { DatabaseTransaction } from "../database/database-transaction.ts";
 import { byteValues, type JsonCompatible, jsonValues } from "../database/value-codec.ts";
+import { parseJson } from "../formats/text/json-lines.ts";
 import { key as jobKey } from "./cluster/job-rows.ts";
 import type { JobStorage, Transact } from "./job-storage.ts";
 
@@ -193,12 +195,18 @@ function rowOf(
 ): { readonly key: Key; readonly value: JsonCompatible; readonly size: number } {
   const text = fromUtf8(line);
   let record: unknown;
+  let rounded: string | undefined;
   try {
-    record = JSON.parse(text);
+    record = parseJson(text, (digits) => {
+      if (String(Number(digits)) !== digits) rounded = digits;
+      return Number(digits);
+    });
   } catch (cause) {
     const reason = 'it is not JSON; print lines like {"key":"a","value":1}';
     throw new AlthingError("REQUEST_INVALID", `Cannot create a row from ${text.slice(0, 100)}: ${reason}`, { cause });
   }
+  if (rounded !== undefined)
+    throw invalid(`Cannot create a row from ${text.slice(0, 100)}: ${rounded} would be rounded; emit it as a string`);
   if (typeof record !== "object" || record === null || !("key" in record)) {
     throw invalid(`Cannot create a row from ${text.slice(0, 100)}: the record has no key`);
   }

@@ -60,7 +60,7 @@ export function tableRows(columns: readonly string[]): OutputFormat {
 
 /** Converts what JSON lacks to the text that SQL's input functions accept. */
 function plain(field: unknown): unknown {
-  if (typeof field === "bigint" || (typeof field === "number" && !Number.isFinite(field))) return String(field);
+  if (typeof field === "number" && !Number.isFinite(field)) return String(field);
   if (field instanceof Slice) return field.toString();
   if (field instanceof Uint8Array) return `\\x${hexOf(field)}`;
   return Array.isArray(field) ? field.map(plain) : field;

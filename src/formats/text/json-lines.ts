@@ -4,6 +4,20 @@ import { LineReader } from "./line-reader.ts";
 import type { Range, RecordReader, RecordSink } from "./record-reader.ts";
 import type { Encoding } from "./transcode.ts";
 
+/** Also matches within strings. */
+const LONG_INTEGER = /(?:^|[:,[\s])-?\d{16}/;
+
+/** As `JSON.parse`, but an integer beyond 2^53, which that would round, becomes `ofDigits` of its text. */
+export function parseJson(text: string, ofDigits: (digits: string) => unknown): unknown {
+  if (!LONG_INTEGER.test(text)) return JSON.parse(text);
+  // The types of the library do not have the third parameter of a reviver yet.
+  return JSON.parse(text, (_, value: unknown, { source = "" }: { readonly source?: string } = {}) =>
+    typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d{16,400}$/.test(source)
+      ? ofDigits(source)
+      : value,
+  );
+}
+
 export function jsonLinesReader(
   range: Range,
   recordBytesMax: number,
@@ -18,7 +32,7 @@ export function jsonLinesReader(
       record(line) {
         let value: unknown;
         try {
-          value = JSON.parse(line);
+          value = parseJson(line, BigInt);
         } catch (error) {
           if (line.trim() !== "") sink.bad(messageOf(error), line);
           return;

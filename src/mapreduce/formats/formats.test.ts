@@ -2,6 +2,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
+import { jsonText } from "../codecs.ts";
 import { Slice } from "../slice.ts";
 import { read } from "../testing/read-splits.ts";
 import { files, fixed } from "./binary.ts";
@@ -266,6 +267,15 @@ test("Slice.toNumber() is what Number() says of the text", () => {
     }),
     { numRuns: 2_000 },
   );
+});
+
+test("jsonl() and JSON output keep integers beyond 2^53", () => {
+  const line = '{"id":9007199254740993,"more":[-12345678901234567890,9007199254740991,1e+21," 9007199254740993"]}';
+  const { records } = read(jsonl(), utf8(line), 999, 999);
+  const more = [-12_345_678_901_234_567_890n, 9_007_199_254_740_991, 1e21, " 9007199254740993"];
+  expect(records).toEqual([{ id: 9_007_199_254_740_993n, more }]);
+  expect(jsonText(records[0])).toBe(line);
+  expect(() => jsonText([1n, Number.NaN])).toThrow("Cannot write NaN");
 });
 
 test("jsonl() skips blank lines and reports broken ones", () => {

@@ -60,12 +60,9 @@ export class SessionBuckets implements SqlBuckets {
       throw new AlthingError("REQUEST_INVALID", `Cannot list ${pattern}: a pattern has at most ${STARS_MAX} stars`);
     const folder = stars === 0 ? pattern : fixedPart(pattern);
     await this.#check(["s3:ListBucket", folder]);
-    // As in DuckDB and in shells, `**/` also matches no directory.
-    const patterns = [...new Set([pattern, pattern.replaceAll("/**/", "/")])].map(patternOf);
+    const wanted = patternOf(pattern);
     const matches = ({ path }: BucketFile): boolean =>
-      !path.endsWith("/") &&
-      !isHidden(path.slice(folder.length)) &&
-      (stars === 0 || patterns.some((one) => one.test(path)));
+      !path.endsWith("/") && !isHidden(path.slice(folder.length)) && (stars === 0 || wanted.test(path));
     const prefix = stars === 0 ? folder : pattern.slice(0, pattern.indexOf("*"));
     let next: string | undefined;
     do {
