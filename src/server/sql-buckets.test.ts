@@ -80,7 +80,14 @@ test("COPY writes and reads each format without loss, and DuckDB reads the same 
     const read = await duck.runAndReadAll(`select count(*)::int, sum(id)::int, max(s), max(big)::text from '${file}'`);
     expect(read.getRows(), name).toEqual([[1_000, 499_500, 'größe "999",\n😀', "9007199254740993"]]);
   }
-  await sql.query("reset timezone");
+  const typeOfJson = await duck.runAndReadAll(`select typeof(j) from '${join(directory, "k.parquet")}' limit 1`);
+  expect(typeOfJson.getRows()).toEqual([["JSON"]]);
+  await sql.query(`set intervalstyle = sql_standard;
+    copy (select interval '-1 day -1 hour' as i, '{-0}'::float8[] as f) to 's3://lake/styled.parquet';
+    reset intervalstyle; reset timezone`);
+  expect(await rowsOf("select i::interval, f from read_parquet('s3://lake/styled.parquet')")).toEqual([
+    '("-1 days -01:00:00",{-0})',
+  ]);
   await sql.query(
     "copy (select 1 as id) to 's3://lake/😀.out' (format json); copy copied from 's3://lake/😀.out' (FORMAT  JSON)",
   );
@@ -117,6 +124,8 @@ test("read_parquet() reads the partitioned files of DuckDB, and only the needed 
   expect((await failure(`select id from ${all}`)).message).toMatch(
     /other\.parquet: its column "\w+" is .* in s3:.*a\.parquet/,
   );
+  await put("underscore/_id=7/a.parquet", await readFile(file));
+  expect(await rowsOf("select distinct _id from read_parquet('s3://lake/underscore/')")).toEqual(["(7)"]);
   await put("cut.parquet", (await readFile(file)).subarray(0, -9));
   expect(await failure("copy copied from 's3://lake/cut.parquet'")).toMatchObject({
     code: "22P04",
@@ -171,6 +180,31 @@ test("read_csv() and read_json() infer columns, or take them from a list", async
   });
 });
 
+test("an inferred type discards no part of a value", async () => {
+  await put("late/1.csv", "n,day,at,wide\n1,2026-01-01,2026-01-01 10:00,1234567890.1234567891\n");
+  await put("late/2.csv", "n,day,at,wide\n007,2026-01-01 23:00,2026-01-01 10:00+05,0.5\n");
+  await put("late/1.jsonl", '{"n":1,"day":"2026-01-01","at":"2026-01-01T10:00:00"}');
+  await put("late/2.jsonl", '{"n":"007","day":"01/02/2026","at":"2026-01-01T10:00:00Z"}');
+  for (const call of ["read_csv('s3://lake/late/*.csv'", "read_json('s3://lake/late/*.jsonl'"]) {
+    const error = await failure(`select * from ${call})`);
+    expect(error).toMatchObject({ code: "22018", where: expect.stringMatching(/2\.\w+, .* column n$/) as unknown });
+    for (const column of ["day date", "at timestamp"].filter(() => call.includes("json")))
+      expect(await failure(`select * from ${call}, exact => true) t(${column})`)).toMatchObject({ code: "22018" });
+    expect(await rowsOf(`select sum(n) from ${call}, exact => false)`)).toEqual(["(8)"]);
+  }
+  for (const column of ["day", "at"])
+    expect(await failure(`select ${column} from read_csv('s3://lake/late/*.csv')`)).toMatchObject({ code: "22018" });
+  expect(await rowsOf("select sum(wide) from read_csv('s3://lake/late/*.csv')")).toEqual(["(1234567890.6234567891)"]);
+
+  const file = join(directory, "nanos.parquet");
+  await duck.run(
+    `copy (select t, [t] as l from (select '1969-12-31 23:59:59.999999999'::timestamp_ns as t)) to '${file}'`,
+  );
+  await put("nanos.parquet", await readFile(file));
+  const nanos = "read_parquet('s3://lake/nanos.parquet') where t = '1969-12-31 23:59:59.999999'";
+  expect(await rowsOf(`select l[1] = t from ${nanos}`)).toEqual(["(t)"]);
+});
+
 test.each([
   ["1,c\nx,d\n", "read_csv(FILE) t(a int, b text)", "22P02", "row 2, column a"],
   ["a,b\n1,2\n3\n4,5\n", "read_csv(FILE)", "22P04", "row 3"],
@@ -190,6 +224,12 @@ test.each([
   const error = await failure(`select * from ${from.replace("FILE", "'s3://lake/bad'")}`);
   expect(error.code, error.message).toBe(code);
   if (where !== undefined) expect(error.where).toContain(`s3://lake/bad, ${where}`);
+});
+
+test("COPY FROM skips the byte order mark of a CSV file, and reads past a line that is an end marker", async () => {
+  await put("excel.csv", "\ufeffv\r\nä\r\n\\.\r\nb\r\n");
+  await sql.query("create table excel (v text); copy excel from 's3://lake/excel.csv'");
+  expect(await rowsOf("select string_agg(v, '|' order by v) = '\\.|b|ä' from excel")).toEqual(["(t)"]);
 });
 
 test("COPY FROM loads all files or none, and names the one that fails", async () => {

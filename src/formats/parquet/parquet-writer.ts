@@ -52,6 +52,8 @@ export function parquetWriter(options: ParquetWriterOptions): ParquetWriter {
     },
     finish() {
       flush();
+      // DuckDB recognizes JSON only by the converted type.
+      for (const element of encoder.schema) if (element.logical_type?.type === "JSON") element.converted_type = "JSON";
       void encoder.finish();
       drain();
     },
@@ -75,7 +77,7 @@ const simple = {
   float: { type: "FLOAT" },
   double: { type: "DOUBLE" },
   string: { type: "BYTE_ARRAY", converted_type: "UTF8", logical_type: { type: "STRING" } },
-  // With the converted type, the encoder would serialize the text again.
+  // With the converted type, the encoder would serialize the text again. `finish` adds it.
   json: { type: "BYTE_ARRAY", logical_type: { type: "JSON" } },
   bytes: { type: "BYTE_ARRAY" },
   uuid: { type: "FIXED_LEN_BYTE_ARRAY", type_length: 16, logical_type: { type: "UUID" } },

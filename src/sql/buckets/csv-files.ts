@@ -3,6 +3,7 @@ import { CsvReader, distinctNames } from "../../formats/text/csv-reader.ts";
 import { SqlError } from "../sql-error.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { nameOfText } from "../values/text-types.ts";
+import { checkExact } from "./exact-text.ts";
 import {
   type FileBatch,
   type FileRead,
@@ -121,17 +122,26 @@ export class CsvFiles {
     return { positions: isFixed.map((is) => (is ? -1 : width++)), width };
   }
 
-  #rowOf({ fields, isNeeded }: FileRead, { positions, width }: Layout, record: CsvRow, where: () => string): SqlRow {
+  #rowOf(
+    { fields, isNeeded, isExact }: FileRead,
+    { positions, width }: Layout,
+    record: CsvRow,
+    where: () => string,
+  ): SqlRow {
     if (record.length !== width)
       throw malformed(
         `it has ${record.length} fields instead of ${width}`,
         where(),
         "Check the row, and the option delim.",
       );
-    return fields.map(({ name, type, typmod }, i) => {
+    return fields.map((field, i) => {
+      const { name, type, typmod } = field;
       const text = isNeeded[i] === true ? (record[positions[i] ?? -1] ?? null) : null;
       try {
-        return text === null ? null : type.parse(withoutNul(text), typmod, this.#context.environment);
+        if (text === null) return null;
+        const value = type.parse(withoutNul(text), typmod, this.#context.environment);
+        if (isExact === true) checkExact(text, field);
+        return value;
       } catch (error) {
         throw located(error, `${where()}, column ${name}`, TYPE_HINT);
       }

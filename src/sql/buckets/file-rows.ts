@@ -28,6 +28,7 @@ export interface ReadOptions extends CsvOptions {
   readonly hasFilename?: boolean | undefined;
   /** False: the path names one file, and is no pattern. Default true. */
   readonly isGlob?: boolean | undefined;
+  readonly isExact?: FileRead["isExact"];
   readonly comparisons?: FileRead["comparisons"];
   /** Set for COPY. A field that the file lacks gets `missing`. With `isStrict`, each of its columns needs a field. */
   readonly load?: FileRead["load"];
@@ -58,8 +59,16 @@ export async function* fileRows(
   try {
     for (const file of await filesAt(context, url, options.isGlob)) {
       const fixed = fixedValues(context, file, options, fields);
-      const { load, comparisons } = options;
-      const read = { file, fields, isNeeded, load, comparisons, isFixed: fixed.map((value) => value !== undefined) };
+      const { load, comparisons, isExact } = options;
+      const read = {
+        file,
+        fields,
+        isNeeded,
+        load,
+        comparisons,
+        isExact,
+        isFixed: fixed.map((value) => value !== undefined),
+      };
       const hasFixed = read.isFixed.includes(true);
       // COPY loads what the file has: a table may have been exported to a directory that is named after a column.
       const isKept = (value: SqlValue): boolean => load !== undefined && value !== load.missing;
@@ -97,10 +106,10 @@ function fixedValues(
 
 async function* jsonBatches(
   { buckets, environment }: FileContext,
-  { file, fields, load }: FileRead,
+  { file, fields, load, isExact }: FileRead,
 ): AsyncGenerator<FileBatch, void, undefined> {
   const { missing = null, isStrict = false } = load ?? {};
-  const lines = new JsonLines({ label: urlOf(file), fields, missing, isStrict, environment });
+  const lines = new JsonLines({ label: urlOf(file), fields, missing, isStrict, isExact, environment });
   try {
     for await (const chunk of buckets.contents(file)) for (const slice of slicesOf(chunk)) yield lines.push(slice);
     yield lines.push(undefined);

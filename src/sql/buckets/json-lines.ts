@@ -9,6 +9,7 @@ import { FORMAT_WORK } from "../values/metered-types.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import { checkExact } from "./exact-text.ts";
 import { type FileBatch, type FileField, located, RecordPump } from "./record-pump.ts";
 
 /** The default of DuckDB's `maximum_object_size`. */
@@ -22,6 +23,8 @@ export interface JsonLinesOptions {
   readonly missing: SqlValue;
   /** Whether a member without a field is an error. */
   readonly isStrict: boolean;
+  /** See `exact-text.ts`. */
+  readonly isExact?: boolean | undefined;
   readonly environment: SqlEnvironment;
 }
 
@@ -87,9 +90,9 @@ export class JsonLines {
   }
 
   #rowOf(members: Iterable<JsonSlice>, where: string): SqlRow {
-    const { fields, missing, isStrict, environment } = this.#options;
+    const { fields, missing, isStrict, isExact, environment } = this.#options;
     const row = new Array<SqlValue>(fields.length).fill(missing);
-    const isExact: boolean[] = [];
+    const hasSameCase: boolean[] = [];
     for (const { key = "", text } of members) {
       const at = this.#positions.get(key) ?? this.#positions.get(key.toLowerCase()) ?? -1;
       const field = fields[at];
@@ -97,10 +100,11 @@ export class JsonLines {
         if (isStrict) throw extraColumn(key);
         continue;
       }
-      if (key === field.name) isExact[at] = true;
-      else if (isExact[at] === true) continue;
+      if (key === field.name) hasSameCase[at] = true;
+      else if (hasSameCase[at] === true) continue;
       try {
         row[at] = valueOfJson(text, field, environment, null);
+        if (isExact === true && text.startsWith('"')) checkExact(text.slice(1, -1), field);
       } catch (error) {
         throw located(error, `${where}, column ${field.name}`);
       }

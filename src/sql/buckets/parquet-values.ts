@@ -11,6 +11,7 @@ import { precisionAndScale } from "../values/numeric-text.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { SqlArray, SqlValue } from "../values/sql-value.ts";
+import { defaultValueSettings } from "../values/value-environment.ts";
 import { type FieldComparison, type FileField, withoutNul } from "./record-pump.ts";
 
 const sqlNames = {
@@ -22,6 +23,15 @@ const sqlNames = {
 const PRECISION_MAX = 38;
 
 const isNested = ({ type }: ColumnType): boolean => type === "list" || type === "map" || type === "struct";
+
+const isTimeName = (name: string): boolean => /^time(?:stamp(?:tz)?)?$/.test(name);
+const isTime = ({ type }: ColumnType): boolean => isTimeName(type);
+
+/** As in DuckDB and Spark. Rounding would move 23:59:59.999999999 to the next day. */
+const withoutNanos = (text: string): string => text.replace(/(\.\d{6})\d+/g, "$1");
+
+/** For any primitive. */
+const textOf = (value: unknown): string => (Object.is(value, -0) ? "-0" : String(value));
 
 /** The SQL type of a column, as in a column definition. */
 export function sqlTypeText(type: ColumnType): string {
@@ -40,9 +50,11 @@ export function sqlConverter(
   const { type, typmod } = field;
   const { budget } = environment;
   const isJson = /^jsonb?$/.test((type.base ?? type).name);
+  const hasTimes = isTime(from.type === "list" ? from.element : from) && isTimeName((type.element ?? type).name);
   if (isNested(from) || (isJson && from.type !== "json" && from.type !== "string")) {
     return (value) => {
-      const text = jsonOf(value, from, environment);
+      const json = jsonOf(value, from, environment);
+      const text = hasTimes ? withoutNanos(json) : json;
       const convert = (): SqlValue => valueOfJson(text, field, environment, null);
       const work = text.length * FORMAT_WORK;
       return work < LONG_WORK ? convert() : budget.watched(text.length, convert, work);
@@ -52,7 +64,8 @@ export function sqlConverter(
   const isSame = type.schema === "pg_catalog" && type.name === sqlTypeText(from);
   if (isSame && from.type === "int64") return (value) => BigInt(value as number);
   if (isSame && ["boolean", "int32", "float", "double"].includes(from.type)) return (value) => value as SqlValue;
-  if (from.type !== "bytes") return (value) => type.parse(withoutNul(String(value)), typmod, environment);
+  if (hasTimes) return (value) => type.parse(withoutNanos(value as string), typmod, environment);
+  if (from.type !== "bytes") return (value) => type.parse(withoutNul(textOf(value)), typmod, environment);
   return (value) => {
     const bytes = value as Uint8Array;
     budget.created(bytes.length);
@@ -82,7 +95,7 @@ function jsonOf(value: unknown, type: ColumnType, environment: SqlEnvironment): 
     return `{${texts.join(",")}}`;
   }
   if (value instanceof Uint8Array) return JSON.stringify(hexText(value, environment));
-  const text = String(value as string); // any primitive
+  const text = textOf(value);
   if (type.type === "json") return jsonType.parse(text, -1, environment) as string; // validates it
   const isLiteral =
     typeof value === "string" ? type.type === "decimal" : typeof value !== "number" || Number.isFinite(value);
@@ -111,7 +124,7 @@ export function parquetColumn(given: SqlType, givenTypmod: number, outer: SqlEnv
   const name = type.schema === "pg_catalog" ? type.name : "";
   const same = sameTypes.get(name);
   if (same !== undefined) return { type: { type: same }, convert: (value) => value };
-  const environment = { ...outer, settings: { ...outer.settings, dateStyle: "ISO", timeZone: "UTC" } } as const;
+  const environment = { ...outer, settings: defaultValueSettings };
   return { type: textTypeOf(name, typmod), convert: (value) => type.textOf(value, environment) };
 }
 
@@ -169,7 +182,7 @@ export function parquetConditions(
     value: stored.convert(bound) as Condition["value"], // for these types, a primitive
   });
   if (!family.startsWith("timestamp")) return [condition(operator, value)];
-  // The file may have nanoseconds, which are rounded to the microsecond before or after.
+  // The file may have nanoseconds, which are truncated.
   if (typeof value !== "bigint" || value > FINITE_MICROS || value < -FINITE_MICROS) return [];
   const [lower, upper] = [condition(">", value - 1n), condition("<", value + 1n)];
   return operator === "=" ? [lower, upper] : [operator.startsWith(">") ? lower : upper];

@@ -31,6 +31,8 @@ export interface FileRead {
   readonly isNeeded: readonly boolean[];
   /** The field's value comes from the path of the file. For COPY, only if the file has none. */
   readonly isFixed: readonly boolean[];
+  /** See `exact-text.ts`. */
+  readonly isExact?: boolean | undefined;
   readonly comparisons?: readonly FieldComparison[] | undefined;
   readonly load?: { readonly missing: SqlValue; readonly isStrict: boolean } | undefined;
 }

@@ -19,6 +19,8 @@ export interface CopyFormat {
   readonly hasHeader: boolean;
   /** HEADER MATCH: the header must match the column names. */
   readonly isHeaderMatched?: boolean;
+  /** A line with only `\.` is data, as in the CSV files of PostgreSQL 18. */
+  readonly hasNoEndMarker?: boolean;
   /** CSV: the columns of FORCE_QUOTE, FORCE_NOT_NULL, and FORCE_NULL (a quoted null string is still null). */
   readonly forceQuote: ReadonlySet<string> | "all";
   readonly forceNotNull: ReadonlySet<string>;

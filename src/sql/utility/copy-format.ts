@@ -154,7 +154,7 @@ export class CopyParser {
       const long = this.#long;
       this.#long = undefined;
       if (long !== undefined) rows.push(long.finish(rawLine));
-      else if (line === "\\.") this.#end();
+      else if (line === "\\." && this.#format.hasNoEndMarker !== true) this.#end();
       else if (!this.#isHeaderRead) this.#readHeader(rawLine, line);
       else if (line === "" && this.#names.length === 0) rows.push([]);
       else rows.push(this.#fields(rawLine, line));

@@ -26,9 +26,9 @@ import { LongInput } from "../values/long-input.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { binaryCopyIn } from "./copy-binary.ts";
+import { checkText } from "./copy-files.ts";
 import { CopyParser } from "./copy-format.ts";
 import { CopyLines } from "./copy-lines.ts";
-import { checkText } from "./copy-files.ts";
 import { type CopyOptions, checkForced, checkFormat, formatOf } from "./copy-options.ts";
 import { copyTo, type Files } from "./copy-to.ts";
 import { PendingInput } from "./pending-input.ts";
@@ -110,6 +110,9 @@ async function finishLoad({ session, loader }: Load): Promise<string> {
 const fieldsOf = ({ columns, types }: TableLoader): readonly FileField[] =>
   types.map((type, i) => ({ name: columns[i]?.name ?? "", type, typmod: columns[i]?.typmod ?? -1 }));
 
+/** Excel begins CSV files with it. */
+const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
+
 async function loadFiles(load: Load, files: Files): Promise<void> {
   const { loader, format, isStrict } = load;
   const label = `COPY ${loader.table.name}`;
@@ -129,11 +132,15 @@ async function loadFiles(load: Load, files: Files): Promise<void> {
   try {
     const found = await filesAt(files, files.url);
     if (format.isDefault) checkText(found);
+    const ofFiles = { ...load, format: { ...format, hasNoEndMarker: format.isCsv } };
     for (const file of found) {
-      const input = textInput(load, `${label}, ${urlOf(file)}`);
+      const input = textInput(ofFiles, `${label}, ${urlOf(file)}`);
+      let isFirst = format.isCsv;
       for await (const chunk of files.buckets.contents(file)) {
         if (chunk.length === 0) await files.pause();
-        for (let at = 0; at < chunk.length; at += LINES_BYTES) {
+        const start = isFirst && BYTE_ORDER_MARK.every((byte, i) => chunk[i] === byte) ? BYTE_ORDER_MARK.length : 0;
+        isFirst &&= chunk.length === 0;
+        for (let at = start; at < chunk.length; at += LINES_BYTES) {
           await input.write(new Uint8Array(chunk.subarray(at, at + LINES_BYTES))); // the chunk is reused
           await files.pause();
         }

@@ -39,7 +39,8 @@ export function fileOptionsOf({
   format,
   node,
 }: FileCall): ReadOptions & { readonly isAllText?: boolean | undefined } {
-  const known = ["filename", "glob", ...(format === "csv" ? ["header", "delim", "all_varchar"] : [])];
+  const own = { csv: ["exact", "header", "delim", "all_varchar"], json: ["exact"], parquet: [] }[format];
+  const known = ["filename", "glob", ...own];
   const invalid = (problem: string): SqlError =>
     new SqlError("22023", `${name}: ${problem}`, {
       hint: `Its arguments are a path, and optionally ${known.join(", ")}.`,
@@ -68,6 +69,7 @@ export function fileOptionsOf({
     delimiter,
     header: flag("header"),
     hasFilename: flag("filename"),
+    isExact: flag("exact"),
     isGlob: flag("glob"),
     isAllText: flag("all_varchar"),
   };

@@ -1,0 +1,28 @@
+/**
+ * The option `exact` of `read_csv` and `read_json`. PostgreSQL's input functions discard parts of a text: "007" is the
+ * integer 7, and "2026-01-31 12:00" is a date. Inference would have chosen another type, had its sample included them.
+ */
+import { SqlError } from "../sql-error.ts";
+import type { FileField } from "./record-pump.ts";
+
+const NUMBER = /^(?!\s*(?:\+|-?0\d))/;
+const isoDateAnd = (rest: string): RegExp =>
+  new RegExp(`^\\s*(?:-?infinity|\\d{4,7}-\\d\\d-\\d\\d${rest}(?: BC)?)\\s*$`, "i");
+
+const exactTexts: ReadonlyMap<string, RegExp> = new Map([
+  ["int8", NUMBER],
+  ["numeric", NUMBER],
+  ["float8", NUMBER],
+  ["date", isoDateAnd("")],
+  ["timestamp", isoDateAnd("(?:[T ][\\d:.]+)?")],
+  ["timestamptz", isoDateAnd("(?:[T ].{1,100})?")],
+]);
+
+/** Fails with 22018 if the type of the field would discard a part of the text, or guess its meaning. */
+export function checkExact(text: string, { type }: FileField): void {
+  if (exactTexts.get(type.name)?.test(text) !== false) return;
+  throw new SqlError("22018", `"${text.slice(0, 100)}" does not fit the type ${type.name} without loss`, {
+    detail: "Inferred types come from the start of the first file.",
+    hint: "Give the columns and their types after the call, as in AS t(a text, b timestamptz).",
+  });
+}
