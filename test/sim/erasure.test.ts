@@ -203,7 +203,15 @@ test("an encrypted file with holes and slices is encoded, and the shards of over
   });
 });
 
-const kinds: readonly FaultKind[] = ["crash", "pause", "partition", "severance", "reset", "kill-at-write", "slow-disk"];
+const kinds: readonly FaultKind[] = [
+  "crash",
+  "pause",
+  "partition",
+  "reset-partition",
+  "reset",
+  "kill-at-write",
+  "slow-disk",
+];
 
 testSeeds(
   "blobs follow policies and members under faults, and their space returns",

@@ -13,7 +13,7 @@ const kinds: readonly FaultKind[] = [
   "crash",
   "pause",
   "partition",
-  "severance",
+  "reset-partition",
   "clog",
   "reset",
   "slow-disk",

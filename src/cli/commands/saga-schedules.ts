@@ -4,9 +4,9 @@ import { unknownScheduleError } from "../../saga/schedules/schedule-rows.ts";
 import type { ScheduleChanges, Schedules } from "../../saga/schedules/schedules.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import { CliFailure } from "../failure.ts";
-import { showTime } from "../parse.ts";
 import { withSagas } from "../sagas/connection.ts";
 import { jsonOrText } from "../sagas/select-runs.ts";
+import { showTime } from "../show.ts";
 import type { Column } from "../table.ts";
 
 interface ScheduleOptions extends ClientOptions {
@@ -111,16 +111,8 @@ function changesOf({
 }
 
 function cellsOf(schedule: ScheduleView): readonly string[] {
-  const { id, saga, cron, timeZone, overlap, isPaused, isDeclared, nextMs, missed, lastRun = "" } = schedule;
+  const { id, saga, cron, timeZone, overlap, paused, declared, nextMs, missed, lastRun = "" } = schedule;
   const next = nextMs === undefined ? "never" : showTime(nextMs);
   const times = timeZone === "UTC" ? cron : `${cron} (${timeZone})`;
-  return [
-    isDeclared ? `${id} (declared)` : id,
-    saga,
-    times,
-    overlap,
-    isPaused ? "paused" : next,
-    String(missed),
-    lastRun,
-  ];
+  return [declared ? `${id} (declared)` : id, saga, times, overlap, paused ? "paused" : next, String(missed), lastRun];
 }

@@ -34,7 +34,7 @@ export interface LockTarget {
 }
 
 /** S3's limit of 100 years. */
-export const RETENTION_MAX: Readonly<Record<DefaultRetention["unit"], number>> = { days: 36_500, years: 100 };
+const RETENTION_MAX: Readonly<Record<DefaultRetention["unit"], number>> = { days: 36_500, years: 100 };
 
 /** After this time the voters are asked again in the background, so that writes do not wait for a slow one. */
 const REFRESH_MS = 10_000;
@@ -42,14 +42,14 @@ const STALE_MS = 60_000;
 
 export class ObjectLocks {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #askVoters: () => Promise<TimeBounds | undefined>;
+  readonly #queryVoters: () => Promise<TimeBounds | undefined>;
   #last: (TimeBounds & { readonly monotonicMs: number }) | undefined;
   #asking: Promise<void> | undefined;
 
-  /** `askVoters` never rejects. Undefined: no majority has responded. */
-  constructor(clock: Pick<Clock, "monotonicMs">, askVoters: () => Promise<TimeBounds | undefined>) {
+  /** `queryVoters` never rejects. Undefined: no majority has responded. */
+  constructor(clock: Pick<Clock, "monotonicMs">, queryVoters: () => Promise<TimeBounds | undefined>) {
     this.#clock = clock;
-    this.#askVoters = askVoters;
+    this.#queryVoters = queryVoters;
   }
 
   /** object-lock/write-once. Fails with `locked`. A restore's staging bucket has locks that do not apply yet. */
@@ -108,7 +108,7 @@ export class ObjectLocks {
   }
 
   async #ask(): Promise<void> {
-    const bounds = await this.#askVoters();
+    const bounds = await this.#queryVoters();
     if (bounds !== undefined) this.#last = { ...bounds, monotonicMs: this.#clock.monotonicMs() };
     this.#asking = undefined;
   }
