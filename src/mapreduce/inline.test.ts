@@ -417,6 +417,11 @@ test.each([
   }
 });
 
+test("CSV output writes null as an empty field", () => {
+  const one = job({ input: lines(), value: json(), map: (line, emit) => emit(line, [null, 1]), output: csvOutput() });
+  expect(runInline(one, { input: ["é"] }).text).toBe("é,,1\n");
+});
+
 test.each(["NaN", "Infinity", "-Infinity"])("a sum or mean with %s is not a finite number", (odd) => {
   for (const reduce of [sum(), mean()]) {
     const one = job({ input: lines(), map: (line, emit) => emit("é", Number(line)), reduce });

@@ -62,7 +62,7 @@ export function jsonl(path?: string, ...extra: never[]): OutputFormat {
   };
 }
 
-/** One CSV row per record (RFC 4180): the elements of the key, then those of the value. */
+/** One CSV row per record (RFC 4180): the elements of the key, then those of the value. Null is empty. */
 export function csv(path?: string, ...extra: never[]): OutputFormat {
   return {
     type: "csv",
@@ -70,7 +70,7 @@ export function csv(path?: string, ...extra: never[]): OutputFormat {
     suffix: ".csv",
     isCopy: false,
     write(out, key, value) {
-      putLine(out, csvLine(fieldsOf(key, value).map(textOf)));
+      putLine(out, csvLine(fieldsOf(key, value).map((field) => textOf(field ?? ""))));
     },
   };
 }
