@@ -1,5 +1,5 @@
 /**
- * The states of an aggregate over the suffixes of a window frame, so that its start can advance without a recomputation.
+ * The states of an aggregate over the suffixes of a window frame, so that its start can advance cheaply.
  * Source  the "two-stacks" algorithm: Tangwongsan, Hirzel & Schneider 2017, "Low-latency sliding-window aggregation".
  *
  * Example: the frame 1 2 3 has the suffixes 6 5 3. The next frame, 2 3 4, merges the 5 with the state of the new row.
