@@ -22,6 +22,8 @@ export async function targetFrom(
   options: TargetOptions,
 ): Promise<TargetInput> {
   const key = options.encryptionKeyFile === undefined ? undefined : keyIn(options.encryptionKeyFile);
+  if (/^s3:(?!\/\/)/i.test(location))
+    throw new CliFailure("usage", `Cannot use the backup target ${location}: an S3 location is s3://BUCKET/PREFIX`);
   if (!/^\w+:\/\//.test(location)) return { url: path.resolve(location), key };
   const bundle = env["AWS_CA_BUNDLE"] ?? "";
   return {
@@ -52,6 +54,6 @@ function keyIn(file: string): string {
   const text = readPrivateFile("backup key", file).trim();
   if (text.length === 2 * KEY_BYTES && /^[0-9a-f]+$/i.test(text)) return toBase64(Buffer.from(text, "hex"));
   throw new CliFailure("usage", `Cannot use the key in ${file}: it must have ${2 * KEY_BYTES} hexadecimal digits`, {
-    next: `create one with: (umask 077; openssl rand -hex ${KEY_BYTES} > FILE)`,
+    next: `for a new target, create one with: (umask 077; openssl rand -hex ${KEY_BYTES} > NEW-FILE)`,
   });
 }
