@@ -7,6 +7,7 @@ export const targets: Readonly<Record<string, TargetSource>> = {
   "pg-messages": { module: import.meta.resolve("./targets/pg.ts"), name: "messages" },
   "sql-statements": { module: import.meta.resolve("./targets/sql.ts"), name: "statements" },
   "sql-values": { module: import.meta.resolve("./targets/sql.ts"), name: "values" },
+  "sql-catalog": { module: import.meta.resolve("./targets/sql-catalog.ts"), name: "catalog" },
   grpc: { module: import.meta.resolve("./targets/etcd.ts"), name: "grpc" },
   "etcd-json": { module: import.meta.resolve("./targets/etcd.ts"), name: "gateway" },
   s3: { module: import.meta.resolve("./targets/s3.ts"), name: "s3" },

@@ -1,6 +1,8 @@
 /** Mutations of bytes, of text by its tokens, and of trees of values. Each makes few changes to a valid input. */
 import type { Prng } from "../../../src/base/prng.ts";
 
+/** Long enough to show work that is quadratic, or done before a limit is checked. */
+const LONG_LIST = 100_000;
 const POWERS = [7, 8, 15, 16, 24, 31, 32, 53, 63, 64];
 const integers: readonly bigint[] = [
   ...[0n, 1n, -1n, 2n, 3n, 100n, 1_000n, 10_001n, 8_640_000_000_000_001n],
@@ -102,6 +104,7 @@ export function mutateValue(random: Prng, value: unknown, keepsTypes = false): u
     if (items.length === 0) return items;
     const at = random.below(items.length);
     if (random.chance(0.7)) return items.with(at, mutateValue(random, items[at], keepsTypes));
+    if (!keepsTypes && random.chance(0.01)) return new Array<unknown>(LONG_LIST).fill(random.pick([{}, 0, "a"]));
     const copies = new Array<unknown>(random.pick([0, 0, 2, 2, items.length > 9 ? 3 : 130])).fill(items[at]);
     return items.toSpliced(at, 1, ...copies);
   }
@@ -126,5 +129,5 @@ export function mutateJson(random: Prng, value: unknown): string {
   let changed = value;
   for (let times = fewTimes(random); times > 0; times--) changed = mutateValue(random, changed);
   const text = JSON.stringify(changed) ?? "";
-  return random.chance(0.07) ? mutateText(random, text) : text;
+  return random.chance(0.07) && text.length < LONG_LIST ? mutateText(random, text) : text;
 }

@@ -85,11 +85,13 @@ export class PgClient {
   }
 
   /** Throws unless the statement succeeds. It is not cancelled. */
-  async require(text: string): Promise<void> {
+  async require(text: string): Promise<readonly PgMessage[]> {
     const connection = await this.#connected();
     connection.send(query(text));
-    const { isAccepted, name } = outcomeOf(await untilReady(connection));
+    const responses = await untilReady(connection);
+    const { isAccepted, name } = outcomeOf(responses);
     if (!isAccepted || connection.isClosed) throw new Error(`${text} fails with ${name}`);
+    return responses;
   }
 
   close(): void {

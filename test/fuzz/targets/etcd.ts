@@ -61,7 +61,9 @@ function messageOf(random: Prng, fields: Fields, depth: number): Readonly<Record
 /** Most keys, ids and revisions are from a small set, so that requests meet the results of earlier ones. */
 function fieldOf(random: Prng, info: FieldInfo, depth: number): unknown {
   const isEdge = random.chance(0.12);
-  const integer = isEdge ? edgeInteger(random) : BigInt(random.below(6));
+  const integer = isEdge
+    ? edgeInteger(random)
+    : BigInt(random.below(info.kind === "int53" && random.chance(0.4) ? 300 : 6));
   const text = isEdge ? edgeString(random) : random.pick(["a", "a/1", "a/2", "b", "root", "\0"]);
   if (info.kind === "message") return messageOf(random, nestedOf(info).fields, depth + 1);
   if (info.kind === "oneof") {

@@ -71,14 +71,28 @@ async function populate(node: SecuredNode, known: KnownValues): Promise<void> {
   await sql.require(matrixSchema.slice(0, 2).join(";"));
   sql.close();
   await node.administer("files/create-bucket", bucket);
-  await node.fetch(node.root, "files/aaa/file", { method: "PUT", body: "content" });
   for (const name of ["users", "roles"]) await node.administer(name, { name: "999" });
   await node.administer("job-uploads", staging);
   await node.administer("jobs", { header: job });
   await node.administer("sagas/start", run);
-  known.add(await node.administer("inodes/open-session", { ...bucket, client: "fuzz" }));
   for (const { sample } of listed) known.add(sample);
 }
+
+/** The fields with which a request for an inode reaches a file. Earlier inputs may have removed or locked it. */
+async function liveInodes(node: SecuredNode): Promise<object> {
+  await node.post(node.root, "files/create-bucket", bucket);
+  await node.fetch(node.root, "files/aaa/file", { method: "PUT", body: "content" });
+  const referenceTo = async (path: string): Promise<object> => {
+    const { json } = await node.post(node.root, "inodes/resolve", { ...bucket, path });
+    return { path, inode: (json["attributes"] as { readonly inode: string } | undefined)?.inode };
+  };
+  const { json } = await node.post(node.root, "inodes/open-session", { ...bucket, client: "fuzz" });
+  const [file, parent] = [await referenceTo("file"), await referenceTo("")];
+  return { ...bucket, session: json["session"], file, parent, directory: parent };
+}
+
+/** What exists, by the segment of the path that precedes its name. */
+const existing: Readonly<Record<string, string>> = { tablets: "1000", nodes: "1", sagas: "run", "saga-runs": "run" };
 
 /** Learned from the handlers, which have the same schemas in every episode. */
 const schemas = new Map<string, GenericSchema | undefined>();
@@ -95,16 +109,18 @@ export const api: Target = async (probe) => {
     await client.send(requestBytes({ method, headers: base, ...unknownField }));
     schemas.set(title, usedSchemas[0]);
   }
-  let sequence = 0;
-  /** Gives a change of an inode a live session and the next sequence number. */
-  const inSession = (random: Prng, value: unknown): unknown =>
-    typeof value === "object" && value !== null && "sequence" in value && random.chance(0.9)
-      ? { ...value, session: known.pick(random, "session"), sequence: ++sequence }
-      : value;
-  const inputOf = (random: Prng, { title, sample }: Route): unknown => {
+  let [live, sequence]: [object, number] = [{}, 0];
+  const inSession = (random: Prng, { title }: Route, value: unknown): unknown => {
+    if (!title.includes("inodes/") || value instanceof Uint8Array) return value;
+    const fields = Object.entries({ ...live, sequence: ++sequence });
+    const given = value as object; // a sample, or generated from the schema of an object
+    return { ...given, ...Object.fromEntries(fields.filter(([name]) => name in given && random.chance(0.95))) };
+  };
+  const inputOf = (random: Prng, route: Route): unknown => {
+    const { title, sample } = route;
     const schema = schemas.get(title);
     const isGenerated = schema !== undefined && (sample instanceof Uint8Array || random.chance(0.8));
-    return inSession(random, isGenerated ? valueOf(random, schema, sample, known) : sample);
+    return inSession(random, route, isGenerated ? valueOf(random, schema, sample, known) : sample);
   };
   const directory = await mkdtemp(join(tmpdir(), "althing-fuzz-"));
   const bodyOf = (random: Prng, { title }: Route, input: unknown): string | Uint8Array => {
@@ -120,7 +136,9 @@ export const api: Target = async (probe) => {
   return {
     run: async (random) => {
       const route = random.pick(routes);
-      const name = (): string => {
+      const name = (_: string, at: number): string => {
+        const usual = existing[route.path.slice(0, at).split("/").at(-2) ?? ""];
+        if (usual !== undefined && random.chance(0.8)) return usual;
         const field = route.path.includes("transactions/") ? "handle" : random.pick(["id", "name", "session"]);
         const value = random.pick([known.pick(random, field), known.pick(random, field), "999", 1, edgeString(random)]);
         return pathText(typeof value === "string" || typeof value === "number" ? String(value) : "2");
@@ -148,7 +166,10 @@ export const api: Target = async (probe) => {
       if (response.status === 200 && /^\{.{0,2000}\}\n$/.test(response.text)) known.add(JSON.parse(response.text));
       return outcomeOf(route.title, response);
     },
-    check: () => checkApi(node),
+    check: async () => {
+      await checkApi(node);
+      live = await liveInodes(node);
+    },
     close: async () => {
       client.close();
       await node.close();

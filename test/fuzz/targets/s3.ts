@@ -77,7 +77,7 @@ function operationRequest(random: Prng, sample: Sample): readonly [string, HttpR
   const [, bucket = "", ...key] = resource.split("/");
   const target = [sometimes(random, 0.03, bucket), ...key.map((part) => sometimes(random, 0.08, part))].join("/");
   const groups = Array.from(
-    { length: key.length > 0 && query === undefined ? random.below(3) : Number(random.chance(0.25)) },
+    { length: key.length > 0 && query === undefined ? random.pick([0, 1, 1, 2]) : Number(random.chance(0.1)) },
     () => random.pick(optionalHeaders),
   );
   const fields = [headers, ...groups].flatMap((group) => Object.entries(mutateFields(random, group, 0.4)));
@@ -161,7 +161,7 @@ export const s3: Target = async (probe) => {
     if (request.body !== "" && random.chance(/^(?:PutObject|UploadPart)$/.test(name) ? 0.6 : 0.05)) {
       const { body = "", ...head } = signer.inChunks(request, random.chance(0.5));
       const changed = random.chance(0.5) ? mutateText(random, body.toString()) : mutateBytes(random, Buffer.from(body));
-      return [`${name} in chunks`, { ...head, body: random.chance(0.3) ? body : changed }];
+      return [`${name} in chunks`, { ...head, body: random.chance(0.4) ? body : changed }];
     }
     if (random.chance(0.1)) return [name, request]; // anonymous, so that policies and ACLs are evaluated
     return [name, random.chance(0.15) ? signer.inQuery(request) : signer.inHeader(request)];
