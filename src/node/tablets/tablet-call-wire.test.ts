@@ -41,6 +41,7 @@ describe("calls between nodes and their responses", () => {
     expect(() => decodeTabletCall(bytes.subarray(0, 2))).toThrow();
     expect(() => decodeTabletCall(Uint8Array.of(9, ...bytes.subarray(1)))).toThrow("version");
     expect(() => decodeTabletCall(Uint8Array.of(1, 99, 1))).toThrow("unknown");
+    expect(() => decodeTabletCall(Uint8Array.of(...bytes.subarray(0, 2), 0)), "tablet 0").toThrow(BytesError);
     expect(() => decodeTabletCall(BUSY_TABLETS_CALL), "it is no call to a tablet").toThrow(BytesError);
   });
 

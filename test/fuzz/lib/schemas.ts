@@ -4,7 +4,7 @@
  */
 import * as v from "valibot";
 
-// oxlint-disable-next-line oxc/no-barrel-file -- it must have all exports of the module that it replaces
+// oxlint-disable-next-line althing/no-reexport -- it must have all exports of the module that it replaces
 export * from "valibot";
 
 /** The schemas since the fuzzer has last emptied this list. */
