@@ -14,7 +14,12 @@ export class S3Signer {
 
   constructor(key: AccessKey, service?: "sts") {
     const time = new Date().toISOString().replaceAll(/[-:]|\.\d{3}/g, "");
-    const scope = { accessKeyId: key.id, day: time.slice(0, 8), region: "us-east-1", ...(service && { service }) };
+    const scope = {
+      accessKeyId: key.id,
+      day: time.slice(0, 8),
+      region: "us-east-1",
+      ...(service !== undefined && { service }),
+    };
     this.#secret = key.secret;
     this.#claim = { ...scope, time, signedHeaders: ["host"], payload: UNSIGNED_PAYLOAD };
   }

@@ -73,7 +73,8 @@ function fieldOf(random: Prng, info: FieldInfo, depth: number): unknown {
   if (info.kind === "enum") return isEdge ? random.between(-1, 9) : random.pick(Object.values(info.values ?? {}));
   if (info.kind === "bytes" || info.kind === "string") return info.kind === "bytes" ? Buffer.from(text) : text;
   if (info.kind === "bool") return true;
-  const fitted = (info.kind.startsWith("u") ? BigInt.asUintN : BigInt.asIntN)(Number(info.kind.slice(-2)), integer);
+  const bits = Number(info.kind.slice(-2));
+  const fitted = info.kind.startsWith("u") ? BigInt.asUintN(bits, integer) : BigInt.asIntN(bits, integer);
   return info.kind.endsWith("64") ? fitted : Number(fitted);
 }
 

@@ -2,7 +2,7 @@
  * Frames between nodes. A cluster of three runs a workload, and the frames of its third node are recorded. Then that
  * node stops, and the fuzzer sends mutations of them in its name.
  *
- * Nodes trust each other: a well-formed frame that lies may violate an invariant of consensus. Such a failure is no bug.
+ * Nodes trust each other: a well-formed frame that lies may violate an invariant of consensus. That is no bug.
  */
 import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
 import { AlthingError } from "../../../src/base/errors.ts";

@@ -111,7 +111,7 @@ function mutateMessages(random: Prng, valid: readonly Buffer[]): readonly Buffer
   const kind = random.below(10);
   if (kind === 0) return valid.toSpliced(at, 1);
   if (kind === 1) return valid.toSpliced(at, 0, random.pick(valid));
-  if (kind === 2) return valid.with(at, message(random.pick([..."BCDEFHPQScdfp"]), body));
+  if (kind === 2) return valid.with(at, message(random.pick("BCDEFHPQScdfp".split("")), body));
   if (kind === 3) return valid.with(at, message(type, edgeString(random), body.subarray(body.indexOf(0) + 1)));
   return valid.with(at, message(type, mutateBytes(random, body)));
 }

@@ -66,7 +66,7 @@ export const catalog: Target = async (probe) => {
   for (const text of matrixSchema.slice(0, 4)) await client.require(text);
   const covered = new Set(callSources.map(({ name }) => name.replaceAll(" ", "")));
   const functions = (await rowsOf(client, FUNCTIONS)).filter(
-    ([name, , types]) => !covered.has(`${name}(${types})`) && !/^pg_sleep/.test(name ?? ""),
+    ([name = "", , types]) => !covered.has(`${name}(${types})`) && !name.startsWith("pg_sleep"),
   );
   const settings = await rowsOf(client, "select name, setting, min_val, max_val from pg_settings order by 1");
   const oids = (await rowsOf(client, OIDS)).flat();
