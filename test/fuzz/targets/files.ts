@@ -103,6 +103,8 @@ export const bzip2: Target = (probe) =>
 const CSV = '\ufeffid,name,name,__proto__\r\n1,"Zoë ""Z""",,"a,b"\r\n\r\n2,"two\nlines","",😀\n3,a,b,c';
 const JSONL = '{"id":1,"a":[1.5e3,null,{"__proto__":"é\\u00e9\\n"}]}\r\n\n"😀"\n12345678901234567890\n[true]';
 
+const exact = (_: string, value: unknown): unknown => (typeof value === "bigint" ? `${value}n` : value);
+
 function recordsOf(
   open: (sink: Parameters<typeof jsonLinesReader>[2]) => RecordReader,
   pieces: readonly Uint8Array[],
@@ -110,7 +112,7 @@ function recordsOf(
   const records: string[] = [];
   // An oversized row counts once for each line of the part that was retained.
   const bad = (): unknown => records.at(-1) === "bad" || records.push("bad");
-  const reader = open({ record: (one) => records.push(JSON.stringify(one)), bad });
+  const reader = open({ record: (one) => records.push(JSON.stringify(one, exact)), bad });
   for (const piece of pieces) if (!reader.push(piece)) break;
   reader.end();
   return records;
