@@ -77,24 +77,14 @@ export class Admitter {
     if (type === "schedule")
       return await allFinished(entries.map(({ name, row }) => handlers.fireSchedule(idIn(name), row)));
     // saga-due/with-cause: the entries are deleted afterwards
-    if (type === "wake") await allFinished(entries.map(({ name }) => this.#wake(idIn(firstAndRest(name)[1]))));
+    if (type === "wake")
+      await allFinished(entries.map(({ name }) => wakeRun(this.#ports, idIn(firstAndRest(name)[1]))));
     else if (type === "locks") await allFinished(entries.map(({ name }) => handlers.releaseLocks(idIn(name))));
     else if (type !== "timer") this.#reportCorrupt("an entry of a due list; it is deleted");
     await journal.admit((rows) => {
       for (const { row } of entries) rows.delete(row);
       return Promise.resolve({ woken: type === "timer" ? entries.map(({ name }) => idIn(name)) : [], nowMs });
     });
-  }
-
-  /** A message, and not a timer: the run may be in memory, and about to be evicted. */
-  async #wake(run: string): Promise<void> {
-    const { journal, clock, random } = this.#ports;
-    const id = hexOf(random.bytes(12));
-    try {
-      await journal.send(run, { id, type: "wake", name: "", data: undefined, sentMs: clock.wallMs() });
-    } catch (error) {
-      if (!hasCode(error, "NOT_FOUND") && !hasCode(error, "CONFLICT")) throw error; // it has ended
-    }
   }
 
   async #startDelayed(entries: readonly DueEntry[]): Promise<void> {
@@ -186,5 +176,15 @@ export class Admitter {
 
   #reportCorrupt(message: string): void {
     this.#options.emit({ type: "journal-corrupt", message });
+  }
+}
+
+/** A message, and not a timer: the run may be in memory, and about to be evicted. */
+export async function wakeRun({ journal, clock, random }: EnginePorts, run: string): Promise<void> {
+  const id = hexOf(random.bytes(12));
+  try {
+    await journal.send(run, { id, type: "wake", name: "", data: undefined, sentMs: clock.wallMs() });
+  } catch (error) {
+    if (!hasCode(error, "NOT_FOUND") && !hasCode(error, "CONFLICT")) throw error; // it has ended
   }
 }

@@ -61,6 +61,18 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     await result("lock"); // saga-lock/wake-next
     expect(rig.events.filter(({ type }) => type !== "run-ended" && type !== "worker-lost")).toEqual([]);
   });
+
+  it("saga-evict/hidden-wait: a run that awaits I/O outside a step while a signal is pending continues", async () => {
+    const rig = new SagaRig(kind);
+    let executions = 0;
+    const careless = saga("careless", async (ctx) => {
+      executions++;
+      const io = new Promise<void>((resolve) => rig.clock.timer(3_000, resolve));
+      return await Promise.race([ctx.signal("stop"), io.then(() => ctx.step("work", () => 7))]);
+    });
+    const run = await rig.until((await rig.engine([careless], settings)).start(careless, undefined));
+    expect([await rig.until(run.result(), 20_000), executions]).toEqual([7, 2]);
+  });
 });
 
 it("more sleeping runs than maxRuns block no new run, and their handles cause no polls", async () => {

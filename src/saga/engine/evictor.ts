@@ -14,6 +14,9 @@
  *         worker    reads: the child is running
  *         child     ends. Its message reaches the parent, which is still in memory, and drops it
  *         worker    sees that the parent has had an event, and keeps it
+ *
+ * saga-evict/hidden-wait. A function that awaits something outside a step looks idle. If it continues after its
+ *     eviction, the worker wakes the run, and keeps it in memory when it next claims it. A crash loses this wake-up.
  */
 import type { Clock, Timer } from "../../ports/clock.ts";
 import { storedTime } from "../admission/due-list.ts";
@@ -27,6 +30,7 @@ const CROWDED_AFTER_MS = 50;
 const CROWDED_WAIT_MS = 1_000;
 /** A run with more unreceived messages stays in memory, because its eviction would list them all. */
 const MESSAGES_MAX = 1_000;
+const WOKEN_MAX = 100_000;
 
 export interface EvictorHost {
   readonly clock: Clock;
@@ -36,11 +40,15 @@ export interface EvictorHost {
   readonly page: number;
   /** Drops the run, and writes its eviction. */
   evict(run: LiveRun, wakeMs: number): void;
+  /** Makes an evicted run claimable. */
+  wake(run: string): Promise<void>;
   failed(error: unknown): void;
 }
 
 export class Evictor {
   readonly #host: EvictorHost;
+  /** saga-evict/hidden-wait: the runs that were woken, the oldest first. Other workers may have claimed some. */
+  readonly #woken = new Set<string>();
   #timer: Timer | undefined;
   #state: "idle" | "slow" | "fast" | "busy" | "closed";
 
@@ -57,6 +65,12 @@ export class Evictor {
     this.#timer?.cancel();
     const delayMs = this.#isCrowded ? CROWDED_AFTER_MS : Math.min(SWEEP_MS, Math.max(CROWDED_AFTER_MS, evictAfterMs));
     this.#timer = clock.timer(delayMs, () => void this.#sweep());
+  }
+
+  /** Called when the worker has claimed a run. */
+  claimed(run: LiveRun): void {
+    if (this.#woken.delete(run.run)) run.activity.holds++;
+    this.watch();
   }
 
   close(): void {
@@ -105,6 +119,18 @@ export class Evictor {
       wakeMs = Math.min(wakeMs, (await confirm()) ?? 0);
       if (wakeMs < clock.wallMs() + waitMs || activity.events !== events) return;
     }
-    if (!this.#isClosed && run.waiting() !== undefined) this.#host.evict(run, storedTime(wakeMs));
+    if (this.#isClosed || run.waiting() === undefined) return;
+    this.#host.evict(run, storedTime(wakeMs));
+    activity.onContinue = () => {
+      activity.onContinue = undefined;
+      this.#wake(run.run);
+    };
+  }
+
+  /** saga-evict/hidden-wait */
+  #wake(run: string): void {
+    const [oldest] = this.#woken.add(run);
+    if (oldest !== undefined && this.#woken.size > WOKEN_MAX) this.#woken.delete(oldest);
+    this.#host.wake(run).catch((error: unknown) => this.#host.failed(error));
   }
 }

@@ -25,6 +25,7 @@ import { ExpiryTracker } from "../../database/liveness.ts";
 import type { JsonCompatible } from "../../database/value-codec.ts";
 import { afterMicrotasks, type Clock, sleep, type Timer } from "../../ports/clock.ts";
 import type { Random } from "../../ports/random.ts";
+import { wakeRun } from "../admission/admitter.ts";
 import { UsageError } from "../failure.ts";
 import type { ClaimedRun, RunHeader, Served, WorkerView } from "../journal.ts";
 import { isSuspended } from "../journals/journal-rules.ts";
@@ -156,6 +157,7 @@ export class Worker implements RunHost {
       ...{ clock: this.clock, runs: this.#runs, maxRuns: settings.maxRuns, page: this.#sizes.page },
       evictAfterMs: settings.evictAfterMs ?? EVICT_AFTER_MS,
       evict: (run, wakeMs) => this.#evict(run, wakeMs),
+      wake: (run) => (this.#isStopped ? Promise.resolve() : wakeRun(ports, run).then(() => this.wake())),
       failed: (error) => this.#failed("confirm a wait", error),
     });
     this.#presence = new Presence(ports, this.#timings, this.id, {
@@ -424,7 +426,7 @@ export class Worker implements RunHost {
     const { startMs, depth } = claimed;
     const run = new LiveRun(this, { ...start, startMs, depth, placement: placementOf(claimed) });
     this.#runs.set(id, run);
-    this.#evictor.watch();
+    this.#evictor.claimed(run);
     this.#suspensions.receives(id, messages);
     if (corruption !== undefined) return run.park(corruption);
     this.#recovery.resume(run, claimed, entries);

@@ -130,6 +130,7 @@ export const LINGER_MS = 60_000;
 /** A replay without a call for this long has diverged. The long limit applies unless it waits for the engine. */
 const STALL_MS = 1_000;
 const STALL_MS_WHILE_BUSY = 15_000;
+const PROGRAM_EVENTS: ReadonlySet<RunEvent["type"]> = new Set(["call", "restart", "returned", "failed"]);
 
 export class LiveRun implements ProgramHost {
   readonly run: string;
@@ -308,7 +309,7 @@ export class LiveRun implements ProgramHost {
 
   /** `published`: what the event records. It is written with the entry of the event. */
   dispatch(event: RunEvent, published?: Published): void {
-    if (this.#isDropped) return;
+    if (this.#isDropped) return PROGRAM_EVENTS.has(event.type) ? this.activity.onContinue?.() : undefined;
     const nowMs = this.#host.clock.wallMs();
     this.activity.note(nowMs);
     if (event.type === "written") this.#durable = event.entries;

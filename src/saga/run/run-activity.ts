@@ -5,6 +5,8 @@ export class RunActivity {
   atMs: number;
   /** The run is not evicted while this is above 0. */
   holds = 0;
+  /** Set at the eviction. Called if the function continues all the same, after an `await` outside a step. */
+  onContinue: (() => void) | undefined;
   #messages: Set<string> | undefined;
 
   constructor(nowMs: number) {
