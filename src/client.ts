@@ -57,6 +57,7 @@ export type {
   ReadOptions,
   WriteOptions,
 } from "./fs/files/files.ts";
+import { savepointScope } from "./host/savepoint-scope.ts";
 export type { FileSplit } from "./fs/files/splits.ts";
 export { float64 } from "./keyspace/tuple.ts";
 export type { WaitOptions } from "./ports/deadline.ts";
@@ -136,7 +137,7 @@ export async function connect(endpoints?: string | readonly string[], options: C
   };
   return {
     kv: new KvClient(kv, clock),
-    db: openDatabase(transactions, ports),
+    db: openDatabase(transactions, { ...ports, savepointScope }),
     sql: openSql(sessions, ports),
     files,
     endpoints: urls,

@@ -18,6 +18,7 @@ import type { Database } from "./database/database-api.ts";
 import { MemoryTransactions } from "./database/memory-transactions.ts";
 import { NodeClock } from "./host/node-clock.ts";
 import { NodeRandom } from "./host/node-random.ts";
+import { savepointScope } from "./host/savepoint-scope.ts";
 import type { Saga } from "./saga/context.ts";
 import { type Rehearsal, type RehearsalOptions, rehearse as rehearseIn } from "./saga/rehearsal/rehearse.ts";
 import { type ExportedRun, type ReplayedRun, replayRun } from "./saga/rehearsal/replay.ts";
@@ -37,7 +38,7 @@ export type { ExportedRun, ReplayedRun } from "./saga/rehearsal/replay.ts";
  * ```
  */
 export const memoryDatabase = (): Database =>
-  openDatabase(new MemoryTransactions(), { clock: new NodeClock(), random: new NodeRandom() });
+  openDatabase(new MemoryTransactions(), { clock: new NodeClock(), random: new NodeRandom(), savepointScope });
 
 const clock = new NodeClock();
 const real = {

@@ -92,7 +92,8 @@ export interface DatabaseTransaction<V = JsonCompatible> extends Reader<V> {
   flush(): Promise<void>;
   /**
    * If `work` throws, rolls back its writes and locks and rethrows the error. The transaction continues if the caller
-   * catches it. Await the savepoint before making any other call in the transaction.
+   * catches it. Await the savepoint before making any other call: if its rollback would undo a write or a lock of
+   * concurrent code, the transaction fails.
    */
   savepoint<R>(work: () => R | Promise<R>): Promise<R>;
   /** Returns a view of the same transaction that encodes values with `codec`. */

@@ -12,7 +12,8 @@
  * txn-calls/failure-is-final. When the transaction as a whole has failed, nothing more is sent, and the commit fails
  *     too, even if the function caught the error.
  * txn-calls/savepoints-alone. A call between `savepoint()` and the start of its function fails the transaction. It
- *     comes from concurrent code, and a rollback would silently undo it.
+ *     comes from concurrent code, and a rollback would silently undo it. With a `SavepointScope`, so does the rollback
+ *     of a later write or lock that the savepoint's function has not made.
  *
  * If the first call is a locking read, the lock is acquired before the snapshot is taken. Otherwise the snapshot would
  * be older than the write of the previous lock holder, and the function would always be retried.
@@ -41,11 +42,23 @@ const BATCH_ROWS = 10_000;
 const NO_WRITES: readonly PlainWrite[] = [];
 const ignore = (): void => undefined;
 
+/** Tracks the savepoints whose functions enclose the current code. */
+export interface SavepointScope {
+  within<T>(savepoint: object, work: () => T): T;
+  isInside(savepoint: object): boolean;
+}
+
+interface Savepoint {
+  /** Concurrent code has written or locked a key since the savepoint began. */
+  hasForeignChange: boolean;
+}
+
 export interface CallsOptions extends Pick<PlainTransactionOptions, "level" | "readBefore"> {
   /** 1 for the first attempt. */
   readonly run: number;
   readonly readOnly: boolean;
   readonly isSingleRead?: boolean;
+  readonly savepointScope?: SavepointScope | undefined;
 }
 
 export class TransactionCalls {
@@ -72,7 +85,8 @@ export class TransactionCalls {
   readonly #locked: Uint8Array[] = [];
   #savepoints = 0;
   /** Open savepoints, the newest last. */
-  readonly #openSavepoints: number[] = [];
+  readonly #openSavepoints: Savepoint[] = [];
+  readonly #scope: SavepointScope | undefined;
   #isSavepointStarting = false;
   #pending = 0;
   #whenDone: (() => void) | undefined;
@@ -92,6 +106,7 @@ export class TransactionCalls {
     this.#isOptimistic = level !== "read-committed";
     this.validatesReads = level === "serializable";
     this.#isReadOnly = readOnly;
+    this.#scope = options.savepointScope;
   }
 
   /** Fails with AlthingError REQUEST_INVALID, REQUEST_TOO_LARGE, or the failure of the transaction. */
@@ -111,6 +126,7 @@ export class TransactionCalls {
   checkWrite(action: string, key: Uint8Array, value: Uint8Array | undefined): void {
     if (this.#isReadOnly) throw invalid(action, "a snapshot is read-only");
     checkSize(action, value, this.limits);
+    this.#noteChange();
     const bytes = this.#bytes + key.length + (value?.length ?? 0);
     const isFull = this.#writes.length >= BATCH_ROWS || bytes > this.limits.transactionBytesMax / 4;
     if (!isFull || this.#writes.length === 0) return;
@@ -197,16 +213,23 @@ export class TransactionCalls {
     const starting = this.#call("begin a savepoint", () => ({ type: "savepoint", number }));
     this.#isSavepointStarting = true;
     await starting.finally(() => void (this.#isSavepointStarting = false));
-    this.#openSavepoints.push(number);
+    const savepoint: Savepoint = { hasForeignChange: false };
+    this.#openSavepoints.push(savepoint);
     try {
-      const result = await work();
-      this.#checkNewest(number);
+      const result = await (this.#scope === undefined ? work() : this.#scope.within(savepoint, work));
+      this.#checkNewest(savepoint);
       await this.#call("end a savepoint", () => ({ type: "release", number }));
       this.#openSavepoints.pop();
       return result;
     } catch (error) {
       if (this.#failure !== undefined) throw error;
-      this.#checkNewest(number);
+      this.#checkNewest(savepoint);
+      if (savepoint.hasForeignChange) {
+        const why = "that would undo a concurrent write or lock; await each savepoint before the next call";
+        throw this.#failed(
+          new AlthingError("REQUEST_INVALID", `Cannot roll back a savepoint: ${why}`, { cause: error }),
+        );
+      }
       this.#writes = []; // all of them are newer than the savepoint, because older ones were sent with it
       this.#bytes = 0;
       await this.#call("roll back to a savepoint", () => ({ type: "roll-back-to", number }));
@@ -216,8 +239,14 @@ export class TransactionCalls {
     }
   }
 
-  #checkNewest(number: number): void {
-    if (this.#openSavepoints.at(-1) === number) return;
+  /** txn-calls/savepoints-alone */
+  #noteChange(): void {
+    for (const savepoint of this.#openSavepoints)
+      savepoint.hasForeignChange ||= this.#scope?.isInside(savepoint) === false;
+  }
+
+  #checkNewest(savepoint: Savepoint): void {
+    if (this.#openSavepoints.at(-1) === savepoint) return;
     const why = "a newer one has not ended; await each savepoint before you begin the next";
     throw this.#failed(invalid("end a savepoint", why));
   }
@@ -225,6 +254,7 @@ export class TransactionCalls {
   async #call(action: string, checked: () => TransactionStep): Promise<StepSuccess> {
     this.#checkOpen(action);
     const step = checked();
+    if ((step.type === "read" || step.type === "scan") && step.lock !== undefined) this.#noteChange();
     const result = await this.#recordingFailure(this.#send(step));
     if (result.type === "rejected") throw invalid(action, result.why);
     if (result.type !== "failed") return result;

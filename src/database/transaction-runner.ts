@@ -28,11 +28,13 @@ import type { PlainWrite, TransactionService } from "../txn/transaction-service.
 import { CallerDeadline } from "./caller-deadline.ts";
 import { errorOf, invalid } from "./database-errors.ts";
 import { type IsolationOption, isolationLevelOf } from "./isolation-level.ts";
-import { TransactionCalls } from "./transaction-calls.ts";
+import { type SavepointScope, TransactionCalls } from "./transaction-calls.ts";
 
 export interface RunPorts {
   readonly clock: Clock;
   readonly random: Random;
+  /** For the databases of applications (txn-calls/savepoints-alone). */
+  readonly savepointScope?: SavepointScope;
 }
 
 /** `timeoutMs` covers all attempts and fails with TXN_TIMEOUT. After that error or ABORTED, nothing was written. */
@@ -107,10 +109,11 @@ export class TransactionRunner {
     const level = isolation === undefined ? "serializable" : isolationLevelOf(isolation);
     const policy = maxAttempts === undefined ? transactionRetryPolicy : { ...transactionRetryPolicy, maxAttempts };
     const retries = new Retries(this.#ports, policy);
+    const { savepointScope } = this.#ports;
     let contended = lockFirst;
     for (;;) {
       const run = retries.attempt;
-      const calls = new TransactionCalls(this.service, { level, run, readOnly, isSingleRead });
+      const calls = new TransactionCalls(this.service, { level, run, readOnly, isSingleRead, savepointScope });
       const attempt = async (): Promise<R> => {
         if (contended.length > 0) await calls.lockFirst(contended); // txn-runner/retry-locks-first
         return await work(calls);

@@ -1,10 +1,12 @@
 /** A node in the thread of its application, for `thread: false`. */
 import { assert } from "../base/assert.ts";
+import { openDatabase } from "../database/database.ts";
 import { Files } from "../fs/files/files.ts";
 import { attemptScope } from "../host/attempt-scope.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
+import { savepointScope } from "../host/savepoint-scope.ts";
 import type { ServerOptions } from "../server/server.ts";
 import { openEmbeddedServer } from "./embedded-server.ts";
 import { embeddedHandles } from "./inode-calls.ts";
@@ -23,21 +25,16 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
     "a node that is embedded holds the state",
   );
   const handles = node.files && embeddedHandles(node.files.inodes);
-  const { admin, database } = keyspace;
+  const { admin, service } = keyspace;
+  const ports = { clock: new NodeClock(), random: new NodeRandom() };
   const sql = localSqlSessions(server.sql);
   const pg = new PgPipes(server.sql, options.observer);
   return {
     address: server.address,
     failed: server.failed,
     coordination,
-    db: database,
-    files: new Files(files, {
-      clock: new NodeClock(),
-      kernels: nodeKernels,
-      random: new NodeRandom(),
-      handles,
-      currentRun: attemptScope.current,
-    }),
+    db: openDatabase(service, { ...ports, savepointScope }),
+    files: new Files(files, { ...ports, kernels: nodeKernels, handles, currentRun: attemptScope.current }),
     sql,
     pg,
     keyspace: (call) => callAdmin(admin, call),

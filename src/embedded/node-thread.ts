@@ -20,6 +20,7 @@ import { closeWriteGate, type WriteGate } from "../host/lmdb/write-gate.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
+import { savepointScope } from "../host/savepoint-scope.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
@@ -158,10 +159,10 @@ class NodeThread {
     const ports = { clock: new NodeClock(), random: new NodeRandom() };
     const link = { nodes: 1, send: (_: number, call: Uint8Array) => this.port.call("transaction", call) };
     // The node does not wait for heartbeats: this process cannot exit without ending the node's thread.
-    return openDatabase(
-      new RemoteTransactions({ link, limits, ...ports, heartbeatMs: Number.MAX_SAFE_INTEGER }),
-      ports,
-    );
+    return openDatabase(new RemoteTransactions({ link, limits, ...ports, heartbeatMs: Number.MAX_SAFE_INTEGER }), {
+      ...ports,
+      savepointScope,
+    });
   }
 }
 
