@@ -1,5 +1,6 @@
 /** The options of `node.sql.transaction`, and the shape of its rows and errors. */
 import assert from "node:assert/strict";
+import { drizzle } from "drizzle-orm/node-postgres";
 import pg from "pg";
 import { afterAll, expect, test } from "vitest";
 import { type Sql, type SqlTransactionOptions, start } from "../althing.ts";
@@ -192,6 +193,37 @@ test("pg-adapter/one-at-a-time: transactions of a library cannot overlap, or sta
     await add(sql, 1);
   });
   expect(outcome).toContain("add the missing await");
+});
+
+test.each(["own", "db", "sql"])("pg-adapter/own-statements: Drizzle rolls back a statement of %s", async (origin) => {
+  const outcome = await outcomeOf(async (sql, add) => {
+    const db = drizzle(sql.pg<pg.Client>());
+    await db.execute("insert into ids values (1)");
+    const failing = db.transaction(async (tx) => {
+      await (origin === "sql" ? add(sql, 2) : (origin === "db" ? db : tx).execute("insert into ids values (2)"));
+      await fail();
+    });
+    await failing.catch(ignore);
+  });
+  expect(outcome).toEqual(origin === "own" ? [1] : expect.stringContaining("undone a concurrent statement"));
+});
+
+test.each([false, true])("txn-calls/savepoints-alone: a later concurrent put, with rollback: %s", async (isUndone) => {
+  const key = ["concurrent", String(isUndone)];
+  const work = node.db.transaction(async (tx) => {
+    await tx.savepoint(() => tx.get(key).then(() => tx.savepoint(() => tx.put(key, 0)).then(fail))).catch(ignore);
+    const [begun, written] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const inner = tx.savepoint(async () => {
+      begun.resolve();
+      await written.promise;
+      if (isUndone) await fail();
+    });
+    await begun.promise;
+    written.resolve(tx.put(key, 1));
+    await inner.catch(ignore);
+  });
+  expect(await work.catch(String)).toEqual(isUndone ? expect.stringContaining("undo a concurrent write") : undefined);
+  expect(await node.db.get(key)).toBe(isUndone ? undefined : 1);
 });
 
 test("a transaction that is open when the node closes fails with CLOSED", async () => {

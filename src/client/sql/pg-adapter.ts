@@ -4,10 +4,12 @@
  *
  * pg-adapter/stays-open. BEGIN, COMMIT and ROLLBACK act on a savepoint, so a library cannot end the transaction.
  * pg-adapter/one-at-a-time. A second BEGIN is rejected: its COMMIT or ROLLBACK could act on the other's savepoint.
+ * pg-adapter/own-statements. A library's transaction has the statements of the client that ran its BEGIN. If its
+ *     ROLLBACK also undoes another statement, the outer transaction fails (sql-block/no-silent-undo).
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { PgAdapter, PgQuery, PgResult, SqlParameter } from "../../database/sql-api.ts";
-import type { SqlBlock } from "./sql-block.ts";
+import { foreignStatementUndone, type SqlBlock } from "./sql-block.ts";
 import type { SqlResponse } from "./sql-service.ts";
 import { dateText, parameterText } from "./sql-values.ts";
 
@@ -24,10 +26,13 @@ const scripts: Readonly<Record<string, string>> = {
 type Types = NonNullable<PgQuery["types"]>;
 let defaultTypes: Promise<Types> | undefined;
 
-/** Its name must not contain "Pool": Drizzle then treats it as one connection. */
-export class TransactionAsPg implements PgAdapter {
+/** Its name must contain "Pool": Drizzle then calls `connect` for a transaction (pg-adapter/own-statements). */
+export class TransactionAsPgPool implements PgAdapter {
   readonly #block: SqlBlock;
   readonly #run: Run;
+  #ownStatements = 0;
+  /** `#foreignStatements` at this client's BEGIN. Undefined: it has no open transaction. */
+  #foreignAtBegin: number | undefined;
 
   constructor(block: SqlBlock, run: Run) {
     this.#block = block;
@@ -41,7 +46,7 @@ export class TransactionAsPg implements PgAdapter {
     const [, verb, modes] = CONTROL.exec(text) ?? [];
     if (verb !== undefined) return await this.#control(verb.toUpperCase(), modes);
     const parameters = (given ?? values).map((value) => parameterText(asPgWrites(value)));
-    const { columns, rows, tag } = await this.#run(text, parameters);
+    const { columns, rows, tag } = await this.#runOwn(text, parameters);
     const known: Types = types ?? (await (defaultTypes ??= import("pg").then(({ default: pg }) => pg.types)));
     const parsers = columns.map(({ oid }) => known.getTypeParser(oid, "text"));
     const arrays = rows.map((row) => row.map((value, i) => (value === null ? null : parsers[i]?.(value))));
@@ -61,14 +66,32 @@ export class TransactionAsPg implements PgAdapter {
     const isBegin = !(verb in scripts);
     if (isBegin && !this.#block.setLibraryTransaction(true))
       throw invalid("its transactions cannot overlap; await the open one, or call transaction() on that one");
-    // After a failed COMMIT the savepoint remains, for the library's ROLLBACK.
-    await this.#run(scripts[verb] ?? SAVEPOINT, undefined);
+    const foreign = this.#foreignStatements;
+    if (verb === "ROLLBACK" && foreign > (this.#foreignAtBegin ?? foreign)) this.#block.fail(foreignStatementUndone());
+    try {
+      await this.#runOwn(scripts[verb] ?? SAVEPOINT, undefined);
+    } catch (error) {
+      // After a failed COMMIT the savepoint remains, for the library's ROLLBACK.
+      if (isBegin) this.#block.setLibraryTransaction(false);
+      throw error;
+    }
+    this.#foreignAtBegin = isBegin ? foreign : undefined;
     if (!isBegin) this.#block.setLibraryTransaction(false);
     return { command: isBegin ? "BEGIN" : verb, rowCount: null, rows: [], fields: [] };
   }
 
+  get #foreignStatements(): number {
+    return this.#block.statements - this.#ownStatements;
+  }
+
+  #runOwn(...statement: Parameters<Run>): Promise<SqlResponse> {
+    const response = this.#run(...statement); // throws unless the block has admitted it
+    this.#ownStatements++;
+    return response;
+  }
+
   connect(): Promise<PgAdapter> {
-    return Promise.resolve(this);
+    return Promise.resolve(new TransactionAsPgPool(this.#block, this.#run));
   }
 
   /** The connection belongs to the transaction. */

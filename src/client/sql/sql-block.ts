@@ -9,8 +9,8 @@
  * sql-block/whole-savepoints. A block ends after its savepoints, even if its function has not awaited them. Otherwise
  *     the first half of a savepoint would commit, or a rollback would go to the wrong savepoint.
  */
-import { AsyncLocalStorage } from "node:async_hooks";
 import { AlthingError } from "../../base/errors.ts";
+import { savepointScope } from "../../host/savepoint-scope.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 
 /** What the blocks of a transaction report to the code that commits it. */
@@ -21,9 +21,6 @@ export interface TransactionState {
   failure: Error | undefined;
 }
 
-/** The savepoints whose functions enclose the current code, of any transaction. */
-const enclosing = new AsyncLocalStorage<readonly SqlBlock[]>();
-
 /** An open transaction or savepoint. */
 export class SqlBlock {
   readonly session: number;
@@ -31,6 +28,8 @@ export class SqlBlock {
   readonly #parent: SqlBlock | undefined;
   /** The open savepoints of the transaction, each inside the one before it. */
   readonly #open: SqlBlock[];
+  /** Shared by the blocks of the transaction. */
+  readonly #admitted: { count: number };
   /** The savepoints of a block run one at a time. */
   #lastSavepoint: Promise<unknown> | undefined;
   /** A library has run BEGIN through `sql.pg()`, and has not ended that transaction. */
@@ -43,11 +42,18 @@ export class SqlBlock {
     this.#state = state;
     this.#parent = parent;
     this.#open = parent === undefined ? [] : parent.#open;
+    this.#admitted = parent === undefined ? { count: 0 } : parent.#admitted;
+  }
+
+  /** The number of statements of the whole transaction so far. */
+  get statements(): number {
+    return this.#admitted.count;
   }
 
   /** Call before each statement of this block's `sql`. Throws 25P01 if the block has ended. */
   admit(): void {
     if (this.#hasEnded) throw transactionEnded();
+    this.#admitted.count++;
     for (const savepoint of this.#open) savepoint.#hasForeignStatement ||= !this.#belongsTo(savepoint);
   }
 
@@ -91,7 +97,7 @@ export class SqlBlock {
     try {
       await run("SAVEPOINT inner_transaction");
       try {
-        const result = await enclosing.run([...(enclosing.getStore() ?? []), this], work, this);
+        const result = await savepointScope.within(this, () => work(this));
         await this.finish();
         await run("RELEASE SAVEPOINT inner_transaction");
         return result;
@@ -114,7 +120,7 @@ export class SqlBlock {
   }
 
   #belongsTo(savepoint: SqlBlock): boolean {
-    return this.#isWithin(savepoint) || enclosing.getStore()?.includes(savepoint) === true;
+    return this.#isWithin(savepoint) || savepointScope.isInside(savepoint);
   }
 
   #isWithin(block: SqlBlock): boolean {
@@ -125,7 +131,7 @@ export class SqlBlock {
 export const transactionEnded = (): SqlError =>
   new SqlError("25P01", "Cannot run the statement: its transaction has ended");
 
-function foreignStatementUndone(cause: unknown): AlthingError {
+export function foreignStatementUndone(cause?: unknown): AlthingError {
   const why = "the rollback of an inner transaction has also undone a concurrent statement of the outer one";
   const next = "await the inner transaction before other statements, or give them an inner transaction of their own";
   return new AlthingError("REQUEST_INVALID", `Cannot commit the transaction: ${why}. Nothing was changed; ${next}`, {

@@ -27,7 +27,7 @@ import { Retries, type RetryPorts } from "../../ports/retry.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { transactionControlIn } from "../../tm/transaction-control.ts";
 import { openChangeFeed } from "./changes.ts";
-import { TransactionAsPg } from "./pg-adapter.ts";
+import { TransactionAsPgPool } from "./pg-adapter.ts";
 import { SqlBlock, type TransactionState } from "./sql-block.ts";
 import type { SqlRequest, SqlResponse, SqlService } from "./sql-service.ts";
 import { int8Types, parameterText, valueOf } from "./sql-values.ts";
@@ -110,7 +110,7 @@ function sqlOf(context: Context): Sql {
       sqlOf({ ...context, defaults: merged("set the SQL options", defaults, options, sqlOptionNames) }),
     pg: <T>(): T => {
       if (block === undefined) throw invalid("use sql.pg()", "it needs a transaction; use a pg.Pool outside of one");
-      const adapter = new TransactionAsPg(block, (text, parameters) => run(text, parameters, defaults));
+      const adapter = new TransactionAsPgPool(block, (text, parameters) => run(text, parameters, defaults));
       return adapter as T; // the caller's claim
     },
   };
