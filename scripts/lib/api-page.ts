@@ -58,6 +58,13 @@ export function apiPage(): string {
   }
 }
 
+/** The names on such a page, as `althing/saga: saga` and `SagaEngine: start`. */
+export function qualifiedNames(page: string): readonly string[] {
+  return [...page.matchAll(/^(?:## (althing\S*)|- `(.+?)`:)(.*?)(?=^## |^- |(?![^]))/gms)].flatMap(
+    ([, entry, type, list = ""]) => [...list.matchAll(/`([^`]+)`/g)].map(([, name]) => `${entry ?? type}: ${name}`),
+  );
+}
+
 /** Collects members by the name of their type. An anonymous type is named by its path, as in `Files.copy(options)`. */
 class Members {
   readonly byOwner = new Map<string, Set<string>>();

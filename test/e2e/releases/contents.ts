@@ -1,0 +1,305 @@
+/**
+ * What a release writes into its fixtures, and how a later build verifies it. A fixture records the names of its
+ * contents. So once a release has used an entry, do not change what it writes: add another one.
+ *
+ * A check must hold at any later date, so nothing here expires.
+ */
+import assert from "node:assert/strict";
+import * as s3 from "@aws-sdk/client-s3";
+import pg from "pg";
+import { connect } from "../../../src/client.ts";
+import { openEngine, saga, type TableEvent } from "../../../src/saga.ts";
+import { until } from "../lib/until.ts";
+import type { FixtureNode, FixtureRecord } from "./fixture.ts";
+
+type Values = FixtureRecord["values"];
+
+export interface Content {
+  /** Written after the last checkpoint and the full backup, so it is in the log and in the increment. */
+  readonly isLate?: true;
+  write(node: FixtureNode, values: Values): Promise<void>;
+  verify(node: FixtureNode, values: Values, from: "data" | "backup"): Promise<void>;
+}
+
+const LIMIT_MS = 120_000;
+const PASSWORD = "only-for-tests-þ";
+/** Too large to be stored in a row. */
+const LONG_TEXT = Array.from({ length: 20_000 }, (_, i) => `Þórsmörk 東京 ${i % 100}\n`).join("");
+
+/** Runs a script in a session of its own. Returns the rows of its last query, as psql -At prints them. */
+async function sql({ endpoint }: FixtureNode, text: string, login = "althing"): Promise<string> {
+  const client = new pg.Client({
+    connectionString: `postgres://${login}@${endpoint}/althing`,
+    types: { getTypeParser: () => String },
+  });
+  await client.connect();
+  try {
+    const results = [await client.query<string[]>({ text, rowMode: "array" })].flat();
+    return (results.findLast(({ rows }) => rows.length > 0)?.rows ?? []).map((row) => row.join("|")).join("\n");
+  } finally {
+    await client.end();
+  }
+}
+
+const s3Of = (node: FixtureNode, values: Values): s3.S3Client =>
+  node.s3(values["keyId"] ?? "", values["keySecret"] ?? "");
+
+/** `executed` receives the steps that run. */
+const orderSaga = (executed: string[]) =>
+  saga("order", async (ctx, item: string) => {
+    const reserved = await ctx.step("reserve", () => (executed.push("reserve"), { item, at: new Date(0) }), {
+      compensate: () => void executed.push("release"),
+    });
+    ctx.setState("unpaid");
+    const payer = await ctx.signal("paid");
+    await ctx.step("ship", () => void executed.push("ship"));
+    return { reserved, payer };
+  });
+
+const welcomeSaga = (welcomed: unknown[]) =>
+  saga("welcome", { on: { table: "guests", events: ["insert"] } }, async (ctx, event: TableEvent<{ name: string }>) => {
+    await ctx.step("mail", () => void welcomed.push(event.new?.name));
+  });
+
+export const contents: Readonly<Record<string, Content>> = {
+  "users, roles and credentials": {
+    async write({ cli }, values) {
+      await cli("role create clerks");
+      await cli("role grant clerks all database:althing");
+      await cli("user create anna --password", `${PASSWORD}\n`);
+      await cli("user grant anna role clerks");
+      await cli("user create root --admin");
+      const key = JSON.parse(await cli("key create root --json")) as { id: string; secret: string }; // see cli.md
+      const { token } = JSON.parse(await cli("token create anna --json")) as { token: string }; // see cli.md
+      Object.assign(values, { keyId: key.id, keySecret: key.secret, token });
+    },
+    async verify(node, values, from) {
+      assert.equal(await sql(node, "select current_user", `anna:${encodeURIComponent(PASSWORD)}`), "anna");
+      await assert.rejects(sql(node, "select 1", "anna:wrong"), { code: "28P01" });
+      await s3Of(node, values).send(new s3.ListBucketsCommand());
+      await assert.rejects(s3Of(node, { ...values, keySecret: "wrong" }).send(new s3.ListBucketsCommand()));
+      if (from === "backup") return; // a token is valid only in its cluster
+      await using client = await connect(node.endpoint, { token: values["token"] ?? "" });
+      assert.deepEqual([...(await client.sql`select current_user as name`)], [{ name: "anna" }]);
+    },
+  },
+
+  "a cluster setting": {
+    write: async ({ cli }) => void (await cli("setting set backup.busy_percent 50")),
+    verify: async ({ cli }) => assert.equal(await cli("setting get backup.busy_percent"), "50\n"),
+  },
+
+  "SQL types": {
+    async write(node) {
+      await sql(
+        node,
+        `create type mood as enum ('sad', 'glad');
+        create domain cents as bigint check (value >= 0);
+        create table typed (id int primary key, b bool, f float8, n numeric(30, 4), c cents, m mood, t text, y bytea,
+          u uuid, d date, z timestamptz, i interval, j jsonb, a int[], r int4range, e inet, v tsvector, absent text);
+        insert into typed values (-1, true, 1.5e300, 12345678901234567890.1234, 9007199254740993, 'glad', 'Zoë 😀',
+          '\\x00ff', 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '0044-03-15 BC', '2026-03-01 09:30:00.123456+00',
+          '1 mon 2 days 03:04:05', '{"é": [1, null]}', '{{1,2},{3,NULL}}', '[1,5)', '10.0.0.1/8', 'cat:1 sat:2', null);
+        alter table typed drop column f, add column added text default 'later'`,
+      );
+    },
+    async verify(node) {
+      assert.equal(
+        await sql(node, "set timezone = 'UTC'; select * from typed"),
+        "-1|t|12345678901234567890.1234|9007199254740993|glad|Zoë 😀|\\x00ff|a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11|" +
+          '0044-03-15 BC|2026-03-01 09:30:00.123456+00|1 mon 2 days 03:04:05|{"é": [1, null]}|{{1,2},{3,NULL}}|[1,5)|' +
+          "10.0.0.1/8|'cat':1 'sat':2||later",
+      );
+      await assert.rejects(sql(node, "update typed set c = -1"), { code: "23514" });
+    },
+  },
+
+  "SQL indexes, constraints, routines, triggers, views, partitions and policies": {
+    async write(node) {
+      await sql(
+        node,
+        `create table people (id int generated always as identity primary key, name text not null, tags jsonb);
+        create unique index people_name on people (lower(name));
+        create index people_tags on people using gin (tags);
+        create table visits (person int references people on delete cascade, day date) partition by range (day);
+        create table visits_2026 partition of visits for values from ('2026-01-01') to ('2027-01-01');
+        create function greet(name text) returns text language sql immutable return 'Grüß ' || name;
+        create function visit() returns trigger language plpgsql as $$
+          begin insert into visits values (new.id, '2026-03-01'); return new; end $$;
+        create trigger visit after insert on people for each row execute function visit();
+        insert into people (name, tags) values ('anna', '{"vip": true}'), ('Émile', '{}');
+        create view greetings as select greet(name) from people order by id;
+        create materialized view counted as select count(*) from people;
+        grant select on people to anna;
+        alter table people enable row level security;
+        create policy own on people using (name = current_user);
+        analyze people`,
+      );
+    },
+    async verify(node) {
+      assert.equal(await sql(node, "table greetings"), "Grüß anna\nGrüß Émile");
+      const byIndex = (condition: string): Promise<string> =>
+        sql(node, `set enable_seqscan = off; select id from people where ${condition}`);
+      assert.deepEqual([await byIndex("lower(name) = 'anna'"), await byIndex(`tags @> '{"vip": true}'`)], ["1", "1"]);
+      await assert.rejects(sql(node, "insert into people (name) values ('ANNA')"), { code: "23505" });
+      assert.equal(await sql(node, "insert into people (name) values ('oli') returning id > 2"), "t");
+      assert.match(await sql(node, "select relacl from pg_class where relname = 'people'"), /\banna=r\//);
+      await sql(node, "create role oli; grant select on people to oli");
+      assert.equal(await sql(node, "set role oli; select name from people"), "oli");
+      const counts = "select count(*), (table counted) from visits_2026";
+      assert.equal(await sql(node, counts), "3|2");
+      assert.equal(await sql(node, `delete from people where id = 2; ${counts}`), "2|2");
+    },
+  },
+
+  segments: {
+    async write(node) {
+      await sql(node, "create table large (id int primary key, name text)");
+      await sql(node, "insert into large select i, 'né ' || i % 7 from generate_series(1, 3000) i");
+      await sql(node, "update large set name = 'changed' where id = 7; delete from large where id = 8");
+    },
+    async verify(node) {
+      const summary = "select count(*), sum(id), count(*) filter (where name = 'né ' || id % 7) from large";
+      assert.equal(await sql(node, summary), `2999|${(3000 * 3001) / 2 - 8}|2998`);
+    },
+  },
+
+  "prepared transactions": {
+    async write(node) {
+      await sql(node, "create table held (id int primary key)");
+      await sql(node, "begin; insert into held values (0); prepare transaction 'small-é'");
+      await sql(node, "begin; insert into held select generate_series(1, 2500); prepare transaction 'large'");
+    },
+    async verify(node, _, from) {
+      const prepared = await sql(node, "select gid from pg_prepared_xacts order by gid");
+      assert.equal(prepared, from === "data" ? "large\nsmall-é" : ""); // a backup has none
+      assert.equal(await sql(node, "select count(*) from held"), "0");
+      if (from === "backup") return;
+      for (const gid of prepared.split("\n")) await sql(node, `commit prepared '${gid}'`);
+      assert.equal(await sql(node, "select count(*) from held"), "2501");
+    },
+  },
+
+  "the keyspace": {
+    write: ({ client }) => client.db.put(["größe", 7, true], { list: [1, "é", null] }),
+    verify: async ({ client }) => assert.deepEqual(await client.db.get(["größe", 7, true]), { list: [1, "é", null] }),
+  },
+
+  "etcd keys, their history and a lease": {
+    async write({ client, cli }, values) {
+      values["revision"] = String(await client.kv.put("größe", "first"));
+      await client.kv.put("größe", "😀");
+      await cli("kv lease grant 3600 --id 2a"); // its time restarts with the node
+      await cli("kv put leased yes --lease 2a");
+    },
+    async verify({ client, cli }, values) {
+      assert.equal(await client.kv.get("größe"), "😀");
+      assert.match(await cli(`kv get größe --rev ${values["revision"]}`), /first/);
+      assert.equal(await client.kv.get("leased"), "yes");
+      await cli("kv lease revoke 2a");
+      assert.equal(await client.kv.get("leased"), undefined);
+    },
+  },
+
+  "files, a snapshot and an inode with a hole": {
+    async write({ client: { files } }) {
+      await files.createBucket("files");
+      await files.write("files/ä/short.txt", "before");
+      await files.snapshot("files/ä/", "monday");
+      await files.write("files/ä/short.txt", "after");
+      await files.write("files/ä/long.txt", LONG_TEXT);
+      const handle = await files.open("files/sparse", "w", 0o640);
+      await handle.pwrite("head", 0);
+      await handle.pwrite("tail", 1_000_000);
+      await handle.close();
+    },
+    async verify({ client: { files } }) {
+      assert.equal(await files.text("files/ä/short.txt"), "after");
+      assert.equal(await files.text("files/ä/.snapshot/monday/short.txt"), "before");
+      assert.ok((await files.text("files/ä/long.txt")) === LONG_TEXT);
+      assert.ok((await files.text("files/sparse")) === `${"head".padEnd(1_000_000, "\0")}tail`);
+      const handle = await files.open("files/sparse");
+      assert.equal(((await handle.stat()).mode ?? 0) & 0o777, 0o640);
+      await handle.close();
+    },
+  },
+
+  "S3 versions, tags, encryption and an incomplete upload": {
+    async write(node, values) {
+      const [client, Bucket] = [s3Of(node, values), "objects"];
+      await client.send(new s3.CreateBucketCommand({ Bucket }));
+      await client.send(new s3.PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: "Enabled" } }));
+      const object = { Bucket, Key: "é", Metadata: { color: "red" }, Tagging: "a=b" };
+      const { VersionId } = await client.send(new s3.PutObjectCommand({ ...object, Body: "old" }));
+      const Body = LONG_TEXT.slice(0, 5000);
+      await client.send(new s3.PutObjectCommand({ Bucket, Key: "é", Body, ServerSideEncryption: "AES256" }));
+      const { UploadId } = await client.send(new s3.CreateMultipartUploadCommand({ Bucket, Key: "parts" }));
+      const part = { Bucket, Key: "parts", UploadId, PartNumber: 1, Body: "part 1" };
+      const { ETag } = await client.send(new s3.UploadPartCommand(part));
+      Object.assign(values, { VersionId, UploadId, ETag });
+    },
+    async verify(node, values) {
+      const [client, Bucket] = [s3Of(node, values), "objects"];
+      const { VersionId, UploadId, ETag } = values;
+      const old = await client.send(new s3.GetObjectCommand({ Bucket, Key: "é", VersionId }));
+      assert.deepEqual([await old.Body?.transformToString(), old.Metadata, old.TagCount], ["old", { color: "red" }, 1]);
+      const current = await client.send(new s3.GetObjectCommand({ Bucket, Key: "é" }));
+      assert.equal(current.ServerSideEncryption, "AES256");
+      assert.equal(await current.Body?.transformToString(), LONG_TEXT.slice(0, 5000));
+      const MultipartUpload = { Parts: [{ PartNumber: 1, ETag }] };
+      await client.send(new s3.CompleteMultipartUploadCommand({ Bucket, Key: "parts", UploadId, MultipartUpload }));
+      assert.equal(await node.client.files.text("objects/parts"), "part 1");
+    },
+  },
+
+  "a waiting saga and a schedule": {
+    async write({ client, cli }) {
+      const order = orderSaga([]);
+      await using engine = await openEngine(client, { sagas: [order] });
+      const run = await engine.start(order, "stóll", { id: "order-17" });
+      await until("the state of the run", LIMIT_MS, () => run.state());
+      await cli("saga schedule create yearly @yearly order --paused");
+    },
+    async verify({ client }) {
+      const executed: string[] = [];
+      await using engine = await openEngine(client, { sagas: [orderSaga(executed)] });
+      const run = engine.run("order-17");
+      await run.signal("paid", "Zoë");
+      assert.deepEqual(await run.result(), { reserved: { item: "stóll", at: new Date(0) }, payer: "Zoë" });
+      assert.deepEqual(executed, ["ship"]);
+      assert.partialDeepStrictEqual(await engine.schedules.get("yearly"), { saga: "order", paused: true });
+    },
+  },
+
+  "a subscription and a replication slot, with an event that no worker has handled": {
+    async write(node) {
+      await sql(node, "create table guests (name text primary key); create publication guests for table guests");
+      await sql(node, "select pg_create_logical_replication_slot('guests', 'pgoutput')");
+      await (await openEngine(node.client, { sagas: [welcomeSaga([])] })).close();
+      await sql(node, "insert into guests values ('Ása')");
+    },
+    async verify(node, _values, from) {
+      const welcomed: unknown[] = [];
+      await using _ = await openEngine(node.client, { sagas: [welcomeSaga(welcomed)] });
+      assert.equal(await until("the event", LIMIT_MS, () => welcomed[0]), "Ása");
+      if (from === "backup") return; // a restore invalidates slots
+      assert.equal(
+        await sql(node, "select slot_name, pubname from pg_replication_slots, pg_publication"),
+        "guests|guests",
+      );
+    },
+  },
+
+  "writes in the log and in the increment": {
+    isLate: true,
+    async write(node) {
+      await sql(node, "create table late as select 'síðast' as word");
+      await node.client.kv.put("late", "síðast");
+      await node.client.files.write("files/late.txt", LONG_TEXT.slice(0, 200_000));
+    },
+    async verify(node) {
+      assert.deepEqual([await sql(node, "table late"), await node.client.kv.get("late")], ["síðast", "síðast"]);
+      assert.ok((await node.client.files.text("files/late.txt")) === LONG_TEXT.slice(0, 200_000));
+    },
+  },
+};

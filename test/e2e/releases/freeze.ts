@@ -1,0 +1,99 @@
+/** `npm run freeze`: writes the fixtures and the list of public names of the version in `package.json`. */
+import { execFileSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import os from "node:os";
+import { basename, join, relative } from "node:path";
+import { gzipSync } from "node:zlib";
+import { apiPagePath } from "../../../scripts/lib/api-page.ts";
+import { filesIn } from "../../../scripts/lib/installed-size.ts";
+import { manifest } from "../../../scripts/lib/manifest.ts";
+import { root } from "../../../scripts/lib/repository.ts";
+import { type ConsensusEngine, consensusEngines } from "../../../src/config/node-config.ts";
+import { contents } from "./contents.ts";
+import {
+  althing,
+  archiveOf,
+  backupKeyFlags,
+  type FixtureNode,
+  type FixtureRecord,
+  namesOf,
+  startNode,
+} from "./fixture.ts";
+
+const ARCHIVE_BYTES_MAX = 1024 * 1024;
+
+/** Writes the fixture of one engine into `directory`. `work` is for files that are not part of it. */
+async function writeFixture(directory: string, work: string, engine: ConsensusEngine): Promise<void> {
+  mkdirSync(directory, { recursive: true });
+  await althing(["encryption", "add-key", join(directory, "master.keys")]);
+  writeFileSync(join(directory, "backup.key"), randomBytes(32).toString("hex"), { mode: 0o600 });
+  const record: FixtureRecord = { contents: Object.keys(contents), values: {} };
+  const start = (dir: string): Promise<FixtureNode> => startNode(directory, ["--dir", dir, "--consensus", engine]);
+  const write = async (node: FixtureNode, isLate: boolean): Promise<void> => {
+    for (const content of Object.values(contents))
+      if ((content.isLate ?? false) === isLate) await content.write(node, record.values);
+  };
+
+  const data = join(directory, "data");
+  const first = await start(data);
+  await write(first, false);
+  await first.stop("SIGTERM");
+  // A backup job stores the path of its target, so the backups are taken from a copy.
+  cpSync(data, work, { recursive: true });
+
+  const killed = await start(data);
+  await write(killed, true);
+  await killed.stop("SIGKILL");
+
+  const source = await start(work);
+  const backup = ["backup", "create", join(directory, "backup"), "--endpoints", source.endpoint];
+  await althing([...backup, "--keep-history", "1h", ...backupKeyFlags(directory, engine)]);
+  await write(source, true);
+  await althing([...backup, "--incremental", ...backupKeyFlags(directory, engine)]);
+  await source.stop("SIGTERM");
+  writeFileSync(join(directory, "fixture.json"), JSON.stringify(record, undefined, 2));
+}
+
+/** Throws if a file contains one of `traces`, or if the files lack a format that `contents` is meant to produce. */
+function checkFiles(directory: string, traces: readonly string[]): void {
+  const files = filesIn(directory);
+  for (const file of files) {
+    const bytes = readFileSync(file);
+    const trace = traces.find((text) => bytes.includes(text));
+    if (trace !== undefined) throw new Error(`Cannot freeze: ${relative(directory, file)} contains ${trace}`);
+  }
+  for (const part of ["/data/wal/", "/data/blobs/", "/engine/segments/", "/backup/"])
+    if (!files.some((file) => file.includes(part))) throw new Error(`Cannot freeze: no file was written to ${part}`);
+}
+
+async function freeze(version: string): Promise<void> {
+  const temporary = mkdtempSync(join(os.tmpdir(), "althing-freeze-"));
+  process.once("exit", () => rmSync(temporary, { recursive: true, force: true, maxRetries: 5 }));
+  // A shorter host name would also be found in random bytes.
+  const traces = [temporary, root, ...(os.hostname().length > 4 ? [os.hostname()] : [])];
+  os.hostname = () => "fixture"; // the session of a file handle stores it
+  syncBuiltinESMExports();
+
+  const fixtures = join(temporary, "fixtures");
+  for (const engine of consensusEngines) await writeFixture(join(fixtures, engine), join(temporary, engine), engine);
+  for (const file of filesIn(fixtures)) if (basename(file).endsWith(".owner")) rmSync(file); // of a lock: host and pid
+  checkFiles(fixtures, traces);
+  const flags = ["--create", "--sparse", "--owner=0", "--group=0", "--numeric-owner", "--directory", fixtures];
+  const archive = gzipSync(execFileSync("tar", [...flags, ...consensusEngines], { maxBuffer: 2 ** 30 }), { level: 9 });
+  if (archive.length > ARCHIVE_BYTES_MAX) throw new Error(`Cannot freeze: the archive has ${archive.length} bytes`);
+  writeFileSync(archiveOf(version), archive);
+  copyFileSync(join(root, apiPagePath), namesOf(version));
+  for (const file of [archiveOf(version), namesOf(version)])
+    process.stdout.write(`${relative(root, file)}: ${Math.round(statSync(file).size / 1024)} KiB\n`);
+}
+
+const { version } = manifest();
+if (execFileSync("git", ["tag", "--list", `v${version}`], { cwd: root }).length > 0) {
+  process.stderr.write(
+    `Cannot freeze ${version}: it is released, and its fixtures are final. Raise the version first\n`,
+  );
+  process.exit(1);
+}
+await freeze(version);
