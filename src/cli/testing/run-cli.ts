@@ -11,6 +11,9 @@ export const CLI: string = fileURLToPath(
   new URL(process.env["ALTHING_TEST_BUNDLE"] === "1" ? "../../../dist/bundle/main.js" : "../main.ts", import.meta.url),
 );
 
+/** The Node.js that runs it. `scripts/release.ts` sets the variable to each version that it tests. */
+export const testedNode: string = process.env["ALTHING_TEST_NODE"] ?? process.execPath;
+
 /** The first words of a command in a hint of that program, as in `invocation()`. */
 export const INVOCATION: string = "npx althing";
 
@@ -45,7 +48,7 @@ export function startCli(args: readonly string[], options: CliOptions = {}): Run
   );
   // Tests administer a single node without its token. `althing dev` keeps the default, as for a user.
   const guests = args[0] === "node" ? { ALTHING_GUEST_ACCESS: "all" } : {};
-  const child = spawn(process.execPath, [options.script ?? CLI, ...args], {
+  const child = spawn(testedNode, [options.script ?? CLI, ...args], {
     cwd: options.cwd,
     env: { ...Object.fromEntries(inherited), ...guests, ...options.env },
   });

@@ -1,14 +1,19 @@
 /**
  * Every TypeScript example of the guides runs against the packed tarball, each in a process and directory of its own.
- * An example that continues the text around it gets what that text provides. An example with `…` in its code is an
- * outline; the others that cannot run are listed with their reasons. Every `althing` command of the README and the
+ * An example that continues the text around it gets what that text provides. Outlines are completed, and the
+ * examples that cannot run are listed with their reasons. With `ALTHING_LONG=1`, those that need PostgreSQL and MariaDB
+ * run too. installed-commands.test.ts runs the other languages.
+ * Every `althing` command of the README and the
  * guides must exist in the installed program, with its flags.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { root } from "../../../scripts/lib/repository.ts";
+import { PostgresServer } from "../../../src/host/postgres/testing/postgres-server.ts";
+import { startMariadb } from "../../../src/saga/participant/testing/mariadb-server.ts";
+import { whenLong } from "../lib/faults/needs.ts";
 import { freePorts } from "../lib/free-ports.ts";
 import { InstalledProject } from "../lib/installed-project.ts";
 import { codeBlocks, surroundings } from "../lib/page-code.ts";
@@ -16,12 +21,20 @@ import { shellCommands } from "../lib/page-commands.ts";
 
 /** A piece of the example's code, and why it cannot run here. */
 const cannotRun: Readonly<Record<string, string>> = {
-  "10.0.0.1:7400": "it connects to another machine",
-  "postgres://shop@localhost/shop": "it needs PostgreSQL; src/saga.test.ts has the same program",
-  "mysql://bank@localhost/savings": "it needs PostgreSQL and MariaDB; examples/transfer has the same program",
   "@prisma/adapter-pg": "Prisma downloads a binary at install, so it is not a dependency",
-  "createServer(charge).listen": "it needs PostgreSQL, and serves until it is stopped",
 };
+
+/** What the ellipses of outlines and the addresses of other machines stand for. */
+const completions: Readonly<Record<string, string>> = {
+  "map: …": "map: () => undefined",
+  "reduce: …": "reduce: sum()",
+  "}, …)": "}, async () => 1)",
+  '"check", …': '"check", () => 1',
+  "\n  …\n": "\n",
+  '"10.0.0.1:7400"': '"127.0.0.1:7400"',
+};
+
+const needsDatabases = (code: string): boolean => /postgres:\/\/\w+@localhost|new Pool\(\)/.test(code);
 
 const node = `await using _node = await start({ memory: true });
   Object.assign(globalThis, { node: _node, db: _node.db });`;
@@ -47,7 +60,7 @@ const inTransaction: Setting = (code) =>
   `${node}\n${code.startsWith("const claim") ? `await db.transaction(async (tx) => {\nconst job = "job";\n${code}});` : code}`;
 
 const inSaga: Setting = (code) => {
-  if (!/^(?:const .* = )?await ctx\./.test(code)) {
+  if (!/^(?:const .* = |if \(.*\) )?await ctx\./.test(code)) {
     const sagas = 'globalThis.mail = saga("mail", async () => 1); globalThis.report = saga("report", async () => 1);';
     const fakes = `globalThis.letter = { id: "1" }; globalThis.test = (_, run) => run();
       globalThis.FakeBank = class { charges = [] };
@@ -108,21 +121,30 @@ const settings: Readonly<Record<string, Setting>> = {
   "transactions.md": inTransaction,
 };
 
-const isOutline = (code: string): boolean => code.replace(/\/\/.*|"[^"\n]*"/g, "").includes("…");
-
 /** The code of shop.md consists of excerpts of an application, which installed-shop.test.ts runs. */
 const guides = readdirSync(join(root, "docs/guide")).filter((page) => page !== "shop.md");
 
 const examples = guides.flatMap((page) => {
-  const blocks = codeBlocks(`docs/guide/${page}`);
+  const blocks = codeBlocks(`docs/guide/${page}`).map((code) =>
+    Object.entries(completions).reduce((text, [from, to]) => text.replaceAll(from, to), code),
+  );
   return blocks.map((code, i) => ({ page, number: i + 1, code, earlier: blocks.slice(0, i) }));
 });
 
 let project: InstalledProject;
 let endpoint = "";
+let accessKey = "";
 
 beforeAll(async () => {
-  project = await InstalledProject.create(["drizzle-orm", "knex", "kysely", "etcd3", "@aws-sdk/client-s3"]);
+  project = await InstalledProject.create([
+    "drizzle-orm",
+    "knex",
+    "kysely",
+    "etcd3",
+    "@aws-sdk/client-s3",
+    "mysql2",
+    "valibot",
+  ]);
   endpoint = await project.startNode();
   const althing = async (...args: readonly string[]): Promise<string> => {
     const { code, stdout, stderr } = await project.althing(...args, "--endpoints", endpoint);
@@ -130,23 +152,25 @@ beforeAll(async () => {
     return stdout;
   };
   await althing("fs", "mkdir", "photos");
+  await althing("user", "create", "anna", "--admin");
+  const { id, secret } = JSON.parse(await althing("key", "create", "anna", "--json")) as Record<string, string>; // see cli.md
+  accessKey = JSON.stringify({ id, secret });
   await althing("sql", "-c", "create table accounts (id int primary key, balance int)");
 });
 afterAll(() => project.close());
 
-const runnable = examples.filter(
-  ({ code }) => !isOutline(code) && !Object.keys(cannotRun).some((piece) => code.includes(piece)),
-);
+const runnable = examples.filter(({ code }) => !Object.keys(cannotRun).some((piece) => code.includes(piece)));
 
-test.each(runnable)("$page, example $number", async ({ page, number, code, earlier }) => {
+async function runExample({ page, number, code, earlier }: (typeof examples)[number]): Promise<void> {
   const ports = await freePorts(3);
   const program = (settings[page] ?? alone)(code, earlier)
     .replace(/127\.0\.0\.1:74[0-2]0/g, endpoint)
+    .replace('{ id: "…", secret: "…" }', () => accessKey)
     .replace(/\$\{7[56]00 \+ id\}/g, `\${${JSON.stringify(ports)}[id - 1]}`);
   const directory = `${page}-${number}`;
   const machine = await readFile(join(root, "examples/lock-service/lock-machine.ts"), "utf8");
   await project.write({
-    [`${directory}/surroundings.ts`]: `${surroundings}process.env.AWS_ACCESS_KEY_ID = process.env.AWS_SECRET_ACCESS_KEY = "local";`,
+    [`${directory}/surroundings.ts`]: `${surroundings}({ id: process.env.AWS_ACCESS_KEY_ID, secret: process.env.AWS_SECRET_ACCESS_KEY } = ${accessKey});`,
     [`${directory}/lock-machine.ts`]: machine.replace("../../src/sim.ts", "althing/sim"),
     [`${directory}/drizzle/meta/_journal.json`]: JSON.stringify({ entries: [{ tag: "0000_users", when: 1 }] }),
     [`${directory}/drizzle/0000_users.sql`]: "create table users (id serial primary key)",
@@ -156,10 +180,35 @@ test.each(runnable)("$page, example $number", async ({ page, number, code, earli
   });
   const { code: exit, stdout, stderr } = await project.program(`${directory}/main.ts`);
   expect(exit, stdout + stderr).toBe(0);
+}
+
+test.each(runnable.filter(({ code }) => !needsDatabases(code)))("$page, example $number", runExample);
+
+whenLong(() => {
+  test("the examples with PostgreSQL and MariaDB run", async () => {
+    const postgres = await PostgresServer.start({ settings: { max_prepared_transactions: 10 } });
+    onTestFinished(() => postgres.close());
+    const mariadb = await startMariadb("savings");
+    onTestFinished(() => mariadb.stop());
+    const accounts = JSON.stringify("create table accounts (owner text, balance int)");
+    const [port] = await freePorts(1);
+    const chosen = runnable.filter(({ code }) => needsDatabases(code));
+    expect(chosen).not.toEqual([]);
+    for (const example of chosen) {
+      const code = example.code
+        .replace(/postgres:\/\/\w+@localhost\/\w+/, postgres.url)
+        .replace("mysql://bank@localhost/savings", mariadb.url)
+        .replace("new Pool()", `new Pool({ connectionString: "${postgres.url}" })`)
+        .replace("{ secret,", '{ secret: "s".repeat(32),')
+        .replace("listen(4000)", `listen(${port}, "127.0.0.1")`)
+        .replace("await tm.run(", `await checking.query(${accounts}); await savings.query(${accounts});\n$&`);
+      await runExample({ ...example, code });
+    }
+  });
 });
 
-test("most examples run, and each listed exception exists", () => {
-  expect(runnable.length / examples.length).toBeGreaterThan(0.8);
+test("the pages have examples, and each listed exception exists", () => {
+  expect(runnable.length).toBeGreaterThan(80);
   expect(Object.keys(cannotRun).filter((piece) => !examples.some(({ code }) => code.includes(piece)))).toEqual([]);
 });
 
