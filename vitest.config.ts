@@ -3,13 +3,19 @@
  * `repository` are deterministic; `sim` runs seeds of the simulator; `e2e` starts real processes, one file at a time.
  * `ALTHING_TIER` restricts a run to one tier of `test/tiers.ts`, and `ALTHING_SEEDS` to the seeded tests.
  */
+import { join } from "node:path";
 import { defineConfig } from "vitest/config";
 import { type Project, projects, testFiles, tiers } from "./test/tiers.ts";
 
 const tier = tiers.find((name) => name === process.env["ALTHING_TIER"]);
 
+// The cache also holds each module without its types. Workers, their threads and child processes load three times as fast.
+process.env["NODE_COMPILE_CACHE"] ??= join(import.meta.dirname, "node_modules/.cache/node-compile-cache");
+
 /** A time limit detects a test that hangs. It says nothing about speed: under load, a test of one second has taken a minute. */
 const HANGS_AFTER_MS = 300_000;
+/** For the steps that `scripts/check.ts` runs with the lowest priority. */
+const BACKGROUND_HANGS_AFTER_MS = 1_800_000;
 
 /**
  * Files run one after another in one process, because starting a process for each took longer than the tests. Node.js
@@ -19,9 +25,9 @@ const inProcess = { isolate: false, experimental: { viteModuleRunner: false, nod
 
 const settings = {
   unit: inProcess,
-  scenario: inProcess,
-  repository: {},
-  sim: { ...inProcess, testTimeout: 600_000 },
+  scenario: { ...inProcess, testTimeout: BACKGROUND_HANGS_AFTER_MS },
+  repository: inProcess,
+  sim: { ...inProcess, testTimeout: BACKGROUND_HANGS_AFTER_MS },
   e2e: { fileParallelism: false },
 } as const satisfies Record<Project, object>;
 

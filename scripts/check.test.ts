@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { check, settle, type Tally } from "./check.ts";
 import { closestTests } from "./lib/changes.ts";
+import { root } from "./lib/repository.ts";
 import { runStep, type Step, type StepResult } from "./lib/step.ts";
 import { missingPackages, missingPackagesText } from "./lib/system-packages.ts";
 
@@ -20,11 +21,14 @@ const step = (script: string, more: Partial<Step> = {}): Step => ({
   ...more,
 });
 
-function report(counts: { readonly passed: number; readonly failed?: number; readonly pending?: number }): string {
+function report(
+  counts: { readonly passed: number; readonly failed?: number; readonly pending?: number },
+  testResults: readonly object[] = [],
+): string {
   const path = join(folder, "report.json");
   const { passed, failed = 0, pending = 0 } = counts;
   const fields = { numPassedTests: passed, numFailedTests: failed, numPendingTests: pending, numTodoTests: 0 };
-  writeFileSync(path, JSON.stringify(fields));
+  writeFileSync(path, JSON.stringify({ ...fields, testResults }));
   return path;
 }
 
@@ -64,20 +68,48 @@ describe("check()", () => {
       step("exit 0", { name: "b", after: ["a"] }),
       step("exit 0", { name: "c" }),
     ];
-    expect(await check(steps)).toEqual({ passed: 0, failed: 2 });
+    expect(await check(steps)).toEqual({ passed: 0, failed: 2, failures: ["a: see its output above", "b: not run"] });
   });
 
   it("runs nothing beside a step that wants to be alone", async () => {
     const mark = (name: string): string =>
       `: > ${folder}/${name}.runs; sleep 0.1; ls ${folder}/*.runs >> ${folder}/${name}.saw; rm ${folder}/${name}.runs`;
     const steps = ["a", "b", "c", "d"].map((name) => step(mark(name), { name, isAlone: name === "b" }));
-    expect(await check(steps)).toEqual({ passed: 0, failed: 0 });
+    expect(await check(steps)).toEqual({ passed: 0, failed: 0, failures: [] });
     expect(readFileSync(join(folder, "b.saw"), "utf8")).toBe(`${folder}/b.runs\n`);
+  });
+
+  it("starts a background step beside the step that runs alone, with the lowest priority", async () => {
+    const until = (condition: string): string => `until ${condition}; do sleep 0.02; done`;
+    const isNice = `[ "$(${process.execPath} -p 'os.getPriority()')" = 19 ]`;
+    const steps = [
+      step(`test -e ${folder}/first && ${until(isNice)} && : > ${folder}/nice`, { name: "a", isBackground: true }),
+      step(`sleep 0.1; : > ${folder}/first`, { name: "b" }),
+      step(until(`test -e ${folder}/nice`), { name: "c", isAlone: true }),
+    ];
+    expect(await check(steps.map((one) => ({ ...one, limitMs: 120_000 })))).toMatchObject({ failures: [] });
+  });
+
+  it("lists each failed file in one line, and logs the slowest file first", () => {
+    const file = (path: string, endTime: number, status: string, message: string, tests: readonly string[]) => ({
+      ...{ name: join(root, path), startTime: 0, endTime, status, message },
+      assertionResults: tests.map((status, i) => ({ status, fullName: `test ${i}` })),
+    });
+    const files = [
+      file("a.ts", 1_000, "passed", "", ["passed"]),
+      file("b.ts", 2_000, "failed", "", ["passed", "failed", "failed"]),
+      file("c.ts", 0, "failed", "Cannot import\n  at c.ts", []),
+    ];
+    const tally: Tally = { passed: 0, failed: 0, failures: [] };
+    const log = vi.fn();
+    settle(step("", { report: report({ passed: 2, failed: 2 }, files) }), { ...passed, ending: "failed" }, tally, log);
+    expect(tally.failures).toEqual(["b.ts: test 1 (and 1 more)", "c.ts: Cannot import"]);
+    expect(log.mock.calls).toEqual([["✗ step 0.0 s, 2 passed\n  2.0 s b.ts\n  1.0 s a.ts\n  0.0 s c.ts\n"]]);
   });
 
   it("prints the progress of a running step", async () => {
     const script = `echo " ✓ |unit| src/a.test.ts (2 tests) 5ms"; until [ -e ${folder}/seen ]; do sleep 0.02; done`;
-    const checking = check([step(script, { fileCount: 3, limitMs: 60_000 })], 10);
+    const checking = check([step(script, { fileCount: 3, limitMs: 60_000 })], { progressMs: 10 });
     const printed = (): string =>
       vi
         .mocked(process.stdout)
@@ -89,10 +121,10 @@ describe("check()", () => {
   });
 
   const passed: StepResult = { ending: "passed", output: "", elapsedMs: 1 };
-  const tallyOf = (counts: Parameters<typeof report>[0] | undefined, result: StepResult): Tally => {
-    const tally = { passed: 0, failed: 0 };
+  const tallyOf = (counts: Parameters<typeof report>[0] | undefined, result: StepResult): object => {
+    const tally: Tally = { passed: 0, failed: 0, failures: [] };
     settle(step("", { report: counts === undefined ? join(folder, "none.json") : report(counts) }), result, tally);
-    return tally;
+    return { passed: tally.passed, failed: tally.failed };
   };
 
   it("counts tests, and nothing else, as passed", () => {

@@ -2,26 +2,28 @@
  * Runs the checks of one tier:
  *
  *     npm run check        `changed`  types, and lint, format and the closest tests of the changed files
- *     npm test             `quick`    build, format and the quick tier of `test/tiers.ts`; needs only Node.js and npm
- *     npm run test:full    `full`     lint, mutants and all other tests; needs Debian packages
+ *     npm test             `quick`    the build and the quick tier of `test/tiers.ts`; needs only Node.js and npm
+ *     npm run test:full    `full`     types, lint, format, mutants and all other tests; needs Debian packages
  *
- * Further arguments select steps, as in `npm run test:full -- unit sim`. Two steps run at a time, except those with
- * real processes. A step prints its output only if it fails. The last line is `N passed, N failed`: it counts tests,
- * and a step that fails in another way counts as one.
+ * Further arguments select steps, as in `npm run test:full -- unit sim`. Two steps run at a time. Real processes run
+ * last, and the simulations use the CPU time that they leave idle. A step prints its output only if it fails. The last
+ * line is `N passed, N failed`: it counts tests, and a step that fails in another way counts as one. The failed files
+ * are listed above it, and the slowest files of each step in `tmp/durations-COMMAND.log`.
  */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { type Project, type Tier, testFiles } from "../test/tiers.ts";
 import { changedFiles, closestTests } from "./lib/changes.ts";
 import { root } from "./lib/repository.ts";
 import { killRunningSteps, runStep, type Step, type StepResult } from "./lib/step.ts";
 import { missingPackages, missingPackagesText, neededPackages } from "./lib/system-packages.ts";
-import { readTestReport } from "./lib/test-report.ts";
+import { readTestReport, type TestFile } from "./lib/test-report.ts";
 
 const NODE_MAJOR_MIN = 24;
 const PARALLEL_MAX = 2;
 const PROGRESS_MS = 10_000;
+const SLOWEST_FILES = 30;
 /** These timeouts only stop a step that hangs. */
 const TOOL_LIMIT_MS = 1_200_000;
 const TESTS_LIMIT_MS = (process.env["ALTHING_LONG"] === "1" ? 6 : 1) * 3_600_000;
@@ -38,16 +40,17 @@ function vitest(reports: string, name: string, args: readonly string[]): Step {
 }
 
 function tests(reports: string, tier: Tier, project: Project): Step {
-  // The unit tests outlast the other lane, and vitest would leave one of two cores idle.
-  const workers = project === "unit" ? [`--maxWorkers=${availableParallelism()}`] : [];
-  const step = {
+  // These two outlast the other lane, and vitest would leave one of two cores idle.
+  const workers = project === "unit" || project === "sim" ? [`--maxWorkers=${availableParallelism()}`] : [];
+  return {
     ...vitest(reports, project, ["--project", project, ...workers]),
     fileCount: testFiles(project, tier).length,
+    env: { ALTHING_TIER: tier, ...(project === "e2e" && { ALTHING_TEST_BUNDLE: "1" }) },
+    after: project === "e2e" || project === "repository" ? ["build"] : [],
+    // A real node treats a CPU-starved peer as failed, and reports that to its clients.
+    isAlone: project === "e2e",
+    isBackground: project === "sim" || project === "scenario",
   };
-  const env = { ALTHING_TIER: tier };
-  if (project !== "e2e") return { ...step, env, after: project === "repository" ? ["build"] : [] };
-  // A real node treats a CPU-starved peer as failed, and reports that to its clients.
-  return { ...step, env: { ...env, ALTHING_TEST_BUNDLE: "1" }, after: ["build"], isAlone: true };
 }
 
 function changedSteps(reports: string): readonly Step[] {
@@ -64,51 +67,69 @@ function changedSteps(reports: string): readonly Step[] {
   ];
 }
 
+/** `npm run build` without the type check, which takes most of its time, and with the console that `npm ci` has built. */
+const quickBuild =
+  "tsc -b tsconfig.entries.json --noCheck && node scripts/bundle.ts && { test -d dist/console || node scripts/console.ts; }";
+
 /** The steps of each command, in start order. Long steps come early, so that both lanes finish together. */
 const plans: Readonly<Record<string, (reports: string) => readonly Step[]>> = {
   changed: changedSteps,
   quick: (reports) => [
-    tool("build", ["npm", "run", "--silent", "build"]),
+    tool("build", ["sh", "-c", quickBuild]),
     tests(reports, "quick", "unit"),
-    tests(reports, "quick", "sim"),
-    tests(reports, "quick", "repository"),
-    tests(reports, "quick", "scenario"),
-    tool("format", ["biome", "format", "."]),
     tests(reports, "quick", "e2e"),
+    { ...tests(reports, "quick", "repository"), isBackground: true },
+    tests(reports, "quick", "sim"),
+    tests(reports, "quick", "scenario"),
   ],
   full: (reports) => [
     tool("build", ["npm", "run", "--silent", "build"]),
-    tests(reports, "full", "sim"),
     tests(reports, "full", "unit"),
     tool("lint", ["oxlint"], ["build"]),
-    tests(reports, "full", "scenario"),
     tests(reports, "full", "repository"),
     tool("mutants", ["node", "scripts/mutants.ts", "--sample", "5", "--seed", "1"]),
+    tool("format", ["biome", "format", "."]),
     tests(reports, "full", "e2e"),
+    tests(reports, "full", "sim"),
+    tests(reports, "full", "scenario"),
   ],
 };
 
 export interface Tally {
   passed: number;
   failed: number;
+  /** One line for each failed file, and for each step that failed in another way. */
+  readonly failures: string[];
 }
 
-/** Runs the steps, and prints the progress of those that are running every `progressMs`. */
-export async function check(chosen: readonly Step[], progressMs: number = PROGRESS_MS): Promise<Tally> {
-  const tally: Tally = { passed: 0, failed: 0 };
+interface CheckOptions {
+  /** The interval of the progress line. */
+  readonly progressMs?: number;
+  /** Receives the durations of each step. */
+  readonly log?: (text: string) => void;
+}
+
+export async function check(chosen: readonly Step[], options: CheckOptions = {}): Promise<Tally> {
+  const { progressMs = PROGRESS_MS, log } = options;
+  const tally: Tally = { passed: 0, failed: 0, failures: [] };
   const waiting = [...chosen];
   const done = new Map<string, boolean>();
-  const underWay = new Map<string, Promise<void>>();
-  const isReady = (step: Step): boolean =>
-    (underWay.size === 0 ||
-      !chosen.some((other) => other.isAlone === true && (other === step || underWay.has(other.name)))) &&
-    step.after.every((name) => done.has(name) || !chosen.some((other) => other.name === name));
+  const underWay = new Map<Step, Promise<void>>();
+  const isReady = (step: Step): boolean => {
+    if (step.after.some((name) => !done.has(name) && chosen.some((other) => other.name === name))) return false;
+    const running = [...underWay.keys()];
+    const foreground = running.filter(({ isBackground }) => isBackground !== true);
+    if (step.isBackground === true)
+      return running.length - foreground.length < PARALLEL_MAX && !waiting.some(({ isAlone }) => isAlone === true);
+    const hasAlone = [step, ...foreground].some(({ isAlone }) => isAlone === true);
+    return foreground.length < (hasAlone ? 1 : PARALLEL_MAX);
+  };
 
   const progress = new Map<string, () => string>();
   using _reporting = setInterval(() => say(`  ${[...progress.values()].map((text) => text()).join("; ")}`), progressMs);
 
   while (waiting.length > 0 || underWay.size > 0) {
-    const next = underWay.size < PARALLEL_MAX ? waiting.findIndex(isReady) : -1;
+    const next = waiting.findIndex(isReady);
     const step = waiting[next];
     if (step === undefined) {
       await Promise.race(underWay.values());
@@ -119,6 +140,7 @@ export async function check(chosen: readonly Step[], progressMs: number = PROGRE
     if (missing !== undefined) {
       say(`✗ ${step.name}: not run, because ${missing} failed`);
       tally.failed += 1;
+      tally.failures.push(`${step.name}: not run`);
       done.set(step.name, false);
       continue;
     }
@@ -133,18 +155,19 @@ export async function check(chosen: readonly Step[], progressMs: number = PROGRE
       if (/^ [✓❯] .*\.test\.ts \(/.test(line)) filesDone++;
       if (/^ ❯ .*\.test\.ts \(|^ +× /.test(line)) say(line); // the details follow when the step ends
     };
-    const run = runStep(step, countFile).then((result) => {
+    const yieldsUntil = [...underWay].find(([{ isAlone }]) => isAlone === true)?.[1];
+    const run = runStep(step, { onLine: countFile, yieldsUntil }).then((result) => {
       progress.delete(step.name);
-      done.set(step.name, settle(step, result, tally));
-      underWay.delete(step.name);
+      done.set(step.name, settle(step, result, tally, log));
+      underWay.delete(step);
     });
-    underWay.set(step.name, run);
+    underWay.set(step, run);
   }
   return tally;
 }
 
 /** Counts and prints a finished step. Returns true if it passed. */
-export function settle(step: Step, result: StepResult, tally: Tally): boolean {
+export function settle(step: Step, result: StepResult, tally: Tally, log?: CheckOptions["log"]): boolean {
   const counts = step.report === undefined ? undefined : readTestReport(step.report);
   const testsFailed = (counts?.failed ?? 0) + (counts?.skipped ?? 0);
   const isOver = result.ending === "passed" || result.ending === "failed"; // a killed step has written no report
@@ -154,12 +177,24 @@ export function settle(step: Step, result: StepResult, tally: Tally): boolean {
   tally.failed += passed ? 0 : Math.max(testsFailed, 1);
   const summary = counts === undefined ? "" : `, ${counts.passed} passed`;
   const skipped = counts === undefined || counts.skipped === 0 ? "" : `, ${counts.skipped} switched off (a failure)`;
-  say(`${passed ? "✓" : "✗"} ${step.name} ${(result.elapsedMs / 1000).toFixed(1)} s${summary}${skipped}`);
+  const headline = `${passed ? "✓" : "✗"} ${step.name} ${seconds(result.elapsedMs)}${summary}${skipped}`;
+  say(headline);
+  const files = counts?.files ?? [];
+  const slowest = files.slice(0, SLOWEST_FILES).map(({ path, elapsedMs }) => `  ${seconds(elapsedMs)} ${path}\n`);
+  log?.(`${headline}\n${slowest.join("")}`);
+  const failedFiles = files.filter(({ failures }) => failures.length > 0).map(failureLine);
+  if (!passed) tally.failures.push(...(failedFiles.length > 0 ? failedFiles : [`${step.name}: see its output above`]));
   if (!passed) say(`${result.output.trimEnd()}${hollow ? "\nNo test was run" : ""}\n`);
   // Tests that need root or a device print a notice if they cannot run.
   else for (const [line] of result.output.matchAll(/^NOT RUN: .*/gm)) say(`  ${line}`);
   return passed;
 }
+
+function failureLine({ path, failures: [first = "", ...others] }: TestFile): string {
+  return `${path}: ${first.split("\n")[0]?.slice(0, 120)}${others.length === 0 ? "" : ` (and ${others.length} more)`}`;
+}
+
+const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
 
 function say(line: string): void {
   process.stdout.write(`${line}\n`);
@@ -196,7 +231,12 @@ if (import.meta.main) {
       process.exit(130);
     });
   }
-  const tally = await check(steps.filter((step) => names.length === 0 || names.includes(step.name)));
+  const durations = join(root, `tmp/durations-${command}.log`);
+  mkdirSync(dirname(durations), { recursive: true });
+  writeFileSync(durations, "");
+  const chosen = steps.filter((step) => names.length === 0 || names.includes(step.name));
+  const tally = await check(chosen, { log: (text) => appendFileSync(durations, text) });
+  for (const line of tally.failures) say(`FAILED ${line}`);
   say(`${tally.passed} passed, ${tally.failed} failed`);
   process.exitCode = tally.failed === 0 ? 0 : 1;
 }

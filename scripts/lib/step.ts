@@ -3,7 +3,10 @@
  * out, the whole group is killed, so no processes are left behind.
  */
 import { spawn } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { setPriority } from "node:os";
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import { root } from "./repository.ts";
 
 export interface Step {
@@ -16,8 +19,10 @@ export interface Step {
   readonly env?: Readonly<Record<string, string>>;
   /** The number of test files, for the progress line. */
   readonly fileCount?: number;
-  /** No other step runs concurrently with this one. */
+  /** Only background steps run concurrently with this one. */
   readonly isAlone?: boolean;
+  /** The step does not depend on real time. It waits for the step that runs alone, and uses the CPU time that it leaves. */
+  readonly isBackground?: boolean;
   /** The file to which a test runner writes its counts; undefined for a step without tests. */
   readonly report: string | undefined;
 }
@@ -29,18 +34,25 @@ export interface StepResult {
   readonly elapsedMs: number;
 }
 
-/** `onLine` receives each line of the standard output while the step runs. */
-export async function runStep(step: Step, onLine: (line: string) => void = () => undefined): Promise<StepResult> {
+export interface StepOptions {
+  /** Receives each line of the standard output while the step runs. */
+  readonly onLine?: (line: string) => void;
+  /** The step has the lowest priority until this promise resolves. */
+  readonly yieldsUntil?: Promise<void> | undefined;
+}
+
+export async function runStep(step: Step, { onLine, yieldsUntil }: StepOptions = {}): Promise<StepResult> {
   const started = performance.now();
   const [program, ...args] = step.command;
   // With NO_COLOR and CI the output is the same on every machine.
   const env = { ...process.env, ...step.env, NO_COLOR: "1", CI: "1" };
   const child = spawn(program, args, { cwd: root, env, detached: true, stdio: ["ignore", "pipe", "pipe"] });
   running.add(child.pid ?? 0);
+  if (yieldsUntil !== undefined && child.pid !== undefined) void lowerPriority(child.pid, yieldsUntil);
   const chunks: Buffer[] = [];
   child.stdout.on("data", (chunk: Buffer) => chunks.push(chunk));
   child.stderr.on("data", (chunk: Buffer) => chunks.push(chunk));
-  createInterface({ input: child.stdout }).on("line", onLine);
+  if (onLine !== undefined) createInterface({ input: child.stdout }).on("line", onLine);
   const closed = new Promise<void>((resolve) => child.on("close", () => resolve()));
   let late = false;
   const timer = setTimeout(() => {
@@ -61,6 +73,30 @@ export async function runStep(step: Step, onLine: (line: string) => void = () =>
     output: Buffer.concat(chunks).toString("utf8") + notes,
     elapsedMs: performance.now() - started,
   };
+}
+
+const NICE_MAX = 19;
+
+/**
+ * Linux may share the CPU equally between sessions whatever their nice values ("autogroup" in sched(7)), and each step
+ * is a session. Only the value of a session can be lowered again without privileges.
+ */
+async function lowerPriority(pid: number, until: Promise<void>): Promise<void> {
+  setPriority(pid, NICE_MAX);
+  await setSessionNice(pid, NICE_MAX);
+  await until;
+  await setSessionNice(pid, 0);
+}
+
+async function setSessionNice(pid: number, nice: number): Promise<void> {
+  try {
+    if (running.has(pid)) writeFileSync(`/proc/${pid}/autogroup`, String(nice));
+  } catch (error) {
+    // Linux accepts ten changes per second. Other errors mean that there are no autogroups, or that the step has ended.
+    if (!(error instanceof Error && "code" in error && error.code === "EAGAIN")) return;
+    await sleep(100);
+    await setSessionNice(pid, nice);
+  }
 }
 
 const running = new Set<number>();

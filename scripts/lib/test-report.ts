@@ -1,31 +1,38 @@
-/** Reads the counts from a report of vitest's `json` reporter. */
-import { readFileSync } from "node:fs";
+/** Reads a report of vitest's `json` reporter. */
+import { existsSync, readFileSync } from "node:fs";
+import { relative } from "node:path";
+import type { JsonTestResults } from "vitest/node";
+import { root } from "./repository.ts";
 
-export interface TestCounts {
+export interface TestReport {
   readonly passed: number;
   readonly failed: number;
   /** Skipped and todo tests. The check counts them as failed. */
   readonly skipped: number;
+  /** The slowest first. */
+  readonly files: readonly TestFile[];
 }
 
-/** Reads a report; undefined if the run ended before it wrote one. */
-export function readTestReport(path: string): TestCounts | undefined {
-  let text: string;
-  try {
-    text = readFileSync(path, "utf8");
-  } catch {
-    return undefined;
-  }
-  const report: unknown = JSON.parse(text);
+export interface TestFile {
+  readonly path: string;
+  readonly elapsedMs: number;
+  /** The tests that did not pass, or the reason why the file failed outside of a test. */
+  readonly failures: readonly string[];
+}
+
+/** Returns undefined if the run ended before it wrote a report. */
+export function readTestReport(path: string): TestReport | undefined {
+  if (!existsSync(path)) return undefined;
+  const report = JSON.parse(readFileSync(path, "utf8")) as JsonTestResults; // vitest wrote it
+  const files = report.testResults.map(({ name, status, message, startTime, endTime, assertionResults }) => {
+    const failures = assertionResults.filter((test) => test.status !== "passed").map(({ fullName }) => fullName);
+    if (status === "failed" && (failures.length === 0 || message !== "")) failures.unshift(message);
+    return { path: relative(root, name), elapsedMs: endTime - startTime, failures };
+  });
   return {
-    passed: count(report, "numPassedTests"),
-    failed: count(report, "numFailedTests"),
-    skipped: count(report, "numPendingTests") + count(report, "numTodoTests"),
+    passed: report.numPassedTests,
+    failed: report.numFailedTests,
+    skipped: report.numPendingTests + report.numTodoTests,
+    files: files.sort((a, b) => b.elapsedMs - a.elapsedMs),
   };
-}
-
-function count(report: unknown, field: string): number {
-  const value: unknown = typeof report === "object" && report !== null ? Reflect.get(report, field) : undefined;
-  if (typeof value !== "number") throw new Error(`Cannot read the test report: no number ${field}`);
-  return value;
 }

@@ -8,7 +8,7 @@ import { root } from "../../scripts/lib/repository.ts";
 let page = "";
 beforeAll(() => {
   page = apiPage();
-}, 60_000);
+});
 
 test("docs/reference/api-names.md is current; run `npm run generate api` after a change of the API", () => {
   expect(readFileSync(join(root, apiPagePath), "utf8")).toBe(page);

@@ -51,4 +51,4 @@ test("the code in docs/guide/simulate.md compiles", async () => {
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
-}, 60_000);
+});

@@ -14,25 +14,21 @@ const runs = upperLayerEngines.flatMap((consensus) => [
   { consensus, way: "frames", largeGroups: 1, bytes: isLong ? 50_000_000 : 1_000_000 },
 ]);
 
-test.each(runs)(
-  "large snapshots over $way cause no election and no stall, on $consensus",
-  { timeout: 300_000 },
-  async (run) => {
-    const { consensus, way, largeGroups, bytes } = run;
-    const result = await runLargeSnapshot({
-      consensus,
-      largeGroups,
-      snapshotBytes: bytes / largeGroups,
-      bytesPerMs: bytes / crossingMs,
-      durationMs: 5_000 + 1.5 * crossingMs,
-      hasStreams: way === "streams",
-    });
-    expect([result.elections, result.failures]).toEqual([0, 0]);
-    expect(result.installMs).toBeLessThan(2 * crossingMs);
-    expect(result.putMs.length).toBeGreaterThan(crossingMs / 50);
-    expect(result.putMs.at(-1)).toBeLessThan(100);
-    // These entries cross the link that the snapshots fill.
-    expect(result.followerPutMs.length).toBeGreaterThan(crossingMs / 500);
-    expect(result.followerPutMs.at(-1)).toBeLessThan(300);
-  },
-);
+test.each(runs)("large snapshots over $way cause no election and no stall, on $consensus", async (run) => {
+  const { consensus, way, largeGroups, bytes } = run;
+  const result = await runLargeSnapshot({
+    consensus,
+    largeGroups,
+    snapshotBytes: bytes / largeGroups,
+    bytesPerMs: bytes / crossingMs,
+    durationMs: 5_000 + 1.5 * crossingMs,
+    hasStreams: way === "streams",
+  });
+  expect([result.elections, result.failures]).toEqual([0, 0]);
+  expect(result.installMs).toBeLessThan(2 * crossingMs);
+  expect(result.putMs.length).toBeGreaterThan(crossingMs / 50);
+  expect(result.putMs.at(-1)).toBeLessThan(100);
+  // These entries cross the link that the snapshots fill.
+  expect(result.followerPutMs.length).toBeGreaterThan(crossingMs / 500);
+  expect(result.followerPutMs.at(-1)).toBeLessThan(300);
+});

@@ -153,7 +153,7 @@ it("each of four nodes leads the entries of its runs, also after its death, in w
     expect(timeline).toHaveLength(STEPS);
     expect(await settle(client, 2, "again")).toBe(STEPS - 1);
   });
-}, 240_000);
+});
 
 testSeeds("no run is lost in faults while the homes are made, and later", { usual: 2, long: 200 }, async (seed) => {
   const kinds = ["crash", "pause", "partition", "reset", "kill-at-write"] as const;

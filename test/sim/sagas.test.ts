@@ -46,7 +46,7 @@ it("saga-worker/idle-heartbeat: a run that begins after its processes have reste
         await expect(runSagaStory({ ...run, faults: [fault] }), JSON.stringify(fault)).resolves.toBeDefined();
     }
   }
-}, 120_000);
+});
 
 describe.each(journalKinds)("on the %s journal", (journal) => {
   const [queues, sagas] = journal === "memory" ? [40, 110] : [1, 6];

@@ -22,7 +22,7 @@ const link = { delayLeastMs: 1, delayMeanMs: 0.5, bytesPerMs: load.bytesPerMs, l
 const kernels = { ...simKernels, crc32: (bytes: Uint8Array, start?: number): number => crc32(bytes, start) };
 
 describe.each(consensusEngines)("%s", (consensus) => {
-  test("a large entry is committed in the first term, without being sent twice", { timeout: 600_000 }, async () => {
+  test("a large entry is committed in the first term, without being sent twice", async () => {
     const timeoutMs = 5 * crossingMs;
     const outcomes: string[] = [];
     const electedMs: number[] = [];
