@@ -57,51 +57,53 @@ describe("the rig", () => {
     expect(epoch.judge().type).toBe("violation");
   });
 
-  it("keeps data and logs of a failed run, and prints their place and the command that repeats it", async () => {
-    const run = torture({ spec: tortureSpec(), seed: 7, rounds: 1, faults: [] });
-    const failed = await run.then(() => "it held", String);
-    expect(failed).toContain("npm run torture -- --rounds 1 --seed 7");
-    const folder = /^Kept: (\S+)/m.exec(failed)?.[1] ?? "";
-    try {
-      expect(readdirSync(folder)).toEqual(expect.arrayContaining(["failure.txt", "node-1", "node-1.log"]));
-      expect(existsSync(join(folder, "node-1", "data"))).toBe(true);
-      expect(readFileSync(join(folder, "failure.txt"), "utf8")).toContain("there is no fault to make");
-    } finally {
-      rmSync(folder, { recursive: true, force: true });
-    }
-  });
-
-  it("removes everything when it is interrupted", async () => {
-    const scratch = mkdtempSync(join(tmpdir(), "althing-interrupted-"));
-    const wanted = (["cut-one-link", "fill-disk", "pause-two"] as const).filter((one) => missingFor(one).length === 0);
-    const args = [fileURLToPath(new URL("torture.ts", import.meta.url)), "--seed", "1", "--faults", wanted.join(",")];
-    const child = spawn(process.execPath, args, {
-      stdio: ["ignore", "ignore", "pipe"],
-      env: { ...process.env, TMPDIR: scratch },
-    });
-    try {
-      let said = "";
-      child.stderr.on("data", (chunk: Buffer) => {
-        said += chunk.toString();
-      });
-      const code = new Promise<number | null>((resolve) => child.once("exit", resolve));
-      await until("the first round", 60_000, () => (said.includes("round 1 ") ? true : undefined));
-      expect(processesBelow(scratch)).toHaveLength(3);
-      child.kill("SIGINT");
-      expect(await code).toBe(130);
-      expect(readdirSync(scratch).filter((name) => name.startsWith("althing"))).toEqual([]);
-      await until("the end of the nodes", 30_000, () => (processesBelow(scratch).length === 0 ? true : undefined));
-      expect(readFileSync("/proc/self/mounts", "utf8")).not.toContain(scratch);
-      expect(spawnSync("ip", ["netns", "list"], { encoding: "utf8" }).stdout ?? "").not.toContain(
-        `al${(child.pid ?? 0) % 100_000}n`,
-      );
-    } finally {
-      child.kill("SIGKILL");
-      rmSync(scratch, { recursive: true, force: true });
-    }
-  });
-
   whenLong(() => {
+    it("keeps data and logs of a failed run, and prints their place and the command that repeats it", async () => {
+      const run = torture({ spec: tortureSpec(), seed: 7, rounds: 1, faults: [] });
+      const failed = await run.then(() => "it held", String);
+      expect(failed).toContain("npm run torture -- --rounds 1 --seed 7");
+      const folder = /^Kept: (\S+)/m.exec(failed)?.[1] ?? "";
+      try {
+        expect(readdirSync(folder)).toEqual(expect.arrayContaining(["failure.txt", "node-1", "node-1.log"]));
+        expect(existsSync(join(folder, "node-1", "data"))).toBe(true);
+        expect(readFileSync(join(folder, "failure.txt"), "utf8")).toContain("there is no fault to make");
+      } finally {
+        rmSync(folder, { recursive: true, force: true });
+      }
+    });
+
+    it("removes everything when it is interrupted", async () => {
+      const scratch = mkdtempSync(join(tmpdir(), "althing-interrupted-"));
+      const wanted = (["cut-one-link", "fill-disk", "pause-two"] as const).filter(
+        (one) => missingFor(one).length === 0,
+      );
+      const args = [fileURLToPath(new URL("torture.ts", import.meta.url)), "--seed", "1", "--faults", wanted.join(",")];
+      const child = spawn(process.execPath, args, {
+        stdio: ["ignore", "ignore", "pipe"],
+        env: { ...process.env, TMPDIR: scratch },
+      });
+      try {
+        let said = "";
+        child.stderr.on("data", (chunk: Buffer) => {
+          said += chunk.toString();
+        });
+        const code = new Promise<number | null>((resolve) => child.once("exit", resolve));
+        await until("the first round", 60_000, () => (said.includes("round 1 ") ? true : undefined));
+        expect(processesBelow(scratch)).toHaveLength(3);
+        child.kill("SIGINT");
+        expect(await code).toBe(130);
+        expect(readdirSync(scratch).filter((name) => name.startsWith("althing"))).toEqual([]);
+        await until("the end of the nodes", 30_000, () => (processesBelow(scratch).length === 0 ? true : undefined));
+        expect(readFileSync("/proc/self/mounts", "utf8")).not.toContain(scratch);
+        expect(spawnSync("ip", ["netns", "list"], { encoding: "utf8" }).stdout ?? "").not.toContain(
+          `al${(child.pid ?? 0) % 100_000}n`,
+        );
+      } finally {
+        child.kill("SIGKILL");
+        rmSync(scratch, { recursive: true, force: true });
+      }
+    });
+
     it(
       "job/same-map-attempt jobs give what a sequential run gives, whatever happens to their processes and runs",
       async () => {

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import type { SimClient } from "../../src/sim/sim-client.ts";
+import { upperLayerEngines } from "../../src/sim/testing/engines.ts";
 import type { KeyspaceNode } from "./lib/keyspace-scenario.ts";
 import { MixedCluster } from "./lib/mixed-builds.ts";
 import { splitAndGather, story } from "./lib/read-stories.ts";
@@ -108,7 +109,7 @@ test("tablet-control/live-successor: no write waits for a preferred leader that 
   });
 });
 
-for (const consensus of ["raft", "paxos"] as const) {
+for (const consensus of upperLayerEngines) {
   testSeeds(`a rolling restart on ${consensus} fails no SQL transaction`, seeds, async (seed) => {
     await MixedCluster.run({ seed, consensus, builds: ["new", "new", "new"] }, async (cluster) => {
       const run = (node: number, ...statements: readonly string[]): Promise<void> =>

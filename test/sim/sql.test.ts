@@ -137,13 +137,13 @@ testSeeds(
   inSomeSeed,
 );
 
-for (const [how, sizes] of [
-  ["in batches of one row", {}],
-  ["and values in chunks of a few bytes", { batchSizes: { ...defaultBatchSizes, rowBytes: 20, chunkBytes: 6 } }],
+for (const [how, usual, sizes] of [
+  ["in batches of one row", 1, {}],
+  ["and values in chunks of a few bytes", 2, { batchSizes: { ...defaultBatchSizes, rowBytes: 20, chunkBytes: 6 } }],
 ] as const) {
   testSeeds(
     `rewrites with concurrent writers, ${how}`,
-    seeds,
+    { usual: [usual], long: seeds.long, further: 2 },
     async (seed) => {
       using rounds = vi.spyOn(LogReader.prototype, "take");
       const { tuning, ...shape } = shapeOf(seed);

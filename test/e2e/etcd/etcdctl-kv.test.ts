@@ -1,16 +1,17 @@
 /**
  * etcdctl's key-value commands, unmodified, on three Althing nodes: the output and exit codes of put, get, del, txn and
- * compaction must equal those on three etcd nodes, on the leader and on both followers.
+ * compaction must equal those on three etcd nodes, on the leader and on a follower.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Etcdctl, etcdctlVersion } from "../lib/etcdctl.ts";
 import type { Shell } from "../lib/etcdctl-twin.ts";
 import { TwinClusters } from "../lib/etcdctl-twin.ts";
+import { isLong } from "../lib/faults/needs.ts";
 
 const places = [
   { place: 0, node: "the leader" },
   { place: 1, node: "a follower" },
-  { place: 2, node: "the other follower" },
+  ...(isLong ? [{ place: 2, node: "the other follower" }] : []),
 ];
 
 async function puts({ run, key }: Script): Promise<void> {

@@ -39,8 +39,11 @@ afterAll(async () => {
 const inScratch = (name: string): string => join(site.scratch, name);
 
 describeWithNeeds("aws", [tool("aws", "awscli")], () => {
-  it("stores 200 files and one of 50 MB, the node that took them is killed, and all come back through another", async () => {
-    writeTree(inScratch("holidays"), { count: 194, bigBytes: 50_000_000 });
+  it("stores small files and one in several parts, the node that took them is killed, and all come back through another", async () => {
+    writeTree(
+      inScratch("holidays"),
+      isLong ? { count: 194, bigBytes: 50_000_000 } : { count: 40, bigBytes: 20_000_000 },
+    );
     await site.aws(1, "s3", "mb", "s3://holidays");
     await site.aws(1, "s3", "cp", "--recursive", "--only-show-errors", "holidays", "s3://holidays/2026");
     const revive = await site.kill(1);
