@@ -7,6 +7,15 @@ import { type BodyAlgorithm, checksumAlgorithms, startDigest } from "./checksums
 const LARGE = 5 * 1024 * 1024;
 const ALL: readonly BodyAlgorithm[] = ["md5", ...checksumAlgorithms];
 
+test("an idle thread does not keep the process alive", async () => {
+  const ports = (): number => process.getActiveResourcesInfo().filter((type) => type === "MessagePort").length;
+  const before = ports();
+  const digests = startDigests(nodeKernels, ["md5"], LARGE);
+  expect(ports()).toBe(before + 1);
+  await digests.digest();
+  expect(ports()).toBe(before);
+});
+
 test("s3-digest/all-parts-in-order: another thread computes the same digests, however the body is cut", async () => {
   const bytes = new Uint8Array(1_300_000).map((_, i) => i * 7 + (i >>> 9));
   const expected = ALL.map((algorithm) => {
@@ -33,7 +42,7 @@ test("s3-digest/bounded-memory: a body waits when the thread has not used the la
   let parts = 0;
   let waiting: Promise<void> | undefined;
   for (; waiting === undefined && parts < 100; parts++) waiting = digests.update(part);
-  expect(parts).toBe(25); // three buffers of eight parts are full, and nothing can be answered in this turn
+  expect(parts).toBe(25); // three buffers of eight parts are full, and nothing can be handled in this turn
   await waiting;
   const [md5 = new Uint8Array(0)] = await digests.digest();
   expect(Buffer.from(md5)).toEqual(
