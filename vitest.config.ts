@@ -14,8 +14,6 @@ process.env["NODE_COMPILE_CACHE"] ??= join(import.meta.dirname, "node_modules/.c
 
 /** A time limit detects a test that hangs. It says nothing about speed: under load, a test of one second has taken a minute. */
 const HANGS_AFTER_MS = 300_000;
-/** For the steps that `scripts/check.ts` runs with the lowest priority. */
-const BACKGROUND_HANGS_AFTER_MS = 1_800_000;
 
 /**
  * Files run one after another in one process, because starting a process for each took longer than the tests. Node.js
@@ -23,11 +21,14 @@ const BACKGROUND_HANGS_AFTER_MS = 1_800_000;
  */
 const inProcess = { isolate: false, experimental: { viteModuleRunner: false, nodeLoader: false } } as const;
 
+/** `scripts/check.ts` may run these with a low priority. */
+const patient = { ...inProcess, testTimeout: 6 * HANGS_AFTER_MS, hookTimeout: 6 * HANGS_AFTER_MS } as const;
+
 const settings = {
   unit: inProcess,
-  scenario: { ...inProcess, testTimeout: BACKGROUND_HANGS_AFTER_MS },
-  repository: inProcess,
-  sim: { ...inProcess, testTimeout: BACKGROUND_HANGS_AFTER_MS },
+  scenario: patient,
+  repository: patient,
+  sim: patient,
   e2e: { fileParallelism: false },
 } as const satisfies Record<Project, object>;
 

@@ -79,9 +79,9 @@ describe("check()", () => {
     expect(readFileSync(join(folder, "b.saw"), "utf8")).toBe(`${folder}/b.runs\n`);
   });
 
-  it("starts a background step beside the step that runs alone, with the lowest priority", async () => {
+  it("starts a background step beside the step that runs alone, with a low priority", async () => {
     const until = (condition: string): string => `until ${condition}; do sleep 0.02; done`;
-    const isNice = `[ "$(${process.execPath} -p 'os.getPriority()')" = 19 ]`;
+    const isNice = `[ "$(${process.execPath} -p 'os.getPriority()')" -ge 12 ]`;
     const steps = [
       step(`test -e ${folder}/first && ${until(isNice)} && : > ${folder}/nice`, { name: "a", isBackground: true }),
       step(`sleep 0.1; : > ${folder}/first`, { name: "b" }),

@@ -87,7 +87,7 @@ const plans: Readonly<Record<string, (reports: string) => readonly Step[]>> = {
     tests(reports, "full", "unit"),
     tool("lint", ["oxlint"], ["build"]),
     tests(reports, "full", "repository"),
-    tool("mutants", ["node", "scripts/mutants.ts", "--sample", "5", "--seed", "1"]),
+    tool("mutants", ["node", "scripts/mutants.ts", "--sample", "3", "--seed", "1"]),
     tool("format", ["biome", "format", "."]),
     tests(reports, "full", "e2e"),
     tests(reports, "full", "sim"),

@@ -4,7 +4,7 @@
  */
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
-import { setPriority } from "node:os";
+import { getPriority, setPriority } from "node:os";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { root } from "./repository.ts";
@@ -37,7 +37,7 @@ export interface StepResult {
 export interface StepOptions {
   /** Receives each line of the standard output while the step runs. */
   readonly onLine?: (line: string) => void;
-  /** The step has the lowest priority until this promise resolves. */
+  /** The step has a low priority until this promise resolves. */
   readonly yieldsUntil?: Promise<void> | undefined;
 }
 
@@ -75,15 +75,16 @@ export async function runStep(step: Step, { onLine, yieldsUntil }: StepOptions =
   };
 }
 
-const NICE_MAX = 19;
+/** The step gets 6 % of a busy core, which is enough to start its processes in time. */
+const BACKGROUND_NICE = 12;
 
 /**
  * Linux may share the CPU equally between sessions whatever their nice values ("autogroup" in sched(7)), and each step
  * is a session. Only the value of a session can be lowered again without privileges.
  */
 async function lowerPriority(pid: number, until: Promise<void>): Promise<void> {
-  setPriority(pid, NICE_MAX);
-  await setSessionNice(pid, NICE_MAX);
+  setPriority(pid, Math.max(BACKGROUND_NICE, getPriority()));
+  await setSessionNice(pid, BACKGROUND_NICE);
   await until;
   await setSessionNice(pid, 0);
 }

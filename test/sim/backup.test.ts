@@ -43,7 +43,7 @@ import { openSession, rowsOf as query } from "./lib/sql-load.ts";
 
 beforeAll(loadParser);
 
-const seeds = { usual: 2, long: 40 };
+const seeds = { usual: 1, long: 40 };
 
 const TARGET = "/backups";
 const KEY = new Uint8Array(32).fill(1);

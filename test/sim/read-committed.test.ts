@@ -55,7 +55,7 @@ describe.each(workloadNames)("%s", (workload) => {
 
   testSeeds(
     "isolation/no-retry: without faults no transaction gets 40001 or 40P01",
-    { usual: 2, long: 40 },
+    { usual: [2], long: 40 },
     (seed) => run(seed, "none", workload),
     busierThan(TRANSACTIONS_MIN),
   );

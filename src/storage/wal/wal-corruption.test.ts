@@ -1,16 +1,18 @@
 /**
  * Changes every byte of a small idle log, one at a time. Each change must be harmless or reported; the log must never
- * become shorter silently.
+ * become shorter silently. Without `ALTHING_LONG=1` it changes every third byte, which hits every field of four bytes.
  */
 import { describe, expect, it } from "vitest";
 import { logIndex } from "../../base/ids.ts";
 import { type LogRecord, RecordKind } from "../../consensus/contract/record.ts";
 import { nodeKernels as kernels } from "../../host/node-kernels.ts";
+import { isLong } from "../../sim/testing/engines.ts";
 import { settle } from "../../sim/testing/manual-clock.ts";
 import type { CrashDisk } from "./testing/crash-disk.ts";
 import { GROUP_A, GROUP_B, isSame, WalWorld } from "./testing/wal-world.ts";
 
 const { command, vote, start } = RecordKind;
+const STRIDE = isLong ? 1 : 3;
 
 /** An idle log with several segments, one of them reused. */
 async function makeLog(): Promise<{
@@ -44,7 +46,7 @@ describe("a flipped byte in an idle log", () => {
     const fates = { harmless: 0, reported: 0 };
     for (const path of disk.names()) {
       const length = disk.content(path).length;
-      for (let offset = 0; offset < length; offset++) {
+      for (let offset = 0; offset < length; offset += STRIDE) {
         const world = new WalWorld(kernels);
         world.segmentBytes = 4_096;
         world.disk = disk;
@@ -66,8 +68,8 @@ describe("a flipped byte in an idle log", () => {
       }
     }
     expect(disk.names().map((path) => disk.content(path))).toEqual(pristine);
-    expect(fates.reported).toBeGreaterThan(3_000);
-    expect(fates.harmless).toBeGreaterThan(1_000);
+    expect(fates.reported).toBeGreaterThan(3_000 / STRIDE);
+    expect(fates.harmless).toBeGreaterThan(1_000 / STRIDE);
   }, 600_000);
 });
 

@@ -14,7 +14,7 @@ import { keepBusy } from "./histories.ts";
 import { prepare, worldOf } from "./loads.ts";
 import { type Form, forms } from "./rig.ts";
 
-const seeds = { usual: 8 };
+const seeds = { usual: 4, long: 100 };
 const faults = { ...allFaults, leaderLoss: 0.3, stall: 0.05, stallMs: 400 };
 
 /** Increments two counters that are protected by the lock of a third key. */

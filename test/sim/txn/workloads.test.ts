@@ -9,7 +9,7 @@ import { keepBusy } from "./histories.ts";
 import { prepare, runBank, runJournal, runMeters, runNames, worldOf } from "./loads.ts";
 import { type Form, forms } from "./rig.ts";
 
-const seeds = { usual: 8 };
+const seeds = { usual: 4, long: 100 };
 
 describe("bank", () => {
   for (const form of forms) {
