@@ -15,6 +15,7 @@
  */
 import { type ByteReader, ByteWriter, compareBytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
+import { readGroupId } from "../base/wire-ids.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { EngineReader } from "../storage/engine/engine.ts";
 import { compareEnds, decodeRange, encodeRange, type KeyRange } from "./key-range.ts";
@@ -30,7 +31,6 @@ import type { TabletPiece } from "./tablet-piece.ts";
 import type { Version, VersionReader } from "./tablet-state.ts";
 import { TabletView } from "./tablet-view.ts";
 import { type VersionEntry, versionAt } from "./version-chain.ts";
-import { readGroupId } from "./wire-ids.ts";
 
 export interface ExportedRange {
   /** The input of `openExportedRange`, in a buffer of its own. */

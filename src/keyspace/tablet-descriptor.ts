@@ -14,9 +14,9 @@
  */
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import type { GroupId, NodeId } from "../base/ids.ts";
+import { readGroupId, readNodeId } from "../base/wire-ids.ts";
 import { type Configuration, decodeConfiguration, encodeConfiguration } from "../consensus/contract/configuration.ts";
 import { decodeRange, encodeRange, type KeyRange } from "./key-range.ts";
-import { readGroupId, readNodeId } from "./wire-ids.ts";
 
 export interface TabletDescriptor {
   readonly tablet: GroupId;

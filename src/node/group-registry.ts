@@ -19,7 +19,7 @@ import { assert } from "../base/assert.ts";
 import { ByteReader, BytesError, ByteWriter } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { type GroupId, groupId, type LogIndex, logIndex, type Term, term } from "../base/ids.ts";
-import { readGroupId } from "../keyspace/wire-ids.ts";
+import { readGroupId } from "../base/wire-ids.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import { readSmallFile, replaceFile } from "./small-files.ts";

@@ -1,8 +1,8 @@
 /** What one node reports about its own copies of tablets and blobs in a survey, and the wire format of that report. */
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import type { GroupId, Incarnation, NodeId } from "../../base/ids.ts";
+import { readGroupId, readNodeId } from "../../base/wire-ids.ts";
 import type { SlotCopies } from "../../fs/upkeep/upkeep-nodes.ts";
-import { readGroupId, readNodeId } from "../../keyspace/wire-ids.ts";
 import { type DiskStatus, diskStates } from "../files/disks/disk-status.ts";
 import type { TabletService } from "../tablets/tablet-service.ts";
 

@@ -6,7 +6,7 @@
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import type { GroupId } from "../../base/ids.ts";
 import type { Timestamp } from "../../base/timestamp.ts";
-import { readGroupId } from "../../keyspace/wire-ids.ts";
+import { readGroupId } from "../../base/wire-ids.ts";
 import type { ReadRequest, TabletResponse } from "../../txn/tablet-protocol.ts";
 import { putRequest, putResponse, takeRequest, takeResponse } from "../../txn/tablet-wire.ts";
 import { readCount, readFlag, readTimestamp } from "../../txn/wire-parts.ts";

@@ -15,9 +15,9 @@
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { GroupId, NodeId } from "../../base/ids.ts";
+import { readGroupId } from "../../base/wire-ids.ts";
 import type { GroupHandle } from "../../group/handle.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
-import { readGroupId } from "../../keyspace/wire-ids.ts";
 import type { Clock } from "../../ports/clock.ts";
 
 export type ProvableGroup = Pick<

@@ -6,8 +6,8 @@
 
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import type { GroupId } from "../../base/ids.ts";
+import { readGroupId, readNodeId } from "../../base/wire-ids.ts";
 import { decodeRange, encodeRange } from "../../keyspace/key-range.ts";
-import { readGroupId, readNodeId } from "../../keyspace/wire-ids.ts";
 import { putLeftMerge, putRightMerge, readLeftMerge, readRightMerge } from "../../txn/tablet/merge-records.ts";
 import { decodeCommand, encodeCommand } from "../../txn/tablet/tablet-command-codec.ts";
 import type { MergeReport, TabletQuery } from "../../txn/tablet/tablet-machine.ts";

@@ -14,10 +14,10 @@
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { AlthingError, hasCode } from "../../base/errors.ts";
 import { type GroupId, type NodeId, nodeId } from "../../base/ids.ts";
+import { readGroupId } from "../../base/wire-ids.ts";
 import type { TermConfirmation } from "../../group/handle.ts";
 import { CallService, type NodeCalls } from "../../group/peers/node-calls.ts";
 import type { TabletMap } from "../../keyspace/tablet-map.ts";
-import { readGroupId } from "../../keyspace/wire-ids.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { DeadlockMessage } from "../../txn/deadlock.ts";
 import { firstKeyOf } from "../../txn/gateway/first-reads.ts";

@@ -7,9 +7,9 @@
 import { ByteReader, ByteWriter, concatBytes } from "../../base/bytes.ts";
 import type { GroupId } from "../../base/ids.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
+import { readGroupId } from "../../base/wire-ids.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import type { TabletState } from "../../keyspace/tablet-state.ts";
-import { readGroupId } from "../../keyspace/wire-ids.ts";
 import { readTag, readTimestamp } from "../wire-parts.ts";
 import type { MergeId } from "./tablet-command.ts";
 

@@ -9,8 +9,8 @@
 import { ByteReader, BytesError, ByteWriter } from "../../base/bytes.ts";
 import { term } from "../../base/ids.ts";
 import { TIMESTAMP_ZERO } from "../../base/timestamp.ts";
+import { readGroupId } from "../../base/wire-ids.ts";
 import { decodeRange, encodeRange, type KeyRange } from "../../keyspace/key-range.ts";
-import { readGroupId } from "../../keyspace/wire-ids.ts";
 import { rankOf } from "../lock-strength.ts";
 import { putFlushResponse, putRunRequest, readFlush, readFlushResponse, readSpanRequest } from "../runs/run-wire.ts";
 import type { LockedKey, TabletWork, Write } from "../tablet-protocol.ts";

@@ -1,6 +1,6 @@
-/** Reads ids from bytes. The constructors of `base/ids.ts` assert, but bytes that are no id are a `BytesError`. */
-import { type ByteReader, BytesError } from "../base/bytes.ts";
-import { type GroupId, groupId, type NodeId, nodeId } from "../base/ids.ts";
+/** Reads ids from bytes. The constructors of `ids.ts` assert, but bytes that are no id are a `BytesError`. */
+import { type ByteReader, BytesError } from "./bytes.ts";
+import { type GroupId, groupId, type NodeId, nodeId } from "./ids.ts";
 
 function readId(input: ByteReader, what: string): number {
   const id = input.varint();
