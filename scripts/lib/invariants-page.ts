@@ -57,6 +57,9 @@ const seeds = "test/sim/group-seeds.test.ts";
  * A module without an entry is checked by the test next to it.
  */
 export const witnesses: Readonly<Record<string, readonly string[]>> = {
+  "server/foreign-directory.ts": ["test/e2e/faults/bad-input-process.test.ts"],
+  "host/open-file-limit.ts": ["test/e2e/faults/bad-input-process.test.ts"],
+  "backup/restored-subscribers.ts": ["src/backup/restore/restore.test.ts"],
   "node/replication": ["test/sim/repair.test.ts"],
   "client/resources": [
     "test/e2e/two-phase-commit/sql-resources.test.ts",
@@ -268,7 +271,9 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "saga/journals/run-writes.ts": ["src/server/sql-sagas.test.ts", "src/server/sql-steps.test.ts"],
   "protocols/api/sql-sagas.ts": ["src/server/sql-sagas.test.ts", "src/server/sql-steps.test.ts"],
   "protocols/api/sql-run-views.ts": ["src/server/sql-sagas.test.ts"],
-  "client/sql/pg-adapter.ts": ["src/server/sql-steps.test.ts"],
+  "client/sql/pg-adapter.ts": ["src/server/sql-steps.test.ts", "src/embedded/sql.test.ts"],
+  "client/sql/sql-block.ts": ["src/embedded/sql.test.ts"],
+  "client/sql/sql-sessions.ts": ["src/embedded/sql.test.ts"],
   "saga/run/beginning.ts": ["src/saga/run/long-runs.test.ts"],
   "saga/journal.ts": ["src/saga/journals/journals.test.ts", "test/sim/sagas.test.ts", "src/saga/saga.test.ts"],
   "saga/run/run-machine.ts": ["test/sim/sagas.test.ts", "src/saga/run/program.test.ts"],

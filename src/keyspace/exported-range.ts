@@ -14,8 +14,8 @@
  * removes a@5, because there is a@15. The thread finds no version of a at 10. Its result is discarded.
  */
 import { type ByteReader, ByteWriter, compareBytes, EMPTY_BYTES } from "../base/bytes.ts";
-import { groupId } from "../base/ids.ts";
 import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp, timestamp } from "../base/timestamp.ts";
+import { readGroupId } from "../base/wire-ids.ts";
 import type { Kernels } from "../ports/kernels.ts";
 import type { EngineReader } from "../storage/engine/engine.ts";
 import { compareEnds, decodeRange, encodeRange, type KeyRange } from "./key-range.ts";
@@ -138,7 +138,7 @@ export function openExportedRange(
   kernels: Pick<Kernels, "crc32" | "latin1">,
 ): OpenedRange {
   const latin1: Latin1 = (bytes) => kernels.latin1(bytes);
-  const keys = new TabletKeys(input.varint(), groupId(input.varint()));
+  const keys = new TabletKeys(input.varint(), readGroupId(input));
   const at = timestamp(input.u53());
   const range = decodeRange(input);
   const mayHaveEntries = input.u8() === 1;

@@ -100,7 +100,7 @@ async function simulate(
   return effects;
 }
 
-/** Asks until there is an answer other than undefined. */
+/** Asks until there is a response other than undefined. */
 async function ask<T>(client: Client, node: number, work: (program: Program) => Promise<T | undefined>): Promise<T> {
   for (const endMs = client.nowMs + 60_000; ; await client.sleep(100)) {
     const call = await client.call(node, work, { timeoutMs: 10_000 });
@@ -153,7 +153,7 @@ it("each of four nodes leads the entries of its runs, also after its death, in w
     expect(timeline).toHaveLength(STEPS);
     expect(await settle(client, 2, "again")).toBe(STEPS - 1);
   });
-}, 240_000);
+});
 
 testSeeds("no run is lost in faults while the homes are made, and later", { usual: 2, long: 200 }, async (seed) => {
   const kinds = ["crash", "pause", "partition", "reset", "kill-at-write"] as const;

@@ -6,7 +6,7 @@
  *
  * inode/stable-number. A file keeps its number through renames, writes and appends. A put creates a new inode.
  * inode/number-stays-live. A row that becomes an older version, a copy or trash gives up its number, so that it cannot
- *     reappear beside another name of that inode.
+ *     reappear in addition to another name of that inode.
  */
 import { mix32 } from "../../base/murmur.ts";
 import type { InodeTime, InodeType } from "../inodes/inode-service.ts";
@@ -39,6 +39,8 @@ export interface PosixFields {
   readonly draftMs?: number | undefined;
   /** Only in a kept inode: its last key. */
   readonly keptAs?: string | undefined;
+  /** Only in a kept inode: the folder quotas that count it (folder-quota/counts-kept). */
+  readonly keptIn?: readonly (readonly [folder: string, id: string])[] | undefined;
 }
 
 const shortNames: Readonly<Record<keyof PosixFields, string>> = {
@@ -58,6 +60,7 @@ const shortNames: Readonly<Record<keyof PosixFields, string>> = {
   links: "l",
   draftMs: "v",
   keptAs: "k",
+  keptIn: "q",
 };
 const fieldNames = Object.entries(shortNames);
 
@@ -80,7 +83,7 @@ export function decodePosix(stored: StoredPosix): PosixFields {
 export function detached(fields: PosixFields | undefined): PosixFields | undefined {
   if (fields === undefined) return undefined;
   const generation = fields.inode === undefined ? fields.generation : (fields.generation ?? 0) + 1;
-  const { inode: _, isIndexed: __, links: ___, draftMs: ____, keptAs: _____, ...rest } = fields;
+  const { inode: _, isIndexed: __, links: ___, draftMs: ____, keptAs: _____, keptIn: ______, ...rest } = fields;
   return { ...rest, generation };
 }
 

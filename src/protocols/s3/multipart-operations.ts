@@ -11,6 +11,7 @@ import {
   type ChosenPart,
   type ObjectStore,
   ObjectStoreError,
+  PARTS_MAX,
   type UploadInfo,
   type UploadName,
 } from "../../fs/objects/object-store.ts";
@@ -35,7 +36,7 @@ import { bareEtag, requiredTime, writeConditions } from "./conditions.ts";
 import { customerKeyOf, encryptionHeaders, markHeaders, requestedKey } from "./encryption.ts";
 import { expirationOf } from "./lifecycle.ts";
 import { lockOfHeaders } from "./lock-operations.ts";
-import { PARTS_MAX, PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
+import { PUT_BYTES_MAX, storeBody } from "./object-operations.ts";
 import {
   locationOf,
   nameOf,
@@ -45,7 +46,6 @@ import {
   type S3Request,
   type S3Response,
   UPLOAD_ID_MAX,
-  versionText,
   xmlResponse,
 } from "./s3-request.ts";
 
@@ -203,7 +203,7 @@ export async function completeMultipartUpload(
       field("ChecksumType", result.checksum === undefined ? undefined : typeText(result.checksum.type)),
     ),
     {
-      "x-amz-version-id": versionText(result.versionId),
+      "x-amz-version-id": result.versionId ?? undefined,
       "x-amz-expiration": expiration,
       ...markHeaders(result.encryption, headers),
     },

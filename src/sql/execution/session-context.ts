@@ -150,7 +150,7 @@ export interface SessionContext {
 /** `session-activity.ts` */
 export interface ActivityState {
   readonly client: ClientConnection;
-  /** `other`: a transaction beside the session's own, in which the running call may wait. */
+  /** `other`: a transaction concurrent with the session's own, in which the running call may wait. */
   readonly call: () => { readonly isRunning: boolean; readonly other: SqlTransaction | undefined };
   readonly counts: DatabaseReport;
   readonly startedAtMs: number;
@@ -187,6 +187,8 @@ export type BoundParameters = Pick<RunOptions, "parameters" | "parameterTypes">;
 /** `routines/routine-runner.ts` */
 export interface SessionRoutines extends RoutineCalls<SessionExecution> {
   readonly isRunning: boolean;
+  /** A function or a procedure is running, and not only DO blocks. */
+  readonly isInStoredCode: boolean;
   /** The `statement_timestamp()` of the statement whose routines are running. */
   readonly startedAt: bigint | undefined;
   readonly triggerDepth: number;
