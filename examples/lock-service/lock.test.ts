@@ -36,7 +36,7 @@ describe("without fencing tokens", () => {
     expect(keepFaults.length).toBeLessThanOrEqual(4);
   });
 
-  test("node:test prints one command, and that command shows the same failure", { timeout: MINUTE_MS }, () => {
+  test("node:test prints one command, and that command shows the same failure", () => {
     const file = fileURLToPath(new URL("lock.node-test.ts", import.meta.url));
     const root = fileURLToPath(new URL("../..", import.meta.url));
     // Not the runner's own surroundings: vitest's variables, and those of a replay.

@@ -157,7 +157,7 @@ async function main(): Promise<void> {
   const work = async (): Promise<void> => {
     while (performance.now() < endMs) {
       const open = simulations.filter(({ waiting }) => waiting.length > 0);
-      const [next] = open.sort((a, b) => a.running - b.running || a.cpuMs - b.cpuMs);
+      const [next] = open.sort((a, b) => (a.running === b.running ? a.cpuMs - b.cpuMs : a.running - b.running));
       if (next === undefined) return;
       // Batches shrink toward the end, so that the shares stay equal.
       const shareMs = ((endMs - performance.now()) * jobs) / open.length;
