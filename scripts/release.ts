@@ -1,6 +1,6 @@
 /**
- * `npm run release`: builds and verifies a release in `dist/release`. It publishes nothing, and prints the commands that
- * do. It needs npm's registry, and what `npm run test:full` needs.
+ * `npm run release`: builds and verifies a release in `dist/release`. It publishes nothing, and prints the commands
+ * that do. It needs npm's registry, and what `npm run test:full` needs.
  *
  *     npm run release                  everything: about an hour
  *     npm run release -- --no-tiers    without `npm test` and `npm run test:full`, for a commit that has passed CI

@@ -4,7 +4,7 @@
  *
  * - The library is one module graph with all entry points of `package.json`, and the node that they embed.
  * - The command has three main chunks: code that all commands need, code that the node shares with its clients, and the
- *   rest of the node. The modules of other commands stay in small chunks, because each command needs only a few of them.
+ *   rest of the node. The modules of other commands stay in small chunks, because each needs only a few of them.
  * - A thread or child process without user code loads one file that contains only the code it uses.
  *
  * bundle/one-copy. Code that runs in a thread with user code takes its public classes from the library. A second copy

@@ -6,7 +6,7 @@ import { root } from "./repository.ts";
 
 const typesFolder = "dist/types";
 
-/** An import or export statement, or an `import()` type. The lines of a doc comment, with its examples, start with `*`. */
+/** An import or export statement, or an `import()` type. The lines of a doc comment start with `*`. */
 const SPECIFIER = /(?<=^(?!\s*\/?\*).*(?:\bfrom |\bimport\(|^import )")[^"]+(?=")/gm;
 
 /** Copies them from the output of `tsc -b`, replacing their directory. */

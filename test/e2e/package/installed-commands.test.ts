@@ -1,7 +1,7 @@
 /**
- * With `ALTHING_LONG=1`, the shell, SQL and Python blocks of each page run in order against the packed tarball, and each
- * command must succeed. `guide-settings.ts` has what the text around them provides, and the reason for each block that
- * cannot run.
+ * With `ALTHING_LONG=1`, the shell, SQL and Python blocks of each page run in order against the packed tarball, and
+ * each command must succeed. `guide-settings.ts` has what the text around them provides, and the reason for each block
+ * that cannot run.
  */
 import { execFile } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
