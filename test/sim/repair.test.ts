@@ -357,7 +357,7 @@ testSeeds("the factor and the zones change under load and faults", { usual: 2, l
 
 testSeeds("a node dies during splits and merges", { usual: 1, long: 20 }, async (seed) => {
   const node = 2 + (seed % 4);
-  const faults = [{ type: "crash", atMs: 3_000 + 137 * seed, node, mode: "power", downMs: 36_000 }] as const;
+  const faults = [{ type: "crash", atMs: 3_000 + 137 * (seed % 50), node, mode: "power", downMs: 36_000 }] as const;
   const { consensus } = shapeOf(seed);
   const options = { consensus, nodes: 5, durationMs: 42_000, loads: [], tuning, network, faults };
   const operations = async (client: Client): Promise<void> => {

@@ -7,6 +7,7 @@ import { expect, test } from "vitest";
 import { assert } from "../../src/base/assert.ts";
 import { hexOf } from "../../src/base/bytes.ts";
 import { AlthingError } from "../../src/base/errors.ts";
+import { nodeId } from "../../src/base/ids.ts";
 import { replicationAdvice } from "../../src/client/health/replication-advice.ts";
 import type { ConsensusEngine } from "../../src/config/node-config.ts";
 import { encodeKey } from "../../src/database/database-key.ts";
@@ -184,6 +185,22 @@ test.for(["read", "write"])("a %s of a corrupt row succeeds, and costs only that
   }),
 );
 
+test.for([2, 3])("a tablet with two voters survives a corrupt row on node 2 while node %i leads", (leader) =>
+  play("raft", async (client, disks) => {
+    await call(client, 1, ({ keyspace }) => keyspace.admin.drain(nodeId(1), true, { force: true }));
+    await client.sleep(5_000);
+    const { tablet, replicas } =
+      (await call(client, 1, ({ keyspace }) => keyspace.admin.tablets()))[1] ?? expect.unreachable();
+    expect(replicas).toHaveLength(2);
+    await lead(client, tablet, leader);
+    expect(disks.damage(2, "checksum", named("y"))).toBe(true);
+    await call(client, 2, ({ database }) => database.transaction((tx) => tx.put("y", "row y")));
+    expect(await call(client, 2, ({ database }) => database.transaction((tx) => tx.get("y")))).toBe("row y");
+    await client.sleep(3_000);
+    expect(await rebuilt(client)).toEqual(["", "checksum,1", ""]);
+  }),
+);
+
 test("scrub/findings-stay: without a majority that agrees, a tablet is reported, and nothing is changed", () => {
   const story = async (client: Client, disks: DamagedDisks): Promise<void> => {
     const problems = async (): Promise<string> => {
@@ -229,6 +246,7 @@ testSeeds(
     const victim = 1 + (seed % 3); // one node, so that a majority of each tablet stays intact
     const options: KeyspaceRunOptions = {
       consensus: seed % 2 === 1 ? "raft" : "paxos",
+      nodes: 4, // so that a drain leaves three replicas
       clients: 1,
       durationMs: 8_000,
       writeBufferRowsMax: seed % 4 < 2 ? 2 : 1_000,

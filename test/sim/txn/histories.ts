@@ -32,6 +32,7 @@ export function keepBusy(
   };
   for (let client = 0; client < clients; client++) world.after(world.prng.unit() * 5, () => go(client));
   world.run(world.nowMs + forMs, () => ended >= count);
+  begun = count; // the world may run on
   return ended;
 }
 
@@ -111,7 +112,7 @@ function runHistory<Op>(
     return {
       program: make(done),
       ended: (end) => {
-        open.delete(id);
+        if (!open.delete(id)) return; // it outlasted the run, and counts as unknown
         const outcome = outcomeOf(end);
         history.end(id, outcome, done);
         if (outcome === "unknown") processes[client] = last++;
@@ -119,6 +120,7 @@ function runHistory<Op>(
     };
   });
   for (const [id, done] of open) history.end(id, "unknown", done);
+  open.clear();
 }
 
 function* listAppend(
