@@ -179,9 +179,9 @@ describe("tablet", () => {
     expect(await run("tablet", "list")).toEqual({
       code: 0,
       stdout: [
-        "TABLET  FROM        TO          NODES        SIZE            REQ/S          LOCKS  STATE",
-        '     4  (first)     ["user",7]  2* b+ 1-  4.0 KiB  ████████     12  2 (1 waiting)  pinned',
-        '     5  ["user",7]  m           1 2* 3    1.0 KiB  ██           12              2  splitting at g',
+        "TABLET  FROM        TO          NODES         SIZE            REQ/S          LOCKS  STATE",
+        '     4  (first)     ["user",7]  2* 11+ 1-  4.0 KiB  ████████     12  2 (1 waiting)  pinned',
+        '     5  ["user",7]  m           1 2* 3     1.0 KiB  ██           12              2  splitting at g',
         "",
       ].join("\n"),
       stderr: "* leader  + learner  - leaving\n",

@@ -369,10 +369,10 @@ describe("AdminService.checkRemovable() rejects a member", () => {
     await expect(admin.checkRemovable(nodeId(3))).rejects.toThrow("; the node is still draining, and");
   });
 
-  test("with a command that has its id in hexadecimal, as the command line reads it", async () => {
+  test("with a command that has its id in decimal, as the command line reads it", async () => {
     const cluster = await Cluster.found();
     cluster.groups.set(LEFT, [1, 2, 16]);
-    await expect(cluster.admin.checkRemovable(nodeId(16))).rejects.toThrow("`althing member drain 10`");
+    await expect(cluster.admin.checkRemovable(nodeId(16))).rejects.toThrow("`althing member drain 16`");
   });
 
   test("only until its last replica is gone", async () => {
