@@ -23,9 +23,7 @@ import { nodeTree, treeOf } from "./node-tree.ts";
 import { planContextOf } from "./plan-context.ts";
 import { ObjectRows } from "./row-cache.ts";
 import type { SystemPart, SystemRow } from "./system-part.ts";
-import { objectsOf } from "./type-rows.ts";
-
-export const tablesOf = (catalog: Catalog): readonly Table[] => objectsOf(catalog).filter((it) => it.kind === "table");
+import { tablesOf } from "./type-rows.ts";
 
 const DESCENDING = 1;
 const NULLS_FIRST = 2;

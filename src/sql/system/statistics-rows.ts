@@ -4,8 +4,8 @@ import type { ColumnStatistics, Table } from "../catalog/relation.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
 import { andThen, type MaybePromise } from "../maybe-promise.ts";
 import type { AnalyzeHistory, TableActivity } from "../statistics/statistics-store.ts";
-import { tablesOf } from "./constraint-rows.ts";
 import type { Cell, SystemCall, SystemPart, SystemRow } from "./system-part.ts";
+import { tablesOf } from "./type-rows.ts";
 
 const PAGE_BYTES = 8_192;
 /** From 1970 to 2000. */

@@ -4,7 +4,7 @@ import { oidOfRole } from "../../access/role-oids.ts";
 import type { Owned } from "../catalog/acl.ts";
 import { builtins } from "../catalog/builtin-names.ts";
 import type { Catalog } from "../catalog/catalog.ts";
-import type { CatalogObject, Oid } from "../catalog/relation.ts";
+import type { CatalogObject, Oid, Table } from "../catalog/relation.ts";
 import { PG_CATALOG } from "../catalog/system-relations.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { allBuiltinTypes } from "../values/type-registry.ts";
@@ -142,6 +142,8 @@ export function typeRows(
 /** In the order of creation, which is the usual order of PostgreSQL's rows. */
 export const objectsOf = (catalog: Catalog): readonly CatalogObject[] =>
   [...catalog.objects()].sort((a, b) => a.oid - b.oid);
+
+export const tablesOf = (catalog: Catalog): readonly Table[] => objectsOf(catalog).filter((it) => it.kind === "table");
 
 function typesOf(catalog: Catalog, object: CatalogObject): readonly SystemRow[] {
   if (object.kind === "table" || object.kind === "view")
