@@ -32,7 +32,7 @@ import type { Random } from "../ports/random.ts";
 import { readSmallFile, replaceFile } from "./small-files.ts";
 
 /** The format of everything in the directory, including keyspace rows. Earlier formats were never released. */
-export const DATA_FORMAT = 11;
+export const DATA_FORMAT = 12;
 const FILE = "identity";
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 
