@@ -17,6 +17,7 @@ import { newSessionId } from "../database/liveness.ts";
 import { keyIn, partsIn } from "../database/reserved-rows.ts";
 import { retryIdempotent } from "../database/retry-idempotent.ts";
 import { decodeValue, jsonValues, textValues } from "../database/value-codec.ts";
+import { withExponent } from "../formats/text/json-lines.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { nodeKernels } from "../host/node-kernels.ts";
 import { NodeRandom } from "../host/node-random.ts";
@@ -250,7 +251,7 @@ function partIn(version: string): { readonly snapshot: HeldSnapshot; readonly ra
 /** Encodes what JSON cannot represent: large integers as strings, bytes as base64. */
 function plain(_: string, field: unknown): unknown {
   if (typeof field === "bigint") return String(field);
-  return field instanceof Uint8Array ? Buffer.from(field).toString("base64") : field;
+  return field instanceof Uint8Array ? Buffer.from(field).toString("base64") : withExponent(field);
 }
 
 const rejectFiles = (): Promise<never> =>

@@ -9,6 +9,7 @@
  */
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { AlthingError } from "../base/errors.ts";
+import { LONG_INTEGER, rawJSON, withExponent } from "../formats/text/json-lines.ts";
 import { type Arena, ArenaCursor } from "./engine/arena.ts";
 import { putText } from "./engine/put-text.ts";
 
@@ -173,8 +174,14 @@ export function jsonText(value: unknown): string {
   );
 }
 
-/** The types of the library do not have it yet. */
-const { rawJSON } = JSON as unknown as { readonly rawJSON: (text: string) => unknown };
+/** As `jsonText`, for the `jsonl()` of a later stage: a large number remains a number. */
+export function jsonLine(value: unknown): string {
+  const text = jsonText(value);
+  if (!LONG_INTEGER.test(text)) return text;
+  return JSON.stringify(value, (_, one: unknown) =>
+    typeof one === "bigint" ? rawJSON(String(one)) : withExponent(one),
+  );
+}
 
 function rejectLossy(_name: string, value: unknown): unknown {
   if (isNonFinite(value)) throw new TypeError(`Cannot write ${String(value)} as JSON: convert it to null or a string`);

@@ -4,6 +4,7 @@
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { utf8 } from "../base/bytes.ts";
 import { type Aggregate, collect, count, first, mean, sum } from "./aggregates.ts";
 import { desc, f64, json, str, tuple, u32 } from "./codecs.ts";
 import type { EngineOptions } from "./engine/map-output.ts";
@@ -14,6 +15,7 @@ import { runInline } from "./inline.ts";
 import { job } from "./job.ts";
 import { csv as csvOutput, jsonl as jsonlOutput, type OutputFormat, text } from "./outputs.ts";
 import { slice } from "./slice.ts";
+import { read } from "./testing/read-splits.ts";
 
 const engine: fc.Arbitrary<EngineOptions> = fc.record({
   memoryBytes: fc.constantFrom(1, 100, 500, 1_000_000),
@@ -415,6 +417,13 @@ test.each([
   for (const value of [new Set([1]), { nested: [new Map([["a", 1]])] }]) {
     expect(() => run(value)).toThrow(/Cannot write a (Set|Map) as JSON/);
   }
+});
+
+test("a large number in JSON output is read as a number, and a bigint as a bigint", () => {
+  const value = [1e17, -(2 ** 53), 2 ** 53 - 1, 10n ** 17n];
+  const write = job({ input: lines(), value: json(), map: (line, emit) => emit(line, value), output: jsonlOutput() });
+  const written = utf8(runInline(write, { input: ["é"] }).text);
+  expect(read(jsonl(), written, 999, 999).records).toEqual([{ key: "é", value }]);
 });
 
 test("CSV output writes null as an empty field", () => {

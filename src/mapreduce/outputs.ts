@@ -1,6 +1,6 @@
 /** How the records of a result are written. */
 import { csvLine } from "../formats/text/csv-line.ts";
-import { jsonText } from "./codecs.ts";
+import { jsonLine, jsonText } from "./codecs.ts";
 import type { Arena } from "./engine/arena.ts";
 import { putText } from "./engine/put-text.ts";
 import { outputPath } from "./paths.ts";
@@ -57,7 +57,7 @@ export function jsonl(path?: string, ...extra: never[]): OutputFormat {
     suffix: ".jsonl",
     isCopy: false,
     write(out, key, value) {
-      putLine(out, jsonText(key === null || key === undefined ? (value ?? null) : { key, value }));
+      putLine(out, jsonLine(key === null || key === undefined ? (value ?? null) : { key, value }));
     },
   };
 }

@@ -5,7 +5,7 @@ import type { Range, RecordReader, RecordSink } from "./record-reader.ts";
 import type { Encoding } from "./transcode.ts";
 
 /** Also matches within strings. */
-const LONG_INTEGER = /(?:^|[:,[\s])-?\d{16}/;
+export const LONG_INTEGER: RegExp = /(?:^|[:,[\s])-?\d{16}/;
 
 /** As `JSON.parse`, but an integer beyond 2^53, which that would round, becomes `ofDigits` of its text. */
 export function parseJson(text: string, ofDigits: (digits: string) => unknown): unknown {
@@ -17,6 +17,15 @@ export function parseJson(text: string, ofDigits: (digits: string) => unknown): 
       : value,
   );
 }
+
+/** The types of the library do not have it yet. */
+export const rawJSON = (text: string): unknown => (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON(text);
+
+/** For a replacer. The number 1e17 is written with its exponent, because its 18 digits would be read as a `bigint`. */
+export const withExponent = (value: unknown): unknown =>
+  typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value)
+    ? rawJSON(value.toExponential())
+    : value;
 
 export function jsonLinesReader(
   range: Range,
