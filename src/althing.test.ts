@@ -210,5 +210,6 @@ test("start() rejects a directory with other files, such as that of a local clus
   for (const name of ["lost+found", ".git", "src"]) mkdirSync(join(volume, name), { recursive: true });
   await expect(start({ dir: volume, thread: false })).rejects.toThrow("it contains src, and no data of a node");
   rmSync(join(volume, "src"), { recursive: true });
+  writeFileSync(join(volume, "drain"), "");
   await (await start({ dir: volume, thread: false, listen: false })).close();
 });

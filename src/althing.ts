@@ -228,6 +228,9 @@ export async function start(options: StartOptions): Promise<EmbeddedNode> {
   throw deadline.signal.reason;
 }
 
+/** An operator creates `drain` before the first start to keep all blobs off this disk. */
+const HARMLESS_NAMES: ReadonlySet<string> = new Set(["lost+found", "drain"]);
+
 /** A node must not mix its files, which include a token, with those of a project or of another database. */
 async function checkDirectory(options: StartOptions): Promise<void> {
   const { dir, certsDir, masterKeyFile, publicCertFile, publicKeyFile, clientCaFile, blobDirs = [] } = options;
@@ -238,7 +241,7 @@ async function checkDirectory(options: StartOptions): Promise<void> {
   const own = given.flatMap((path) => (path === undefined ? [] : [resolve(path) + sep]));
   if (own.includes(resolve(dir) + sep)) return;
   const isExpected = (name: string): boolean =>
-    name.startsWith(".") || name === "lost+found" || own.some((path) => path.startsWith(resolve(dir, name) + sep));
+    name.startsWith(".") || HARMLESS_NAMES.has(name) || own.some((path) => path.startsWith(resolve(dir, name) + sep));
   const foreign = names.find((name) => !isExpected(name));
   if (foreign === undefined) return;
   const why = `it contains ${foreign}, and no data of a node; nothing was changed; choose a new or empty directory`;
