@@ -29,7 +29,7 @@ test("of two nodes that are asked concurrently, one hands out the deposit (join/
   const { node } = cluster();
   await node().deposit("claim", deposit, 1_000);
   const results = await Promise.allSettled([node().claim("claim"), node().claim("claim")]);
-  const message = expect.stringMatching(/: it was already used; .*`althing member token 1a`$/);
+  const message = expect.stringMatching(/: it was already used; .*`althing member token 26`$/);
   const used = { code: "ACCESS_DENIED", message };
   expect(results).toMatchObject([{ value: deposit }, { reason: used }]);
   await expect(node().claim("claim")).rejects.toMatchObject(used);

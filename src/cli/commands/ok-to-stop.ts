@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import * as v from "valibot";
 import { AlthingError, hasCode } from "../../base/errors.ts";
-import { formatId } from "../../client/etcd/format-id.ts";
+import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
@@ -41,7 +41,7 @@ export async function okToStop(
     shown = reasons.join("; ");
     await sleep(POLL_MS, undefined, { signal });
   }
-  const names = ids.map(formatId);
+  const names = ids.map(formatMemberId);
   output.record({ ids: names, ok: reasons.length === 0, reasons });
   output.line(`${reasons.length === 0 ? "" : "not "}ok to stop ${names.join(", ")}`);
   for (const reason of reasons) output.line(`- ${reason}`);
