@@ -11,7 +11,9 @@ function lineOf(key: unknown, value?: unknown): string {
 
 test("tableRows() assigns fields by position, and the members of objects by name", () => {
   expect(lineOf("x", 1)).toBe('{"a":"x","Größe":1}');
-  expect(lineOf(["x", null], [[1n, Number.NaN]])).toBe('{"a":"x","Größe":null,"c":["1","NaN"]}');
+  expect(lineOf(["x", null], [[2n ** 53n + 1n, Number.NaN]])).toBe(
+    '{"a":"x","Größe":null,"c":[9007199254740993,"NaN"]}',
+  );
   expect(lineOf(null, { größe: Uint8Array.of(255), c: undefined })).toBe('{"Größe":"\\\\xff"}');
   expect(lineOf({ c: { k: 1 } }, null)).toBe('{"c":{"k":1}}');
   expect(lineOf("x", null)).toBe('{"a":"x","Größe":null}');
