@@ -109,6 +109,7 @@ test("bad input is rejected with its cause", () => {
     [{ ca: "ca.crt" }, /it contains no certificate$/],
     [{ caFile: path.join(root, "none") }, /none: it does not exist$/],
     [{ token: "a\nb" }, /one line of ASCII/],
+    [{ accessKey: { id: "Schlüssel", secret: "s" } }, /its id must be ASCII/],
     [{ tokenFile: write("empty", "\n") }, /it is empty$/],
     [{ profile: write("typo.json", { endpoints: [], cafile: "x" }) }, /did you mean caFile/],
     [{ profile: write("list.json", "[]") }, /endpoints must be an array/],

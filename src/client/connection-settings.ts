@@ -107,6 +107,8 @@ function identityOf(source: CredentialSource): Credentials {
   const token = source.token ?? ifSet(readToken, "token file", tokenFile);
   if (token !== undefined && !/^[!-~]+$/.test(token))
     throw new AlthingError("CONFIG_INVALID", "Cannot use the token: it must be one line of ASCII, without spaces");
+  if (typeof accessKey?.id === "string" && !/^[!-~]+$/.test(accessKey.id))
+    throw new AlthingError("CONFIG_INVALID", "Cannot use the access key: its id must be ASCII, without spaces");
   const cert = source.cert ?? ifSet(readPublicFile, "certificate", certFile);
   const key = source.key ?? ifSet(readPrivateFile, "private key", keyFile);
   if (cert === undefined && key === undefined) return { token, accessKey };
