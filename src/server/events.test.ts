@@ -217,6 +217,19 @@ describe("on", () => {
     expect(await subscribe()).toMatchObject({ status: 200 });
     expect(await sql`select id from althing.runs where namespace = 'mia'`).toHaveLength(0);
   });
+
+  test("event-access/withheld-backlog: a revocation is detected during a pause of the delivery", async () => {
+    const { sql } = client;
+    const noa = await node.addUser("noa", "work saga:noa/*", "connect database:althing");
+    await sql.exec("create table slow (id int); grant select, trigger on slow to noa");
+    const seen: unknown[] = [];
+    await engineOf([recorder("paced", { on: { table: "slow", maxRunsPerSecond: 1 } }, seen)], noa, "noa");
+    await sql`insert into slow select generate_series(1, 60)`; // one entry, so the next one is due in a minute
+    await vi.waitFor(() => expect(seen).not.toEqual([]), WAIT);
+    await sql.exec("revoke all on slow from noa; insert into slow values (0)");
+    await vi.waitFor(async () => expect((await cli(ada, "list")).stdout).toMatch(/^noa\/paced: .* table slow/m), WAIT);
+    await cli(noa, "delete", "noa/paced");
+  });
 });
 
 test("webhook/at-least-once, event-dispatch/isolated: notifications are retried, and a silent webhook delays no other", async () => {

@@ -161,7 +161,7 @@ export class EventDispatcher {
 
   async #deliver(delivery: Delivery, page: LogPage, signal: AbortSignal): Promise<void> {
     const { subscription } = delivery;
-    const { ports, subscriptions, checkOwner } = this.#options;
+    const { ports, subscriptions } = this.#options;
     const { clock } = ports;
     if (subscription.type === "webhook") {
       const calls = { ...this.#options, clock, webhook: (name: string) => subscriptions.webhook(name) };
@@ -169,14 +169,25 @@ export class EventDispatcher {
       return;
     }
     const beganMs = clock.monotonicMs();
-    if (beganMs >= delivery.recheckMs) {
-      await checkOwner({ ...subscription, failure: delivery.failure });
-      delivery.recheckMs = beganMs + RECHECK_MS;
-    }
+    if (beganMs >= delivery.recheckMs) await this.#checkOwner(delivery);
     const started = await this.#runs.start(subscription, page);
     this.counts.saga.delivered += started;
-    const earlyMs = beganMs + (1_000 * started) / subscription.source.maxRunsPerSecond - clock.monotonicMs();
+    const nextMs = beganMs + (1_000 * started) / subscription.source.maxRunsPerSecond;
+    // event-access/withheld-backlog: a revocation can be detected only while the table exists.
+    while (nextMs - clock.monotonicMs() > RECHECK_MS) {
+      await sleep(clock, RECHECK_MS, signal);
+      await this.#checkOwner(delivery);
+    }
+    const earlyMs = nextMs - clock.monotonicMs();
     if (earlyMs > 0) await sleep(clock, earlyMs, signal);
+  }
+
+  async #checkOwner(delivery: Delivery): Promise<void> {
+    const { subscription, failure } = delivery;
+    const { ports, checkOwner } = this.#options;
+    const beganMs = ports.clock.monotonicMs();
+    if (subscription.type === "saga") await checkOwner({ ...subscription, failure });
+    delivery.recheckMs = beganMs + RECHECK_MS;
   }
 
   async #setFailure(delivery: Delivery, failure: string | undefined): Promise<void> {
