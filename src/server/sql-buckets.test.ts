@@ -180,6 +180,26 @@ test("read_csv() and read_json() infer columns, or take them from a list", async
   });
 });
 
+test.each([
+  ["9007199254740993", false],
+  ["-1234567890.1234567891", false],
+  ["1.00000000000000001e5", false],
+  ["9007199254740994", true],
+  ["123456789012345680000", true],
+  ["0.00030000000000000004000", true],
+  ["1.2345678901234567e-123", true],
+])("an inferred double precision column accepts %s: %s", async (text, isAccepted) => {
+  await put("float/1.csv", "x\n0.5\n");
+  await put("float/2.csv", `x\n${text}\n`);
+  await put("float/1.jsonl", '{"x":0.5}');
+  await put("float/2.jsonl", `{"x":null}\n{"x":${text}}`);
+  for (const call of ["read_csv('s3://lake/float/*.csv'", "read_json('s3://lake/float/*.jsonl'"]) {
+    const query = `select count(x) from ${call}`;
+    if (!isAccepted) expect(await failure(`${query})`)).toMatchObject({ code: "22018" });
+    expect(await rowsOf(isAccepted ? `${query})` : `${query}, exact => false)`)).toEqual(["(2)"]);
+  }
+});
+
 test("an inferred type discards no part of a value", async () => {
   await put("late/1.csv", "n,day,at,wide\n1,2026-01-01,2026-01-01 10:00,1234567890.1234567891\n");
   await put("late/2.csv", "n,day,at,wide\n007,2026-01-01 23:00,2026-01-01 10:00+05,0.5\n");

@@ -18,9 +18,22 @@ const exactTexts: ReadonlyMap<string, RegExp> = new Map([
   ["timestamptz", isoDateAnd("(?:[T ].{1,100})?")],
 ]);
 
+/** Matches a number with more than 17 significant digits. No `float8` is printed with so many. */
+export const WIDE_NUMBER: RegExp = /^[^1-9e]*[1-9](?:\.?\d){16}[0.]*[1-9]/i;
+/** Longer ones are out of range, or nearly. */
+const LONG_INTEGER = /^\s*-?\d{16,308}\s*$/;
+
+/** Whether a `float8` loses digits. A fraction with at most 17 of them counts as the text of the nearest one. */
+function isRounded(text: string): boolean {
+  if (WIDE_NUMBER.test(text)) return true;
+  if (!LONG_INTEGER.test(text)) return false;
+  const float = Number(text);
+  return BigInt(float) !== BigInt(text) && String(float) !== text.trim();
+}
+
 /** Fails with 22018 if the type of the field would discard a part of the text, or guess its meaning. */
 export function checkExact(text: string, { type }: FileField): void {
-  if (exactTexts.get(type.name)?.test(text) !== false) return;
+  if (exactTexts.get(type.name)?.test(text) !== false && !(type.name === "float8" && isRounded(text))) return;
   throw new SqlError("22018", `"${text.slice(0, 100)}" does not fit the type ${type.name} without loss`, {
     detail: "Inferred types come from the start of the first file.",
     hint: "Give the columns and their types after the call, as in AS t(a text, b timestamptz).",

@@ -7,6 +7,7 @@ import { kindOfJson, unquoteJson } from "../functions/json-slices.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import { nameOfText } from "../values/text-types.ts";
 import { COLUMNS_MAX, type CsvOptions, type CsvRow, csvPump, headerNames } from "./csv-files.ts";
+import { WIDE_NUMBER } from "./exact-text.ts";
 import { FILENAME, pathValues, type ReadOptions } from "./file-rows.ts";
 import { linePump, withMembers } from "./json-lines.ts";
 import { ParquetMemory } from "./parquet-files.ts";
@@ -176,15 +177,12 @@ async function delimiterOf(context: FileContext, file: BucketFile): Promise<stri
   return best.delimiter;
 }
 
-/** No `float8` is printed with more significant digits. */
-const FLOAT_DIGITS = 17;
-
 /** A number with a leading zero, such as a postal code, is text. */
 function typeOfText(text: string): string {
   if (text.length > 400) return "text";
   if (/^-?(0|[1-9]\d*)$/.test(text)) return BigInt.asIntN(64, BigInt(text)) === BigInt(text) ? "int8" : "numeric";
   if (/^-?((0|[1-9]\d*)(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?$/i.test(text))
-    return text.replace(/e.*|\D/gi, "").replace(/^0+|0+$/g, "").length > FLOAT_DIGITS ? "numeric" : "float8";
+    return WIDE_NUMBER.test(text) ? "numeric" : "float8";
   if (/^(true|false|t|f)$/i.test(text)) return "bool";
   const [date, time, zone] =
     /^[1-9]\d{3}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])([T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(Z|[+-]\d\d(?::?\d\d)?)?)?$/.exec(

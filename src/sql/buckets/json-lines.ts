@@ -104,7 +104,7 @@ export class JsonLines {
       else if (hasSameCase[at] === true) continue;
       try {
         row[at] = valueOfJson(text, field, environment, null);
-        if (isExact === true && text.startsWith('"')) checkExact(text.slice(1, -1), field);
+        if (isExact === true && text !== "null") checkExact(text.startsWith('"') ? text.slice(1, -1) : text, field);
       } catch (error) {
         throw located(error, `${where}, column ${field.name}`);
       }
