@@ -93,7 +93,9 @@ function checkOnNode(project: string, nodeVersion: string): void {
 
 const { values } = parseArgs({ options: { tiers: { type: "boolean", default: true } }, allowNegative: true });
 const section = checkRepository();
+const commit = git("rev-parse", "HEAD");
 if (values.tiers) for (const tier of ["test", "test:full"]) run(["npm", "run", tier]);
+if (git("diff", "--name-only", commit, "--") !== "") fail("files have changed during the tests; run the command again");
 
 rmSync(output, { recursive: true, force: true });
 mkdirSync(output, { recursive: true });
@@ -107,7 +109,6 @@ const nodeVersions = [`${lowestNode().join(".")}.0`, devDependencies["node"] ?? 
 for (const nodeVersion of nodeVersions) checkOnNode(project, nodeVersion);
 
 const checksum = `${hash("sha256", readFileSync(tarball))}  ${tarballName}`;
-const commit = git("rev-parse", "HEAD");
 const [heading = "", ...changes] = section.trim().split("\n");
 const facts = `Built from ${commit}, and tested on Node.js ${nodeVersions.join(" and ")}. It installs ${size}.`;
 writeFileSync(join(output, "SHA256SUMS"), `${checksum}\n`);
