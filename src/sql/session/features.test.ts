@@ -27,7 +27,8 @@ test("each feature works, or is rejected by its name", async () => {
 });
 
 test.each(testedFeatures)("$name has the test that the page names", ({ file, title }) => {
-  expect(readFileSync(join(import.meta.dirname, "../../..", file), "utf8")).toContain(`test("${title}"`);
+  const source = readFileSync(join(import.meta.dirname, "../../..", file), "utf8");
+  expect(source.replaceAll(/\btestSeeds\(\s*/g, "test(")).toContain(`test("${title}"`);
 });
 
 whenInstalled(postgresBinDirectory !== undefined, "examples of SQL (PostgreSQL, Debian: postgresql)", () => {
