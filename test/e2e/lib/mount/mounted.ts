@@ -47,7 +47,8 @@ export class Mounted {
   /** Runs a bash script in the mount, and returns its output. Fails if a command does. */
   sh(script: string, env: Readonly<Record<string, string>> = {}): Promise<string> {
     // The shell changes the directory itself, because `spawn` would block until that has happened.
-    return this.#run("bash", ["-euo", "pipefail", "-c", `cd "$MOUNT"\n${script}`], env);
+    // With a socket as its input, bash would read the start-up files.
+    return this.#run("bash", ["--norc", "-euo", "pipefail", "-c", `cd "$MOUNT"\n${script}`], env);
   }
 
   /** Runs Python in the mount, for the system calls that Node.js lacks. `errno_of` names the error of a call. */
