@@ -1,5 +1,5 @@
 /**
- * The option `exact` of `read_csv` and `read_json`. PostgreSQL's input functions discard parts of a text: "007" is the
+ * The option `exact` of `read_csv` and `read_json`. PostgreSQL's input functions discard parts of a value: "007" is the
  * integer 7, and "2026-01-31 12:00" is a date. Inference would have chosen another type, had its sample included them.
  */
 import { SqlError } from "../sql-error.ts";

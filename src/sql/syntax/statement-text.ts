@@ -77,7 +77,7 @@ export function redactedStatement(text: string): string {
   return line.replaceAll(CUSTOM_SETTING, "$1 …").toWellFormed();
 }
 
-/** Redacts a text that may set the password of a role, also in a DO block. Other texts are unchanged. */
+/** Redacts SQL that may set the password of a role, also in a DO block. Other SQL is unchanged. */
 export const withoutPasswords = (text: string): string =>
   /\bpassword\b/i.test(text) && /\b(?:create|alter)\b/i.test(text) && /\b(?:role|user|group)\b/i.test(text)
     ? redactedStatement(text)

@@ -96,7 +96,7 @@ export const pathText = (text: string): string =>
     .toString("latin1")
     .replaceAll(/[^!-~]/g, (byte) => `%${byte.charCodeAt(0).toString(16).padStart(2, "0")}`);
 
-/** The UTF-8 bytes of a text, without those that the HTTP parser would reject in a header. */
+/** The UTF-8 bytes of a string, without those that the HTTP parser would reject in a header. */
 export const headerText = (text: string): string =>
   Buffer.from(text)
     .toString("latin1")

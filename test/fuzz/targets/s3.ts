@@ -22,7 +22,7 @@ import type { Target } from "../lib/target.ts";
 /** After so many requests little is left of a sample bucket. */
 const BUCKET_INPUTS = 100;
 
-/** Usually keeps the XML well-formed: it changes a text, or repeats or removes an element. */
+/** Usually keeps the XML well-formed: it changes the content of an element, or repeats or removes one. */
 function mutateXml(random: Prng, xml: string): string {
   const elements = [...xml.matchAll(/(?=(<(\w+)>(.*?)<\/\2>))/g)];
   if (elements.length === 0 || random.chance(0.2)) return mutateText(random, xml);
