@@ -29,7 +29,7 @@ export interface Sample {
 }
 
 const MIB = 2 ** 20;
-/** Garbage collection and the log reach their steady state within the first half of the measurement in a run of this length. */
+/** In a run of this length, garbage collection and the log reach their steady state before the judged samples. */
 const JUDGED_FROM_MS = 60 * 60_000;
 const GROWTH_MAX = 0.1;
 const NOISE_BYTES = 16 * MIB;
@@ -39,9 +39,16 @@ const DISK_BYTES = 4096 * MIB;
 /** The part of a run in which node 1 is not restarted. */
 const STEADY_SHARE = 0.8;
 
-/** Longer than the faults of a torture round, and with a clean shutdown. It spares node 1. */
-async function outage({ nodes }: Cluster, prng: Prng): Promise<void> {
-  const { process } = prng.pick(nodes.slice(1));
+/** Longer than the faults of a torture round: a paused leader, or a kill or clean shutdown that spares node 1. */
+async function outage(cluster: Cluster, prng: Prng): Promise<void> {
+  if (prng.below(3) === 0) {
+    const { process } = await cluster.ready();
+    process.pause();
+    await sleep(prng.between(2_500, 8_000));
+    process.resume();
+    return;
+  }
+  const { process } = prng.pick(cluster.nodes.slice(1));
   await (prng.chance(0.5) ? process.kill() : process.stop(60_000));
   await sleep(prng.below(10_000));
   process.start();
@@ -98,7 +105,7 @@ async function runOn(site: TortureSite, credentials: Credentials, options: SoakO
       await sleep(SAMPLE_MS);
     }
     const sizes = Object.entries(series).map(([what, samples]) => `${what} ${mib(samples.at(-1)?.bytes ?? 0)}`);
-    say(`round ${++rounds}, ${name}: ${sizes.join(", ")}; ${load.summary}`);
+    say(`round ${++rounds}, ${name}: ${isSteady ? sizes.join(", ") : "sizes not measured"}; ${load.summary}`);
   }
   await load.finish();
   const lines = [`${rounds} faults, and nothing was lost. Operations: ${load.summary}`];
