@@ -299,6 +299,29 @@ test("without a reduce the output is what the maps emit, in order", () => {
   expect(runInline(grep, { input: "ba\nc\nab" }).text).toBe('{"key":"ba","value":1}\n{"key":"ab","value":1}\n');
 });
 
+test.each([0, 1])("a map may modify an object after it has emitted it, with badRecords %i", (max) => {
+  const explode = job<string, null, object>({
+    input: lines(),
+    output: jsonlOutput(),
+    badRecords: { max },
+    map(line, emit) {
+      const row = { item: { tag: "" }, day: new Date(0) };
+      for (const tag of line) {
+        row.item.tag = tag;
+        emit(null, row);
+        row.day.setUTCDate(2);
+      }
+    },
+  });
+  const expected = [
+    { item: { tag: "a" }, day: new Date(0) },
+    { item: { tag: "ä" }, day: new Date(86_400_000) },
+  ];
+  const result = runInline(explode, { input: ["aä"] });
+  expect(result.text).toBe(expected.map((row) => `${JSON.stringify(row)}\n`).join(""));
+  expect(result.records).toEqual(expected.map((row) => [null, row]));
+});
+
 test("map/bad-record-emits-nothing a map that throws ends the job, or leaves nothing of its record but a bad record", () => {
   const parse = (max: number) =>
     job({

@@ -1,6 +1,6 @@
 /** A view of part of a byte page, used as a record, key or value without a copy or a string. */
 import { fromUtf8 } from "../base/bytes.ts";
-import { type KeyCodec, wrongType } from "./codecs.ts";
+import { isPlainObject, type KeyCodec, wrongType } from "./codecs.ts";
 import { EDGES } from "./kernel/key-table.ts";
 import { textWords } from "./kernel/text-words.ts";
 
@@ -78,6 +78,8 @@ export class Slice {
   /** Returns the field with this index, counted from 0. It is empty if there are fewer fields. */
   field(index: number, separator = "\t"): Slice {
     const code = separator.charCodeAt(0);
+    if (separator.length !== 1 || code > 127)
+      throw new RangeError(`Cannot split at "${separator}": use one ASCII character, or split \`toString()\``);
     const { bytes, to } = this;
     let from = this.from;
     for (let left = index; ; left--) {
@@ -121,11 +123,17 @@ export class Slice {
   }
 }
 
-/** Copies an emitted value for buffering: a map may mutate it and emit it again, and `eachWord` reuses one. */
-export function copyOf(emitted: unknown): unknown {
-  if (emitted instanceof Slice) return emitted.copy();
-  if (emitted instanceof Uint8Array) return emitted.slice();
-  return Array.isArray(emitted) ? emitted.map(copyOf) : emitted;
+/** A deep copy of plain data, for buffering: pages are overwritten, and a function may modify what it has emitted. */
+export function copyOf(value: unknown): unknown {
+  if (typeof value !== "object" || value === null) return value;
+  if (value instanceof Slice) return new Slice(new Uint8Array(value.bytes.subarray(value.from, value.to)));
+  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value); // a Buffer's `slice` does not copy
+  if (value instanceof Date) return new Date(value);
+  if (Array.isArray(value)) return value.map(copyOf);
+  if (!isPlainObject(value)) return value;
+  const copy: Record<string, unknown> = { ...value };
+  for (const name in copy) if (typeof copy[name] === "object") copy[name] = copyOf(copy[name]);
+  return copy;
 }
 
 /** The codec for keys and values that are slices. `reduce` receives a copy. */

@@ -1,8 +1,8 @@
 /** Calls an async `map`. Formats deliver the records of a page synchronously, so they wait here for their calls. */
 import type { RecordSink } from "../../formats/text/record-reader.ts";
 import type { AnyJob, MapContext } from "../job.ts";
-import { Slice } from "../slice.ts";
-import { type Call, CallOutput, OrderedCalls, snapshotOf } from "./ordered-calls.ts";
+import { copyOf, Slice } from "../slice.ts";
+import { type Call, CallOutput, OrderedCalls } from "./ordered-calls.ts";
 
 /** Receives the outcome of each record of a split, in input order. */
 export interface MapOutcomes {
@@ -29,8 +29,7 @@ export class AsyncMap {
         this.#waiting.push(() => Promise.resolve(() => outcomes.unreadable(reason, raw, offset)));
       },
       record: (delivered) => {
-        const record =
-          delivered instanceof Slice || delivered instanceof Uint8Array ? snapshotOf(delivered) : delivered;
+        const record = delivered instanceof Slice || delivered instanceof Uint8Array ? copyOf(delivered) : delivered;
         const own = { ...context };
         this.#waiting.push(() => this.#call(record, own, outcomes));
       },

@@ -6,9 +6,8 @@
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { isPlainObject } from "../codecs.ts";
 import type { AnyJob, TaskContext } from "../job.ts";
-import { Slice } from "../slice.ts";
+import { copyOf } from "../slice.ts";
 
 /** Resolves with a function that applies the call's result. */
 export type Call = () => Promise<() => void>;
@@ -103,20 +102,10 @@ export class CallOutput {
   }
 
   #add(output: string | undefined, key: unknown, value: unknown): void {
-    if (!this.#isClosed) this.#records.push([output, snapshotOf(key), snapshotOf(value)]);
+    if (!this.#isClosed) this.#records.push([output, copyOf(key), copyOf(value)]);
     else {
       const reason = `\`${this.#name}\` emitted a record after it had returned; await every promise that it starts`;
       this.#calls.fail(new AlthingError("JOB_FAILED", `Cannot run the job: ${reason}`));
     }
   }
-}
-
-/** A deep copy of plain data: pages are overwritten, and a function may modify what it has emitted. */
-export function snapshotOf(value: unknown): unknown {
-  if (typeof value !== "object" || value === null) return value;
-  if (value instanceof Slice) return new Slice(new Uint8Array(value.bytes.subarray(value.from, value.to)));
-  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value); // a Buffer's `slice` does not copy
-  if (Array.isArray(value)) return value.map(snapshotOf);
-  if (!isPlainObject(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, snapshotOf(field)]));
 }
