@@ -90,19 +90,30 @@ export function mean(): Aggregate<number, number> {
   });
 }
 
-/** A total order. `b - a` alone is NaN for NaN, and for two equal infinities. */
-function descending(a: number, b: number): number {
-  const difference = b - a;
-  return Number.isNaN(difference) ? Number(Number.isNaN(a)) - Number(Number.isNaN(b)) : difference;
+/** A total order, also for NaN, infinities and a mix of numbers and bigints. */
+function descending(a: number | bigint, b: number | bigint): number {
+  return a > b ? -1 : a < b ? 1 : Number(Number.isNaN(a)) - Number(Number.isNaN(b));
 }
 
-/** The `count` values with the largest `by`, in descending order. Ties keep their input order, and NaN sorts last. */
-export function topK<V>(count: number, by: (value: V) => number = Number): Aggregate<V, readonly V[]> {
+/**
+ * The `count` values with the largest `by`, in descending order. Ties keep their input order, and NaN sorts last.
+ * Without `by`, the values must be numbers.
+ */
+export function topK<V>(count: number, by?: (value: V) => number | bigint): Aggregate<V, readonly V[]> {
+  const rankOf = (value: V): number | bigint => {
+    const rank: unknown = by === undefined ? value : by(value);
+    if (typeof rank === "number" || typeof rank === "bigint") return rank;
+    const actual = rank === null ? "null" : typeof rank;
+    throw new TypeError(`Cannot rank by a value of type ${actual}: give topK a function that returns a number`);
+  };
   return aggregate<V, readonly V[], readonly V[]>({
     tag: "topK",
     state: json(),
-    start: (value) => (count > 0 ? [value] : []),
-    merge: (a, b) => [...a, ...b].sort((x, y) => descending(by(x), by(y))).slice(0, count),
+    start(value) {
+      rankOf(value); // fails at the record, and also in a group of one
+      return count > 0 ? [value] : [];
+    },
+    merge: (a, b) => [...a, ...b].sort((x, y) => descending(rankOf(x), rankOf(y))).slice(0, count),
     finish: same,
   });
 }

@@ -81,3 +81,15 @@ test("a function with rest parameters can emit", () => {
   const map = (...args: readonly [string, Emit<string, number>]) => args[1](args[0], 1);
   expect(run({ map })).toHaveLength(2);
 });
+
+test("topK() does not return arbitrary values for what it cannot rank", () => {
+  const top = (value: unknown, by?: (value: unknown) => number) => () =>
+    run({ map: emitting("é", value), reduce: topK(1, by) });
+  expect(top({ score: 1 })).toThrow("Cannot rank by a value of type object");
+  expect(top("2026-01-31", (day) => day as number)).toThrow("Cannot rank by a value of type string");
+  expect(topK<number | bigint>(2)([2 ** 53, 1, 2n ** 53n + 1n])).toEqual([2n ** 53n + 1n, 2 ** 53]);
+});
+
+test.each(["::", "§", ""])("a slice is not split at a part of the separator %j", (separator) => {
+  expect(() => samples.slice.field(0, separator)).toThrow("use one ASCII character");
+});
