@@ -47,6 +47,17 @@ test("where selects rows by columns that are not read, and by directories", asyn
   await expect(scanned({ where: { día: 5 } })).rejects.toThrow("of type date cannot be compared with the number 5");
 });
 
+test("where compares a directory by value, and also applies to a column that the file has too", async () => {
+  const countOf = async (where: ParquetOptions["where"] & object, path: string): Promise<number> =>
+    (await scanned({ where }, file.length, path)).length;
+  const noon = "at=2026-01-31 12%3A00%3A00.000000/f";
+  expect(await countOf({ at: { gte: "2026-01-31T12:00:00" } }, noon)).toBe(100);
+  expect(await countOf({ at: { lt: "2026-01-31T01:00:00" } }, noon)).toBe(0);
+  expect(await countOf({ paid: true }, "paid=True/f")).toBe(100);
+  expect(await countOf({ k: 0 }, "k=/f")).toBe(0);
+  expect(await countOf({ n: { lt: 10 } }, "n=0/f")).toBe(10);
+});
+
 test("inline, an async map reads Parquet, and an error names the row", async () => {
   const copy = job({
     input: parquet<{ readonly n: number }>(),

@@ -31,22 +31,30 @@ interface Selection {
   readonly conditions: readonly Condition[];
 }
 
+/** Directories have no types. Their times have a space, as in `at=2026-01-31 12%3A00%3A00`, and records have a `T`. */
+function compareDirectory(text: string, value: Condition["value"]): number {
+  if (typeof value === "number" || typeof value === "bigint") {
+    const number = /^-?\d+$/.test(text) ? BigInt(text) : text.trim() === "" ? Number.NaN : Number(text);
+    return comparisonWith({ type: "double" }, value)?.(number) ?? Number.NaN;
+  }
+  if (typeof value === "boolean") return comparisonWith({ type: "string" }, String(value))?.(text.toLowerCase()) ?? 0;
+  const byTime = comparisonWith({ type: "timestamp", isUtc: true }, value)?.(text) ?? Number.NaN;
+  return Number.isNaN(byTime) ? (comparisonWith({ type: "string" }, value)?.(text) ?? Number.NaN) : byTime;
+}
+
 /** Undefined: the conditions exclude the file's directory, so it is not opened. */
 async function select(source: FileSource, options: ScanOptions): Promise<Selection | undefined> {
   const partitions = options.hive ? partitionValues(source.path) : new Map<string, never>();
   const isExcluded = ({ column, operator, value }: Condition): boolean => {
     const text = partitions.get(column);
     if (typeof text !== "string") return text === null;
-    const isNumeric = typeof value === "number" || typeof value === "bigint";
-    const sign = isNumeric
-      ? comparisonWith({ type: "double" }, value)?.(/^-?\d+$/.test(text) ? BigInt(text) : Number(text))
-      : comparisonWith({ type: "string" }, String(value))?.(text);
-    return !holds(operator, sign ?? Number.NaN);
+    return !holds(operator, compareDirectory(text, value));
   };
   if (options.conditions.some(isExcluded)) return undefined;
   const file = await openParquet(source, options);
   const stored = new Map(file.columns.map((column) => [column.name, column]));
-  const conditions = options.conditions.filter(({ column }) => !partitions.has(column));
+  // A record has the file's value where a directory has one too, so that must also meet the condition.
+  const conditions = options.conditions.filter(({ column }) => stored.has(column) || !partitions.has(column));
   const shown = new Set(options.columns?.filter((name) => stored.has(name) || !partitions.has(name)) ?? stored.keys());
   const columns = [...new Set([...shown, ...conditions.map(({ column }) => column)])].map((name) => {
     const column = stored.get(name);
