@@ -15,7 +15,7 @@ export async function* unpacked(
   offset = 0,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   try {
-    if (path.endsWith(".gz")) yield* through(createGunzip(), copiesOf(pages));
+    if (path.endsWith(".gz")) yield* gunzipped(pages);
     else if (path.endsWith(".bz2")) yield* (await import("../formats/bzip2.ts")).unpackBzip2(path, pages);
     else if (!path.endsWith(".zst")) yield* pages;
     else for await (const { chunks } of zstdFrames(pages, offset)) yield* through(createZstdDecompress(), chunks);
@@ -33,7 +33,26 @@ export function unpackError(path: string, error: unknown): AlthingError {
 export const through = (unpacker: Transform, chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> =>
   pipeline(Readable.from(chunks), unpacker, () => undefined);
 
-/** Copies pages, because the decompressor keeps reading on another thread while the storage refills its page. */
-async function* copiesOf(pages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
-  for await (const page of pages) yield new Uint8Array(page);
+/** zlib ends without an error at a zero byte after a member. That is padding only if no other bytes follow it. */
+async function* gunzipped(pages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
+  let [length, dataEnd] = [0, 0];
+  const source = (async function* () {
+    for await (const page of pages) {
+      const last = page.findLastIndex((byte) => byte !== 0);
+      if (last >= 0) dataEnd = length + last + 1;
+      length += page.length;
+      // A copy, because the decompressor keeps reading on another thread while the storage refills its page.
+      yield new Uint8Array(page);
+    }
+  })();
+  const gunzip = createGunzip();
+  try {
+    // Without `return`, so that the source outlives the decompressor.
+    yield* through(gunzip, { [Symbol.asyncIterator]: () => ({ next: () => source.next() }) });
+    while ((await source.next()).done !== true);
+    if (dataEnd > gunzip.bytesWritten)
+      throw new RangeError(`more data follows the zeros at byte ${gunzip.bytesWritten}; copy the file again`);
+  } finally {
+    await source.return();
+  }
 }

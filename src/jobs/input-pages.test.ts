@@ -38,6 +38,12 @@ test.each([1, 11, 100_000])("all frames of zstd and all members of gzip are read
   ).toBe(texts.join(""));
 });
 
+test.each([7, 100_000])("gzip may end with zeros, but data after zeros is not lost, in pages of %i", async (size) => {
+  const [member, zeros] = [gzipSync("one\n"), new Uint8Array(512)];
+  expect(await textOf("a.gz", [member, zeros], size)).toBe("one\n");
+  await expect(textOf("a.gz", [member, zeros, member], size)).rejects.toThrow("Cannot unpack a.gz");
+});
+
 test("a file of zstd that is cut off anywhere in a frame, or has other bytes behind one, fails", async () => {
   const frame = zstdCompressSync("some text\n");
   for (let length = 1; length < frame.length; length++)
