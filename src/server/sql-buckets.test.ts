@@ -225,6 +225,23 @@ test("an inferred type discards no part of a value", async () => {
   expect(await rowsOf(`select l[1] = t from ${nanos}`)).toEqual(["(t)"]);
 });
 
+test("exact => true applies to given columns of every numeric type, and to their scale", async () => {
+  await put("exact.csv", "n,price,at\n007,1.005,2026-01-01 10:00:00.5\n");
+  const from = "read_csv('s3://lake/exact.csv', exact => true)";
+  for (const column of ["n int", "n smallint", "n real", "price numeric(5,2)", "at timestamp(0)"])
+    expect(await failure(`select * from ${from} t(${column})`), column).toMatchObject({ code: "22018" });
+  expect(await rowsOf(`select price from ${from} t(price numeric(6,4), at timestamp(1))`)).toEqual(["(1.0050)"]);
+});
+
+test("different partition directories keep different values", async () => {
+  for (const key of ["v=1.1/status=F/shard=1e3/n=7", "v=1.10/status=F/shard=2e1/n=8"])
+    await put(`keys/${key}/a.csv`, "a\n1\n");
+  expect(await rowsOf("select v, status, shard, n + 1 from read_csv('s3://lake/keys/')")).toEqual([
+    "(1.1,F,1e3,8)",
+    "(1.10,F,2e1,9)",
+  ]);
+});
+
 test.each([
   ["1,c\nx,d\n", "read_csv(FILE) t(a int, b text)", "22P02", "row 2, column a"],
   ["a,b\n1,2\n3\n4,5\n", "read_csv(FILE)", "22P04", "row 3"],

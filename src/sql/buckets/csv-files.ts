@@ -140,7 +140,7 @@ export class CsvFiles {
       try {
         if (text === null) return null;
         const value = type.parse(withoutNul(text), typmod, this.#context.environment);
-        if (isExact === true) checkExact(text, field);
+        if (isExact === true) checkExact(text, field, this.#context.environment);
         return value;
       } catch (error) {
         throw located(error, `${where()}, column ${name}`, TYPE_HINT);

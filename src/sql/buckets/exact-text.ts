@@ -3,6 +3,8 @@
  * integer 7, and "2026-01-31 12:00" is a date. Inference would have chosen another type, had its sample included them.
  */
 import { SqlError } from "../sql-error.ts";
+import type { SqlEnvironment } from "../values/sql-environment.ts";
+import type { SqlType } from "../values/sql-type.ts";
 import type { FileField } from "./record-pump.ts";
 
 const NUMBER = /^(?!\s*(?:\+|-?0\d))/;
@@ -10,9 +12,7 @@ const isoDateAnd = (rest: string): RegExp =>
   new RegExp(`^\\s*(?:-?infinity|\\d{4,7}-\\d\\d-\\d\\d${rest}(?: BC)?)\\s*$`, "i");
 
 const exactTexts: ReadonlyMap<string, RegExp> = new Map([
-  ["int8", NUMBER],
-  ["numeric", NUMBER],
-  ["float8", NUMBER],
+  ...["int2", "int4", "int8", "numeric", "float4", "float8"].map((name) => [name, NUMBER] as const),
   ["date", isoDateAnd("")],
   ["timestamp", isoDateAnd("(?:[T ][\\d:.]+)?")],
   ["timestamptz", isoDateAnd("(?:[T ].{1,100})?")],
@@ -31,9 +31,21 @@ function isRounded(text: string): boolean {
   return BigInt(float) !== BigInt(text) && String(float) !== text.trim();
 }
 
+/** Whether a declared scale or precision, as in `numeric(10,2)` or `timestamp(0)`, drops digits of the text. */
+function isRoundedByTypmod(text: string, type: SqlType, typmod: number, environment: SqlEnvironment): boolean {
+  if (typmod < 0 || !/^(?:numeric|time)/.test(type.name)) return false;
+  return type.compare(type.parse(text, typmod, environment), type.parse(text, -1, environment)) !== 0;
+}
+
 /** Fails with 22018 if the type of the field would discard a part of the text, or guess its meaning. */
-export function checkExact(text: string, { type }: FileField): void {
-  if (exactTexts.get(type.name)?.test(text) !== false && !(type.name === "float8" && isRounded(text))) return;
+export function checkExact(text: string, field: FileField, environment: SqlEnvironment): void {
+  const type = field.type.base ?? field.type;
+  const typmod = field.type.baseTypmod ?? field.typmod;
+  const isShortened =
+    exactTexts.get(type.name)?.test(text) === false ||
+    (type.name === "float8" && isRounded(text)) ||
+    isRoundedByTypmod(text, type, typmod, environment);
+  if (!isShortened) return;
   throw new SqlError("22018", `"${text.slice(0, 100)}" does not fit the type ${type.name} without loss`, {
     detail: "Inferred types come from the start of the first file.",
     hint: "Give the columns and their types after the call, as in AS t(a text, b timestamptz).",

@@ -53,6 +53,12 @@ export async function inferColumns(
 
 export const LIST_HINT = "Give the columns after the call, as in AS t(id bigint, name text).";
 
+/** A directory's value is a key: `version=1.10` differs from `version=1.1`, and `status=F` is not false. */
+function typeOfKey(text: string): string {
+  const type = typeOfText(text);
+  return type === "int8" || isTime(type) || text === "true" || text === "false" ? type : "text";
+}
+
 async function pathColumns(
   { pause }: FileContext,
   files: readonly BucketFile[],
@@ -65,7 +71,7 @@ async function pathColumns(
     for (const [name, type] of types) {
       const text = values.get(name);
       if (text === undefined) types.delete(name);
-      else if (text !== null) types.set(name, name === FILENAME ? "text" : common(type, typeOfText(text), "text"));
+      else if (text !== null) types.set(name, common(type, name === FILENAME ? "text" : typeOfKey(text), "text"));
     }
     if (i % 500 === 499) await pause();
   }

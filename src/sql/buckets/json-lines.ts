@@ -104,7 +104,8 @@ export class JsonLines {
       else if (hasSameCase[at] === true) continue;
       try {
         row[at] = valueOfJson(text, field, environment, null);
-        if (isExact === true && text !== "null") checkExact(text.startsWith('"') ? text.slice(1, -1) : text, field);
+        if (isExact === true && text !== "null")
+          checkExact(text.startsWith('"') ? text.slice(1, -1) : text, field, environment);
       } catch (error) {
         throw located(error, `${where}, column ${field.name}`);
       }
