@@ -5,9 +5,10 @@
 import type { FuncCall, Node, WindowDef } from "@pgsql/types";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { excludeBits, frameBits } from "../query/bind/windows.ts";
+import { keyOf } from "../query/bound/expression.ts";
 import { as, nameOf, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import type { Printer } from "./printer.ts";
-import { stringLiteral } from "./sql-names.ts";
+import { stringLiteral, typeName } from "./sql-names.ts";
 import type { Term } from "./term.ts";
 
 /** Calls that SQL writes with keywords, by function name and argument count. `$n`: an argument; `%n`: an operand. */
@@ -70,7 +71,7 @@ function writeCall(p: Printer, call: FuncCall, node: Node): void {
   });
   if (order !== undefined) {
     p.write(call.agg_within_group === true ? ") WITHIN GROUP (ORDER BY " : " ORDER BY ");
-    writeOrder(p, order);
+    writeOrder(p, order, (key) => writeKey(p, call.agg_distinct === true ? argumentFor(p, key, args) : key));
   }
   if (filter !== undefined) {
     p.write(") FILTER (WHERE ");
@@ -83,17 +84,24 @@ function writeCall(p: Printer, call: FuncCall, node: Node): void {
   else p.write(quoteIdentifier(over.name));
 }
 
+/** With DISTINCT, a sort key must be written as its argument is, including an implicit cast. */
+function argumentFor(p: Printer, key: Node, args: readonly Node[]): Node {
+  const [own, ...others] = [key, ...args].map((node) => p.trace.expressions.get(node)).map((e) => e && keyOf(e));
+  return args[others.indexOf(own)] ?? key;
+}
+
 /** A key of ORDER BY, GROUP BY or PARTITION BY. A bare constant there would be a position in the select list. */
 export function writeKey(p: Printer, node: Node): void {
   const e = p.trace.expressions.get(node);
-  const number = as(node, "A_Const")?.ival;
-  if (number !== undefined && (number.ival ?? 0) >= 0) return p.write(`${number.ival ?? 0}::integer`);
   const isCast = "TypeCast" in node || p.coerced(node) !== undefined;
   const isPlain =
     ("ColumnRef" in node && !isCast) || "A_Const" in node || ("TypeCast" in node && e?.type === "constant");
   const term = p.term(node);
   const isCall = "FuncCall" in node || (isCast && term.shape === "atom");
+  const start = p.text.length;
   p.parenthesized(term.write, !isPlain && (p.isPretty || isCall));
+  if (e !== undefined && /^(?:[\d.]+|true|false)$/.test(p.text.slice(start)))
+    p.write(`::${typeName(p.plan, e.dataType)}`);
 }
 
 export function writeOrder(p: Printer, order: readonly Node[], key = (node: Node): void => writeKey(p, node)): void {

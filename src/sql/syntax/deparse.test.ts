@@ -50,13 +50,14 @@ test("the usual expressions of indexes keep the text that earlier builds have st
 test("names keep their quotes", () => {
   mustComeBack(`with "userTotals" as (select f("A" => 1)), plain as (select) select sum(a) over "W", sum(a) over ("W" order by b)
     from "userTotals" window "W" as (), "select" as ("W")`);
+  mustComeBack(`select '101'::"bit", a::"bit"[], a::bit, a::bit(3)`);
   mustComeBack(`insert into t values (1) on conflict on constraint "Key" do nothing`);
 });
 
 test.each([
   "insert into t values (1) on conflict (a) do update set (a, b) = (1, 2), c = 3",
   "select * from cast(1 as text)",
-  'select a::"bit"',
+  'select a::"int"',
 ])("deparse/round-trip: %s is rejected, and does not become something else", (text) => {
   expect(() => textOfNode(treeOf(text))).toThrow(expect.objectContaining({ sqlState: "0A000" }));
 });

@@ -11,7 +11,7 @@
 import type { Node } from "@pgsql/types";
 import { Deparser, QuoteUtils } from "pgsql-deparser";
 import { hasState, notSupported } from "../sql-error.ts";
-import { as, firstTarget, nameOf, namesOf, tagOf } from "./node-tag.ts";
+import { as, firstTarget, isSameTree, namesOf, tagOf } from "./node-tag.ts";
 import { parseStatements } from "./parse-statement.ts";
 
 /** Deparses a statement or an expression to one line. Fails with 0A000 (deparse/round-trip). */
@@ -37,25 +37,6 @@ export function tryDeparse(node: Node): string | undefined {
     if (hasState(error, "42601")) return undefined;
     throw error;
   }
-}
-
-/** Fields that do not affect the meaning: locations, and whether a call used SQL syntax, as in `a AT TIME ZONE b`. */
-const ignoredFields = /location$|list_(start|end)$|^funcformat$/;
-
-function isSameTree(a: unknown, b: unknown): boolean {
-  if (typeof a !== "object" || a === null || typeof b !== "object" || b === null) return a === b;
-  if (Array.isArray(a)) return Array.isArray(b) && a.length === b.length && a.every((it, i) => isSameTree(it, b[i]));
-  return Object.keys({ ...a, ...b }).every(
-    (name) => ignoredFields.test(name) || isSameTree(fieldOf(a, name), fieldOf(b, name)),
-  );
-}
-
-/** The parser omits empty lists. The package writes `pg_catalog.text` as `text`, and `"json"` as `json`. */
-function fieldOf(node: object, name: string): unknown {
-  const field: unknown = Reflect.get(node, name);
-  if (!Array.isArray(field)) return field;
-  if (name === "names" && field.length === 2 && nameOf(field[0] as Node) === "pg_catalog") return field.slice(1);
-  return field.length === 0 ? undefined : field;
 }
 
 /** Identifiers that the package does not quote, so that `"userTotals"` would become `usertotals`. */
@@ -117,6 +98,12 @@ class FixedDeparser extends Deparser {
   override SelectStmt(...[select, context]: Parameters<Deparser["SelectStmt"]>): string {
     if (select.groupDistinct === true) this.#afterDistinct.add(select.groupClause?.[0]);
     return super.SelectStmt(select, context);
+  }
+
+  /** `pg_dump` writes the default of a bit column as `'101'::"bit"`. Without the quotes, the type is `bit(1)`. */
+  override TypeName(...[type, context]: Parameters<Deparser["TypeName"]>): string {
+    const text = super.TypeName(type, context);
+    return type.typmods === undefined ? text.replace(/^(?:pg_catalog\.)?bit(?=$|\[)/, '"bit"') : text;
   }
 
   override visit(node: Node, context?: Parameters<Deparser["visit"]>[1]): string {

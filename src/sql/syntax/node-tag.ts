@@ -54,3 +54,22 @@ export function startOfNode(node: unknown): number | undefined {
   }
   return min;
 }
+
+/** Fields that do not affect the meaning: locations, and whether a call used SQL syntax, as in `a AT TIME ZONE b`. */
+const ignoredFields = /location$|list_(start|end)$|^funcformat$/;
+
+export function isSameTree(a: unknown, b: unknown): boolean {
+  if (typeof a !== "object" || a === null || typeof b !== "object" || b === null) return a === b;
+  if (Array.isArray(a)) return Array.isArray(b) && a.length === b.length && a.every((it, i) => isSameTree(it, b[i]));
+  return Object.keys({ ...a, ...b }).every(
+    (name) => ignoredFields.test(name) || isSameTree(fieldOf(a, name), fieldOf(b, name)),
+  );
+}
+
+/** The parser omits empty lists. The deparser writes `pg_catalog.text` as `text`, and `"json"` as `json`. */
+function fieldOf(node: object, name: string): unknown {
+  const field: unknown = Reflect.get(node, name);
+  if (!Array.isArray(field)) return field;
+  if (name === "names" && field.length === 2 && nameOf(field[0] as Node) === "pg_catalog") return field.slice(1);
+  return field.length === 0 ? undefined : field;
+}

@@ -282,7 +282,15 @@ function keyOfAggregate(call: Omit<AggregateCall, "variable">): string {
   const order = call.order.map(keyOfSort);
   const args = [...call.args, ...call.directArgs].map(keyOf);
   const types = call.aggregate.argumentTypes.map(({ oid }) => oid);
-  return [call.aggregate.name, types, args, call.isDistinct, order, call.filter && keyOf(call.filter)].join("|");
+  return [
+    call.aggregate.name,
+    call.aggregate.resultType.oid,
+    types,
+    args,
+    call.isDistinct,
+    order,
+    call.filter && keyOf(call.filter),
+  ].join("|");
 }
 
 /** An aggregate belongs to the innermost query whose columns it reads, or to the enclosing query if it reads none. */

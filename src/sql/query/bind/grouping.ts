@@ -15,7 +15,7 @@ import type { Binding } from "./binding.ts";
 import { resolveUnknown } from "./coercion.ts";
 import { findColumn } from "./names.ts";
 import type { NameScope } from "./scope.ts";
-import { atPosition, bareName, byAlias } from "./select-positions.ts";
+import { atPosition, bareName, bindKey, byAlias } from "./select-positions.ts";
 import { checkSortable } from "./sort-keys.ts";
 
 /** As in PostgreSQL. */
@@ -92,7 +92,7 @@ function groupExpression(binding: Binding, scope: NameScope, node: Node, outputs
     const output = byAlias(binding, node, outputs, "GROUP BY");
     if (output !== undefined) return rejectAggregates(binding, scope, output.expression);
   }
-  return resolveUnknown(binding, binding.binders.expression(binding, scope, node));
+  return resolveUnknown(binding, bindKey(binding, scope, node));
 }
 
 /** Rejects a position or an alias that refers to an aggregate. */

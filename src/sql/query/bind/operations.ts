@@ -12,7 +12,7 @@ import { folded } from "../../values/folding.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
-import { constantOf, isVolatile, variableOf } from "../bound/expression.ts";
+import { constantOf, isVolatile, some, variableOf } from "../bound/expression.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, isUnknown, resolveUnknown } from "./coercion.ts";
 import { collatedCall, mergedCollation, withCollation } from "./collations.ts";
@@ -257,10 +257,9 @@ function isIn(
   location: number | undefined,
 ): Expression {
   const name = isNegated ? "<>" : "=";
-  const isConstant = (e: Expression): boolean =>
-    e.type === "constant" ||
-    e.type === "parameter" ||
-    ((e.type === "cast" || e.type === "relabel") && isConstant(e.argument));
+  // Such items get a common type, so `r IN (1 / 10.0, 2)` compares a real with reals, and not in double precision.
+  const isConstant = (item: Expression): boolean =>
+    !some(item, (e) => e.type === "variable" || e.type === "subquery" || e.type === "row");
   if (left.type !== "row" && items.length > 1 && items.every(isConstant)) {
     // without a common type, the individual comparisons report the error
     const type = commonType(

@@ -106,6 +106,8 @@ export class NameScope {
   /** Deduplicates identical calls by their keys. */
   readonly knownAggregates: Map<string, Variable> = new Map();
   readonly knownWindows: Map<string, ScopeWindow> = new Map();
+  /** The items of the select list, without stars. */
+  readonly targets: { readonly node: Node; readonly expression: Expression }[] = [];
   /** Set-returning calls in the select list. */
   readonly sets: SetFunction[] = [];
   /** GROUPING(…): its variable, and the arguments. */

@@ -1,10 +1,11 @@
 /** `ORDER BY 2`: the second column of the select list. */
 import type { A_Const, Node } from "@pgsql/types";
-import { as } from "../../syntax/node-tag.ts";
-import type { Computed } from "../bound/bound-tree.ts";
-import { keyOf } from "../bound/expression.ts";
+import { as, isSameTree } from "../../syntax/node-tag.ts";
+import type { Computed, Expression } from "../bound/bound-tree.ts";
+import { keyOf, some } from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
+import type { NameScope } from "./scope.ts";
 
 export function atPosition(
   binding: Binding,
@@ -38,4 +39,16 @@ export function byAlias(
   if (first === undefined || others.every(({ expression }) => keyOf(expression) === keyOf(first.expression)))
     return first;
   throw binding.error("42702", `${clause} "${name}" is ambiguous`, as(node, "ColumnRef")?.location);
+}
+
+/**
+ * A key that repeats an item of the select list, as in each view of `pg_dump`, is that item. Subqueries, window calls
+ * and GROUPING get new variables each time, so only their text shows it. The key is bound anyway, because a view
+ * depends on its names.
+ */
+export function bindKey(binding: Binding, scope: NameScope, node: Node): Expression {
+  const e = binding.binders.expression(binding, scope, node);
+  if (scope.windows.length + scope.groupings.length === 0 && !some(e, ({ type }) => type === "subquery")) return e;
+  spend(scope.targets.length);
+  return scope.targets.find((target) => isSameTree(target.node, node))?.expression ?? e;
 }

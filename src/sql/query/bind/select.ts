@@ -31,7 +31,7 @@ import { bindFrom } from "./from.ts";
 import { type Grouping, groupBy } from "./grouping.ts";
 import { lockedRows } from "./row-locks.ts";
 import { NameScope } from "./scope.ts";
-import { atPosition, byAlias } from "./select-positions.ts";
+import { atPosition, bindKey, byAlias } from "./select-positions.ts";
 import { bindSetOperation } from "./set-operations.ts";
 import { checkSortable, sortKey } from "./sort-keys.ts";
 import { bindSubscripts, fieldsOf } from "./subscripts.ts";
@@ -241,6 +241,7 @@ export function bindTargets(
       return fieldsOf(binding, bindSubscripts(binding, scope, base, parts.slice(0, -1)));
     }
     const expression = binding.binders.expression(binding, scope, val as Node);
+    scope.targets.push({ node: val as Node, expression });
     return [{ name: name ?? columnName(val as Node), expression }];
   });
 }
@@ -261,7 +262,7 @@ function orderExpression(
   const constant = as(node, "A_Const");
   if (constant !== undefined) return atPosition(binding, constant, outputs, clause).expression;
   scope.clause = clause;
-  return binding.binders.expression(binding, scope, node);
+  return bindKey(binding, scope, node);
 }
 
 function distinctOf(
