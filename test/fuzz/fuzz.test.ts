@@ -1,6 +1,6 @@
 /** The engine detects planted faults, and a few inputs of every target find none. `npm run fuzz` runs more. */
 import { afterAll, expect, test } from "vitest";
-import { defaultLimits, Engine, type Failure, type Limits } from "./lib/engine.ts";
+import { defaultLimits, Engine, type Failure, type Limits, type TargetSource } from "./lib/engine.ts";
 import { targets } from "./targets.ts";
 
 /** A busy machine is slow, not wrong. */
@@ -8,9 +8,15 @@ const patient: Limits = { ...defaultLimits, cpuMsMax: 60_000, hangMs: 200_000 };
 const engine = new Engine(patient);
 afterAll(() => engine.close());
 
-async function runPlanted(name: string, limits: Partial<Limits>, seed: number, inputs: number) {
+async function runPlanted(
+  name: string,
+  limits: Partial<Limits>,
+  seed: number,
+  inputs: number,
+  more?: Partial<TargetSource>,
+) {
   const [own, failures] = [new Engine({ ...patient, ...limits }), [] as Failure[]];
-  const source = { module: import.meta.resolve("./lib/planted.ts"), name };
+  const source = { module: import.meta.resolve("./lib/planted.ts"), name, ...more };
   const result = await own.run(source, { seed, inputs, onFailure: (failure) => failures.push(failure) });
   await own.close();
   return { result, failures };
@@ -43,6 +49,15 @@ test("the seed and the count of a failure repeat it as the last input", async ()
   expect(input).toBe("limit -1");
   expect((await runPlanted("crashes", {}, seed, inputs)).failures).toEqual([failure]);
   expect((await runPlanted("crashes", {}, seed, inputs - 1)).failures).toEqual([]);
+});
+
+test.for<[RegExp, RegExp, boolean]>([
+  [/^limit -1$/, /an assertion/, true],
+  [/^limit 1$/, /an assertion/, false],
+  [/^limit -1$/, /another error/, false],
+])("a stop is permitted only if both the input %s and the error %s match", async ([input, error, isPermitted]) => {
+  const { result } = await runPlanted("crashes", {}, 1, PLANTED_INPUTS, { mayStop: { input, error } });
+  expect([result.failures === 0, result.outcomes.has("an assertion")]).toEqual([isPermitted, isPermitted]);
 });
 
 test.for(Object.entries(targets))("%s has no failures, and accepts and rejects inputs", async ([, source]) => {

@@ -13,7 +13,15 @@ export const targets: Readonly<Record<string, TargetSource>> = {
   s3: { module: import.meta.resolve("./targets/s3.ts"), name: "s3" },
   "http-api": { module: import.meta.resolve("./targets/http-api.ts"), name: "api" },
   "client-calls": { module: import.meta.resolve("./targets/http-api.ts"), name: "calls" },
-  peers: { module: import.meta.resolve("./targets/peers.ts"), name: "peers" },
+  peers: {
+    module: import.meta.resolve("./targets/peers.ts"),
+    name: "peers",
+    // Consensus does not tolerate Byzantine members. A node stops if one of them contradicts what it knows.
+    mayStop: {
+      input: /^member: consensus /,
+      error: /^uncaught AssertionError: raft\/(one-vote-per-term|keep-committed)/,
+    },
+  },
   fuse: { module: import.meta.resolve("./targets/fuse.ts"), name: "fuse" },
   "tx-participant": { module: import.meta.resolve("./targets/participants.ts"), name: "twoPhaseCommit" },
   "saga-participant": { module: import.meta.resolve("./targets/participants.ts"), name: "saga" },

@@ -13,6 +13,8 @@ import { kindOf } from "./target.ts";
 export interface TargetSource {
   readonly module: string;
   readonly name: string;
+  /** An input that matches `input` may rightly stop the node with an uncaught error that matches `error`. */
+  readonly mayStop?: { readonly input: RegExp; readonly error: RegExp };
 }
 
 export interface Limits {
@@ -124,6 +126,8 @@ export class Engine {
     worker.off("message", onReport).off("error", onError).off("exit", onExit);
     if (typeof ending !== "string") return ending;
     await this.close();
+    const stop = job.mayStop?.input.test(progress.input) === true ? job.mayStop.error.exec(ending) : null;
+    if (stop !== null) return new Map([[stop[0], 1]]);
     fail({ inputs: progress.inputs, input: progress.input, message: ending });
     return new Map();
   }

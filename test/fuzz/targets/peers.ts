@@ -2,7 +2,8 @@
  * Frames between nodes. A cluster of three runs a workload, and the frames of its third node are recorded. Then that
  * node stops, and the fuzzer sends mutations of them in its name.
  *
- * Nodes trust each other: a well-formed frame that lies may violate an invariant of consensus. That is no bug.
+ * Nodes trust each other: a well-formed frame that lies may violate an invariant of consensus. See `mayStop` in
+ * `../targets.ts`.
  */
 import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
 import { AlthingError } from "../../../src/base/errors.ts";
@@ -151,9 +152,9 @@ export const peers: Target = async (probe) => {
     await nextIteration();
     await nextIteration();
   };
-  const mutate = (random: Prng, frame: Uint8Array): Buffer => {
+  const mutate = (random: Prng, frame: Uint8Array, label: string): Buffer => {
     const bytes = Buffer.concat([mutateBytes(random, frame.subarray(0, 300)), frame.subarray(300)]);
-    probe.sending(bytes);
+    probe.sending(Buffer.concat([Buffer.from(`${label} `), bytes]));
     return bytes;
   };
   return {
@@ -162,7 +163,7 @@ export const peers: Target = async (probe) => {
       const [kind, frames] = random.pick(byKind);
       if (random.chance(0.1)) {
         const stranger = network.connect(address, random.pick([undefined, { ...identity, nodeId: 9 }]));
-        await send(stranger, mutate(random, random.pick(random.chance(0.7) ? handshake : frames)));
+        await send(stranger, mutate(random, random.pick(random.chance(0.7) ? handshake : frames), "stranger:"));
         stranger?.close();
         return { isAccepted: false, name: "without a certificate" };
       }
@@ -171,7 +172,7 @@ export const peers: Target = async (probe) => {
         for (const frame of handshake) await send(pipes.get(address), frame);
       }
       const pipe = pipes.get(address);
-      await send(pipe, mutate(random, random.pick(frames)));
+      await send(pipe, mutate(random, random.pick(frames), `member: ${kind}`));
       const isAccepted = pipe?.other?.isClosed === false;
       if (!isAccepted) pipe?.close();
       return { isAccepted, name: `${kind} ${isAccepted ? "taken" : "closed"}` };
