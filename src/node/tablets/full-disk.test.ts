@@ -34,7 +34,7 @@ test("refusingWrites() lets reads pass, deletions while the reserve lasts, and w
   await expect(transaction.run([{ key, value: key }], { type: "read", keys: [key] })).rejects.toMatchObject(refusal);
   await expect(transaction.run([], { type: "write", writes: [{ key, value: key }] })).rejects.toMatchObject(refusal);
   await expect(transaction.commit([{ key, value: undefined }])).rejects.toThrow(
-    "Cannot delete: the disk of node 3 is full",
+    "Cannot write or delete: the disk of node 3 is full",
   );
   expect(passed).toEqual(["read", "commit"]);
   exhausted = [];

@@ -95,7 +95,7 @@ export function rejectingWrites(inner: PlainTransaction, nodes: FullNodes): Plai
     if (batch?.addsData === true || !writes.every(freesSpace))
       return fullError("write", nodes.full(), "reads and deletions still work");
     const next = "earlier deletions free space within half a minute; if there were none, free space on that disk";
-    return fullError("delete", nodes.exhausted(), next);
+    return fullError("write or delete", nodes.exhausted(), next);
   };
   const prepare = inner.prepare?.bind(inner);
   return {
