@@ -8,18 +8,21 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { AlthingError } from "../base/errors.ts";
 
-/** foreign-directory/rejected. Fails with DATA_FOREIGN. */
+/** foreign-directory/rejected. Fails with DATA_FOREIGN, or with DATA_CORRUPT if only the identity is missing. */
 export function requireNoOtherUse(dir: string): void {
-  const use = otherUseOf(dir);
+  const has = (...names: readonly string[]): boolean => existsSync(join(dir, ...names));
+  if (has("identity")) return;
+  if (has("wal") && has("meta")) {
+    const reason = "it has the data of a node, but the file identity is missing; nothing was changed";
+    throw new AlthingError("DATA_CORRUPT", `Cannot use the data directory ${dir}: ${reason}`);
+  }
+  const use = otherUseOf(dir, has);
   if (use === undefined) return;
   const reason = `${use}; nothing was changed; choose another directory`;
   throw new AlthingError("DATA_FOREIGN", `Cannot use the data directory ${dir}: ${reason}`);
 }
 
-function otherUseOf(dir: string): string | undefined {
-  const has = (...names: readonly string[]): boolean => existsSync(join(dir, ...names));
-  if (has("identity")) return undefined;
-  if (has("wal") && has("meta")) return "it has the data of a node, but the file identity is missing";
+function otherUseOf(dir: string, has: (...names: readonly string[]) => boolean): string | undefined {
   if (has("cluster.json") && has("node-1")) return "it holds a local cluster of `althing dev`";
   if (has("disk") && has("blobs")) return "it is one of the blobDirs of a node";
   if (has("althing-backup.json")) return "it holds backups, which `althing restore cluster` reads";

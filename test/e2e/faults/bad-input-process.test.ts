@@ -141,7 +141,7 @@ describe("a data directory that this node must not use", () => {
     expect(readdirSync(disk).sort()).toEqual(["blobs", "disk"]);
     renameSync(join(data, "identity"), join(folder, "saved"));
     try {
-      await expectRefusal(flags(), 5, /: it has the data of a node, but the file identity is missing/);
+      await expectRefusal(flags(), 1, /but the file identity is missing.* Next: .* an empty data directory/);
     } finally {
       renameSync(join(folder, "saved"), join(data, "identity"));
     }
