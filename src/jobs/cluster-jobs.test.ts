@@ -66,7 +66,9 @@ test("a job reads SQL tables, all in one snapshot, whatever happens to them mean
     const { sql } = node;
     await sql`create schema shop`;
     await sql`create type shop.kind as enum ('new', 'used')`;
-    await sql`create table shop.orders (id bigint primary key, gone int, price numeric, at timestamptz, kind shop.kind, more json, ids bigint[])`;
+    await sql`create domain shop.price as numeric`;
+    await sql`create domain shop.id as bigint`;
+    await sql`create table shop.orders (id bigint primary key, gone int, price shop.price, at timestamptz, kind shop.kind, more json, ids shop.id[])`;
     await sql`create index on shop.orders (price)`;
     await sql`insert into shop.orders values (1, 0, 1.10, '2026-01-02 03:04+01', 'used', e'{"a":\\n1}', '{1,9007199254740993}'), (9007199254740993, 0, 'NaN', null, null, null, null)`;
     await sql`alter table shop.orders drop column gone`;

@@ -17,7 +17,7 @@ import type { StoredValues } from "../storage/statement-reads.ts";
 import { FORMAT_WORK } from "../values/metered-types.ts";
 import { decodeConstant, type StoredColumn } from "../values/row-codec.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import type { SqlType, SqlTypes } from "../values/sql-type.ts";
+import { baseTypeOf, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
 import { sizeOf } from "../values/value-size.ts";
@@ -157,7 +157,7 @@ export function jsonLineOf(
 }
 
 function exact(json: string, type: SqlType): string {
-  const { name } = type.element ?? type;
+  const { name } = baseTypeOf(baseTypeOf(type).element ?? type);
   if (name !== "numeric" && name !== "int8") return json;
   return json.replaceAll(/-?\d[\d.]*/g, (digits) =>
     name === "int8" && Number.isSafeInteger(Number(digits)) ? digits : `"${digits}"`,
