@@ -90,13 +90,16 @@ export function checkCheckOption(ddl: DdlContext, view: View): void {
 
 const commented = (comment: string | undefined): Pick<View, "comment"> => (comment === undefined ? {} : { comment });
 
-/** Expands `*`, so that columns added to a table later do not become columns of the view. */
+/** Expands `*` and `(record).*`, so that columns added later do not become columns of the view, or fields of a ROW. */
 export function withoutStars<T>(node: T, stars: ReadonlyMap<object, readonly StarColumn[]>): T {
   if (Array.isArray(node)) {
     return node.flatMap((item: unknown) => {
-      const star = as(as(item as Node, "ResTarget")?.val, "ColumnRef");
-      const columns = star === undefined ? undefined : stars.get(star);
-      return columns?.map(targetOf) ?? [withoutStars(item, stars)];
+      const target = as(item as Node, "ResTarget");
+      const value = target?.val ?? (item as Node); // the argument of ROW is no target
+      const columns = stars.get(as(value, "ColumnRef") ?? as(value, "A_Indirection") ?? value);
+      if (columns === undefined || isAmbiguous(columns)) return [withoutStars(item, stars)];
+      const values = columns.map((column) => referenceTo(column, withoutStars(value, stars)));
+      return target === undefined ? values : values.map((val) => ({ ResTarget: { val } }));
     }) as T; // a list of the same kind of nodes
   }
   if (typeof node !== "object" || node === null) return node;
@@ -105,10 +108,19 @@ export function withoutStars<T>(node: T, stars: ReadonlyMap<object, readonly Sta
   ) as T;
 }
 
-const targetOf = ({ table, name }: StarColumn): Node => {
-  const names = table === undefined ? [name] : [table, name];
-  return { ResTarget: { val: { ColumnRef: { fields: names.map((sval) => ({ String: { sval } })) } } } };
-};
+/** Whether a reference could not tell two columns apart, as those of a subquery with `a.id` and `b.id`. */
+const isAmbiguous = (columns: readonly StarColumn[]): boolean =>
+  [...Map.groupBy(columns, ({ name }) => name).values()].some((same) => {
+    const tables = new Set(same.map(({ table }) => table));
+    return same.length > 1 && (tables.size < same.length || tables.has(undefined));
+  });
+
+function referenceTo({ table, name }: StarColumn, star: Node): Node {
+  const fields = (table === undefined ? [name] : [table, name]).map((sval) => ({ String: { sval } }));
+  const record = as(star, "A_Indirection");
+  if (record === undefined) return { ColumnRef: { fields } };
+  return { A_Indirection: { ...record, indirection: [...(record.indirection ?? []).slice(0, -1), ...fields] } };
+}
 
 function checkColumns(ddl: DdlContext, before: View, columns: View["columns"]): void {
   if (columns.length < before.columns.length) throw ddl.error("42P16", "cannot drop columns from view");

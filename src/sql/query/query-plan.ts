@@ -82,7 +82,7 @@ export interface PlanContext {
 }
 
 export interface StarColumn {
-  /** undefined: a column that USING has merged. */
+  /** undefined: a column that USING has merged, or a field of `(record).*`. */
   readonly table: string | undefined;
   readonly name: string;
 }

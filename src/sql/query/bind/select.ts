@@ -238,7 +238,12 @@ export function bindTargets(
     if (indirection?.indirection?.some((part) => "A_Star" in part) === true) {
       const { arg, indirection: parts = [] } = indirection;
       const base = binding.binders.expression(binding, scope, arg as Node);
-      return fieldsOf(binding, bindSubscripts(binding, scope, base, parts.slice(0, -1)));
+      const fields = fieldsOf(binding, bindSubscripts(binding, scope, base, parts.slice(0, -1)));
+      binding.context.onStar?.(
+        indirection,
+        fields.map((field) => ({ table: undefined, name: field.name })),
+      );
+      return fields;
     }
     const expression = binding.binders.expression(binding, scope, val as Node);
     scope.targets.push({ node: val as Node, expression });
