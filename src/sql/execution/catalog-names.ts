@@ -162,8 +162,11 @@ export class SessionNames implements CatalogNames {
 
   #relationOid(name: string, schema: string | undefined): number | undefined {
     const where = schema === undefined ? withSystemSchema(this.#path) : [schema];
-    const ownIn = (schemas: readonly string[]): number | undefined =>
-      this.#catalog?.relation(name, schemas)?.oid ?? this.#catalog?.index(name, schemas)?.index.oid;
+    const ownIn = (schemas: readonly string[]): number | undefined => {
+      const relation = this.#catalog?.relation(name, schemas) ?? this.#catalog?.index(name, schemas)?.index;
+      const type = relation === undefined ? this.#catalog?.userType(name, schemas) : undefined;
+      return type?.kind === "composite" ? type.oid : relation?.oid;
+    };
     const found = findSystemRelation(name, where, (each) => ownIn([each]) !== undefined)?.oid ?? ownIn(where);
     const views = found !== undefined || this.#catalog === undefined ? [] : extensionViews(this.#catalog);
     return found ?? views.find((view) => view.name === name && where.includes(view.schema))?.oid;

@@ -5,7 +5,7 @@
 
 import { sleep } from "../../ports/clock.ts";
 import type { Privilege } from "../catalog/acl.ts";
-import type { Sequence } from "../catalog/relation.ts";
+import type { Column, Sequence } from "../catalog/relation.ts";
 import { isTemporary } from "../catalog/relation.ts";
 import { searchPathIn } from "../catalog/temporary-objects.ts";
 import { similarityThreshold } from "../extensions/pg-trgm.ts";
@@ -239,9 +239,12 @@ const all: readonly SessionFunction[] = [
     define(signature, "int8", ({ block }) => (block.hasEffects ? block.startedAt : null)),
   ),
   define("pg_get_serial_sequence(text,text)", "text", ({ environment, catalog }, tableName, columnName) => {
-    const table = catalog.tableOf(environment.names.oidOf("regclass", textOf(tableName)) ?? 0);
-    if (table === undefined) throw new SqlError("42P01", `relation "${textOf(tableName)}" does not exist`);
-    const column = table.columns.find(({ name }) => name === columnName);
+    const oid = environment.names.oidOf("regclass", textOf(tableName));
+    if (oid === undefined) throw new SqlError("42P01", `relation "${textOf(tableName)}" does not exist`);
+    const table = catalog.relationOf(oid);
+    if (table === undefined || table.kind === "sequence") return null; // tools ask for every column of `pg_attribute`
+    const columns: readonly Pick<Column, "name" | "sequence">[] = table.columns;
+    const column = columns.find(({ name }) => name === columnName);
     if (column === undefined)
       throw new SqlError("42703", `column "${textOf(columnName)}" of relation "${table.name}" does not exist`);
     const sequence = catalog.relationOf(column.sequence ?? 0);

@@ -1,5 +1,6 @@
 /** Functions that describe an object, an index or the server, which administration tools call. */
 import { accessMethods } from "../catalog/operator-classes.ts";
+import { identityIndex } from "../catalog/publications.ts";
 import { accessMethodOf, type Index, type Oid } from "../catalog/relation.ts";
 import { keywords } from "../catalog/system-list.ts";
 import { objectsWithin } from "../ddl/dependency-graph.ts";
@@ -122,11 +123,10 @@ export const objectPart: SystemPart = {
       const storage = numberIn(call.first("pg_class", "oid", oid), "relfilenode");
       return storage === 0 ? null : storage;
     }),
-    systemFunction(
-      "pg_get_replica_identity_index(regclass) regclass",
-      ({ catalog }, oid: Oid) =>
-        catalog.tableOf(oid)?.indexes.find(({ isPrimary, isUnique }) => isPrimary && isUnique)?.oid,
-    ),
+    systemFunction("pg_get_replica_identity_index(regclass) regclass", ({ catalog }, oid: Oid) => {
+      const table = catalog.tableOf(oid);
+      return table && identityIndex(table)?.oid;
+    }),
     systemFunction("pg_size_bytes(text) int8", sizeBytes),
     systemFunction("pg_jit_available() bool", () => false),
   ],
