@@ -1,6 +1,6 @@
 // Uses the database of a running cluster from an application without an embedded node.
 // Run it:  npm start, and in another terminal  npx node examples/client.ts 127.0.0.1:7400
-import { connect, jsonOf } from "../src/client.ts"; // in your project: "althing/client"
+import { connect, jsonOf } from "althing/client";
 
 await using client = await connect(process.argv[2]); // one endpoint is enough; several allow failover
 const visits = client.db.withValues(jsonOf<number>());

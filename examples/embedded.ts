@@ -3,7 +3,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { start } from "../src/althing.ts"; // in your project: "althing"
+import { start } from "althing";
 
 const dir = await mkdtemp(join(tmpdir(), "embedded-"));
 {

@@ -5,7 +5,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { start } from "../src/althing.ts"; // in your project: "althing"
+import { start } from "althing";
 
 const dir = await mkdtemp(join(tmpdir(), "files-"));
 {

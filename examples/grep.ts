@@ -1,6 +1,6 @@
 // Finds the lines that match a pattern, with their file names. The job is map-only: the map output is the result.
 // Run it:  npx althing job run examples/grep.ts --input docs --output /tmp/found --param pattern=quorum
-import { job, lines } from "../src/mapreduce.ts"; // in your project: "althing/mapreduce"
+import { job, lines } from "althing/mapreduce";
 
 let pattern = { text: "", compiled: /(?:)/ };
 

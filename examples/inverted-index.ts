@@ -1,6 +1,6 @@
 // Builds an inverted index: for each word, the files that contain it.
 // Run it:  npx althing job run examples/inverted-index.ts --input docs --output /tmp/index
-import { job, lines, str, words } from "../src/mapreduce.ts"; // in your project: "althing/mapreduce"
+import { job, lines, str, words } from "althing/mapreduce";
 
 export default job({
   name: "inverted index",

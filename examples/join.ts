@@ -1,7 +1,7 @@
 // Joins names from `users.csv` (id,name) with page visits from `visits.jsonl` ({"user":"7","page":"/"}).
 // The key's second element sorts a user's name before the visits, so the reducer holds only the name in memory.
 // Run it in the directory with both files:  npx althing job run examples/join.ts --output /tmp/joined
-import { csv, job, jsonl, str, tuple, u32 } from "../src/mapreduce.ts"; // in your project: "althing/mapreduce"
+import { csv, job, jsonl, str, tuple, u32 } from "althing/mapreduce";
 
 type User = Readonly<Record<string, string>>;
 interface Visit {

@@ -10,9 +10,9 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { start } from "../src/althing.ts"; // in your project: "althing"
-import { connect } from "../src/client.ts"; // "althing/client"
-import { openEngine, saga } from "../src/saga.ts"; // "althing/saga"
+import { start } from "althing";
+import { connect } from "althing/client";
+import { openEngine, saga } from "althing/saga";
 
 interface Order {
   readonly item: string;

@@ -1,7 +1,7 @@
 // PageRank (Brin & Page 1998) over lines like `from to`: a chain of jobs, each reading the previous job's output.
 // Run it:  npx althing job run examples/page-rank.ts --input links.txt --output /tmp/ranks
 // In your project: "althing/mapreduce"
-import { f64, iterate, job, json, jsonl, jsonlOutput, lines, str, text } from "../src/mapreduce.ts";
+import { f64, iterate, job, json, jsonl, jsonlOutput, lines, str, text } from "althing/mapreduce";
 
 interface Page {
   readonly key: string;

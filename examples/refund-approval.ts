@@ -7,8 +7,8 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline/promises";
-import { start } from "../src/althing.ts"; // in your project: "althing"
-import { openEngine, SagaAbort, saga } from "../src/saga.ts"; // "althing/saga"
+import { start } from "althing";
+import { openEngine, SagaAbort, saga } from "althing/saga";
 
 const refund = saga("refund", async (ctx, { cents, waitMs }: { readonly cents: number; readonly waitMs: number }) => {
   await ctx.step("set aside", () => console.log(`${cents} cents are set aside`), {

@@ -4,7 +4,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 // In your project: "althing/raft"
-import { ByteReader, ByteWriter, replicate, type StateMachine } from "../src/raft.ts";
+import { ByteReader, ByteWriter, replicate, type StateMachine } from "althing/raft";
 
 /** Sums numbers. Every replica applies the same commands in the same order. */
 class Counter implements StateMachine<number, undefined, number> {

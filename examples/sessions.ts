@@ -1,7 +1,7 @@
 // Splits a log with lines like `ann 1700000000 /home` into sessions. Half an hour of inactivity starts a new one.
 // The key includes the time, so each user's pages arrive in order and need not fit in memory.
 // Run it:  npx althing job run examples/sessions.ts --input access.log --output /tmp/sessions
-import { job, lines, str, tuple, u32 } from "../src/mapreduce.ts"; // in your project: "althing/mapreduce"
+import { job, lines, str, tuple, u32 } from "althing/mapreduce";
 
 const AWAY_SECONDS = 30 * 60;
 

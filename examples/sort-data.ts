@@ -2,9 +2,9 @@
 // Run it:  node examples/sort-data.ts generate /tmp/records.bin 100
 //          npx althing job run examples/sort-records.ts --input /tmp/records.bin --output /tmp/sorted --partitions 4
 //          node examples/sort-data.ts validate /tmp/records.bin /tmp/sorted
+import { createCipheriv } from "node:crypto";
 import { closeSync, createReadStream, openSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Prng } from "../src/base/prng.ts";
 
 const RECORD_BYTES = 100;
 const PAGE_RECORDS = 40_000;
@@ -12,16 +12,13 @@ const PAGE_RECORDS = 40_000;
 /** Writes 100-byte records, one per line: ten random characters, then padding. The seed determines the file. */
 export function writeRecords(file: { readonly path: string; readonly megabytes: number; readonly seed: number }): void {
   const fd = openSync(file.path, "w");
-  const random = new Prng(file.seed);
+  const random = createCipheriv("aes-128-ctr", Buffer.alloc(16, `${file.seed} `), Buffer.alloc(16));
   const page = Buffer.alloc(PAGE_RECORDS * RECORD_BYTES, `${"x".repeat(RECORD_BYTES - 1)}\n`);
   for (let left = Math.ceil((file.megabytes * 1_000_000) / RECORD_BYTES); left > 0; left -= PAGE_RECORDS) {
     const end = Math.min(left, PAGE_RECORDS) * RECORD_BYTES;
-    for (let at = 0; at < end; at += RECORD_BYTES) {
-      for (let i = 0; i < 10; i += 5) {
-        let bits = random.u32();
-        for (let j = 0; j < 5; j++, bits >>>= 6) page[at + i + j] = 48 + (bits & 63);
-      }
-    }
+    const keys = random.update(Buffer.alloc(10 * PAGE_RECORDS));
+    for (let at = 0, next = 0; at < end; at += RECORD_BYTES)
+      for (let i = 0; i < 10; i++) page[at + i] = 48 + ((keys[next++] ?? 0) & 63);
     writeFileSync(fd, page.subarray(0, end));
   }
   closeSync(fd);

@@ -2,7 +2,7 @@
 // Run it:  npx althing job run examples/sort-records.ts --input records.bin --output /tmp/sorted --partitions 4
 // sort-data.ts generates such records and validates the output.
 // In your project: "althing/mapreduce"
-import { binaryOutput, byteRecords, identityReduce, job, slice } from "../src/mapreduce.ts";
+import { binaryOutput, byteRecords, identityReduce, job, slice } from "althing/mapreduce";
 
 export default job({
   name: "sort",

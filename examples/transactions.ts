@@ -3,7 +3,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { jsonOf, start } from "../src/althing.ts"; // in your project: "althing"
+import { jsonOf, start } from "althing";
 
 const dir = await mkdtemp(join(tmpdir(), "transactions-"));
 {

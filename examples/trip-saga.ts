@@ -4,7 +4,7 @@
 //   npm start                                              in another terminal; press k there during the booking
 //   npx althing saga run examples/trip-saga.ts --id rome   after Ctrl-C, the same command resumes the run
 //   npx althing saga show rome
-import { SagaAbort, saga } from "../src/saga.ts"; // in your project: "althing/saga"
+import { SagaAbort, saga } from "althing/saga";
 
 export const holiday = saga("holiday", async (ctx, pauseMs: number | undefined) => {
   for (const what of ["flight", "hotel"]) {

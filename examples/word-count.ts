@@ -1,6 +1,6 @@
 // Counts the words in input of any size.
 // Run it:  npx althing job run examples/word-count.ts --input README.md --output /tmp/words
-import { job, lines, sum, words } from "../src/mapreduce.ts"; // in your project: "althing/mapreduce"
+import { job, lines, sum, words } from "althing/mapreduce";
 
 export default job({
   name: "word count",

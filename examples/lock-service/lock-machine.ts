@@ -4,7 +4,7 @@
  * Source: Burrows 2006, "The Chubby lock service", section 2.4 (sequencers).
  */
 // In your project: "althing/sim"
-import { ByteReader, ByteWriter, type MachineSnapshot, type StateMachine } from "../../src/sim.ts";
+import { ByteReader, ByteWriter, type MachineSnapshot, type StateMachine } from "althing/sim";
 
 export type LockResult = { readonly granted: true; readonly token: number } | { readonly granted: false };
 

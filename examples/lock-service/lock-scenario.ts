@@ -5,7 +5,7 @@
  * token older than the newest it has seen.
  */
 // "althing/sim"
-import { type GroupSimNode, replicatedGroup, type SimClient, type SimulationPlan } from "../../src/sim.ts";
+import { type GroupSimNode, replicatedGroup, type SimClient, type SimulationPlan } from "althing/sim";
 import { acquireCommand, LockMachine, type LockResult, type LockState, releaseCommand } from "./lock-machine.ts";
 
 export type LockNode = GroupSimNode<LockResult, undefined, LockState>;

@@ -9,7 +9,7 @@ import {
   replicate,
   type StateMachine,
   utf8,
-} from "../../src/paxos.ts"; // in your project: "althing/paxos"
+} from "althing/paxos";
 
 /** Every replica applies the same lines in the same order. An append returns the line number, starting at 1. */
 export class Log implements StateMachine<number, undefined, readonly string[]> {

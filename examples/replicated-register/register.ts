@@ -4,7 +4,7 @@
  * promises and accepted values before it responds.
  */
 // In your project: "althing/paxos"
-import { Acceptor, ballot, Learner, nodeId, Proposer, quorumsOf } from "../../src/paxos.ts";
+import { Acceptor, ballot, Learner, nodeId, Proposer, quorumsOf } from "althing/paxos";
 
 const NODES = [1, 2, 3] as const;
 const { isPhase1, isPhase2 } = quorumsOf(NODES);

@@ -1,5 +1,5 @@
 // A shop with an HTTP API, whose rows, files and workflows commit together. The tutorial is docs/guide/shop.md.
-// Run it:  npm run build && npx node examples/shop/app.ts
+// Run it:  npx node examples/shop/app.ts
 // With ALTHING_ENDPOINTS it uses that cluster, and otherwise an embedded node.
 import { createServer, type IncomingMessage } from "node:http";
 import { json } from "node:stream/consumers";

@@ -6,11 +6,11 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { RowDataPacket } from "mysql2";
-import { start } from "../../src/althing.ts"; // in your project: "althing"
-import { connect } from "../../src/client.ts"; // "althing/client"
+import { start } from "althing";
+import { connect } from "althing/client";
 import { PostgresServer } from "../../src/host/postgres/testing/postgres-server.ts";
 import { startMariadb } from "../../src/saga/participant/testing/mariadb-server.ts";
-import { openTransactionManager } from "../../src/two-phase-commit.ts"; // "althing/two-phase-commit"
+import { openTransactionManager } from "althing/two-phase-commit";
 import { until } from "../../test/e2e/lib/until.ts";
 import { openBanks, transfer } from "./transfer.ts";
 

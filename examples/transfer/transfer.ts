@@ -1,7 +1,7 @@
 // A transfer from an account in PostgreSQL to an account in MariaDB.
 import mysql from "mysql2/promise";
 import pg from "pg";
-import { mysqlResource, postgresResource, type Resource, type TransactionManager } from "../../src/two-phase-commit.ts"; // in your project: "althing/two-phase-commit"
+import { mysqlResource, postgresResource, type Resource, type TransactionManager } from "althing/two-phase-commit";
 
 export type Banks = {
   readonly checking: Resource<pg.PoolClient>;

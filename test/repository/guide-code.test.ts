@@ -25,7 +25,7 @@ test("the code in docs/guide/simulate.md compiles", async () => {
   try {
     const guide = await readFile(join(root, "docs/guide/simulate.md"), "utf8");
     const machine = await readFile(join(root, "examples/lock-service/lock-machine.ts"), "utf8");
-    await writeFile(join(folder, "lock-machine.ts"), machine.replace('"../../src/sim.ts"', '"althing/sim"'));
+    await writeFile(join(folder, "lock-machine.ts"), machine);
     await writeFile(join(folder, "own-machine.ts"), codeOf(guide, "Your own state machine", "Any code"));
     await writeFile(join(folder, "any-code.ts"), codeOf(guide, "Any code", "What can go wrong"));
     const compilerOptions = {

@@ -54,6 +54,13 @@ describe("the tarball", () => {
     ).toEqual([]);
   });
 
+  it("has examples that import only the package, each other and dependencies", () => {
+    const examples = packed.filter((path) => path.startsWith("examples/"));
+    expect(examples).toContain("examples/embedded.ts");
+    expect(examples).not.toContain("examples/package.json"); // it would hide the package from a copy of the examples
+    expect(examples.filter((path) => /from "\.\.\//.test(readFileSync(join(root, path), "utf8")))).toEqual([]);
+  });
+
   it("has a command that starts with the line that makes it executable", () => {
     expect(read(manifest().bin.althing)).toMatch(/^#!\/usr\/bin\/env (?:-S )?node(?: --[a-z0-9=-]+)*\n/);
   });

@@ -55,5 +55,4 @@ python() { python3 -; }
 # block PAGE LANGUAGE NUMBER: prints a code block of a guide.
 block() { awk -v fence='```'"$2" -v n="$3" '/^```/ { on = $0 == fence && ++i == n; next } on' "$PACKAGE/docs/guide/$1"; }
 
-# Copies an example, and imports the package as its comment says.
-example() { sed -E 's|"\.\./src/([a-z]+)\.ts"|"althing/\1"|' "$PACKAGE/examples/$1" > "$1"; }
+example() { cp "$PACKAGE/examples/$1" .; }

@@ -171,7 +171,7 @@ async function runExample({ page, number, code, earlier }: (typeof examples)[num
   const machine = await readFile(join(root, "examples/lock-service/lock-machine.ts"), "utf8");
   await project.write({
     [`${directory}/surroundings.ts`]: `${surroundings}({ id: process.env.AWS_ACCESS_KEY_ID, secret: process.env.AWS_SECRET_ACCESS_KEY } = ${accessKey});`,
-    [`${directory}/lock-machine.ts`]: machine.replace("../../src/sim.ts", "althing/sim"),
+    [`${directory}/lock-machine.ts`]: machine,
     [`${directory}/drizzle/meta/_journal.json`]: JSON.stringify({ entries: [{ tag: "0000_users", when: 1 }] }),
     [`${directory}/drizzle/0000_users.sql`]: "create table users (id serial primary key)",
     [`${directory}/example.ts`]: `import "./surroundings.ts";\n${program}`,

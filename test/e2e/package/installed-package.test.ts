@@ -1,6 +1,6 @@
 /** The packed tarball in a user's project: the README's code, and each system through the installed command. */
 import { readFileSync } from "node:fs";
-import { readFile } from "node:fs/promises";
+import { cp, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { root } from "../../../scripts/lib/repository.ts";
@@ -46,6 +46,12 @@ test("the tutorial uses each service of an embedded node", async () => {
   );
 });
 
+test("a copy of the examples runs", async () => {
+  const { directory } = project;
+  await cp(join(directory, "node_modules/althing/examples"), join(directory, "examples"), { recursive: true });
+  expect(await outputOf(project.program("examples/embedded.ts"))).toContain("after a restart: hello");
+});
+
 test("althing/raft replicates the state machine of its guide", async () => {
   const counter = /^class Counter .*?^}$/ms.exec(codeBlocks("docs/guide/replicate-your-own.md")[0] ?? "")?.[0];
   const [port] = await freePorts(1);
@@ -69,7 +75,7 @@ test("keys, SQL and sagas work through the command, which knows the error classe
     /^[Éé]$/m,
   );
   const example = await readFile(join(root, "examples/trip-saga.ts"), "utf8");
-  await project.write({ "trip.ts": example.replace("../src/saga.ts", "althing/saga") });
+  await project.write({ "trip.ts": example });
   const trip = await project.althing("saga", "run", "trip.ts", "holiday", "1", "--id", "rome", "--endpoints", endpoint);
   expect(trip.stdout, trip.stderr).toContain("the flight is given back");
   expect(await althing("saga", "show", "rome")).toMatch(/^holiday, version 1: aborted/);
