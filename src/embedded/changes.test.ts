@@ -31,6 +31,16 @@ test("sql-changes/acknowledged-after-use: a feed resumes after the last transact
   expect(typesOf(await read(1, { after }))).toBe("update,commit");
   expect(typesOf(await read(3))).toBe("insert,commit,update,commit,delete,commit");
   await expect(read(1, { after: "7FFFFFFF/0" })).rejects.toMatchObject({ code: "22023" });
+  const [now] = await sql<{ lsn: string }>`select pg_current_wal_lsn() as lsn`;
+  const returned = sql.changes({ ...options, after: now?.lsn ?? "", autoAcknowledge: false })[Symbol.asyncIterator]();
+  const pending = returned.next();
+  await expect.poll(() => sql`select from pg_replication_slots where active`).toHaveLength(1);
+  await returned.return?.();
+  expect(await pending).toMatchObject({ done: true });
+  const stop = new AbortController();
+  const stopped = sql.changes({ ...options, signal: stop.signal })[Symbol.asyncIterator]();
+  await stopped.next().then(() => stop.abort());
+  await expect(stopped.next()).rejects.toMatchObject({ code: "ABORTED" });
   const feed = sql.changes(options)[Symbol.asyncIterator]();
   expect((await feed.next()).value).toMatchObject({ type: "delete", old: { id: 2 } });
   await expect(read(1)).rejects.toMatchObject({ code: "55006" });

@@ -52,12 +52,29 @@ export function openChangeFeed<Row>(context: FeedContext, options: ChangeFeedOpt
   if (typeof autoAcknowledge !== "boolean") throw invalid("autoAcknowledge must be true or false");
   const settings = { slot, publications, after, autoAcknowledge, signal };
   return {
-    [Symbol.asyncIterator]: () => changesOf<Row>(context, settings),
+    [Symbol.asyncIterator]: () => iteratorOf<Row>(context, settings),
     acknowledge: (position) => new FeedConnection(context, settings).acknowledge(position),
   };
 }
 
-async function* changesOf<Row>(context: FeedContext, options: ChangeFeedOptions): AsyncGenerator<Change<Row>> {
+/** A generator queues `return` behind a pending `next`, which waits for a change that may never come. */
+function iteratorOf<Row>(context: FeedContext, options: ChangeFeedOptions): AsyncGenerator<Change<Row>> {
+  const returned = new AbortController();
+  const signal = options.signal === undefined ? returned.signal : AbortSignal.any([options.signal, returned.signal]);
+  const changes = changesOf<Row>(context, { ...options, signal }, returned.signal);
+  const end = changes.return.bind(changes);
+  changes.return = (value) => {
+    returned.abort();
+    return end(value);
+  };
+  return changes;
+}
+
+async function* changesOf<Row>(
+  context: FeedContext,
+  options: ChangeFeedOptions,
+  returned: AbortSignal,
+): AsyncGenerator<Change<Row>> {
   const { clock } = context.ports;
   const connection = new FeedConnection(context, options);
   let acknowledgedMs = clock.monotonicMs();
@@ -67,6 +84,7 @@ async function* changesOf<Row>(context: FeedContext, options: ChangeFeedOptions)
     for (let after = options.after ?? ""; ; ) {
       const page = await connection.read(after);
       for (const item of page.items) {
+        checkNotAborted(options.signal);
         if (item.type === "changes") yield* rowChanges<Row>(item, context.defaults.int8 ?? "number");
         else {
           yield { type: "commit", position: item.position, time: new Date(item.timeMs) };
@@ -79,9 +97,17 @@ async function* changesOf<Row>(context: FeedContext, options: ChangeFeedOptions)
       await connection.acknowledge(page.completed);
       [passed, acknowledgedMs] = [undefined, clock.monotonicMs()];
     }
+  } catch (error) {
+    if (!returned.aborted) throw error;
   } finally {
     await connection.close(options.autoAcknowledge === true ? passed : undefined);
   }
+}
+
+/** A page may have thousands of transactions, so a consumer that shuts down must not have to finish it. */
+function checkNotAborted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted !== true) return;
+  throw new AlthingError("ABORTED", `Cannot ${ACTION}: the signal was aborted`, { cause: signal.reason });
 }
 
 function* rowChanges<Row>({ schema, table, columns, changes }: FeedChanges, int8: Int8Type): Generator<Change<Row>> {
@@ -116,7 +142,7 @@ class FeedConnection {
   async read(after: string): Promise<FeedPage> {
     const { slot, publications, signal } = this.#options;
     const text = await this.#retried(async () => {
-      const session = (this.#session ??= this.#context.service.open(signal));
+      const session = (this.#session ??= this.#context.service.open({ signal }));
       try {
         const parameters = [slot, publications, after, this.#hasRead];
         return await this.#run(session, "althing_read_changes($1, $2, $3, $4)", parameters, CALL_MS, signal);
