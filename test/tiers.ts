@@ -60,7 +60,7 @@ const slow: readonly string[] = [
   "src/formats/bzip2.test.ts",
   "src/formats/parquet/{parquet,parquet-peers}.test.ts",
   "src/jobs/parquet-formats.test.ts",
-  "src/embedded/{changes,node-thread}.test.ts",
+  "src/embedded/{changes,node-thread,sql-pool}.test.ts",
   "src/fs/contents/contents.test.ts",
   "src/fs/objects/{folder-quotas,object-events,object-lock,snapshots}.test.ts",
   "src/fs/erasure/shard-reader.test.ts",

@@ -76,15 +76,17 @@ test("a statement that is still waiting when its transaction ends is given up", 
   expect(await ids()).toEqual([]);
 });
 
-test("a session that has lost an advisory lock says so once, and is replaced", async () => {
+test("a session that has lost an advisory lock fails its transaction, and is replaced", async () => {
   const memory = new MemoryServer();
   const clock = new ManualClock();
   const sessions = localSqlSessions(memory.newServer(2, { clock, transactions: memory.cluster.newGateway({ clock }) }));
-  const run = (text: string) => memory.until(sessions.run({ session: undefined, text, parameters: [] }));
-  await run("select pg_advisory_lock(1)");
+  const run = (text: string, session?: number) => memory.until(sessions.run({ session, text, parameters: [] }));
+  const session = await memory.until(sessions.open());
+  await run("select pg_advisory_lock(1)", session);
   await (await memory.connect()).run("select pg_advisory_lock(1)"); // the time of the first node stands still
   await clock.advance(1_000);
-  await expect(run("select 1")).rejects.toMatchObject({ sqlState: "57P01" });
+  await expect(run("select 1", session)).rejects.toMatchObject({ sqlState: "57P01" });
+  await memory.until(sessions.close(session));
   expect((await run("select 1")).rows).toEqual([["1"]]);
 });
 

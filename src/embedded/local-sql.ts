@@ -11,23 +11,22 @@ const ignore = (): undefined => undefined;
 
 export function localSqlSessions(server: SqlServer): SqlSessions {
   return new SqlSessions(async () => {
-    const state = { isTerminated: false };
-    const terminated = (): void => void (state.isTerminated = true);
-    const listener = { notice: ignore, notification: ignore, setting: ignore, terminated };
+    const listener = { notice: ignore, notification: ignore, setting: ignore };
     const session = await server.open({ user: "althing", database: "althing", settings: new Map(), listener });
-    return new LocalConnection(session, state);
+    return new LocalConnection(session);
   });
 }
 
 class LocalConnection implements SqlConnection {
   readonly #session: SqlSession;
-  readonly #state: { readonly isTerminated: boolean };
-  /** A session that has lost an advisory lock reports that to one more statement, and is replaced afterwards. */
-  isBroken = false;
+  hasState = false;
 
-  constructor(session: SqlSession, state: { readonly isTerminated: boolean }) {
+  constructor(session: SqlSession) {
     this.#session = session;
-    this.#state = state;
+  }
+
+  get isBroken(): boolean {
+    return this.#session.isClosed;
   }
 
   get inTransaction(): boolean {
@@ -45,8 +44,15 @@ class LocalConnection implements SqlConnection {
       session.fail(); // the session has not seen an invalid parameter or a cancellation between two calls
       throw error;
     } finally {
-      this.isBroken = this.#state.isTerminated;
-      await session.sync();
+      await this.#sync();
+    }
+  }
+
+  async #sync(): Promise<void> {
+    try {
+      await this.#session.sync();
+    } finally {
+      this.hasState = !this.inTransaction && this.#session.endPooledUse();
     }
   }
 

@@ -1,6 +1,6 @@
 /** SQL between threads. */
 
-import type { SqlRequest, SqlResponse, SqlService } from "../client/sql/sql-service.ts";
+import type { OpenOptions, SqlRequest, SqlResponse, SqlService } from "../client/sql/sql-service.ts";
 import type { CallHandlers, PortCaller } from "./call-port.ts";
 import { decodeData, encodeData } from "./error-wire.ts";
 
@@ -14,7 +14,8 @@ export function sqlClient(port: PortCaller<SqlCallName>): SqlService {
       decodeData<SqlResponse>(
         await port.call("runSql", encodeData(request), signal === undefined ? undefined : { signal }),
       ),
-    open: async (_, isUrgent = false) => decodeData<number>(await port.call("openSql", encodeData(isUrgent))),
+    open: async ({ isUrgent, enclosing } = {}) =>
+      decodeData<number>(await port.call("openSql", encodeData({ isUrgent, enclosing }))),
     close: async (session) => void (await port.call("closeSql", encodeData(session))),
   };
 }
@@ -26,7 +27,7 @@ export function sqlHandlers(service: SqlService): CallHandlers<SqlCallName> {
       service.run(decodeData<SqlRequest>(body), call.options?.signal).then(encodeData).then(call.respond, call.fail);
     },
     openSql: (body, call) => {
-      service.open(undefined, decodeData<boolean>(body)).then(encodeData).then(call.respond, call.fail);
+      service.open(decodeData<OpenOptions>(body)).then(encodeData).then(call.respond, call.fail);
     },
     closeSql: (body, call) => {
       service

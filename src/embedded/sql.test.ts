@@ -4,7 +4,6 @@ import { drizzle } from "drizzle-orm/node-postgres";
 import pg from "pg";
 import { afterAll, expect, test } from "vitest";
 import { type Sql, type SqlTransactionOptions, start } from "../althing.ts";
-import { CONNECTIONS_MAX } from "../client/sql/sql-sessions.ts";
 
 const node = await start({ memory: true });
 afterAll(() => node.close());
@@ -120,11 +119,6 @@ test("sql.pg() calls toPostgres(), as pg does", async () => {
   const point = { toPostgres: () => "(1,2)" };
   const { rows } = await node.sql.transaction((sql) => sql.pg().query("select $1::text as text", [point]));
   expect(rows).toEqual([{ text: "(1,2)" }]);
-});
-
-test("sql-pool/statements-proceed: transactions that each wait for a statement of the pool finish", async () => {
-  const work = () => node.sql.transaction(() => node.sql`select 1`);
-  expect(await Promise.all(Array.from({ length: 2 * CONNECTIONS_MAX }, work))).toHaveLength(2 * CONNECTIONS_MAX);
 });
 
 /** Runs `work` in a transaction on an empty table. Returns the error's message, or else the committed ids. */

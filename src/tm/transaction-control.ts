@@ -28,7 +28,7 @@ export function transactionControlIn(script: string): string | undefined {
 }
 
 /** Yields the words in upper case, and a semicolon after each statement. Skips comments and quoted text. */
-function* tokensOf(script: string): Generator<string> {
+export function* tokensOf(script: string): Generator<string> {
   for (let at = 0; at < script.length; ) {
     const character = script[at];
     const word = matchAt(WORD, script, at);

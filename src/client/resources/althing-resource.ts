@@ -18,7 +18,7 @@ export function althingResource(sql: Sql, options?: SqlResourceOptions): Resourc
   if (internals === undefined)
     throw invalidArgument("althingResource needs the sql of a node or client, outside a transaction");
   const connect = async (isUrgent: boolean): Promise<Connection<Sql>> =>
-    new AlthingConnection(internals, await internals.service.open(undefined, isUrgent));
+    new AlthingConnection(internals, await internals.service.open({ isUrgent }));
   return new SqlResource("althing", connect, new PostgresDialect(settings), settings);
 }
 

@@ -9,7 +9,7 @@
 import { connect } from "node:net";
 import type { Client, Connection, FieldDef } from "pg";
 import { AlthingError } from "../../base/errors.ts";
-import { TOKEN_PARAMETER } from "../../protocols/pg/startup.ts";
+import { POOLED_PARAMETER, TOKEN_PARAMETER } from "../../protocols/pg/startup.ts";
 import { SqlError, type SqlErrorFields } from "../../sql/sql-error.ts";
 import { type Credentials, tlsOptionsOf, tokenOf } from "../credentials.ts";
 import { reasonOf } from "../socket-error.ts";
@@ -25,6 +25,8 @@ export interface PgSessionOptions {
   readonly credentials?: Credentials | undefined;
   /** The timeout for each node, including the login. */
   readonly connectTimeoutMs: number;
+  /** The node reports `hasState`, and keeps `currval` only until the end of a transaction. */
+  readonly isPooled?: boolean;
   readonly onNotice?: (severity: string, notice: SqlError) => void;
 }
 
@@ -54,11 +56,15 @@ export class PgSession {
   readonly url: string;
   readonly #client: Driver;
   #isLost = false;
+  #hasState = false;
 
   private constructor(url: string, client: Driver) {
     this.url = url;
     this.#client = client;
     client.on("error", () => void (this.#isLost = true)); // a running statement fails too
+    client.connection.on("parameterStatus", ({ parameterName }: { readonly parameterName: string }) => {
+      this.#hasState ||= parameterName === POOLED_PARAMETER;
+    });
   }
 
   /**
@@ -94,6 +100,7 @@ export class PgSession {
       });
       const token = tokenOf(options.credentials);
       if (token !== undefined) addStartupParameter(client as Driver, TOKEN_PARAMETER, token);
+      if (options.isPooled === true) addStartupParameter(client as Driver, POOLED_PARAMETER, "on");
       client.on("notice", (notice) => options.onNotice?.(notice.severity ?? "NOTICE", sqlErrorOf(notice)));
       const session = new PgSession(url, client as Driver);
       try {
@@ -118,6 +125,11 @@ export class PgSession {
     return status === "T" ? "open" : status === "E" ? "failed" : "none";
   }
 
+  /** As `SqlConnection.hasState`. */
+  get hasState(): boolean {
+    return this.#hasState;
+  }
+
   get isLost(): boolean {
     return this.#isLost;
   }
@@ -129,6 +141,7 @@ export class PgSession {
   async query(text: string, parameters?: readonly (string | null)[]): Promise<readonly SqlResponse[]> {
     const client = this.#client;
     client.ref();
+    this.#hasState = false; // the response reports it again
     try {
       return await new Promise((resolve, reject) => {
         client.query(this.#submittable(text, parameters, resolve, reject));

@@ -47,7 +47,7 @@ export function remoteSqlSessions(urls: readonly string[], login: SqlLogin = {},
     const suspect = (): void => endpoints.suspect(order[0] ?? "");
     signal?.addEventListener("abort", suspect, { once: true });
     try {
-      const session = await PgSession.open(order, options);
+      const session = await PgSession.open(order, { ...options, isPooled: true });
       endpoints.prefer(session.url);
       return new RemoteConnection(session, endpoints);
     } finally {
@@ -120,6 +120,10 @@ class RemoteConnection implements SqlConnection {
 
   get inTransaction(): boolean {
     return this.#session.transaction !== "none";
+  }
+
+  get hasState(): boolean {
+    return this.#session.hasState;
   }
 
   /** A late cancel request must not hit another caller's statement. */

@@ -25,13 +25,19 @@ export const EMPTY_RESPONSE: SqlResponse = { columns: [], rows: [], tag: "" };
 /** The number of connections beyond the limit of a pool that can be open to finish prepared transactions. */
 export const SPARE_CONNECTIONS = 4;
 
+export interface OpenOptions {
+  /** Reports that the caller no longer waits, and does not fail the call. */
+  readonly signal?: AbortSignal | undefined;
+  /** A full pool opens a spare connection, because its sessions may wait for locks that this one releases. */
+  readonly isUrgent?: boolean | undefined;
+  /** The sessions of the transactions whose functions make this call, and may be waiting for it. */
+  readonly enclosing?: readonly number[] | undefined;
+}
+
 /** Methods fail with `SqlError`, or with AlthingError CLOSED or UNREACHABLE. */
 export interface SqlService {
-  /**
-   * Reserves a session for a transaction. `signal` reports that the caller no longer waits, and does not fail it.
-   * `isUrgent`: a full pool opens a spare connection, because its sessions may wait for locks that this one releases.
-   */
-  open(signal?: AbortSignal, isUrgent?: boolean): Promise<number>;
+  /** Reserves a session for a transaction. */
+  open(options?: OpenOptions): Promise<number>;
   /** Cancels the running statement, rolls back an open transaction and releases the session. */
   close(session: number): Promise<void>;
   /** An aborted signal cancels the statement, which then fails with 57014 unless it has already finished. */

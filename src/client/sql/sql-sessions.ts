@@ -6,17 +6,28 @@
  *
  * sql-pool/statements-proceed. Transactions cannot take all connections, because each of them may wait for a statement
  *     outside of it, such as a helper's query.
+ * sql-pool/no-shared-state. A caller never sees what an earlier one has left in a session: its settings and role,
+ *     advisory locks, temporary tables, prepared statements, cursors or `currval`.
  */
 import { AlthingError } from "../../base/errors.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 import { transactionEnded } from "./sql-block.ts";
-import { SPARE_CONNECTIONS, type SqlRequest, type SqlResponse, type SqlService } from "./sql-service.ts";
+import {
+  type OpenOptions,
+  SPARE_CONNECTIONS,
+  type SqlRequest,
+  type SqlResponse,
+  type SqlService,
+} from "./sql-service.ts";
+import { TransactionSlots } from "./transaction-slots.ts";
 
 /** One session of a SQL server. */
 export interface SqlConnection {
   readonly inTransaction: boolean;
   /** The connection must not be used for another caller. */
   readonly isBroken: boolean;
+  /** Outside a transaction: the session has state that DISCARD ALL removes. */
+  readonly hasState: boolean;
   /** One request at a time. It does not start the statement once `signal` is aborted. */
   run(request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse>;
   /** The running statement fails with 57014. Does nothing if there is none. */
@@ -24,7 +35,7 @@ export interface SqlConnection {
   close(): Promise<void>;
 }
 
-/** Further callers wait for a connection. */
+/** Further callers wait for a connection. Nested transactions that share a slot do not count. */
 export const CONNECTIONS_MAX = 72;
 /** sql-pool/statements-proceed */
 export const TRANSACTIONS_MAX = 64;
@@ -37,7 +48,6 @@ interface Reserved {
   /** BEGIN has run. The transaction has ended if the connection has no transaction afterwards. */
   hasBegun: boolean;
   isBackground?: boolean;
-  readonly isUrgent: boolean;
 }
 
 type Waiter = (connection: SqlConnection | Promise<SqlConnection>) => void;
@@ -48,9 +58,7 @@ export class SqlSessions implements SqlService {
   readonly #waiting: Waiter[] = [];
   readonly #urgent: Waiter[] = [];
   readonly #reserved = new Map<number, Reserved>();
-  /** Transactions that wait for one of the `TRANSACTIONS_MAX` others. */
-  readonly #queued: (() => void)[] = [];
-  #transactions = 0;
+  readonly #slots = new TransactionSlots(TRANSACTIONS_MAX);
   #count = 0;
   #lastId = 0;
   #isClosed = false;
@@ -60,16 +68,16 @@ export class SqlSessions implements SqlService {
     this.#connect = connect;
   }
 
-  async open(signal?: AbortSignal, isUrgent = false): Promise<number> {
+  async open({ signal, isUrgent = false, enclosing = [] }: OpenOptions = {}): Promise<number> {
     const number = ++this.#lastId;
-    if (!isUrgent && ++this.#transactions > TRANSACTIONS_MAX && !this.#isClosed)
-      await new Promise<void>((resolve) => this.#queued.push(resolve));
+    const admitted = isUrgent || this.#isClosed ? undefined : this.#slots.enter(number, enclosing);
+    if (admitted !== undefined) await admitted;
     try {
       const connection = await this.#acquire(signal, isUrgent);
-      this.#reserved.set(number, { connection, last: Promise.resolve(), hasBegun: false, isUrgent });
+      this.#reserved.set(number, { connection, last: Promise.resolve(), hasBegun: false });
       return number;
     } catch (error) {
-      if (!isUrgent) this.#admitNext();
+      this.#slots.leave(number);
       throw error;
     }
   }
@@ -80,7 +88,7 @@ export class SqlSessions implements SqlService {
     this.#reserved.delete(number);
     reserved.connection.cancel(); // a statement that the application did not await
     await inOrder(reserved, () => this.#release(reserved.connection));
-    if (!reserved.isUrgent) this.#admitNext();
+    this.#slots.leave(number);
   }
 
   async run(request: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
@@ -103,15 +111,14 @@ export class SqlSessions implements SqlService {
   /** New statements and transactions fail with CLOSED. Running ones finish before their connections close. */
   async end(): Promise<void> {
     this.#isClosed = true;
-    for (const resolve of this.#queued.splice(0)) resolve();
+    this.#slots.wakeAll();
     for (const resolve of [...this.#urgent.splice(0), ...this.#waiting.splice(0)]) resolve(this.#acquire());
     for (const [number, { isBackground }] of this.#reserved) if (isBackground === true) void this.close(number);
     await Promise.all(this.#idle.splice(0).map((connection) => connection.close()));
   }
 
-  #admitNext(): void {
-    this.#transactions--;
-    this.#queued.shift()?.();
+  get #connectionsMax(): number {
+    return CONNECTIONS_MAX + this.#slots.guests;
   }
 
   async #runAutocommit(request: SqlRequest, signal: AbortSignal | undefined): Promise<SqlResponse> {
@@ -133,7 +140,7 @@ export class SqlSessions implements SqlService {
       if (!idle.isBroken) return idle;
       this.#discard(idle);
     }
-    if (this.#count >= CONNECTIONS_MAX + (isUrgent ? SPARE_CONNECTIONS : 0))
+    if (this.#count >= this.#connectionsMax + (isUrgent ? SPARE_CONNECTIONS : 0))
       return await new Promise((resolve) => (isUrgent ? this.#urgent : this.#waiting).push(resolve));
     this.#count++;
     try {
@@ -145,11 +152,14 @@ export class SqlSessions implements SqlService {
     }
   }
 
-  /** Never fails: a connection that cannot roll back is closed, which rolls back too. */
+  /** Never fails: a connection that cannot be reset is closed, which rolls back too. */
   async #release(connection: SqlConnection): Promise<void> {
     if (connection.inTransaction && !connection.isBroken)
       await connection.run({ text: "ROLLBACK", parameters: undefined }).catch(() => undefined);
-    if (connection.inTransaction || connection.isBroken || this.#isClosed || this.#count > CONNECTIONS_MAX) {
+    if (connection.hasState && !connection.isBroken)
+      await connection.run({ text: "DISCARD ALL", parameters: undefined }).catch(() => undefined);
+    const isClean = !connection.inTransaction && !connection.hasState; // sql-pool/no-shared-state
+    if (!isClean || connection.isBroken || this.#isClosed || this.#count > this.#connectionsMax) {
       this.#discard(connection);
       return this.#refill();
     }
@@ -161,7 +171,7 @@ export class SqlSessions implements SqlService {
   /** Lets the next caller replace a connection that is gone. */
   #refill(): void {
     if (this.#urgent.length > 0) this.#urgent.shift()?.(this.#acquire(undefined, true));
-    else if (this.#count < CONNECTIONS_MAX) this.#waiting.shift()?.(this.#acquire());
+    else if (this.#count < this.#connectionsMax) this.#waiting.shift()?.(this.#acquire());
   }
 
   #discard(connection: SqlConnection): void {

@@ -8,6 +8,7 @@
  * Each `${…}` is sent as a parameter and never becomes SQL text, which prevents SQL injection.
  */
 
+import { AsyncLocalStorage } from "node:async_hooks";
 import { AlthingError } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { CallerDeadline } from "../../database/caller-deadline.ts";
@@ -28,6 +29,7 @@ import { SqlError } from "../../sql/sql-error.ts";
 import { transactionControlIn } from "../../tm/transaction-control.ts";
 import { openChangeFeed } from "./changes.ts";
 import { TransactionAsPgPool } from "./pg-adapter.ts";
+import { checkNotSessionOnly } from "./session-statements.ts";
 import { SqlBlock, type TransactionState } from "./sql-block.ts";
 import type { SqlRequest, SqlResponse, SqlService } from "./sql-service.ts";
 import { int8Types, parameterText, valueOf } from "./sql-values.ts";
@@ -63,7 +65,8 @@ function sqlOf(context: Context): Sql {
   const run = (text: string, parameters: SqlRequest["parameters"], options: WaitOptions): Promise<SqlResponse> => {
     if (typeof text !== "string") throw invalid("run the statement", "its text must be a string");
     if (LISTEN.test(text)) throw listenNeedsDriver();
-    block?.admit();
+    if (block === undefined) checkNotSessionOnly(text);
+    else block.admit();
     return withDeadline(ports.clock, "run the statement", options, (signal) =>
       service.run({ session: block?.session, text, parameters }, signal),
     );
@@ -126,7 +129,7 @@ const internalsOf = (context: Context): SqlInternals => ({
 
 function sqlIn(context: Context, block: SqlBlock, run: SqlService["run"]): Sql {
   const { service } = context;
-  const own: SqlService = { open: (signal) => service.open(signal), close: (number) => service.close(number), run };
+  const own: SqlService = { open: (options) => service.open(options), close: (number) => service.close(number), run };
   return sqlOf({ ...context, service: own, block });
 }
 
@@ -213,6 +216,15 @@ const endedEarly = (command: string): SqlError =>
     hint: "Nothing was changed. Return from the function to commit, or throw to roll back.",
   });
 
+interface Attempt {
+  readonly service: SqlService;
+  /** Undefined: the attempt has not begun, or has ended. */
+  session: number | undefined;
+}
+
+/** The attempts whose functions enclose the current code (transaction-slots/nested-proceed). */
+const enclosingAttempts = new AsyncLocalStorage<readonly Attempt[]>();
+
 async function attempt<T>(
   context: Context,
   { begin, mayWrite }: { readonly begin: string; readonly mayWrite: boolean },
@@ -221,9 +233,13 @@ async function attempt<T>(
 ): Promise<T> {
   const { service } = context;
   const waiting = new AbortController();
-  const opening = service.open(waiting.signal);
+  const outer = enclosingAttempts.getStore()?.filter(({ session }) => session !== undefined) ?? [];
+  const enclosing = outer.flatMap((other) => (other.service === service ? (other.session ?? []) : []));
+  const opening = service.open({ signal: waiting.signal, enclosing });
+  const own: Attempt = { service, session: undefined };
   try {
     const session = await deadline.race(opening);
+    own.session = session;
     const run = (text: string): Promise<SqlResponse> => deadline.race(service.run({ session, text, parameters: [] }));
     await run(begin);
     const block = new SqlBlock(session, { running: 0, failure: undefined });
@@ -231,7 +247,7 @@ async function attempt<T>(
       const command = transactionControlIn(request.text);
       return command === undefined ? service.run(request, signal) : Promise.reject(block.fail(endedEarly(command)));
     });
-    const result = await deadline.race(Promise.resolve(work(sql)));
+    const result = await deadline.race(Promise.resolve(enclosingAttempts.run([...outer, own], work, sql)));
     await deadline.race(block.finish());
     if (deadline.error !== undefined) throw deadline.error;
     const { tag } = await run("COMMIT").catch((cause: unknown) => {
@@ -246,6 +262,7 @@ async function attempt<T>(
       hint: "To continue after an error, run the statement in an inner transaction.",
     });
   } finally {
+    own.session = undefined;
     if (deadline.error !== undefined) waiting.abort();
     // A failure to close cannot change the outcome, and a caller whose deadline has passed does not wait for it.
     await deadline.race(opening.then((session) => service.close(session))).catch(() => undefined);

@@ -59,7 +59,7 @@ import { parseReplicationCommand, type ReplicationCommand } from "./replication-
 import { runReplicationCommand } from "./replication-sender.ts";
 import { ScramExchange } from "./scram-exchange.ts";
 import { SessionPermissions } from "./sql-permissions.ts";
-import { isReplication, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
+import { isReplication, POOLED_PARAMETER, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
 import { readDirect, runOptimistically, unnamedCall } from "./unnamed-call.ts";
 
 export interface PgConnectionOptions {
@@ -90,6 +90,7 @@ export class PgConnection {
   #stopWatching: (() => void) | undefined;
   /** The client has authenticated, and counts toward `sessionsMax`. */
   #isAdmitted = false;
+  #isPooled = false;
   #session: SqlSession | undefined;
   /** ReadyForQuery was sent, and the client has sent nothing since. */
   #isIdle = false;
@@ -164,6 +165,7 @@ export class PgConnection {
     if (user === undefined || user === "")
       throw new SqlError("28000", "no PostgreSQL user name specified in startup packet");
     if (isReplication(parameters)) this.#replication = "idle";
+    this.#isPooled = parameters.has(POOLED_PARAMETER);
     const unknown = [...parameters.keys()].filter((name) => name.startsWith("_pq_."));
     if (minor > LATEST_MINOR || unknown.length > 0)
       this.#stream.writer.negotiateVersion(Math.min(minor, LATEST_MINOR), unknown);
@@ -217,8 +219,11 @@ export class PgConnection {
 
   // Messages
 
-  #ready({ transaction }: SqlSession): Promise<void> | undefined {
+  #ready(session: SqlSession): Promise<void> | undefined {
+    const { transaction } = session;
     if (transaction === "none") this.#sendNotifications();
+    if (transaction === "none" && this.#isPooled && session.endPooledUse())
+      this.#stream.writer.parameterStatus(POOLED_PARAMETER, "has state");
     this.#stream.writer.ready(transaction);
     if (this.#beganMs !== undefined) this.#options.traffic?.end("sql", this.#beganMs, this.#hasFailed);
     this.#beganMs = undefined;

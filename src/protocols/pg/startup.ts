@@ -24,6 +24,12 @@ export type Startup =
 
 /** Not in PostgreSQL: a bearer token, in place of a password. */
 export const TOKEN_PARAMETER = "althing_token";
+/**
+ * Not in PostgreSQL: the session belongs to a pool. Between transactions the server then sends a ParameterStatus of this
+ * name while the session has state (`SqlSession.endPooledUse`).
+ */
+export const POOLED_PARAMETER = "althing_pooled";
+const NOT_SETTINGS = ["user", "database", "options", "replication", TOKEN_PARAMETER, POOLED_PARAMETER];
 
 const SSL_REQUEST = 80_877_103;
 const GSS_REQUEST = 80_877_104;
@@ -80,8 +86,7 @@ export function isReplication(parameters: ReadonlyMap<string, string>): boolean 
 export function settingsOf(parameters: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const settings = new Map<string, string>();
   for (const [name, value] of parameters) {
-    if (["user", "database", "options", "replication", TOKEN_PARAMETER].includes(name) || name.startsWith("_pq_."))
-      continue;
+    if (NOT_SETTINGS.includes(name) || name.startsWith("_pq_.")) continue;
     settings.set(name, value);
   }
   const words = [...(parameters.get("options") ?? "").matchAll(/((?:\\.|[^ \t-\r\\])+)/g)].map(([word]) =>

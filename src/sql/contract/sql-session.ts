@@ -176,6 +176,13 @@ export interface SqlSession {
   fail(): void;
   /** The current idle timeout in milliseconds (0: none). The protocol layer closes the session when it expires. */
   readonly idleLimitMs: number;
+  /** Also true after a timeout or `pg_terminate_backend`. Every call then fails. */
+  readonly isClosed: boolean;
+  /**
+   * For a pool, between transactions. Forgets the values of `currval`, and returns true if a later caller would see
+   * other state of the session, which DISCARD ALL removes.
+   */
+  endPooledUse(): boolean;
 
   /** Fails the running call with 57014. No-op if no call is running. */
   cancel(): void;

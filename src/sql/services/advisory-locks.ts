@@ -111,6 +111,10 @@ export class AdvisoryLocks implements SessionWaits {
     return own.filter((holder) => holder !== undefined);
   }
 
+  get holdsAny(): boolean {
+    return this.#held.size > 0;
+  }
+
   get held(): Iterable<AdvisoryLock> {
     return this.#held.values();
   }

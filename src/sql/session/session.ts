@@ -164,6 +164,19 @@ export class Session implements SqlSession, SessionContext {
     return this.transaction === "none" ? idleMs : (this.#block?.idleLimitMs ?? idleInTransactionMs);
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  endPooledUse(): boolean {
+    const { prepared, portals, channels, advisoryLocks, runner } = this;
+    this.sequenceValues.clear();
+    const hasObjects = prepared.size > (prepared.has("") ? 1 : 0) || portals.size > 0 || channels.size > 0;
+    return (
+      hasObjects || this.#settings.isChanged || advisoryLocks.holdsAny || !runner.setup.temporary.committed.isEmpty
+    );
+  }
+
   get settings(): SessionSettings {
     return this.#block?.state.settings ?? this.#settings;
   }

@@ -194,6 +194,13 @@ export class SessionSettings {
     return this.#with(key, checked, isLocal);
   }
 
+  /** True if a SET has changed a value since the session started. */
+  get isChanged(): boolean {
+    const { session, initial } = this.#state;
+    for (const [key, value] of session) if (value !== (initial.get(key) ?? settingsByName.get(key)?.value)) return true;
+    return false;
+  }
+
   /** The approximate memory of the values assigned with SET. */
   get bytes(): number {
     let bytes = 0;
