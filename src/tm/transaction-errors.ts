@@ -26,6 +26,15 @@ const aborts: Readonly<Record<AbortReason, readonly [code: ErrorCode, why: strin
   "key-settled": ["CHECK_FAILED", "its key was settled as not committed", "use another key"],
 };
 
+/** SQLSTATEs of a statement that would fail again, such as a deferred constraint or an unsupported PREPARE. */
+const FINAL_STATE = /^(?:0A|22|23|42|P0)\w{3}$/;
+
+/** Undefined: a retry may succeed. */
+function finalCodeOf(cause: unknown): ErrorCode | undefined {
+  if (isCoreError(cause)) return cause.retry === "never" ? cause.code : undefined;
+  return cause instanceof Error && FINAL_STATE.test(String(Reflect.get(cause, "code"))) ? "CHECK_FAILED" : undefined;
+}
+
 /** The cause of an abort when the application's function has returned before `what` had finished. */
 export function unawaitedWork(what: string): AlthingError {
   const message = `The function of tm.run returned before ${what} had finished; add the missing await`;
@@ -50,7 +59,7 @@ export class TransactionAborted extends AlthingError {
     const detail = cause === undefined || reason === "signal" ? "" : ` (${messageOf(cause)})`;
     const name = txId === undefined ? "the transaction" : `the transaction ${txId}`;
     super(
-      code === "TXN_RETRY" && isCoreError(cause) && cause.retry === "never" ? cause.code : code,
+      code === "TXN_RETRY" ? (finalCodeOf(cause) ?? code) : code,
       `Cannot commit ${name}: ${subject}${why}${detail}. Nothing was changed; ${next}`,
       { cause, details: { txId, reason, resource } },
     );

@@ -51,6 +51,16 @@ test("three branches commit together, or roll back together", async () => {
   expect(await node.sql`select gid from pg_prepared_xacts`).toEqual([]);
 });
 
+test.each(["remote", "pool"] as const)("a deferred constraint that fails in %s is no reason to retry", async (name) => {
+  await node.sql`create table if not exists seats (number int unique deferrable initially deferred)`;
+  const run = tm.run(async (tx) => {
+    await (await tx.use("embedded"))`insert into notes values ('seats')`;
+    const branch: { query(text: string): Promise<unknown> } = await tx.use(name);
+    await branch.query("insert into seats values (1), (1)");
+  });
+  await expect(run).rejects.toMatchObject({ code: "CHECK_FAILED", retry: "never", cause: { code: "23505" } });
+});
+
 test("a single writer commits in one phase concurrently with readers", async () => {
   const { txId } = await tm.run(async (tx) => {
     await (await tx.use("pool")).query("select count(*) from notes");
@@ -111,7 +121,7 @@ test("another resource finishes a prepared branch, and forbids a late one", asyn
 
 test.each(["embedded", "remote"] as const)("resource/spare-connection: %s scans with a full pool", async (name) => {
   const { service } = sqlInternals.get({ embedded: node, remote: client }[name].sql) ?? expect.unreachable();
-  const opening = Array.from({ length: CONNECTIONS_MAX }, (_, i) => service.open(undefined, i >= TRANSACTIONS_MAX));
+  const opening = Array.from({ length: CONNECTIONS_MAX }, (_, i) => service.open({ isUrgent: i >= TRANSACTIONS_MAX }));
   const sessions = await Promise.all(opening);
   const waiting = service.open();
   try {
