@@ -154,7 +154,9 @@ class RunnerDatabase<V> implements Database<V> {
       isOnePage(options, pageRowsMax) && partsIn(this.#access, encodeSpan("scan", options, keyBytesMax)).length < 2;
     const callOptions = { level: "repeatable-read", run: 1, readOnly: true, isSingleRead } as const;
     const calls = new TransactionCalls(this.#runner.service, callOptions);
-    const entries = new DatabaseTransaction(calls, this.#codec, this.#access).scan<K, T>(options);
+    const scanned = new DatabaseTransaction(calls, this.#codec, this.#access).scan<K, T>(options);
+    const starting = this.#ports.whenStarted?.();
+    const entries = starting === undefined ? scanned : after(starting, scanned);
     const hasDeadline = signal !== undefined || timeoutMs !== undefined;
     return withCleanup(hasDeadline ? untilDeadline(entries, this.#ports.clock, allOptions) : entries, () =>
       calls.abort(),
@@ -224,6 +226,11 @@ class RunnerDatabase<V> implements Database<V> {
 /** All rows that the caller requests fit into the first page. */
 const isOnePage = ({ limit, pageRows }: ScanOptions = {}, pageRowsMax = Number.POSITIVE_INFINITY): boolean =>
   limit !== undefined && pageRows !== undefined && limit <= Math.min(pageRows, pageRowsMax);
+
+async function* after<T>(starting: Promise<void>, items: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
+  await starting;
+  yield* items;
+}
 
 /** Calls `end` also when the caller leaves its loop early. */
 async function* withCleanup<T>(items: AsyncIterable<T>, end: () => void): AsyncGenerator<T, void, undefined> {

@@ -35,6 +35,8 @@ export interface RunPorts {
   readonly random: Random;
   /** For the databases of applications (txn-calls/savepoints-alone). */
   readonly savepointScope?: SavepointScope;
+  /** Returns a promise while the node waits for its first majority (start-gate/opens-once). */
+  readonly whenStarted?: () => Promise<void> | undefined;
 }
 
 /** `timeoutMs` covers all attempts and fails with TXN_TIMEOUT. After that error or ABORTED, nothing was written. */
@@ -89,6 +91,8 @@ export class TransactionRunner {
 
   /** A transaction in one call. If another transaction holds the key, the write is retried under the key's lock. */
   async write(action: string, { key, value }: PlainWrite): Promise<void> {
+    const starting = this.#ports.whenStarted?.();
+    if (starting !== undefined) await starting;
     try {
       const outcome = await this.service.begin(SINGLE_WRITE).commit([{ key, value }]);
       if (outcome.type === "committed") return;
@@ -108,6 +112,8 @@ export class TransactionRunner {
     const { isolation, maxAttempts, readOnly = false, isSingleRead = false } = options;
     const level = isolation === undefined ? "serializable" : isolationLevelOf(isolation);
     const policy = maxAttempts === undefined ? transactionRetryPolicy : { ...transactionRetryPolicy, maxAttempts };
+    const starting = this.#ports.whenStarted?.();
+    if (starting !== undefined) await (caller?.race(starting) ?? starting);
     const retries = new Retries(this.#ports, policy);
     const { savepointScope } = this.#ports;
     let contended = lockFirst;

@@ -12,10 +12,11 @@ import type { FileApi } from "../fs/files/files.ts";
 import { NodeRandom } from "../host/node-random.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
 import { clientUrlOf } from "../protocols/address.ts";
+import { checkedCoordination } from "./checked-coordination.ts";
 import { type KeyspaceServices, keyspaceServices } from "./keyspace-services.ts";
 import { localKv } from "./local-kv.ts";
 import { type PgConfig, PgSocket } from "./pg-socket.ts";
-import { type CoordinationServices, checkedCoordination, type NodeServices } from "./services.ts";
+import type { CoordinationServices, NodeServices } from "./services.ts";
 
 /** A node inside the application. After `close()`, calls fail with the code CLOSED. */
 export interface EmbeddedNode extends AsyncDisposable {

@@ -14,6 +14,7 @@ import { callAdmin } from "./keyspace-services.ts";
 import { localSqlSessions } from "./local-sql.ts";
 import { PgPipes } from "./pg-pipes.ts";
 import type { NodeServices } from "./services.ts";
+import { StartGate } from "./start-gate.ts";
 
 /** Fails as `openServer` does. */
 export async function openLocalNode(options: ServerOptions): Promise<NodeServices> {
@@ -24,22 +25,23 @@ export async function openLocalNode(options: ServerOptions): Promise<NodeService
     keyspace !== undefined && files !== undefined && server.sql !== undefined,
     "a node that is embedded holds the state",
   );
-  const handles = node.files && embeddedHandles(node.files.inodes);
+  const gate = new StartGate(options.node);
+  const handles = node.files && embeddedHandles(gate.inodes(node.files.inodes));
   const { admin, service } = keyspace;
   const ports = { clock: new NodeClock(), random: new NodeRandom() };
   const sql = localSqlSessions(server.sql);
   const pg = new PgPipes(server.sql, options.observer);
-  return {
+  return gate.services({
     address: server.address,
     failed: server.failed,
     coordination,
-    db: openDatabase(service, { ...ports, savepointScope }),
-    files: new Files(files, { ...ports, kernels: nodeKernels, handles, currentRun: attemptScope.current }),
+    db: openDatabase(service, { ...ports, savepointScope, whenStarted: gate.opened }),
+    files: new Files(gate.files(files), { ...ports, kernels: nodeKernels, handles, currentRun: attemptScope.current }),
     sql,
     pg,
     keyspace: (call) => callAdmin(admin, call),
     subscribe: (request) => server.subscribe(request),
     status: async () => server.node.status(),
     close: () => Promise.all([sql.end(), pg.closeAll()]).then(close),
-  };
+  });
 }

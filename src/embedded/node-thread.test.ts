@@ -4,7 +4,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Worker } from "node:worker_threads";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { AlthingError, type EmbeddedNode, EtcdError, type ObservedEvent, start, type WaitOptions } from "../althing.ts";
+import { freePorts } from "../../test/e2e/lib/free-ports.ts";
+import {
+  AlthingError,
+  type EmbeddedNode,
+  EtcdError,
+  type NodeOptions,
+  type ObservedEvent,
+  start,
+  type WaitOptions,
+} from "../althing.ts";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { nodeId } from "../base/ids.ts";
 import * as m from "../coordination/messages.ts";
@@ -131,6 +140,51 @@ describe.each([true, false])("start({ thread: %s })", (thread) => {
     await expect(place({ timeoutMs: 20 })).rejects.toMatchObject({ code: "TIMEOUT" });
     await expect(place({ signal: AbortSignal.timeout(20) })).rejects.toMatchObject({ code: "ABORTED" });
     expect(await node.keyspace.transactions({ limit: 1, timeoutMs: 60_000 })).toEqual([]);
+  });
+
+  test("start-gate/opens-once: the first calls wait for the other members, unless they are cancelled", async () => {
+    const ports = await freePorts(2);
+    const members = ports.map((port, i) => ({
+      id: i + 1,
+      name: `n${i}`,
+      address: `127.0.0.1:${port}`,
+      clientUrls: [],
+    }));
+    const timings = { callTimeoutMs: 120_000 }; // a busy machine repeats elections
+    const member = (id: number, own: NodeOptions) => {
+      const cluster = { id, peerListen: `127.0.0.1:${ports[id - 1]}`, members };
+      return start({ dir: `${dir()}-member-${id}`, listen: false, cluster, timings, ...own });
+    };
+    await using first = await member(1, { thread });
+    const scan = first.db.scan()[Symbol.asyncIterator]();
+    const { kv, db, sql, files } = first;
+    const calls = [kv.get("a"), db.put("a", 1), db.get("b"), scan.next(), sql`select 1`, files.createBucket("early")];
+    const ended = Promise.all(calls);
+    // Its message shows that it has waited at the gate, as the other calls do.
+    const lease = first.coordination.leases.grant(m.LeaseGrantRequest.make({ ttl: 60 }), { timeoutMs: 20 });
+    await expect(lease).rejects.toThrow("Cannot reach a majority of the cluster: timed out");
+    await expect(kv.put("cancelled", "", { timeoutMs: 20 })).rejects.toMatchObject({ code: "TIMEOUT" });
+    await using _second = await member(2, { thread: false });
+    await ended;
+    await scan.return?.();
+    expect(await kv.get("cancelled")).toBeUndefined();
+  });
+
+  test("calls that wait for the other members fail when the node closes", async () => {
+    const alone = await start({ dir: `${dir()}-closed`, thread, listen: false, cluster: withoutQuorum });
+    const calls = [alone.kv.get("a"), alone.db.get("a"), alone.sql`select 1`].map(failureOf);
+    await alone.close();
+    expect(await Promise.all(calls)).toMatchObject([{ code: "CLOSED" }, { code: "CLOSED" }, { code: "CLOSED" }]);
+  });
+
+  test("rejects a message of etcd with a wrong type or name, and completes one that lacks fields", async () => {
+    const { kv, leases, locks } = node.coordination;
+    const success = [{ request: { type: "requestPut", value: { key: "a" } } }];
+    await expect(locks.lock({ name: "a" } as never)).rejects.toThrow("request.name must be a Uint8Array");
+    await expect(kv.txn({ success } as never)).rejects.toThrow("request.success.request.value.key must be");
+    await expect(leases.grant({ TTL: 60 } as never)).rejects.toMatchObject({ code: "REQUEST_INVALID" });
+    await expect(leases.revoke({ id: 5 } as never)).rejects.toThrow("request.id must be a bigint");
+    expect(await kv.range({ key: utf8("absent") } as never)).toMatchObject({ count: 0 });
   });
 
   test("fails with the same classes and codes", async () => {

@@ -36,6 +36,7 @@ import { pgClient } from "./pg-calls.ts";
 import type { OpenedNode } from "./served-node.ts";
 import type { CoordinationServices, NodeServices } from "./services.ts";
 import { sqlClient } from "./sql-calls.ts";
+import { StartGate } from "./start-gate.ts";
 import { StreamClient } from "./stream-calls.ts";
 import { WatchClient } from "./watch-calls.ts";
 
@@ -53,6 +54,7 @@ export async function openNodeThread(started: NodeWorker, observer: Observer | u
 class NodeThread {
   readonly port: CallClient<NodeCallName>;
   readonly #streams: StreamClient;
+  readonly #gate: StartGate;
   readonly #id: number;
   readonly #worker: Worker;
   readonly #observer: Observer | undefined;
@@ -64,6 +66,7 @@ class NodeThread {
 
   constructor({ worker, options, failed, exited }: NodeWorker, observer: Observer | undefined) {
     this.#id = options.server.node.id;
+    this.#gate = new StartGate(options.server.node);
     this.#writes = options.writes;
     this.#observer = observer;
     this.#worker = worker;
@@ -81,17 +84,17 @@ class NodeThread {
     this.port.call("failed", EMPTY_BYTES).catch((reason: unknown) => {
       if (this.#state === "running") this.#failed.resolve(reason);
     });
-    return {
+    return this.#gate.services({
       address,
       failed: this.#failed.promise,
       coordination: this.#coordination(),
       db: this.#database(limits),
-      files: new Files(fileClient(this.port, this.#streams), {
+      files: new Files(this.#gate.files(fileClient(this.port, this.#streams)), {
         currentRun: attemptScope.current,
         clock: new NodeClock(),
         kernels: nodeKernels,
         random: new NodeRandom(),
-        handles: embeddedHandles(inodeClient(this.port, this.#streams)),
+        handles: embeddedHandles(this.#gate.inodes(inodeClient(this.port, this.#streams))),
       }),
       sql: sqlClient(this.port),
       pg: pgClient(this.port),
@@ -99,7 +102,7 @@ class NodeThread {
       subscribe: async (request) => decodeData(await this.port.call("subscribe", encodeData(request))),
       status: async () => decodeData<AlthingNodeStatus>(await this.port.call("status", EMPTY_BYTES)),
       close: () => this.#close(),
-    };
+    });
   }
 
   /** node-thread/close-waits-for-exit. The node has closed its files, or has not opened them. */
@@ -162,6 +165,7 @@ class NodeThread {
     return openDatabase(new RemoteTransactions({ link, limits, ...ports, heartbeatMs: Number.MAX_SAFE_INTEGER }), {
       ...ports,
       savepointScope,
+      whenStarted: this.#gate.opened,
     });
   }
 }

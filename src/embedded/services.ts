@@ -1,11 +1,9 @@
 /** The services of an embedded node. `node-thread.ts` implements them across threads, `local-node.ts` directly. */
-import { withKnownOptions } from "../base/known-options.ts";
 import type { Subscribe } from "../client/sagas/subscribe-sagas.ts";
 import type { SqlService } from "../client/sql/sql-service.ts";
 import type { Coordination } from "../coordination/coordination.ts";
 import type { Database } from "../database/database.ts";
 import type { Files } from "../fs/files/files.ts";
-import { callOptionNames } from "../group/handle.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
 import type { KeyspaceCall } from "./keyspace-services.ts";
 import type { PgTransport } from "./pg-socket.ts";
@@ -38,49 +36,4 @@ export interface NodeServices {
   readonly subscribe: Subscribe;
   status(): Promise<AlthingNodeStatus>;
   close(): Promise<void>;
-}
-
-/** The services as user code gets them: each method rejects unknown options. */
-export function checkedCoordination(services: CoordinationServices): CoordinationServices {
-  const first = { at: 0, known: callOptionNames };
-  const second = { at: 1, known: callOptionNames };
-  return {
-    kv: withKnownOptions(services.kv, {
-      range: second,
-      put: second,
-      deleteRange: second,
-      txn: second,
-      compact: second,
-    }),
-    watches: services.watches,
-    leases: withKnownOptions(services.leases, {
-      grant: second,
-      revoke: second,
-      keepAlive: second,
-      timeToLive: second,
-      list: first,
-    }),
-    locks: withKnownOptions(services.locks, { lock: second, unlock: second }),
-    elections: withKnownOptions(services.elections, {
-      campaign: second,
-      proclaim: second,
-      leader: second,
-      resign: second,
-      observe: { ...second, throws: true },
-    }),
-    cluster: withKnownOptions(services.cluster, {
-      list: second,
-      add: second,
-      remove: second,
-      update: second,
-      promote: second,
-    }),
-    maintenance: withKnownOptions(services.maintenance, {
-      alarm: second,
-      hash: first,
-      hashKv: second,
-      moveLeader: second,
-      snapshot: { ...first, throws: true },
-    }),
-  };
 }

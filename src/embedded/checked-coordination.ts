@@ -1,0 +1,130 @@
+/**
+ * `node.coordination`: etcd's services, with checks of the messages and options that the application passes.
+ *
+ * The codecs trust their types. Unchecked, the string "a" in a field of bytes would be encoded as one zero byte, so all
+ * keys or locks with names of the same length would be the same one.
+ */
+import { AlthingError } from "../base/errors.ts";
+import { checkKnownOptions, withKnownOptions } from "../base/known-options.ts";
+import type { FieldInfo, Message } from "../base/protobuf.ts";
+import { NESTING_MAX } from "../base/protobuf-wire.ts";
+import * as m from "../coordination/messages.ts";
+import { callOptionNames } from "../group/handle.ts";
+import type { CoordinationServices } from "./services.ts";
+
+type Schema = Message<unknown, never>;
+type Check = readonly [expected: string, holds: (value: unknown) => boolean];
+
+const integer: Check = ["an integer", Number.isSafeInteger];
+const unsigned: Check = ["a non-negative integer", (value) => Number.isSafeInteger(value) && Number(value) >= 0];
+const id: Check = ["a bigint", (value) => typeof value === "bigint"];
+const scalarChecks: Readonly<Record<Exclude<FieldInfo["kind"], "message" | "oneof">, Check>> = {
+  bytes: ["a Uint8Array, such as Buffer.from(text)", (value) => value instanceof Uint8Array],
+  string: ["a string", (value) => typeof value === "string"],
+  bool: ["true or false", (value) => typeof value === "boolean"],
+  enum: integer,
+  int32: integer,
+  int53: integer,
+  uint32: unsigned,
+  uint53: unsigned,
+  int64: id,
+  uint64: id,
+};
+
+export function checkedCoordination(services: CoordinationServices): CoordinationServices {
+  const { kv, watches, leases, locks, elections, cluster, maintenance } = services;
+  const first = { at: 0, known: callOptionNames };
+  return {
+    kv: withRequests(kv, {
+      range: m.RangeRequest,
+      put: m.PutRequest,
+      deleteRange: m.DeleteRangeRequest,
+      txn: m.TxnRequest,
+      compact: m.CompactionRequest,
+    }),
+    watches,
+    leases: withRequests(withKnownOptions(leases, { list: first }), {
+      grant: m.LeaseGrantRequest,
+      revoke: m.LeaseRevokeRequest,
+      keepAlive: m.LeaseKeepAliveRequest,
+      timeToLive: m.LeaseTimeToLiveRequest,
+    }),
+    locks: withRequests(locks, { lock: m.LockRequest, unlock: m.UnlockRequest }),
+    elections: withRequests(elections, {
+      campaign: m.CampaignRequest,
+      proclaim: m.ProclaimRequest,
+      leader: m.LeaderRequest,
+      resign: m.ResignRequest,
+      observe: m.LeaderRequest,
+    }),
+    cluster: withRequests(cluster, {
+      list: m.MemberListRequest,
+      add: m.MemberAddRequest,
+      remove: m.MemberRemoveRequest,
+      update: m.MemberUpdateRequest,
+      promote: m.MemberPromoteRequest,
+    }),
+    maintenance: withRequests(withKnownOptions(maintenance, { hash: first, snapshot: { ...first, throws: true } }), {
+      alarm: m.AlarmRequest,
+      hashKv: m.HashKVRequest,
+      moveLeader: m.MoveLeaderRequest,
+    }),
+  };
+}
+
+/** The listed methods take a message and options. Omitted fields of the message get their defaults. */
+function withRequests<T extends object>(service: T, schemas: { readonly [Name in keyof T]?: Schema }): T {
+  const checked: Record<string, unknown> = {};
+  for (const [name, schema] of Object.entries<Schema | undefined>(schemas)) {
+    if (schema === undefined) continue;
+    const action = `call ${name}()`;
+    const call = (request: unknown, options: unknown): unknown => {
+      checkKnownOptions(action, options, callOptionNames);
+      checkMessage({ action, path: "request", depth: 0 }, schema, request);
+      const method = Reflect.get(service, name) as (...args: readonly unknown[]) => unknown; // a key of `schemas`
+      return method.call(service, schema.make(request as never), options); // just checked
+    };
+    // `observe` returns an iterator, and so throws.
+    checked[name] = name === "observe" ? call : async (...args: Parameters<typeof call>) => await call(...args);
+  }
+  const others = withKnownOptions(service, {}); // binds the methods
+  return new Proxy(others, {
+    get: (target, name): unknown => Reflect.get(Object.hasOwn(checked, name) ? checked : target, name),
+  });
+}
+
+interface Place {
+  readonly action: string;
+  readonly path: string;
+  readonly depth: number;
+}
+
+const invalid = ({ action, path }: Place, expected: string): AlthingError =>
+  new AlthingError("REQUEST_INVALID", `Cannot ${action}: ${path} must be ${expected}`);
+
+function checkMessage(place: Place, { fields }: Schema, message: unknown): void {
+  if (typeof message !== "object" || message === null) throw invalid(place, "an object");
+  if (place.depth > NESTING_MAX) throw invalid({ ...place, path: "request" }, `at most ${NESTING_MAX} levels deep`);
+  checkKnownOptions(place.action, message, Object.keys(fields));
+  for (const [name, field] of Object.entries(fields)) {
+    const value: unknown = Reflect.get(message, name);
+    if (value === undefined) continue;
+    const inner = { action: place.action, path: `${place.path}.${name}`, depth: place.depth + 1 };
+    if (!field.repeated) checkValue(inner, field, value);
+    else if (Array.isArray(value)) for (const item of value) checkValue(inner, field, item);
+    else throw invalid(inner, "an array");
+  }
+}
+
+function checkValue(place: Place, { kind, message, members = {} }: FieldInfo, value: unknown): void {
+  if (kind === "message") return message && checkMessage(place, message(), value);
+  if (kind !== "oneof") {
+    const [expected, holds] = scalarChecks[kind];
+    if (!holds(value)) throw invalid(place, expected);
+    return;
+  }
+  const chosen = (value ?? {}) as { readonly type?: unknown; readonly value?: unknown };
+  const [, member] = Object.entries(members).find(([name]) => name === chosen.type) ?? [];
+  if (member === undefined) throw invalid(place, `{ type, value }, with a type of ${Object.keys(members).join(", ")}`);
+  checkValue({ ...place, path: `${place.path}.value` }, member, chosen.value);
+}
