@@ -12,7 +12,7 @@ import * as m from "../coordination/messages.ts";
 import { callOptionNames } from "../group/handle.ts";
 import type { CoordinationServices } from "./services.ts";
 
-type Schema = Message<unknown, never>;
+type Schema = Pick<Message<unknown, never>, "fields" | "make">;
 type Check = readonly [expected: string, holds: (value: unknown) => boolean];
 
 const integer: Check = ["an integer", Number.isSafeInteger];
