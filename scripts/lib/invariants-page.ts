@@ -273,7 +273,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "protocols/api/sql-run-views.ts": ["src/server/sql-sagas.test.ts"],
   "client/sql/pg-adapter.ts": ["src/server/sql-steps.test.ts", "src/embedded/sql.test.ts"],
   "client/sql/sql-block.ts": ["src/embedded/sql.test.ts"],
-  "client/sql/sql-sessions.ts": ["src/embedded/sql.test.ts"],
+  "client/sql/sql-sessions.ts": ["src/embedded/sql-pool.test.ts"],
   "saga/run/beginning.ts": ["src/saga/run/long-runs.test.ts"],
   "saga/journal.ts": ["src/saga/journals/journals.test.ts", "test/sim/sagas.test.ts", "src/saga/saga.test.ts"],
   "saga/run/run-machine.ts": ["test/sim/sagas.test.ts", "src/saga/run/program.test.ts"],
@@ -371,6 +371,7 @@ export const witnesses: Readonly<Record<string, readonly string[]>> = {
   "ring/slot-table.ts": ["src/ring/slot-table.test.ts", "src/ring/golden.test.ts"],
   sim: ["test/sim/determinism.test.ts", "src/sim/world.test.ts"],
   "sim/checkers": ["src/sim/checkers/linearizability.test.ts"],
+  "embedded/start-gate.ts": ["src/embedded/node-thread.test.ts"],
   "embedded/stream-calls.ts": ["src/embedded/node-thread.test.ts"],
   "embedded/watch-calls.ts": ["src/embedded/node-thread.test.ts"],
 };

@@ -102,7 +102,8 @@ export class StartGate {
       get(target, name) {
         const value: unknown = Reflect.get(target, name);
         if (typeof value !== "function") return value;
-        if (!wrappers.has(name)) wrappers.set(name, wrap(value.bind(target), methods[name as keyof T])); // a method of T
+        const at = methods[name as keyof T]; // a method of T
+        if (!wrappers.has(name)) wrappers.set(name, wrap(value.bind(target), at));
         return wrappers.get(name);
       },
     });

@@ -25,8 +25,8 @@ export type Startup =
 /** Not in PostgreSQL: a bearer token, in place of a password. */
 export const TOKEN_PARAMETER = "althing_token";
 /**
- * Not in PostgreSQL: the session belongs to a pool. Between transactions the server then sends a ParameterStatus of this
- * name while the session has state (`SqlSession.endPooledUse`).
+ * Not in PostgreSQL: the session belongs to a pool. Between transactions the server then sends a ParameterStatus of
+ * this name while the session has state (`SqlSession.endPooledUse`).
  */
 export const POOLED_PARAMETER = "althing_pooled";
 const NOT_SETTINGS = ["user", "database", "options", "replication", TOKEN_PARAMETER, POOLED_PARAMETER];
