@@ -25,6 +25,8 @@ const WAIT_MS = 60_000;
 const RETRY_MS = 100;
 const PROBE_MS = 1_000;
 
+type Method = (...args: readonly unknown[]) => Promise<unknown>;
+
 export class StartGate {
   readonly #isNeeded: boolean;
   /** Undefined: the gate is open. */
@@ -96,14 +98,14 @@ export class StartGate {
   #before<T extends object>(service: T, methods: { readonly [Name in keyof T]?: number }): T {
     if (!this.#isNeeded) return service;
     const wrappers = new Map<unknown, unknown>();
-    const wrap = (method: (...args: readonly unknown[]) => Promise<unknown>, at: number | undefined) =>
+    const wrap = (method: Method, at: number | undefined): Method =>
       at === undefined ? method : (...args: readonly unknown[]) => this.#after(args[at] ?? {}, () => method(...args));
     return new Proxy(service, {
       get(target, name) {
         const value: unknown = Reflect.get(target, name);
         if (typeof value !== "function") return value;
-        const at = methods[name as keyof T]; // a method of T
-        if (!wrappers.has(name)) wrappers.set(name, wrap(value.bind(target), at));
+        // It is a method of T.
+        if (!wrappers.has(name)) wrappers.set(name, wrap((value as Method).bind(target), methods[name as keyof T]));
         return wrappers.get(name);
       },
     });
