@@ -1,6 +1,6 @@
 /** The packed tarball in a user's project: the README's code, and each system through the installed command. */
 import { readFileSync } from "node:fs";
-import { cp, readFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { root } from "../../../scripts/lib/repository.ts";
@@ -46,9 +46,9 @@ test("the tutorial uses each service of an embedded node", async () => {
   );
 });
 
-test("a copy of the examples runs", async () => {
-  const { directory } = project;
-  await cp(join(directory, "node_modules/althing/examples"), join(directory, "examples"), { recursive: true });
+test("a copy of a shipped example runs", async () => {
+  const shipped = join(project.directory, "node_modules/althing/examples/embedded.ts");
+  await project.write({ "examples/embedded.ts": await readFile(shipped, "utf8") });
   expect(await outputOf(project.program("examples/embedded.ts"))).toContain("after a restart: hello");
 });
 
