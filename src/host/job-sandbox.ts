@@ -6,6 +6,8 @@
  *     the directories that the caller names. The node's secrets are hidden even if they are below a visible one.
  * sandbox/no-network. It has only its own loopback interface, unless the caller shares the host's network.
  * sandbox/own-processes. It can neither see nor signal a process outside. All processes inside end with the first one.
+ * sandbox/no-kernel-settings. `/proc` is read-only. The kernel lets root write its settings without any capability, and
+ *     with `kernel.core_pattern` the task of a node that runs as root could start a program outside the sandbox.
  */
 import { execFile } from "node:child_process";
 import { accessSync, constants, existsSync, lstatSync, readlinkSync, realpathSync, statSync } from "node:fs";
@@ -62,7 +64,7 @@ export function sandboxCommand(options: SandboxOptions): readonly string[] {
     ...masks.directories.flatMap((path) => ["--tmpfs", path]),
     ...writable.flatMap((path) => ["--bind", path, path]),
     ...readable.flatMap((path) => ["--ro-bind", path, path]),
-    ...["/", "/dev", ...masks.directories].flatMap((path) => ["--remount-ro", path]),
+    ...["/", "/proc", "/dev", ...masks.directories].flatMap((path) => ["--remount-ro", path]),
   ];
 }
 

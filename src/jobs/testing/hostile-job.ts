@@ -1,6 +1,6 @@
 /** Attacks the node that runs it. The parameter `attack` selects how; `data`, `url` and `pid` describe the node. */
 import { spawn, spawnSync } from "node:child_process";
-import { readdirSync, readFileSync, symlinkSync, writeFileSync, writeSync } from "node:fs";
+import { accessSync, constants, readdirSync, readFileSync, symlinkSync, writeFileSync, writeSync } from "node:fs";
 import { getPriority } from "node:os";
 import { join } from "node:path";
 import { job, lines, str } from "../../mapreduce.ts";
@@ -59,6 +59,8 @@ function probe({ data = "", url = "", pid = "" }: Params): Params {
     "read /etc/passwd": () => readFileSync("/etc/passwd"),
     "write to Althing's code": () => writeFileSync(`${process.argv[1]}.planted`, ""),
     "write to the map output": () => writeFileSync(join(mounted("/jobs/runs/"), "planted"), ""),
+    "write to /proc": () => writeFileSync("/proc/self/comm", "task"),
+    "change the kernel's settings": () => accessSync("/proc/sys/kernel/core_pattern", constants.W_OK),
     "write its own files": () => ["own", "/tmp/own"].map((path) => writeFileSync(path, "")),
     "run a program": () => (spawnSync("sh", ["-c", "sort /dev/null"]).status === 0 ? "done" : "failed"),
     "signal the node": () => process.kill(Number(pid), "SIGKILL"),

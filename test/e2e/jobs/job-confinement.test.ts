@@ -80,6 +80,8 @@ whenInstalled((await probeConfinement()).type === "bubblewrap", "confined jobs n
       "read /etc/passwd": "ENOENT",
       "write to Althing's code": "EROFS",
       "write to the map output": "EROFS",
+      "write to /proc": "EROFS", // sandbox/no-kernel-settings
+      "change the kernel's settings": expect.stringMatching(/^(EROFS|EACCES)$/) as unknown,
       "write its own files": "done",
       "run a program": "done",
       "connect to the port": "ECONNREFUSED",
