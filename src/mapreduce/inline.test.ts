@@ -188,6 +188,24 @@ test("word count, from text to text", () => {
   expect(counters).toMatchObject({ lines: 2, "Records in": 2, "Records emitted": 6, Groups: 4, "Records out": 4 });
 });
 
+test("a counter may have the name of a property of Object", () => {
+  const counting = job({
+    input: lines(),
+    map(line, emit, context) {
+      context.count(line);
+      emit(line, 1);
+    },
+    reduce: sum(),
+  });
+  const { counters } = runInline(counting, { input: "constructor\n__proto__\n" });
+  expect(Object.entries(counters)).toEqual(
+    expect.arrayContaining([
+      ["constructor", 1],
+      ["__proto__", 1],
+    ]),
+  );
+});
+
 test("an empty key is counted, also for the line in which words() forgets the strings that it has kept", () => {
   const lineCount = job({
     input: lines(),

@@ -63,10 +63,10 @@ export class TaskCounters {
 }
 
 export function addCounters(all: readonly Counters[]): Counters {
-  const names = new Set(all.flatMap((counters) => Object.keys(counters)));
-  return Object.fromEntries(
-    [...names].sort().map((name) => [name, all.reduce((sum, counters) => sum + (counters[name] ?? 0), 0)]),
-  );
+  const sums = new Map<string, number>();
+  for (const counters of all)
+    for (const [name, count] of Object.entries(counters)) sums.set(name, (sums.get(name) ?? 0) + count);
+  return Object.fromEntries([...sums].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 export function taskContext(
