@@ -1,12 +1,16 @@
 /**
  * Where a command writes. Results go to stdout; messages and progress go to stderr. With `--json` a result is one JSON
  * object per line, and stdout contains nothing else. Only this module writes to the streams.
+ *
+ * cli-output/inert-text. Other users choose the names, logs and errors that a command prints. So text for a terminal
+ *     has no control characters but line breaks, tabs and the colors of `Style`. Text for a pipe is unchanged.
  */
 
 import { exitCodes } from "./exit-codes.ts";
 import type { CliFailure } from "./failure.ts";
 import { createStyle, type StreamTraits, type Style } from "./style.ts";
 import { type Cell, type Column, renderTable } from "./table.ts";
+import { printable } from "./text-width.ts";
 
 export interface TextSink extends StreamTraits {
   /** False: `drain` comes when more may be written. */
@@ -48,7 +52,7 @@ export class Output {
   line(text = ""): void {
     if (this.json) return;
     this.#endProgress();
-    this.#stdout.write(`${text}\n`);
+    this.#stdout.write(`${inert(this.#stdout, text)}\n`);
   }
 
   /** Prints result bytes unchanged, by default with a line break; prints nothing with `--json`. */
@@ -81,13 +85,13 @@ export class Output {
   note(text = ""): void {
     if (this.#quiet) return;
     this.#endProgress();
-    this.#stderr.write(`${text}\n`);
+    this.#stderr.write(`${inert(this.#stderr, text)}\n`);
   }
 
   /** Prints a line that the next progress line replaces. Only on a terminal that can do this; elsewhere nothing. */
   progress(text: string): void {
     if (this.#quiet || !this.noteStyle.live) return;
-    this.#stderr.write(`\r\u001b[2K${text}`);
+    this.#stderr.write(`\r\u001b[2K${inert(this.#stderr, text)}`);
     this.#open = text !== "";
   }
 
@@ -98,7 +102,7 @@ export class Output {
       const { message, code, next } = failure;
       this.#stderr.write(`${toJson({ error: { message, code, next, exit: exitCodes[failure.exit] } })}\n`);
     } else {
-      this.#stderr.write(`${this.noteStyle.bad("error:")} ${failure.line}\n`);
+      this.#stderr.write(`${this.noteStyle.bad("error:")} ${inert(this.#stderr, failure.line)}\n`);
     }
   }
 
@@ -107,6 +111,18 @@ export class Output {
     this.#open = false;
     this.#stderr.write("\r\u001b[2K");
   }
+}
+
+// oxlint-disable-next-line no-control-regex -- finding control characters is the point
+const HARMLESS = /(\r?\n|\t|\u001b\[(?:1|2|22|3[12369])m)/;
+
+/** cli-output/inert-text. `split` returns the matches at the odd indexes. */
+function inert(sink: TextSink, text: string): string {
+  if (sink.isTTY !== true) return text;
+  return text
+    .split(HARMLESS)
+    .map((part, i) => (i % 2 === 0 ? printable(part) : part))
+    .join("");
 }
 
 /** Also resolves if the reader closes the stream. */

@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { Output } from "./output.ts";
 import { type Column, renderTable } from "./table.ts";
 import { printable, textWidth, truncateText } from "./text-width.ts";
 
@@ -77,6 +78,28 @@ describe("textWidth()", () => {
     expect(truncateText("日本語", 4)).toBe("日…");
     expect(truncateText("日本語", 6)).toBe("日本語");
     expect(truncateText("abc", 0)).toBe("");
+  });
+});
+
+describe("cli-output/inert-text", () => {
+  const hostile = "a\u001b]52;c;eA==\u0007\u001b[8m\rb";
+  const escaped = "a\\x1b]52;c;eA==\\x07\\x1b[8m\\rb";
+  function printed(isTTY: boolean, print: (output: Output) => void): string {
+    let text = "";
+    const sink = { isTTY, write: (data: string | Uint8Array) => (text += String(data)) };
+    print(new Output({ json: false, quiet: false, env: {}, stdout: sink, stderr: sink }));
+    return text;
+  }
+
+  test.each(["line", "note", "progress"] as const)("%s() escapes text for a terminal, and keeps its colors", (kind) => {
+    const text = printed(true, (output) => output[kind](`${output.style.bad(hostile)}\n\tnext`));
+    expect(text).toContain(`\u001b[31m\u001b[1m${escaped}\u001b[22m\u001b[39m\n\tnext`);
+  });
+
+  test("a pipe gets lines unchanged, but a cell cannot forge a row", () => {
+    expect(printed(false, (output) => output.line(hostile))).toBe(`${hostile}\n`);
+    const table = printed(false, (output) => output.table([{ title: "NAME" }], [[`${hostile}\nforged`]]));
+    expect(table).toBe(`NAME\n${escaped}\\nforged\n`);
   });
 });
 

@@ -1,9 +1,9 @@
 /**
  * Tables in plain text. On a terminal a table is fitted to the width: columns marked `shrink` are cut, the widest
- * first, and a cut cell ends in an ellipsis. In a pipe nothing is ever cut.
+ * first, and a cut cell ends in an ellipsis. In a pipe nothing is ever cut. Control characters in cells are escaped.
  */
 import type { Style } from "./style.ts";
-import { textWidth, truncateText } from "./text-width.ts";
+import { printable, textWidth, truncateText } from "./text-width.ts";
 
 export interface Column {
   readonly title: string;
@@ -84,5 +84,5 @@ function fit(columns: readonly Column[], natural: readonly number[], lineWidth: 
 }
 
 function plain(cell: Cell): string {
-  return typeof cell === "string" ? cell : cell.text;
+  return printable(typeof cell === "string" ? cell : cell.text);
 }
