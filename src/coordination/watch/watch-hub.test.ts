@@ -82,6 +82,19 @@ describe("creating and cancelling", () => {
     expect(await w.lines()).toEqual(["0@1 canceled", "2@1 created"]);
   });
 
+  test("a node limits the bytes of the keys of its watchers", async () => {
+    const f = new Fixture(simKernels, { coordination: { watchersMax: 4 } });
+    const large = { key: b("a".repeat(600)), rangeEnd: b("b".repeat(600)) };
+    const w = f.watch().create(large).create(large).create(all);
+    expect(await w.lines()).toEqual([
+      "0@1 created",
+      "-1@1 created canceled etcdserver: too many requests",
+      "1@1 created",
+    ]);
+    w.cancel(0).create(large);
+    expect(await w.lines()).toEqual(["0@1 canceled", "2@1 created"]);
+  });
+
   test("a closed stream gets nothing more, and its watchers are removed", async () => {
     const f = new Fixture(simKernels);
     const w = f.watch().create(all);
@@ -390,6 +403,16 @@ describe("a stream with more events than fit into one turn (watch/bounded-iterat
 });
 
 describe("progress", () => {
+  test("watch/bounded-progress: a stream with many watchers gets one response for a burst of requests", async () => {
+    const w = new Fixture(simKernels).watch();
+    for (let i = 0; i < 100; i++) w.create(all);
+    await w.lines();
+    for (let round = 0; round < 2; round++) {
+      w.progress().progress().progress();
+      expect(await w.lines()).toHaveLength(1);
+    }
+  });
+
   test("the response to a progress request waits until everything before it is delivered", async () => {
     const f = new Fixture(simKernels);
     for (let i = 2; i <= 4; i++) await f.put("a", `${i}`);

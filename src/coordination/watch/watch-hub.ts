@@ -15,6 +15,8 @@
  * watch/safe-progress. A progress response reports a revision only when every watcher of the stream has received
  *     everything up to it. A watcher that starts at the future revision 2000 gets no progress response "1200": after a
  *     reconnect its client would start at 1201 and get changes that it does not want (etcd issue 20221).
+ * watch/bounded-progress. A progress request has seven bytes, and its response inspects every watcher of the stream. So
+ *     a stream with many watchers gets one response for all requests of an event-loop iteration.
  * watch/bounded-iteration. In one event-loop iteration, a stream gets at most `queueBytesMax` bytes of events, or one
  *     revision for one watcher. So no more than that is in memory before the client can apply backpressure. Watchers
  *     whose events did not fit become unsynced.
@@ -50,6 +52,7 @@ import {
   WatchFilter,
   type WatchResponse,
 } from "../messages.ts";
+import type { EtcdKeyRange } from "../store/mvcc.ts";
 import type { HistoryRecord } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
 import { type Interest, LargeRevisions } from "./large-revision.ts";
@@ -66,7 +69,7 @@ export interface WatchHubOptions {
   readonly progressIntervalMs: number;
   /** Larger responses are split into fragments, if the watcher allows that. */
   readonly fragmentBytes: number;
-  /** The maximum number of watchers on this node. */
+  /** The maximum number of watchers on this node. Their keys may have `KEY_BYTES_PER_WATCHER` on average. */
   readonly watchersMax: number;
   /** The limit of watch/bounded-iteration. Default: that of `limits.watchQueueBytesMax`. */
   readonly queueBytesMax?: number;
@@ -110,9 +113,14 @@ const SMALL_CHANGES_MAX = 256;
 const SMALL_PREVIOUS_BYTES_MAX = 2 * 1024 * 1024;
 /** watch/pause-without-memory. The poll interval for streams that lack memory. */
 const MEMORY_POLL_MS = 50;
+/** One key can be as large as a request. */
+const KEY_BYTES_PER_WATCHER = 512;
 /** In a response, this id means the whole stream. */
 const ALL_WATCHERS = -1;
 const FROM_FIRST_KEY: Uint8Array = new Uint8Array([0]);
+
+const bytesOf = (keys: EtcdKeyRange): number =>
+  keys.type === "one" ? keys.name.length : keys.from.length + (keys.to?.length ?? 0);
 
 export class WatchHub {
   readonly #options: WatchHubOptions;
@@ -125,6 +133,8 @@ export class WatchHub {
   readonly #queueBytesMax: number;
   /** The synced watchers have received everything up to this revision. */
   #published: number;
+  /** The keys of all watchers. */
+  #keyBytes = 0;
   #isCatchUpScheduled = false;
   /** The next slice of the history is for the watchers that are almost synced (watch/slow-client-isolated). */
   #isForRecent = false;
@@ -205,7 +215,8 @@ export class WatchHub {
           ? watchRejections.emptyRange
           : stream.watchers.has(request.watchId) && request.watchId !== 0
             ? watchRejections.duplicateId
-            : this.counts.watchers >= watchersMax
+            : this.counts.watchers >= watchersMax ||
+                this.#keyBytes + bytesOf(keys) > watchersMax * KEY_BYTES_PER_WATCHER
               ? etcdErrors.TOO_MANY_REQUESTS.text
               : undefined;
     const created = { ...emptyResponse(header(this.#published)), created: true };
@@ -228,6 +239,7 @@ export class WatchHub {
       largeRevision: 0,
     };
     stream.watchers.set(watcher.id, watcher);
+    this.#keyBytes += bytesOf(keys);
     if (watcher.next > this.#published) this.#synced.add(watcher);
     else this.#unsynced.add(watcher);
     if (watcher.progressNotify) this.#scheduleProgress();
@@ -262,6 +274,10 @@ export class WatchHub {
     return watcher.next <= this.#published + 1;
   }
 
+  afterIteration(callback: () => void): void {
+    this.#options.clock.afterIteration(callback);
+  }
+
   removeStream(stream: Stream): void {
     for (const watcher of stream.watchers.values()) this.#remove(watcher);
     this.#streams.delete(stream);
@@ -270,7 +286,7 @@ export class WatchHub {
   #remove(watcher: Watcher): void {
     this.#synced.delete(watcher);
     this.#unsynced.delete(watcher);
-    watcher.stream.watchers.delete(watcher.id);
+    if (watcher.stream.watchers.delete(watcher.id)) this.#keyBytes -= bytesOf(watcher.keys);
   }
 
   // Synced watchers

@@ -47,7 +47,11 @@ interface StreamHub {
   scheduleCatchUp(): void;
   isSynced(stream: Stream): boolean;
   sendProgress(stream: Stream): void;
+  afterIteration(callback: () => void): void;
 }
+
+/** watch/bounded-progress. */
+const FEW_WATCHERS = 64;
 
 export class Stream implements WatchStream {
   readonly #hub: StreamHub;
@@ -59,6 +63,7 @@ export class Stream implements WatchStream {
   #state: "open" | "paused" | "closed" = "open";
   #nextId = 0;
   #progressRequested = false;
+  #isProgressScheduled = false;
 
   constructor(hub: StreamHub, listener: WatchListener) {
     this.#hub = hub;
@@ -118,6 +123,16 @@ export class Stream implements WatchStream {
 
   /** Responds to a progress request when that is possible (watch/safe-progress). */
   respondProgress(): void {
+    if (!this.#progressRequested || this.#isProgressScheduled) return;
+    if (this.watchers.size <= FEW_WATCHERS) return this.#sendProgressIfSynced();
+    this.#isProgressScheduled = true; // watch/bounded-progress
+    this.#hub.afterIteration(() => {
+      this.#isProgressScheduled = false;
+      this.#sendProgressIfSynced();
+    });
+  }
+
+  #sendProgressIfSynced(): void {
     if (!this.#progressRequested || this.#state !== "open" || !this.#hub.isSynced(this)) return;
     this.#progressRequested = false;
     this.#hub.sendProgress(this);
