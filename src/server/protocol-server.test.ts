@@ -529,6 +529,19 @@ describe("gRPC", () => {
     });
     expect(unknown).toMatchObject({ grpcStatus: 5, grpcMessage: "unknown service" });
   });
+
+  it("grpc-health/bounded-watches: rejects a watch beyond the limit, until another has ended", async () => {
+    await server.close({ graceMs: 0 });
+    await open({ limits: { ...defaultLimits, connectionsMax: 10 } });
+    const [holder, other] = [new GrpcClient(server.address), new GrpcClient(server.address)];
+    const watch = (from: GrpcClient, resetAfter: number) =>
+      from.call("/grpc.health.v1.Health/Watch", { chunks: [frame(new Uint8Array())], resetAfter, timeoutMs: 20_000 });
+    void watch(holder, 2);
+    expect(await watch(holder, 1)).toMatchObject({ grpcStatus: 12, messages: [] });
+    holder.session.destroy();
+    await expect.poll(async () => (await watch(other, 1)).messages).toHaveLength(1);
+    other.session.destroy();
+  });
 });
 
 describe("HTTP", () => {

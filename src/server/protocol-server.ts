@@ -50,7 +50,11 @@ export async function openProtocolServer(
   const unread = new ByteBudget(limits.unreadBytesMax);
   const allServices = {
     ...services,
-    "grpc.health.v1.Health": healthService(isServing, new Set(Object.keys(services))),
+    "grpc.health.v1.Health": healthService(
+      isServing,
+      new Set(Object.keys(services)),
+      Math.ceil(limits.connectionsMax / 10),
+    ),
   };
   const grpc = new GrpcServer({
     services: allServices,

@@ -1,6 +1,7 @@
 /** The state that all calls of one gRPC server share: limits, budgets, open streams and arriving calls. */
 
 import type { ByteBudget } from "../../base/byte-budget.ts";
+import type { BackgroundLane } from "../../ports/background-lane.ts";
 import type { Observer } from "../../ports/observer.ts";
 import type { ConnectionSecurity } from "../connection-security.ts";
 import type { Traffic } from "../request-metrics.ts";
@@ -34,6 +35,8 @@ export interface CallEnvironment {
   /** Records the latency and errors that clients observe. */
   readonly traffic: Traffic | undefined;
   readonly calls: CallCounts | undefined;
+  /** grpc/decompress-in-turn. Not the lane of the node, whose reads would wait for anonymous clients. */
+  readonly decompression: BackgroundLane;
   readonly arriving: Set<ArrivingCall>;
   readonly openStreams: Set<OpenStream>;
   /**

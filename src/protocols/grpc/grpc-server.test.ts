@@ -1,14 +1,14 @@
 /** The gRPC server over a real socket: the response to every kind of call, correct or not. */
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { gzipSync } from "node:zlib";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { AssertionError } from "../../base/assert.ts";
 import { ByteBudget } from "../../base/byte-budget.ts";
 import type { ObservedEvent } from "../../ports/observer.ts";
 import { ErrorCode } from "../http2/frame.ts";
 import { frame, GrpcClient } from "../testing/grpc-client.ts";
 import { GrpcServer, type GrpcServerOptions } from "./grpc-server.ts";
-import { FRAME_HEADROOM, type Services, type StreamCall, type UnaryCall } from "./method.ts";
+import { FRAME_HEADROOM, type Service, type Services, type StreamCall, type UnaryCall } from "./method.ts";
 import { grpcStatus, OK } from "./status.ts";
 
 const LIMIT = 100_000;
@@ -193,6 +193,49 @@ describe("unary calls", () => {
     expect(answer.messages.map((one) => [...one])).toEqual([[7, 7]]);
   });
 
+  it("grpc/decompress-in-turn: large compressed messages are spread over iterations, and keep their order", async () => {
+    const SIZE = 600_000;
+    const iterations: number[] = [];
+    let iteration = 0;
+    let timer = setImmediate(function count() {
+      iteration++;
+      timer = setImmediate(count);
+    });
+    onTestFinished(() => clearImmediate(timer));
+    const reply = (message: Uint8Array): Uint8Array => {
+      if (message.length === SIZE) iterations.push(iteration);
+      return message.slice(0, 1);
+    };
+    const ignored = { drain: () => undefined, cancel: () => undefined };
+    const First: Service = {
+      One: { type: "unary", handle: (message, call) => call.reply(reply(message)) },
+      Each: {
+        type: "bidi",
+        open: (call) => ({
+          ...ignored,
+          message: (message) => call.send(reply(message)),
+          halfClose: () => call.end(OK),
+        }),
+      },
+    };
+    await open({ services: { First }, messageBytesMax: SIZE, unfinishedBytesMax: 2 * SIZE });
+    const large = (first: number): Uint8Array => frame(gzipSync(new Uint8Array(SIZE).fill(first)), 1);
+    const call = (name: string, ...chunks: Uint8Array[]) =>
+      client.call(`/First/${name}`, { headers: { "grpc-encoding": "gzip" }, chunks, timeoutMs: 20_000 });
+    const mixed = Buffer.concat([large(1), large(2), frame(bytes(3)), frame(gzipSync(bytes(4)), 1), large(5)]);
+    const calls = [...[7, 8, 9].map((first) => call("One", large(first))), call("Each", mixed, frame(bytes(6)))];
+    const responses = (await Promise.all(calls)).map((one) => [one.grpcStatus, ...Buffer.concat(one.messages)]);
+    expect(responses).toEqual([
+      [0, 7],
+      [0, 8],
+      [0, 9],
+      [0, 1, 2, 3, 4, 5, 6],
+    ]);
+    // The lane's budget is renewed in the middle of an iteration.
+    expect(iterations.filter((one, i) => one === iterations[i + 2])).toEqual([]);
+    expect(server.unfinishedBytes).toBe(0);
+  });
+
   it("send an error in one HEADERS frame, percent-encoded", async () => {
     await open();
     const answer = await client.call("/test.Echo/Fail", { chunks: [frame(bytes())] });
@@ -322,7 +365,16 @@ describe("unary calls", () => {
     expect((await client.call("/test.Echo/Echo", { chunks: [frame(bytes(1))] })).grpcStatus).toBe(0);
     expect(await slow).toMatchObject({ grpcStatus: 4, timedOut: false });
     expect(await silent).toMatchObject({ grpcStatus: 4, timedOut: false });
+    expect(await client.call("/test.Echo/Count", { end: false })).toMatchObject({ grpcStatus: 4, timedOut: false });
     expect(server.unfinishedBytes).toBe(0);
+  });
+
+  it("grpc/bounded-arrivals: the oldest call without a request ends, and a new call is served", async () => {
+    await open({ arrivingMax: 2, requestArrivalMs: 600_000 });
+    const silent = ["Count", "Echo", "Count", "Echo"].map((name) => client.call(`/test.Echo/${name}`, { end: false }));
+    expect(await Promise.all(silent.slice(0, 2))).toMatchObject([{ grpcStatus: 4 }, { grpcStatus: 4 }]);
+    expect((await client.call("/test.Echo/Count", { chunks: [frame(bytes(1))] })).grpcStatus).toBe(0);
+    expect(await silent[2]).toMatchObject({ grpcStatus: 4, timedOut: false });
   });
 
   it("share a budget for incomplete messages, and return their part after a reset", async () => {

@@ -5,6 +5,8 @@
  * grpc/limits-first. Every limit is checked before memory is used: streams of a connection, bytes of a message, bytes
  *     of incomplete messages (of a connection and of the server), and unread responses. `http2/` limits header bytes,
  *     resets and pings.
+ * grpc/bounded-arrivals. A call needs no credentials until its request has arrived. So it has a timeout, and at the
+ *     limit of such calls the oldest one ends early.
  * grpc/keepalive. A connection that does not acknowledge a ping is closed. So is one that sends no SETTINGS.
  * grpc/require-leader. A client can require a leader with the header `hasleader`. When this node has known no leader
  *     for `leaderlessMs`, new calls of such a client are rejected and its streams end. Otherwise a watch on a
@@ -22,6 +24,8 @@ import { ByteBudget } from "../../base/byte-budget.ts";
 import { defaultTimings } from "../../config/limits.ts";
 import { etcdErrors } from "../../coordination/etcd-error.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
+import { NodeClock } from "../../host/node-clock.ts";
+import { BackgroundLane } from "../../ports/background-lane.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { securityOf } from "../connection-security.ts";
 import { Http2Connection } from "../http2/connection.ts";
@@ -61,6 +65,8 @@ export interface GrpcServerOptions {
   readonly unreadMs?: number;
   /** A request that has not arrived after this time is rejected. Default 30 s. It may take up to a third longer. */
   readonly requestArrivalMs?: number;
+  /** grpc/bounded-arrivals. Default 20,000. */
+  readonly arrivingMax?: number;
   /** A ping is sent this often, and must be acknowledged within `keepaliveTimeoutMs`. Defaults 60 s and 20 s. */
   readonly keepaliveMs?: number;
   readonly keepaliveTimeoutMs?: number;
@@ -73,6 +79,7 @@ export interface GrpcServerOptions {
 }
 
 const TICKS_PER_ARRIVAL = 3;
+const ARRIVING_MAX = 20_000;
 const REFILL_MS = 1_000;
 /** This many checks in a row must find no leader, as in etcd. */
 const LEADERLESS_CHECKS = 3;
@@ -116,6 +123,7 @@ export class GrpcServer {
       mapStatus: options.mapStatus ?? unchangedStatus,
       traffic: options.traffic,
       calls: options.calls,
+      decompression: new BackgroundLane(new NodeClock()),
       arriving: new Set(),
       openStreams: new Set(),
       tick: 0,
@@ -242,6 +250,9 @@ export class GrpcServer {
   }
 
   #serve(stream: Http2Stream, call: PreparedCall, environment: ConnectionEnvironment): void {
+    const { arriving } = this.#server;
+    // grpc/bounded-arrivals
+    if (arriving.size >= (this.#options.arrivingMax ?? ARRIVING_MAX)) arriving.values().next().value?.expire();
     if (call.type === "call" && call.request.needsLeader && this.#isLeaderless && !this.#hasLeader()) {
       // grpc/require-leader
       stream.respond([...call.request.headers, ...statusTrailers(this.#server.mapStatus(NO_LEADER))], true);
@@ -281,7 +292,7 @@ function serve(stream: Http2Stream, call: PreparedCall, environment: ConnectionE
       new UnaryRpc(stream, method.handle, request, environment);
       return;
     case "server-stream":
-      new StreamRpc(stream, request, environment, openServerStream(method.open));
+      new StreamRpc(stream, request, environment, openServerStream(method.open), true);
       return;
     case "bidi":
       new StreamRpc(stream, request, environment, method.open);

@@ -9,6 +9,10 @@ import { type GrpcStatus, grpcStatus } from "./status.ts";
 
 export type Encoding = "identity" | "gzip";
 
+export type Decompressed =
+  | { readonly type: "bytes"; readonly bytes: Uint8Array }
+  | { readonly type: "rejected"; readonly status: GrpcStatus };
+
 /** One message with its gRPC prefix, uncompressed. */
 export function frameMessage(message: Uint8Array): Uint8Array {
   const framed = Buffer.allocUnsafe(FRAME_HEADROOM + message.length);
@@ -35,7 +39,7 @@ export function decompressMessage(
   frame: Extract<Deframed, { type: "message" }>,
   encoding: Encoding,
   messageBytesMax: number,
-): { readonly type: "bytes"; readonly bytes: Uint8Array } | { readonly type: "rejected"; readonly status: GrpcStatus } {
+): Decompressed {
   if (!frame.compressed) return { type: "bytes", bytes: frame.bytes };
   if (encoding === "identity") {
     const text = "grpc: compressed flag set with identity or empty encoding";

@@ -10,14 +10,15 @@ import type { Client } from "../../access/authenticator.ts";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import type { Http2Stream } from "../http2/stream.ts";
 import { clientOf } from "../request-credentials.ts";
-import { type ConnectionEnvironment, hasSpace, type OpenStream } from "./call-environment.ts";
+import { type ArrivingCall, type ConnectionEnvironment, hasSpace, type OpenStream } from "./call-environment.ts";
+import { decompressInTurn } from "./decompression.ts";
 import { Deframer } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
-import { decompressMessage, faultStatus, frameInPlace, frameMessage } from "./message.ts";
+import { type Decompressed, faultStatus, frameInPlace, frameMessage } from "./message.ts";
 import type { StreamCall, StreamHandler } from "./method.ts";
 import { statusTrailers } from "./response-headers.ts";
 import { type GrpcStatus, grpcStatus } from "./status.ts";
-import type { RpcRequest } from "./unary-rpc.ts";
+import { REQUEST_LATE, type RpcRequest } from "./unary-rpc.ts";
 
 export class StreamRpc implements StreamCall, OpenStream {
   readonly #stream: Http2Stream;
@@ -28,20 +29,29 @@ export class StreamRpc implements StreamCall, OpenStream {
   #isEnded = false;
   #isPaused = false;
   #isDelivering = false;
+  /** grpc/decompress-in-turn. Later messages wait for this one. */
+  #compressed: "waiting" | Decompressed | undefined;
   #deadline: NodeJS.Timeout | undefined;
   #cancels: (() => void)[] = [];
+  #arriving: ArrivingCall | undefined;
 
   constructor(
     stream: Http2Stream,
     request: RpcRequest,
     connection: ConnectionEnvironment,
     open: (call: StreamCall) => StreamHandler,
+    /** Its first message has the timeout of a unary request. Until then no permission was checked. */
+    needsRequest = false,
   ) {
     this.#stream = stream;
     this.#request = request;
     this.#connection = connection;
     this.#deframer = new Deframer(connection.server.messageBytesMax, connection.budget);
     connection.server.openStreams.add(this);
+    if (needsRequest) {
+      this.#arriving = { sinceTick: connection.server.tick, expire: () => this.abandon(REQUEST_LATE) };
+      connection.server.arriving.add(this.#arriving);
+    }
     if (request.timeoutMs !== undefined) {
       this.#deadline = setTimeout(() => this.#expireDeadline(), request.timeoutMs);
     }
@@ -118,8 +128,12 @@ export class StreamRpc implements StreamCall, OpenStream {
   resume(): void {
     if (!this.#isPaused) return;
     this.#isPaused = false;
+    this.#continue();
+  }
+
+  #continue(): void {
     this.#deliver();
-    if (!this.#isPaused) this.#stream.resume();
+    if (!this.#isPaused && this.#compressed === undefined) this.#stream.resume();
   }
 
   #receive(bytes: Uint8Array): void {
@@ -138,22 +152,40 @@ export class StreamRpc implements StreamCall, OpenStream {
     this.#isDelivering = true;
     try {
       while (!this.#isPaused && !this.#isEnded) {
-        const frame = this.#deframer.next();
-        if (frame.type === "incomplete") return;
-        if (frame.type !== "message") {
-          this.#reject(faultStatus(frame, this.#connection.server.messageBytesMax));
-          return;
-        }
-        const opened = decompressMessage(frame, this.#request.encoding, this.#connection.server.messageBytesMax);
-        if (opened.type === "rejected") {
-          this.#reject(opened.status);
-          return;
-        }
+        const opened = this.#next();
+        if (opened === undefined) return;
+        if (opened.type === "rejected") return this.#reject(opened.status);
+        this.#arrived();
         this.#guard(() => this.#handler?.message(opened.bytes));
       }
     } finally {
       this.#isDelivering = false;
     }
+  }
+
+  /** Undefined: the next message is incomplete, or waits for its decompression. */
+  #next(): Decompressed | undefined {
+    if (this.#compressed === undefined) {
+      const frame = this.#deframer.next();
+      if (frame.type === "incomplete") return undefined;
+      if (frame.type !== "message")
+        return { type: "rejected", status: faultStatus(frame, this.#connection.server.messageBytesMax) };
+      if (!frame.compressed) return { type: "bytes", bytes: frame.bytes };
+      this.#decompress(frame.bytes);
+    }
+    const result = this.#compressed;
+    if (result === "waiting") return void this.#stream.pause();
+    this.#compressed = undefined;
+    return result;
+  }
+
+  #decompress(bytes: Uint8Array): void {
+    this.#compressed = "waiting";
+    const isEnded = (): boolean => this.#isEnded;
+    decompressInTurn(this.#connection, this.#request, bytes, isEnded, (result) => {
+      this.#compressed = result;
+      if (!this.#isDelivering) this.#continue();
+    });
   }
 
   #endRequest(): void {
@@ -189,7 +221,13 @@ export class StreamRpc implements StreamCall, OpenStream {
     this.#cancels = [];
   }
 
+  #arrived(): void {
+    if (this.#arriving !== undefined) this.#connection.server.arriving.delete(this.#arriving);
+    this.#arriving = undefined;
+  }
+
   #release(code: number): void {
+    this.#arrived();
     this.#connection.server.calls?.ended(this.#request.path, code);
     clearTimeout(this.#deadline);
     this.#deframer.close();

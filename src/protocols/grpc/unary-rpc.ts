@@ -14,9 +14,10 @@ import type { WireField } from "../http2/hpack-encoder.ts";
 import type { Http2Stream, StreamListener } from "../http2/stream.ts";
 import { clientOf, type RequestCredentials } from "../request-credentials.ts";
 import { type ArrivingCall, type ConnectionEnvironment, hasSpace } from "./call-environment.ts";
+import { decompressInTurn } from "./decompression.ts";
 import { Deframer, declaredLength } from "./deframer.ts";
 import { handlerFailure } from "./handler-failure.ts";
-import { decompressMessage, type Encoding, faultStatus, frameInPlace, frameMessage } from "./message.ts";
+import { type Encoding, faultStatus, frameInPlace, frameMessage } from "./message.ts";
 import type { UnaryCall } from "./method.ts";
 import { OK_TRAILERS, statusTrailers } from "./response-headers.ts";
 import { type GrpcStatus, grpcStatus } from "./status.ts";
@@ -31,6 +32,11 @@ export interface RpcRequest {
   readonly needsLeader: boolean;
   readonly credentials: RequestCredentials;
 }
+
+export const REQUEST_LATE: GrpcStatus = grpcStatus(
+  grpcCode.deadlineExceeded,
+  "Cannot read the request: its body did not arrive in time",
+);
 
 type Phase = "arriving" | "handling" | "responded";
 
@@ -107,7 +113,7 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
 
   expire(): void {
     this.#arrived();
-    this.fail(grpcStatus(grpcCode.deadlineExceeded, "Cannot read the request: its body did not arrive in time"));
+    this.fail(REQUEST_LATE);
   }
 
   data(bytes: Uint8Array): void {
@@ -131,12 +137,14 @@ export class UnaryRpc implements UnaryCall, ArrivingCall, StreamListener {
       this.fail(faultStatus(frame, this.#connection.server.messageBytesMax));
       return;
     }
-    const opened = decompressMessage(frame, this.#request.encoding, this.#connection.server.messageBytesMax);
-    if (opened.type === "bytes") this.#run(opened.bytes);
-    else {
-      this.#arrived();
-      this.fail(opened.status);
-    }
+    if (!frame.compressed) return this.#run(frame.bytes);
+    this.#arrived();
+    this.#phase = "handling";
+    const isEnded = (): boolean => this.#phase === "responded";
+    decompressInTurn(this.#connection, this.#request, frame.bytes, isEnded, (result) => {
+      if (result.type === "bytes") this.#run(result.bytes);
+      else this.fail(result.status);
+    });
   }
 
   end(): void {
