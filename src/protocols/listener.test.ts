@@ -3,6 +3,7 @@ import { connect, type Socket } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
 import { AlthingError } from "../base/errors.ts";
 import type { ObservedEvent } from "../ports/observer.ts";
+import { ConnectionReserve } from "./connection-reserve.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
 
 const observed: ObservedEvent[] = [];
@@ -234,6 +235,30 @@ describe("Listener", () => {
     }
     expect(observed).toContainEqual(expect.objectContaining({ type: "client-connections-idle" }));
     expect(served.destroyed).toBe(false);
+  });
+
+  it("connection-reserve/not-evicted: a connection in the reserve is not closed for a newer one", async () => {
+    await open({ connectionsMax: 200, detectionMs: 60_000 }); // 4 places, and 2 of them for this network
+    for (let i = 0; i < 196; i++) dial().write("GET / ");
+    await expect.poll(() => taken.length).toBe(196);
+    const slow = dial();
+    await expect.poll(() => listener.connections).toBe(197);
+    await new Promise((resolve) => setTimeout(resolve, 110)); // until the next search for idle connections
+    dial().write("GET / ");
+    await expect.poll(() => taken.length).toBe(197);
+    expect((await converse()).received.length).toBe(0);
+    slow.write("GET / ");
+    await expect.poll(() => taken.length).toBe(198);
+  });
+
+  it("connection-reserve/per-network: a busy client leaves places for others", () => {
+    const reserve = new ConnectionReserve(10_000);
+    const admitted = (remoteAddress: (i: number) => string): number =>
+      Array.from({ length: 300 }, (_, i) => reserve.admit({ remoteAddress: remoteAddress(i) })).filter(Boolean).length;
+    expect([admitted(() => "10.0.0.1"), admitted((i) => `2001:db8::${i}`)]).toEqual([10, 10]);
+    expect([reserve.isNeeded(9_820), reserve.isNeeded(9_819)]).toEqual([true, false]);
+    expect(admitted((i) => `2001:db8:${i + 1}::`)).toBe(180);
+    expect([reserve.isNeeded(9_799), admitted(() => "10.0.0.1")]).toEqual([false, 10]);
   });
 
   it("listener/cheap-until-detected: keeps no memory of a thousand rejected connections", async () => {

@@ -5,9 +5,9 @@
  *
  * listener/detection-timeout. A connection is closed if its protocol is not known after `detectionMs`.
  * listener/cheap-until-detected. Until then, a connection costs one read buffer and nothing else.
- * listener/evict-idle. At `connectionsMax`, connections without a request are evicted for new ones, the longest idle
- *     first. If there are none, the new connection is closed immediately, and the others continue. So idle clients
- *     cannot lock others out, and no client loses a call or a watch.
+ * listener/evict-idle. At the limit, connections without a request are evicted for new ones, the longest idle first.
+ *     If there are none, the new connection takes a place in `connection-reserve.ts`, or is closed immediately. So idle
+ *     clients cannot lock others out, and no client loses a call or a watch.
  * listener/tls-required. A connection that needs TLS reaches no server without it. The one exception is PostgreSQL's
  *     CancelRequest, which libpq before version 17 never encrypts.
  * listener/nothing-before-tls. After PostgreSQL's SSLRequest only a TLS handshake may follow. So bytes that an attacker
@@ -22,6 +22,7 @@ import { formatAddress } from "../host/network/address.ts";
 import type { Observer } from "../ports/observer.ts";
 import { parseAddress } from "./address.ts";
 import { acceptTls, type ClientTls } from "./client-tls.ts";
+import { ConnectionReserve } from "./connection-reserve.ts";
 import { throttleEnd } from "./disconnect-throttle.ts";
 import { type Detection, detectProtocol } from "./protocol-detection.ts";
 import {
@@ -77,6 +78,7 @@ const CATCH_UP_MS = 250;
 export class Listener {
   readonly #options: ListenerOptions;
   readonly #server: Server;
+  readonly #reserve: ConnectionReserve<Socket>;
   /** Each socket's received bytes at the last `#updateLruOrder`. The longest idle come first (listener/evict-idle). */
   readonly #sockets = new Map<Socket, number>();
   /** Connections whose protocol is unknown or rejected. A closing listener does not wait for them. */
@@ -104,6 +106,7 @@ export class Listener {
   private constructor(options: ListenerOptions) {
     this.#options = options;
     this.#address = options.address;
+    this.#reserve = new ConnectionReserve(options.connectionsMax);
     // Half-open, because an HTTP/1.1 client may end its side before the response. Each path below ends ours.
     this.#server = createServer({ noDelay: true, allowHalfOpen: true, keepAlive: true, keepAliveInitialDelay: 60_000 });
     this.#server.on("connection", (socket) => this.#accept(socket));
@@ -212,7 +215,7 @@ export class Listener {
   #accept(socket: Socket): void {
     socket.on("error", () => undefined); // a reset; `close` follows
     if (++this.#accepted % this.#evictionCount === 0) this.#updateLruOrder();
-    if (this.#sockets.size >= this.#options.connectionsMax && !this.#evictIdle()) {
+    if (this.#reserve.isNeeded(this.#sockets.size) && !this.#evictIdle() && !this.#reserve.admit(socket)) {
       this.#options.observer.observe({
         type: "client-connection-rejected",
         level: "warn",
@@ -225,6 +228,7 @@ export class Listener {
     this.#sockets.set(socket, 0);
     socket.once("close", () => {
       this.#unserved.delete(socket);
+      this.#reserve.release(socket);
       if (this.#sockets.delete(socket)) this.#count(socket);
     });
     throttleEnd(socket);
@@ -261,6 +265,7 @@ export class Listener {
     let closed = 0;
     for (const socket of this.#sockets.keys()) {
       if (closed === this.#evictionCount) break;
+      if (this.#reserve.has(socket)) continue;
       if (this.#unserved.has(socket)) socket.destroy();
       else if (this.#options.closeIfIdle?.(this.#encrypted.get(socket) ?? socket) !== true) continue;
       this.#sockets.delete(socket); // immediately, because `close` fires in a later event-loop iteration

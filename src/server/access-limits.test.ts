@@ -5,6 +5,7 @@ import { type IncomingMessage, request } from "node:http";
 import { GetObjectCommand, S3Client } from "@aws-sdk/client-s3";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { RequestSigner } from "../client/request-signer.ts";
+import { defaultLimits } from "../config/limits.ts";
 import { TxnRequest } from "../coordination/messages.ts";
 import { encodeKey, encodeSpan } from "../database/database-key.ts";
 import { API_PREFIX } from "../database/remote/api-path.ts";
@@ -444,4 +445,16 @@ describe("a request whose cost is out of proportion to its bytes", () => {
     };
     expect((await node.fetch(node.root, "files/described/a", { method: "PUT", headers })).status).toBe(413);
   });
+});
+
+test("an administrator can open a SQL session while another user has all of them", async () => {
+  const small = await SecuredNode.open({}, { ...defaultLimits, connectionsMax: 20 });
+  onTestFinished(() => small.close());
+  await small.addUser("greedy", "connect database:althing");
+  await small.addUser("root", "admin");
+  for (let i = 0; i < 18; i++) await small.connectSql("greedy");
+  await expect(small.connectSql("greedy")).rejects.toMatchObject({ code: "53300" });
+  const admin = await small.connectSql("root");
+  const { rowCount } = await admin.query("select from pg_stat_activity where usename = 'greedy'");
+  expect(rowCount).toBe(18);
 });

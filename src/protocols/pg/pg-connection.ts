@@ -70,7 +70,7 @@ export interface PgConnectionOptions {
   readonly random: Random;
   readonly observer: Observer;
   readonly startMs: number;
-  /** Further clients are rejected. Unauthenticated ones do not count. Default: no limit. */
+  /** Further clients are rejected, but for a few administrators. Unauthenticated ones do not count. Default: no limit. */
   readonly sessionsMax?: number;
   /** Records the latency and errors that clients observe. */
   readonly traffic?: Traffic | undefined;
@@ -79,6 +79,8 @@ export interface PgConnectionOptions {
 /** A client with more queued notifications is disconnected, and so knows that it has missed some. */
 const NOTIFICATION_BYTES_MAX = 8 * 1024 * 1024;
 const LATEST_MINOR = 2;
+/** Sessions beyond `sessionsMax` for administrators, like PostgreSQL's `superuser_reserved_connections`. */
+const RESERVED_SESSIONS = 3;
 
 type Message<T extends ClientMessage["type"]> = Extract<ClientMessage, { readonly type: T }>;
 
@@ -168,9 +170,10 @@ export class PgConnection {
     if (minor > LATEST_MINOR || unknown.length > 0)
       this.#stream.writer.negotiateVersion(Math.min(minor, LATEST_MINOR), unknown);
     const database = parameters.get("database") ?? user;
-    const client = await this.#authenticate(user, database, parameters.get(TOKEN_PARAMETER));
+    const { isAdministrator, ...client } = await this.#authenticate(user, database, parameters.get(TOKEN_PARAMETER));
     authenticated(); // the rest is server-side work, and may be slow on a busy machine
-    if (this.#load.sessions >= (this.#options.sessionsMax ?? Number.POSITIVE_INFINITY))
+    const { sessionsMax = Number.POSITIVE_INFINITY } = this.#options;
+    if (this.#load.sessions >= sessionsMax + (isAdministrator ? RESERVED_SESSIONS : 0))
       throw new SqlError("53300", "sorry, too many clients already");
     this.#load.sessions++;
     this.#isAdmitted = true;
@@ -200,9 +203,9 @@ export class PgConnection {
     user: string,
     database: string,
     token: string | undefined,
-  ): Promise<Pick<SqlSessionOptions, "user" | "permissions">> {
+  ): Promise<Pick<SqlSessionOptions, "user" | "permissions"> & { readonly isAdministrator: boolean }> {
     const { authenticator, kernels, random } = this.#options;
-    if (authenticator === "in-process") return { user };
+    if (authenticator === "in-process") return { user, isAdministrator: false };
     const security = securityOf(this.#socket);
     const prove = async (verifier: string): Promise<Uint8Array> => {
       const { channelBinding } = security;
@@ -212,7 +215,8 @@ export class PgConnection {
     if (signature !== undefined) this.#stream.writer.authentication(AUTH.final, signature);
     const permissions = new SessionPermissions(authenticator.access, principal, database);
     this.#stopWatching = permissions.watch((error) => void this.shutDown(error));
-    return { user: isUser(principal) ? principal.user : user, permissions };
+    const isAdministrator = authenticator.access.isAdministrator(principal);
+    return { user: isUser(principal) ? principal.user : user, permissions, isAdministrator };
   }
 
   // Messages
