@@ -23,7 +23,7 @@ export class ConnectionReserve<Connection extends { readonly remoteAddress?: str
 
   /** Whether the other connections are at their limit. `total` includes those in the reserve. */
   isNeeded(total: number): boolean {
-    if (total < this.#othersMax) this.#networks.clear(); // all fit without it, so sessions do not fill it for good
+    if (total < this.#othersMax) this.#networks.clear(); // otherwise sessions would fill it permanently
     return total - this.#networks.size >= this.#othersMax;
   }
 

@@ -174,7 +174,10 @@ export class StreamRpc implements StreamCall, OpenStream {
       this.#decompress(frame.bytes);
     }
     const result = this.#compressed;
-    if (result === "waiting") return void this.#stream.pause();
+    if (result === "waiting") {
+      this.#stream.pause();
+      return undefined;
+    }
     this.#compressed = undefined;
     return result;
   }

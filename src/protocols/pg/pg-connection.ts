@@ -70,7 +70,7 @@ export interface PgConnectionOptions {
   readonly random: Random;
   readonly observer: Observer;
   readonly startMs: number;
-  /** Further clients are rejected, but for a few administrators. Unauthenticated ones do not count. Default: no limit. */
+  /** Beyond it only a few administrators are admitted. Unauthenticated clients do not count. Default: no limit. */
   readonly sessionsMax?: number;
   /** Records the latency and errors that clients observe. */
   readonly traffic?: Traffic | undefined;
