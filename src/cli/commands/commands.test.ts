@@ -135,6 +135,11 @@ describe("joinCommand()", () => {
     expect(joinCommand({ ...remote, security: "token" })).toMatch(/:7401$/);
   });
 
+  test("has the zone and the master key if the other members have them", () => {
+    const command = joinCommand({ ...member, zones: ["east"], hasMasterKey: true });
+    expect(command).toContain(" --zone ZONE --master-key-file KEYS ");
+  });
+
   test("a member of a local cluster gets its token, and offers TLS", () => {
     const command = joinCommand({ ...member, devTokenFile: "/a b/admin.token" });
     expect(command).toMatch(/:7431 --local-tls --admin-token-file '\/a b\/admin\.token'$/);

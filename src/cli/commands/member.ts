@@ -2,6 +2,7 @@
 
 import { existsSync } from "node:fs";
 import path from "node:path";
+import { AlthingError } from "../../base/errors.ts";
 import { DEFAULT_DIRECTORY } from "../../client/client-profile.ts";
 import { cluster, maintenance } from "../../client/etcd/api.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
@@ -21,6 +22,8 @@ import { endpointsOf } from "../endpoints.ts";
 import { memberColumns, memberJson, memberRow, peerUrl } from "../etcd/members.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { hint, hintDirectory, shellWord } from "../invocation.ts";
+import { nodesResponse } from "../keyspace/responses.ts";
+import { encryptionResponse } from "../status/master-keys.ts";
 
 interface TokenOptions extends ClientOptions {
   readonly altNames?: readonly string[];
@@ -79,7 +82,10 @@ export async function add(context: CommandContext, name: string, options: Member
   const { consensus } = await client.unary(maintenance.status, {}, { signal: context.signal });
   const { profile } = endpointsOf(context, options);
   const isDev = profile?.isDev === true && profile.endpoints.includes(client.endpoint.replace(/^https:/, "http:"));
+  // An acceptor stores no data, and other servers report no consensus engine.
+  const shared = options.acceptor === true || consensus === "" ? NO_SETTINGS : await sharedSettings(context, options);
   const start = joinCommand({
+    ...shared,
     devTokenFile: isDev ? profile.tokenFile : undefined,
     id,
     name,
@@ -96,6 +102,36 @@ export async function add(context: CommandContext, name: string, options: Member
   if (known === undefined) {
     const wrong = named === undefined ? "" : `; it is not ${named}`;
     output.note(`Replace CLUSTER with the cluster's name, as given to the other nodes${wrong}`);
+  }
+  if (shared === undefined) {
+    output.note("If the other nodes have --zone or --master-key-file, add these: their settings could not be read");
+    return;
+  }
+  if (shared.zones.length > 0) output.note(`Replace ZONE with its zone; the others are in ${shared.zones.join(", ")}`);
+  if (shared.hasMasterKey) output.note("Replace KEYS with the path of a copy of the other nodes' master key file");
+}
+
+/** Settings of the members that a new one needs too. */
+interface SharedSettings {
+  readonly zones: readonly string[];
+  readonly hasMasterKey: boolean;
+}
+
+const NO_SETTINGS: SharedSettings = { zones: [], hasMasterKey: false };
+
+/** Undefined: they are unknown, for example because the user lacks the permission `monitor`. */
+async function sharedSettings(context: CommandContext, options: ClientOptions): Promise<SharedSettings | undefined> {
+  const client = await apiClient(context, options);
+  try {
+    const { nodes } = await client.get("nodes", nodesResponse);
+    const encryption = await client.get("encryption", encryptionResponse);
+    return {
+      zones: [...new Set(nodes.map(({ zone }) => zone))].filter((zone) => zone !== "").sort(),
+      hasMasterKey: encryption.masterKey !== null || encryption.nodes.some(({ keys }) => keys.length > 0),
+    };
+  } catch (error) {
+    if (!(error instanceof AlthingError)) throw error;
+    return undefined;
   }
 }
 
@@ -156,6 +192,8 @@ export function joinCommand(member: {
   /** Absent or empty: the default. Other servers report none. */
   readonly consensus?: string;
   readonly acceptor?: boolean;
+  readonly zones?: readonly string[];
+  readonly hasMasterKey?: boolean;
   /** The member joins a cluster of `althing dev`, whose clients send this token to every node, over TLS. */
   readonly devTokenFile?: string | undefined;
   /** How it gets a certificate. `none`: the cluster serves clients without TLS. */
@@ -174,6 +212,8 @@ export function joinCommand(member: {
       ? []
       : [`--consensus ${member.consensus}`]),
     ...(member.acceptor === true ? ["--acceptor"] : []),
+    ...((member.zones ?? []).length > 0 ? ["--zone ZONE"] : []),
+    ...(member.hasMasterKey === true ? ["--master-key-file KEYS"] : []),
     `--dir ${shellWord(member.dir)}`,
     `--listen ${shellWord(listen)}`,
     `--peer-listen ${shellWord(peer)}`,
