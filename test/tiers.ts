@@ -87,7 +87,7 @@ const slow: readonly string[] = [
   "src/mapreduce/engine/sort.test.ts",
   "src/mapreduce/formats/formats.test.ts",
   "src/mount/{read-ahead,write-back}.test.ts",
-  "src/node/removal-recorder.test.ts",
+  "src/node/{removal-recorder,watermarks}.test.ts",
   "src/node/files/local-blobs.test.ts",
   "src/node/files/disks/blob-disks.test.ts",
   "src/node/replication/placement-planner.test.ts",

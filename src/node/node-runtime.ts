@@ -35,6 +35,7 @@ import { type Identity, type Owner, openDataDirectory, renewIncarnation, StoredI
 import { GroupHost } from "./group-host.ts";
 import { FIRST_HOSTED_LOG, GroupRegistry } from "./group-registry.ts";
 import { VersionFloor } from "./version/version-floor.ts";
+import { requireNotOutdated, Watermarks } from "./watermarks.ts";
 
 const FULL_RETRY_MS = 1_000;
 const WAL_DIRECTORY = "wal";
@@ -148,6 +149,7 @@ export class NodeRuntime {
     };
     const opened = await openDataDirectory(ports, owner, supported);
     scope.own(opened.lock);
+    await requireNotOutdated(ports.disk);
     let { identity } = opened;
     let { wal, recovery } = await openWal(ports, config);
     const found = await openRegistry(ports, recovery);
@@ -178,8 +180,10 @@ export class NodeRuntime {
     const stored = new StoredIdentity(ports.disk, identity);
     const lag = scope.own(new LagMonitor(ports, config.timings.electionMs));
     const floor = new VersionFloor(stored, supported);
+    const watermarks = scope.own(await Watermarks.open(ports, { incarnation: identity.incarnation, wal }));
     const peers = new Peers(ports, {
       floor,
+      watermarks,
       clusterId: clusterId(config.cluster),
       clusterName: config.cluster,
       configuredAddress: (id) => config.initialMembers?.find((member) => member.id === id)?.address,
@@ -202,6 +206,8 @@ export class NodeRuntime {
     await peers.listen(config.peerListen);
     const parts = { identity: stored, floor, peers, lag, wal, recovery, registry, hasIntactLog, groups };
     const runtime = new NodeRuntime(ports, config, { ...parts, scope: scope.move() });
+    void watermarks.failed.then((error) => runtime.fail(error));
+    watermarks.reportTo(peers);
     try {
       await runtime.host.removeLeftovers();
     } catch (error) {

@@ -1,6 +1,6 @@
 /**
  * The frames that nodes exchange. A frame is `kind, group, body`. A frame of an unknown kind is reported and ignored,
- * so that a newer version can add kinds. Kinds from 245 up belong to the connection: `removed-nodes.ts`, streams
+ * so that a newer version can add kinds. Kinds from 244 up belong to the connection: `removed-nodes.ts`, streams
  * (`streams/stream-frames.ts`), pieces and marks (`frame-multiplexer.ts`), `relay.ts` and heartbeats (`peers.ts`).
  *
  * Frames may overtake each other, except within a channel, which is a FIFO queue (`channelOf`):
@@ -78,7 +78,7 @@ const kinds = {
 } as const satisfies Record<PeerFrame["type"], number>;
 
 /** The kinds from here on belong to the connection, and to no group. */
-const CONNECTION_KINDS = 245;
+const CONNECTION_KINDS = 244;
 
 /** True for handshakes, streams, pieces, marks and heartbeats, which are lost only if the connection is. */
 export function isConnectionFrame(bytes: Uint8Array): boolean {

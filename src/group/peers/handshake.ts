@@ -144,6 +144,8 @@ export class Handshake {
       this.#parts.send(encodeRemoved(new Map([[process.id, asOf]])));
       return { type: "removed", node: process.id, asOf };
     }
+    if (self.watermarks?.isOutdated(process.id, hello.watermark) === true)
+      return this.#reject(`node ${self.nodeId} has an old copy of its data directory, and stops`, "other");
     self.floor?.onHello(process.id, process.versions);
     const incompatible = versionMismatch(self, process);
     if (incompatible !== undefined) {

@@ -24,7 +24,13 @@ describe("readHello()", () => {
   test("accepts a peer of the same cluster", () => {
     const process = { id: 2, incarnation: 200, bootId: 7, versions: { ...supportedVersions, floor: 0 }, leaseMs: 0 };
     const membership = { ...part, isBulk: false };
-    expect(readHello(encodeHello(two, toOne, part), one)).toEqual({ type: "hello", process, knownAs: 100, membership });
+    expect(readHello(encodeHello(two, toOne, part), one)).toEqual({
+      type: "hello",
+      process,
+      knownAs: 100,
+      membership,
+      watermark: new Uint8Array(20),
+    });
   });
 
   test("rejects another protocol version", () => {

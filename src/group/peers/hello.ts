@@ -22,7 +22,19 @@ export interface VersionSource {
   onHello(from: NodeId, versions: PeerVersions): void;
 }
 
+/** `node/watermarks.ts`. A watermark has `WATERMARK_BYTES`, and only the node that has sent it can read it. */
+export interface WatermarkKeeper {
+  /** The last one that the peer has sent. */
+  of(peer: NodeId): Uint8Array | undefined;
+  keep(peer: NodeId, watermark: Uint8Array): void;
+  /** True if this node's own watermark, as the peer has returned it, proves that its data directory is an old copy. */
+  isOutdated(peer: NodeId, returned: Uint8Array): boolean;
+}
+
+export const WATERMARK_BYTES = 20;
+
 export interface HandshakeIdentity {
+  readonly watermarks?: WatermarkKeeper;
   /** Default: the versions of this build, without a floor. */
   readonly floor?: VersionSource;
   readonly clusterId: number;
@@ -65,6 +77,8 @@ export interface Hello {
   /** The data directory that the peer has on record for this node; 0: none. */
   readonly knownAs: number;
   readonly membership: MembershipPart;
+  /** The last watermark that the peer has received from this node; zeros: none. */
+  readonly watermark: Uint8Array;
 }
 
 const rejectionCodes = ["other", "foreign-cluster", "engine-mismatch", "certificate", "bootstrap-pending"] as const;
@@ -108,7 +122,7 @@ export function encodeHello(
   out.varint(min).varint(max).varint(floor);
   out.u8((identity === undefined ? 0 : 1) | (hasMembers ? 2 : 0) | (isBulk ? 4 : 0));
   out.raw(identity ?? new Uint8Array(IDENTITY_BYTES)).raw(cookie);
-  return out.finish();
+  return out.raw(self.watermarks?.of(to.id) ?? new Uint8Array(WATERMARK_BYTES)).finish();
 }
 
 export function encodeRejection(why: string, code: RejectionCode = "other"): Uint8Array {
@@ -154,6 +168,7 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
   const leaseMs = input.varint();
   const versions = { min: input.varint(), max: input.varint(), floor: input.varint() };
   const membership = readMembership(input);
+  const watermark = input.raw(WATERMARK_BYTES);
   if (from === 0 || directory === 0 || bootId === 0) return reject("a node without an id");
   if (to !== self.nodeId) return reject(`this is node ${self.nodeId}, not ${to}`);
   if (engine !== self.consensus) {
@@ -167,7 +182,7 @@ export function readHello(bytes: Uint8Array, self: HandshakeIdentity): HelloResu
   }
   if (from === self.nodeId) return reject(`node id ${from} is taken: by this node itself`);
   const process = { id: nodeId(from), incarnation: incarnation(directory), bootId, versions, leaseMs };
-  return { type: "hello", process, knownAs, membership };
+  return { type: "hello", process, knownAs, membership, watermark };
 }
 
 const versionsOf = ({ floor }: HandshakeIdentity): PeerVersions =>

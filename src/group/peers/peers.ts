@@ -33,6 +33,7 @@
  *   3. n1 drops the frame, because it belongs to an older process of n2.
  */
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
+import { ByteReader } from "../../base/bytes.ts";
 import {
   type GroupId,
   type Incarnation,
@@ -61,6 +62,7 @@ import {
   type PeerRejection,
   type RejectionCode,
   type RemoteProcess,
+  WATERMARK_BYTES,
 } from "./hello.ts";
 import type { PeerAddress } from "./peer-address.ts";
 import { decodeSuspicion, encodeSuspicion, SUSPICION } from "./peer-checks.ts";
@@ -110,6 +112,8 @@ export type StreamHandler = (from: NodeId, reader: StreamReader) => void;
 /** Heartbeats of the connection. They belong to no group. */
 const PING: Uint8Array = Uint8Array.of(253);
 const PONG: Uint8Array = Uint8Array.of(254);
+/** The first byte of a frame with the sender's watermark. */
+const WATERMARK = 244;
 const DIAL_MS = 1_000;
 const REDIAL_BACKOFF: Backoff = { initialDelayMs: 20, maxDelayMs: 1_000, jitter: 0.5 };
 const NO_NODES: readonly NodeId[] = [];
@@ -315,6 +319,15 @@ export class Peers {
 
   isConnected(to: NodeId): boolean {
     return this.#linkTo(to) !== undefined;
+  }
+
+  get connected(): readonly NodeId[] {
+    return [...this.#peers.keys()].filter((id) => this.isConnected(id));
+  }
+
+  /** The peer returns it in its later hellos (watermarks/never-falls). */
+  sendWatermark(to: NodeId, watermark: Uint8Array): void {
+    this.#linkTo(to)?.connection.send(Uint8Array.of(WATERMARK, ...watermark));
   }
 
   #linkTo(id: NodeId): PeerLink | undefined {
@@ -552,6 +565,8 @@ export class Peers {
     if (bytes.length === 1 && bytes[0] === PONG[0]) return; // it only signals liveness
     if (bytes[0] === RELAY && !link.isBulk) return this.#relay.receive(link.connection, from.id, bytes);
     if (bytes[0] === REMOVED_NODES) return this.exclude(decodeRemoved(bytes));
+    if (bytes[0] === WATERMARK)
+      return this.#self.watermarks?.keep(from.id, new ByteReader(bytes, 1).raw(WATERMARK_BYTES));
     if (bytes[0] === SUSPICION) return this.#heartbeats?.checks.suspect(decodeSuspicion(bytes));
     const decoded = decodePeerFrame(bytes);
     if (decoded === undefined) {

@@ -188,6 +188,11 @@ export class Wal implements NodeLog {
     return this.#segments.isDamaged;
   }
 
+  /** The LSN of the last durable record. */
+  get watermark(): number {
+    return this.#nextLsn - 1;
+  }
+
   get stats(): WalStats {
     return {
       segments: this.#segments.count,

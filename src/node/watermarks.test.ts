@@ -1,0 +1,108 @@
+/** Nodes that start from an old copy of their data directory. */
+import { describe, expect, test } from "vitest";
+import { groupId } from "../base/ids.ts";
+import { type ConsensusEngine, consensusEngines } from "../config/node-config.ts";
+import { AppendMachine, appendCommand } from "../sim/testing/append-machine.ts";
+import { FakeDisk, FakeNetwork, fakePorts, fakeRandom } from "../sim/testing/fake-ports.ts";
+import { configOf } from "../sim/testing/group-scenario.ts";
+import { ManualClock } from "../sim/testing/manual-clock.ts";
+import { NodeRuntime } from "./node-runtime.ts";
+
+const outdated = { code: "GROUP_DAMAGED", message: expect.stringContaining("it is an old copy") };
+
+function copyOf(disk: FakeDisk): FakeDisk {
+  const copy = new FakeDisk();
+  for (const [path, bytes] of disk.files) copy.files.set(path, bytes.slice());
+  return copy;
+}
+
+async function threeNodes(consensus: ConsensusEngine) {
+  const clock = new ManualClock();
+  const network = new FakeNetwork();
+  let starts = 0;
+  const start = async (id: number, disk = new FakeDisk()) => {
+    const machine = new AppendMachine();
+    const ports = fakePorts({ clock, network, disk, random: fakeRandom(++starts) });
+    const runtime = await NodeRuntime.open(ports, configOf(id, 3, { consensus, walSegmentBytes: 64 * 1024 }));
+    const group = await runtime.openGroup(groupId(1), { directory: "group", machine });
+    const node = {
+      disk,
+      machine,
+      group,
+      failure: undefined as unknown,
+      append: async (value: number): Promise<void> => {
+        let outcome = "";
+        group.submit(appendCommand(1, value), ({ type }) => (outcome = type));
+        await clock.advance(2_000);
+        expect(outcome).toBe("committed");
+      },
+      close: async (): Promise<void> => {
+        const closed = group.close().then(() => runtime.close());
+        await clock.advance(2_000);
+        await closed;
+      },
+    };
+    void runtime.failed.then((error) => (node.failure = error));
+    return node;
+  };
+  const nodes = [await start(1), await start(2), await start(3)] as const;
+  await clock.advance(3_000);
+  return { clock, start, nodes };
+}
+
+describe.each(consensusEngines)("on %s", (consensus) => {
+  test("an old copy forms no majority with a node that has missed writes (watermarks/old-copy-stops)", async () => {
+    const { clock, start, nodes } = await threeNodes(consensus);
+    const [one, two, three] = nodes;
+    const snapshot = copyOf(two.disk);
+    await one.append(5);
+    await clock.advance(10_000);
+    const crashed = copyOf(three.disk);
+    await three.close();
+    await one.append(6);
+    await Promise.all([one.close(), two.close()]);
+
+    const [reverted, behind] = [await start(2, snapshot), await start(3, crashed)];
+    await clock.advance(5_000);
+    expect([reverted.failure, behind.failure]).toEqual([expect.objectContaining(outdated), undefined]);
+    expect([reverted.group.leader, behind.group.leader]).toEqual([undefined, undefined]);
+    await Promise.all([reverted.close(), behind.close()]);
+    await expect(start(2, snapshot)).rejects.toMatchObject(outdated);
+
+    // The peers return the watermark of the old directory, which says nothing about the empty one.
+    const repaired = [await start(1, one.disk), await start(2), await start(3, crashed)];
+    await clock.advance(10_000);
+    for (const { machine, failure } of repaired) expect([machine.query(1), failure]).toEqual([[5, 6], undefined]);
+    await Promise.all(repaired.map((node) => node.close()));
+  });
+});
+
+test("copies of all nodes from one moment start (watermarks/never-falls)", async () => {
+  const { clock, start, nodes } = await threeNodes("raft");
+  await nodes[0].append(5);
+  await clock.advance(10_000);
+  const copies = nodes.map(({ disk }) => copyOf(disk));
+  await nodes[0].append(6);
+  await Promise.all(nodes.map((node) => node.close()));
+
+  const reverted = await Promise.all(copies.map((disk, i) => start(i + 1, disk)));
+  await clock.advance(5_000);
+  for (const { machine, failure } of reverted) expect([machine.query(1), failure]).toEqual([[5], undefined]);
+  await Promise.all(reverted.map((node) => node.close()));
+});
+
+test("a damaged watermark stops no node (watermarks/checked-by-owner)", async () => {
+  const { clock, start, nodes } = await threeNodes("raft");
+  const [one, two, three] = nodes;
+  await one.append(5);
+  await three.close();
+  const stored = three.disk.files.get("watermarks") ?? new Uint8Array(0);
+  expect(stored).toHaveLength(2 * 21);
+  three.disk.files.set("watermarks", stored.with(12, 0x7f).subarray(0, -1)); // the first is far ahead, the second cut
+
+  const restarted = await start(3, three.disk);
+  await clock.advance(3_000);
+  await restarted.append(6);
+  expect([one, two, restarted].map(({ failure }) => failure)).toEqual([undefined, undefined, undefined]);
+  await Promise.all([one, two, restarted].map((node) => node.close()));
+});
