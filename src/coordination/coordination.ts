@@ -27,7 +27,7 @@ import { ReplicatedDirectory } from "./replicated-directory.ts";
 import { ReplicatedSettings } from "./replicated-settings.ts";
 import { type CoordinationHandle, ReplicatedStore } from "./replicated-store.ts";
 import type { Store } from "./store/store.ts";
-import { confirmClock } from "./timestamps/clock-quorum.ts";
+import { checkClock } from "./timestamps/clock-quorum.ts";
 import { TimestampOracle } from "./timestamps/timestamp-oracle.ts";
 import { TimestampRequests } from "./timestamps/timestamp-requests.ts";
 import { WatchHub } from "./watch/watch-hub.ts";
@@ -150,7 +150,7 @@ export class Coordination {
       clock,
       proof: readLevel,
       attemptMs,
-      confirmClock: () => confirmClock(handle, clock),
+      checkClock: () => checkClock(handle, clock),
     });
     this.timestamps = new TimestampRequests({ handle, oracle: this.oracle, clock, callTimeoutMs, attemptMs });
     this.directory = new ReplicatedDirectory(handle, store);

@@ -2,12 +2,14 @@
 // group's handle.
 import { describe, expect, test } from "vitest";
 import { AlthingError } from "../../base/errors.ts";
-import { logIndex, type Term, term } from "../../base/ids.ts";
+import { logIndex, nodeId, type Term, term } from "../../base/ids.ts";
 import type { CallOptions } from "../../group/handle.ts";
 import type { Outcome, ReadLevel } from "../../group/outcome.ts";
 import { ManualClock, settle } from "../../sim/testing/manual-clock.ts";
+import { encodeLeaderReply } from "../leader-call.ts";
 import { CommandTag, TimestampReservation } from "../store/command.ts";
 import type { StoreResult } from "../store/store-result.ts";
+import { checkClock } from "./clock-quorum.ts";
 import { TimestampOracle } from "./timestamp-oracle.ts";
 import { reserve, TIMESTAMPS_PER_REQUEST_MAX } from "./timestamp-window.ts";
 
@@ -17,27 +19,31 @@ interface Proposal {
   readonly options: CallOptions | undefined;
 }
 
+const TRUE_OFFSET_MS = new ManualClock().wallOffsetMs;
+const HOUR_MS = 3_600_000;
+
 class Rig {
   readonly clock = new ManualClock();
   isReadyLeader = true;
   mayReadNow = false;
   term: Term = term(1);
   bound = 0;
-  isClockConfirmed = true;
+  /** How far the clocks of the other two voters are ahead of the true time. Undefined: it does not respond. */
+  peerErrorsMs: readonly (number | undefined)[] = [0, 0];
   readonly levels: ReadLevel[] = [];
   readonly reads: ((error: AlthingError | undefined) => void)[] = [];
   readonly proposals: Proposal[] = [];
   readonly #listeners = new Set<() => void>();
   readonly oracle: TimestampOracle;
 
-  constructor(proof: "linearizable" | "lease" = "linearizable") {
+  constructor(proof: "linearizable" | "lease" = "linearizable", { hasVoters = false } = {}) {
     // oxlint-disable-next-line typescript/no-this-alias -- getters of the handle read the rig
     const rig = this;
     this.oracle = new TimestampOracle({
       clock: this.clock,
       proof,
       attemptMs: 1_000,
-      confirmClock: () => Promise.resolve(this.isClockConfirmed),
+      ...(hasVoters ? { checkClock: () => checkClock(this.#voters(), this.clock) } : {}),
       store: {
         get timestampBound() {
           return rig.bound;
@@ -62,6 +68,32 @@ class Rig {
         },
       },
     });
+  }
+
+  get trueTimeMs(): number {
+    return TRUE_OFFSET_MS + this.clock.monotonicMs();
+  }
+
+  #voters(): Parameters<typeof checkClock>[0] {
+    const member = { incarnation: 2, role: "voter", promote: false, name: "", address: "", clientUrls: [] } as const;
+    return {
+      nodeId: nodeId(1),
+      members: [1, 2, 3].map((id) => ({ ...member, id: nodeId(id) })),
+      call: (to) => {
+        const errorMs = this.peerErrorsMs[to - 2];
+        if (errorMs === undefined) return Promise.reject(new AlthingError("TIMEOUT", "Cannot call"));
+        return encodeLeaderReply(() => Promise.resolve(this.trueTimeMs + errorMs));
+      },
+    };
+  }
+
+  /** Takes a timestamp, and returns how far it is behind the true time. */
+  async lagMs(): Promise<number> {
+    const taken = this.oracle.take(1);
+    this.prove();
+    await this.clock.advance(0);
+    while (this.proposals.length > 0) this.apply();
+    return Math.round(this.trueTimeMs - (await taken) / 1_000);
   }
 
   get listenerCount(): number {
@@ -324,22 +356,27 @@ describe("TimestampOracle", () => {
 });
 
 test("oracle/confirmed-clock: after a pause the next timestamp is the time of day, if the voters agree", async () => {
-  const HOUR_MS = 3_600_000;
-  const rig = new Rig();
-  const lagMs = async (): Promise<number> => {
-    const taken = rig.oracle.take(1);
-    rig.prove();
-    await rig.clock.advance(0);
-    while (rig.proposals.length > 0) rig.apply();
-    return Math.round(rig.clock.wallMs() - (await taken) / 1_000);
-  };
-  await lagMs();
+  const rig = new Rig("linearizable", { hasVoters: true });
+  await rig.lagMs();
   await rig.clock.advance(HOUR_MS);
-  expect(await lagMs()).toBe(0);
+  expect(await rig.lagMs()).toBe(0);
   await rig.clock.advance(HOUR_MS);
   rig.change({ leads: true, term: 2 });
-  expect(await lagMs()).toBe(0);
+  expect(await rig.lagMs()).toBe(0);
   await rig.clock.advance(HOUR_MS);
-  rig.isClockConfirmed = false;
-  expect(await lagMs()).toBeGreaterThan(HOUR_MS - 15_000);
+  rig.peerErrorsMs = [undefined, undefined];
+  expect(await rig.lagMs()).toBeGreaterThan(HOUR_MS - 15_000);
+});
+
+test.each([
+  ["from the start", 0],
+  ["later", 20],
+])("oracle/outvoted-clock: the timestamps do not follow a leader whose clock is ahead %s", async (_, jumpsAt) => {
+  const rig = new Rig("linearizable", { hasVoters: true });
+  for (let step = 0; step < 120; step++) {
+    if (step === jumpsAt) rig.clock.wallOffsetMs += HOUR_MS;
+    if (step === 100) rig.clock.wallOffsetMs -= HOUR_MS;
+    expect(Math.abs(await rig.lagMs()), `step ${step}`).toBeLessThanOrEqual(3_000);
+    await rig.clock.advance(500);
+  }
 });

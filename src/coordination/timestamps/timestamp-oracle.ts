@@ -13,6 +13,10 @@
  *     gets a higher one, even from another leader: the next leader's first reservation is above everything that this
  *     leader can issue. A follower's request in the same term is itself such a proof if the two nodes form a quorum:
  *     one of them would have voted for a later leader.
+ * oracle/outvoted-clock. Before a cluster's first reservation, and before one that lags its clock by more than a
+ *     step, the leader asks the voters for their time. If its clock is ahead of a majority's, it uses theirs for
+ *     `OUTVOTED_MS`. Otherwise a wrong clock would move the timestamps 20 hours ahead in one hour. They would then stand
+ *     still for as long, and no read or restore could select a point in that time.
  *
  * Without requests nothing is reserved, so a cluster that does not use timestamps has no reservations in its log.
  */
@@ -22,7 +26,10 @@ import type { Outcome } from "../../group/outcome.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { CommandTag, command, TimestampReservation } from "../store/command.ts";
 import type { StoreResult } from "../store/store-result.ts";
-import { RESERVED_MAX_US, TimestampWindow } from "./timestamp-window.ts";
+import type { ClockVerdict } from "./clock-quorum.ts";
+import { RESERVED_MAX_US, TimestampWindow, WINDOW_US } from "./timestamp-window.ts";
+
+const OUTVOTED_MS = 10_000;
 
 type Handle = Pick<
   GroupHandle<StoreResult, never, unknown>,
@@ -38,8 +45,8 @@ export interface TimestampOracleOptions {
   readonly proof: "linearizable" | "lease";
   /** How long a request waits for the proof, and then for a reservation. */
   readonly attemptMs: number;
-  /** oracle/confirmed-clock. Resolves with true if a majority of the voters have this node's time. Never rejects. */
-  readonly confirmClock?: () => Promise<boolean>;
+  /** oracle/confirmed-clock, oracle/outvoted-clock. Compares `clock` with those of the voters. Never rejects. */
+  readonly checkClock?: () => Promise<ClockVerdict>;
 }
 
 interface Request {
@@ -64,6 +71,8 @@ type State = { readonly type: "idle" } | Leading | { readonly type: "closed" };
 export class TimestampOracle {
   readonly #options: TimestampOracleOptions;
   readonly #stopListening: () => void;
+  /** oracle/outvoted-clock: the majority's time minus the monotonic time, and the monotonic time until which it holds. */
+  #outvoted: { readonly offsetMs: number; readonly untilMs: number } | undefined;
   #state: State = { type: "idle" };
 
   constructor(options: TimestampOracleOptions) {
@@ -109,13 +118,21 @@ export class TimestampOracle {
   /** Leaves oracle/leadership-proof to the caller. Undefined: this node does not lead, or needs a reservation first. */
   takeUnproved(count: number): number | undefined {
     const state = this.#state;
-    const { clock } = this.#options;
     if (state.type !== "leading" || !this.#stillLeads(state)) return undefined;
-    const wallUs = clock.wallMs() * 1_000;
+    const wallUs = this.#wallUs();
     const first = this.#takeFrom(state, count, wallUs);
     const missing = first === undefined ? count : 0;
     if (!state.isReserving) this.#reserve(state, wallUs, missing);
     return first;
+  }
+
+  #wallUs(): number {
+    const { clock } = this.#options;
+    const outvoted = this.#outvoted;
+    if (outvoted === undefined) return clock.wallMs() * 1_000;
+    const nowMs = clock.monotonicMs();
+    if (nowMs >= outvoted.untilMs) this.#outvoted = undefined;
+    return Math.min(clock.wallMs(), Math.floor(nowMs + outvoted.offsetMs)) * 1_000;
   }
 
   #takeFrom(state: Leading, count: number, wallUs: number): number | undefined {
@@ -140,7 +157,7 @@ export class TimestampOracle {
 
   /** Serves as many requests as possible, and reserves more timestamps if few are left. */
   #serve(state: Leading): void {
-    const wallUs = this.#options.clock.wallMs() * 1_000;
+    const wallUs = this.#wallUs();
     let served = 0;
     let missing = 0;
     for (const { count, resolve } of state.waiting) {
@@ -157,16 +174,22 @@ export class TimestampOracle {
   }
 
   #reserve(state: Leading, wallUs: number, missing: number): void {
-    const { clock, store, confirmClock } = this.#options;
+    const { clock, store, checkClock } = this.#options;
     const bound = store.timestampBound;
     const upTo = state.window.nextReservation({ bound, wallUs, nowMs: clock.monotonicMs(), missing });
     if (upTo === undefined) return;
     state.isReserving = true;
-    const skips = state.isCatchingUp && bound > 0 && upTo > bound + RESERVED_MAX_US;
-    if (!skips || confirmClock === undefined) return this.#propose(state, upTo, false);
-    // The clock may have been wrong at the first reading, and corrected before the second.
-    const isStillAhead = (): boolean => clock.wallMs() * 1_000 >= wallUs;
-    void confirmClock().then((isConfirmed) => this.#propose(state, upTo, isConfirmed && isStillAhead()));
+    if (upTo <= bound + RESERVED_MAX_US || checkClock === undefined) return this.#propose(state, upTo, false);
+    const skips = state.isCatchingUp && bound > 0;
+    void checkClock().then((verdict) => {
+      if (verdict.type !== "ahead") {
+        // The clock may have been wrong at the first reading, and corrected before the second.
+        const isStillAhead = clock.wallMs() * 1_000 >= wallUs;
+        return this.#propose(state, upTo, skips && verdict.type === "confirmed" && isStillAhead);
+      }
+      this.#outvoted = { offsetMs: verdict.offsetMs, untilMs: clock.monotonicMs() + OUTVOTED_MS };
+      this.#propose(state, Math.min(upTo, Math.max(bound, this.#wallUs()) + WINDOW_US + missing), false);
+    });
   }
 
   #propose(state: Leading, upTo: number, isConfirmed: boolean): void {
@@ -188,7 +211,7 @@ export class TimestampOracle {
     }
     // Outdated timestamps are better than none.
     state.waiting = state.waiting.filter(({ count, resolve }) => {
-      const first = state.window.take(count, this.#options.clock.wallMs() * 1_000);
+      const first = state.window.take(count, this.#wallUs());
       if (first !== undefined) resolve(first);
       return first === undefined;
     });
