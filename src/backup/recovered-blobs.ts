@@ -46,7 +46,7 @@ export async function copyBlobs(
   await syncDirectory(to);
 }
 
-async function copySynced(from: string, to: string): Promise<void> {
+export async function copySynced(from: string, to: string): Promise<void> {
   await copyFile(from, to, constants.COPYFILE_FICLONE);
   await using file = await open(to, "r+");
   await file.sync();

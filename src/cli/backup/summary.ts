@@ -39,3 +39,6 @@ export function subscriberNotes({ webhooks, slots }: StoppedSubscribers): readon
       : [`These replication slots are invalid; create them again, and copy their tables again: ${list(slots)}`]),
   ];
 }
+
+/** Follows a printed start command. A backup or a data directory does not record these options. */
+export const OTHER_OPTIONS_NOTE = "Add --zone, --master-key-file and other options if the old nodes had them";

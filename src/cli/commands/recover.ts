@@ -3,9 +3,10 @@
  * creates a single-node cluster from it, after a permanent loss of quorum. The old directory is not changed.
  * Source  `etcdctl snapshot restore` from a member's own database; `cockroach debug recover`, which also plans first.
  */
-import { readdir } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdir, readdir } from "node:fs/promises";
 import path from "node:path";
-import { blobBytesIn, blobDirsOf, copyBlobs } from "../../backup/recovered-blobs.ts";
+import { blobBytesIn, blobDirsOf, copyBlobs, copySynced } from "../../backup/recovered-blobs.ts";
 import { type RecoveredNode, recoverNode } from "../../backup/recovered-node.ts";
 import { openSurvivingNode, type SurvivingGroup, type SurvivingNode } from "../../backup/survivor/surviving-node.ts";
 import { hasCode } from "../../base/errors.ts";
@@ -16,12 +17,15 @@ import { lmdbOpener } from "../../host/lmdb/lmdb-engine.ts";
 import { makeDirectory } from "../../host/make-directory.ts";
 import { openNodeDisk } from "../../host/node-disk.ts";
 import { openNodePorts } from "../../host/node-ports.ts";
+import { syncDirectory } from "../../host/sync-directory.ts";
+import { CA_FILE, CERT_FILE, KEY_FILE } from "../../host/tls/node-certificates.ts";
 import type { KeyRange } from "../../keyspace/key-range.ts";
 import { noopObserver } from "../../ports/observer.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { keyToJson } from "../../protocols/api/keys-json.ts";
+import { CERTS_DIRECTORY } from "../../server/certificates.ts";
 import { requireReplaceable, StagingDirectory } from "../backup/staging-directory.ts";
-import { subscriberNotes } from "../backup/summary.ts";
+import { OTHER_OPTIONS_NOTE, subscriberNotes } from "../backup/summary.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { CliFailure, toFailure } from "../failure.ts";
 import { hint, shellWord } from "../invocation.ts";
@@ -134,6 +138,7 @@ async function writeDataDirectory(
       signal,
       onProgress: (share) => output.progress(`Copying the contents of files, ${Math.floor(100 * share)} %`),
     });
+    if (cluster === survivor.identity.cluster) await copyCertificates(from, path.join(staging.path, directory));
     output.progress("");
     await staging.finishNode(directory);
     return recovered;
@@ -141,6 +146,16 @@ async function writeDataDirectory(
     await staging.abandon();
     throw error;
   }
+}
+
+/** A node that joined with a token has its certificates in its data directory. They name the cluster. */
+async function copyCertificates(from: string, to: string): Promise<void> {
+  const names = [CA_FILE, KEY_FILE, CERT_FILE].map((name) => path.join(CERTS_DIRECTORY, name));
+  if (!names.every((name) => existsSync(path.join(from, name)))) return;
+  await mkdir(path.join(to, CERTS_DIRECTORY), { mode: 0o700 });
+  for (const name of names) await copySynced(path.join(from, name), path.join(to, name));
+  await syncDirectory(path.join(to, CERTS_DIRECTORY));
+  await syncDirectory(to);
 }
 
 /** Checks the free space first, so that a copy of several hours does not fail on a full disk. */
@@ -277,12 +292,13 @@ function printStartCommands(
     ...(listen === undefined ? [] : [`--listen ${shellWord(listen)}`]),
     `--peer-listen ${shellWord(address)}`,
     ...(identity.consensus === nodeDefaults.consensus ? [] : [`--consensus ${identity.consensus}`]),
-    ...(isOpen ? ["--certs-dir CERTS"] : []),
+    ...(isOpen && !existsSync(path.join(to, CERTS_DIRECTORY)) ? ["--certs-dir CERTS"] : []),
   ];
   output.note(`The keyspace has ${plural(recovered.keyspace.keys, "key")}, ${showBytes(recovered.keyspace.bytes)}`);
   for (const note of subscriberNotes(recovered.subscribers)) output.note(note);
   if (blobDirs.length > 0) output.note("The blobDirs were not copied. The new node takes them over, and changes them.");
   output.note(`Start it, or set "dir" in the node's configuration file: ${hint(`node ${flags.join(" ")}`)}`);
+  output.note(OTHER_OPTIONS_NOTE);
   output.note(`Then add nodes with new ids: ${hint("member add NAME --peer HOST:PORT")}`);
   output.note("Create its backup schedules again, with a new target");
   output.note("Never restart a node on a data directory of the old cluster. The new cluster rejects it.");

@@ -17,7 +17,7 @@ import { isLoopback, parseAddress } from "../../protocols/address.ts";
 import { readClusterSecret } from "../../server/config/cluster-secret.ts";
 import { initialMembersOf, parseInitialCluster } from "../../server/config/node-config.ts";
 import { requireReplaceable, StagingDirectory } from "../backup/staging-directory.ts";
-import { subscriberNotes, summaryJson, summaryText } from "../backup/summary.ts";
+import { OTHER_OPTIONS_NOTE, subscriberNotes, summaryJson, summaryText } from "../backup/summary.ts";
 import { type TargetOptions, withCollection } from "../backup/target-options.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { type ClusterPlan, dirFlag, HOST, planCluster, profileOf } from "../dev/plan.ts";
@@ -242,4 +242,5 @@ function printStartCommands({ output }: CommandContext, directory: string, targe
     ];
     output.note(`  ${hint(`node ${flags.join(" ")}`)}${certsFlag}`);
   }
+  output.note(OTHER_OPTIONS_NOTE);
 }

@@ -3,7 +3,7 @@
  * revisions, history and leases. Damaged and foreign files are rejected, and so are destinations that are in use.
  */
 import { existsSync } from "node:fs";
-import { cp, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -337,7 +337,13 @@ describe("a snapshot taken under load", () => {
     expect(plan).toMatchObject({ node: 1, revision, lost: [] });
     expect(plan["groups"]).toContainEqual(expect.objectContaining({ group: 1, damaged: false, voter: true }));
     expect(plan["members"]).toHaveLength(3);
+    const certificates = ["ca.crt", "tls.crt", "tls.key"]; // as on a node that has joined with a token
+    await mkdir(path.join(first, "certs"));
+    for (const name of certificates) await writeFile(path.join(first, "certs", name), name, { mode: 0o600 });
     const text = await runCli(["recover", first, "--dir", "last/node-1"], { cwd: folder });
+    expect((await readdir(file("last/node-1/certs"))).sort()).toEqual(certificates);
+    expect((await stat(file("last/node-1/certs/tls.key"))).mode & 0o077).toBe(0);
+    await rm(file("last/node-1/certs"), { recursive: true });
     expect([text.code, text.stderr]).toEqual([0, expect.stringContaining("Then add nodes with new ids")]);
     expect(text.stdout).toContain("Writes that the other nodes acknowledged");
     expect(await readdir(file("last"))).toEqual(["node-1"]);
