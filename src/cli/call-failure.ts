@@ -5,7 +5,7 @@ import { etcdErrors } from "../coordination/etcd-error.ts";
 import { grpcCode } from "../coordination/grpc-code.ts";
 import { REMOVED_TEXT } from "../protocols/grpc/status-mapping.ts";
 import type { ExitName } from "./exit-codes.ts";
-import { CliFailure, toFailure } from "./failure.ts";
+import { CliFailure, toFailure, unreachableAdvice } from "./failure.ts";
 import { hint } from "./invocation.ts";
 
 /** The reason for a failed request, without the endpoint. */
@@ -21,9 +21,12 @@ export function callFailure(error: unknown, endpoints: readonly string[]): CliFa
     new CliFailure(exit, message, { code, next, cause: error });
   if (progress === "not-sent") {
     const where = endpoints.length === 1 ? (endpoints[0] ?? "") : `any of ${endpoints.join(", ")}`;
-    const next = `${hint("dev")} starts a local cluster; --endpoints HOST:PORT selects another`;
     const hasNextStep = /certificate|requires TLS/.test(error.message); // see `host/tls/handshake-error.ts`
-    return failure("unreachable", `Cannot reach ${where}: ${error.message}`, hasNextStep ? undefined : next);
+    return failure(
+      "unreachable",
+      `Cannot reach ${where}: ${error.message}`,
+      hasNextStep ? undefined : unreachableAdvice(),
+    );
   }
   if (error.code === grpcCode.deadlineExceeded || error.message.startsWith(etcdErrors.TIMEOUT.text)) {
     const message = `Request to ${endpoint} timed out: ${reason}${ofRead ? "" : "; a write may still happen"}`;

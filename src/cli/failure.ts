@@ -77,6 +77,9 @@ const exitOfCode: Readonly<Record<ErrorCode, ExitName>> = {
   UNREACHABLE: "unreachable",
 };
 
+export const unreachableAdvice = (): string =>
+  `start the nodes, or select others with --endpoints HOST:PORT; ${hint("dev")} starts a local cluster`;
+
 const nextOfCode = (): Partial<Readonly<Record<ErrorCode, string>>> => ({
   GROUP_NO_LEADER: hint("status"),
   TXN_TIMEOUT: `${hint("tx list")} shows which transactions hold locks, ${hint("tablet list")} whether each tablet has a leader, ${hint("status")} whether a disk is full`,
@@ -88,7 +91,7 @@ const nextOfCode = (): Partial<Readonly<Record<ErrorCode, string>>> => ({
   DATA_CORRUPT:
     "if other nodes are running, start this one with an empty data directory and the same id; otherwise restore a backup",
   DISK_FULL: "free space on that disk, then retry",
-  UNREACHABLE: `${hint("dev")} starts a local cluster; --endpoints HOST:PORT selects another`,
+  UNREACHABLE: unreachableAdvice(),
   DISK_FAILED: "check the disk of the data directory, and whether it is mounted read-only",
 });
 

@@ -58,9 +58,9 @@ export class MasterKeyRotation {
     const lacking = nodes.filter(({ keys }) => !keys.includes(newest));
     if (lacking.length > 0 && !force) {
       // master-key/all-nodes-first
-      const why = lacking.map(({ node, error }) => `node ${node} ${error === null ? "lacks" : "has not confirmed"}`);
+      const why = lacking.map(({ node, error }) => `node ${node} ${error === null ? "lacks it" : "does not respond"}`);
       throw rejection(
-        `${why.join(", ")} the key ${newest}`,
+        `every node needs the key ${newest}, and ${why.join(", ")}`,
         "copy the key file to every node, and start those that are down",
       );
     }

@@ -33,7 +33,8 @@ export function openCertificates(
   const exposed = needy.find((address) => !isLoopback(parseAddress(address).host));
   if (exposed !== undefined && certsDir === undefined && !insecure) {
     const reason = "other machines can reach that address, so it requires TLS, and this node has no certificate";
-    const next = "create one with `althing init` and set certsDir (--certs-dir), or listen on 127.0.0.1";
+    const token = listen === false ? "" : ", give a joining node a token from `althing member token ID`";
+    const next = `create one with \`althing init\` and set certsDir (--certs-dir)${token}, or listen on 127.0.0.1`;
     const otherwise = listen === false ? "" : "; insecure (--insecure) turns off TLS for clients";
     throw new AlthingError("ADDRESS_UNSAFE", `Cannot listen on ${exposed}: ${reason}; ${next}${otherwise}`);
   }

@@ -34,6 +34,12 @@ describe("judge()", () => {
     expect(advice?.next).toContain("member remove 3");
   });
 
+  test("a member that rejects the client's certificate is not to be started or removed", () => {
+    const unreachableReason = "this client was rejected: its certificate has expired";
+    const [advice] = diagnose([up(1n), up(2n), { ...down(3n), unreachableReason }]);
+    expect(advice?.next).toMatch(/^it is running: check its certificate files/);
+  });
+
   test("a lost majority is the first problem", () => {
     const [first, ...each] = diagnose([up(1n), down(2n), down(3n)]);
     expect(first?.problem).toContain("1 of 3 voters are reachable, 2 are required");

@@ -10,11 +10,14 @@ import type { MemberErrorCode } from "../../coordination/maintenance-service.ts"
 import type { StatusResponse } from "../../coordination/messages.ts";
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
 import { formatMemberId } from "../etcd/format-id.ts";
+import { isAboutTls } from "../socket-error.ts";
 import { isRemoved, type MemberReport } from "./member-report.ts";
 import { unreachableRemedy } from "./unreachable-remedy.ts";
 
 /** How many entries a healthy follower may lag behind during writes. */
 const LAG_MAX = 5_000;
+
+const TLS_REMEDY = "it is running: check its certificate files and ca.crt, and those of this client";
 
 export interface Advice {
   readonly problem: string;
@@ -70,11 +73,11 @@ export function diagnoseCluster(
   const canRemove = shortfall === undefined && !leaderless;
   for (const { member, status, unreachableReason } of members) {
     const name = nameOf(member);
-    if (status === undefined)
-      advice.push({
-        problem: `${name} is unreachable: ${unreachableReason ?? ""}`,
-        next: canRemove ? unreachableRemedy(member.id, replication, command) : "start it",
-      });
+    if (status === undefined) {
+      const remedy = canRemove ? unreachableRemedy(member.id, replication, command) : "start it";
+      const reason = unreachableReason ?? "";
+      advice.push({ problem: `${name} is unreachable: ${reason}`, next: isAboutTls(reason) ? TLS_REMEDY : remedy });
+    }
     for (const [i, error] of (status?.errors ?? []).entries()) {
       const text = error.trim(); // etcd's alarm text ends in a space
       const code = status?.errorCodes[i] ?? etcdErrorCode(text);
