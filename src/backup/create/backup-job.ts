@@ -217,7 +217,8 @@ class BackupRun {
         const path = lost && (await fileWithBlob(backups, lost, this.#pause));
         const message = `Cannot back up ${path ?? "a file"}: no node has an intact copy of blob ${lost && blobIdText(lost)}`;
         await this.#endChain();
-        throw backupError("DATA_CORRUPT", message, "remove the file or upload it again, then create a full backup");
+        const next = "if the file still exists, remove it or upload it again; then create a full backup";
+        throw backupError("DATA_CORRUPT", message, next);
       }
       await job.checkpoint(file.name, file);
       files.push(file);
