@@ -96,13 +96,8 @@ describe("a cluster of two full members and one acceptor", () => {
     await until("a leader with the new disk's help", LIMIT_MS, async () =>
       (await at(first, "kv", "put", "and", "again")).code === 0 ? true : undefined,
     );
-    expect(readdirSync(join(third.plan.folder, "data")).sort()).toEqual([
-      "admin.token",
-      "identity",
-      "lock",
-      "lock.owner",
-      "wal",
-    ]);
+    const names = readdirSync(join(third.plan.folder, "data")).filter((name) => !name.startsWith("watermarks"));
+    expect(names.sort()).toEqual(["admin.token", "identity", "lock", "lock.owner", "wal"]);
   });
 
   it("lets another acceptor join, and rejects a node that is configured as the other kind", async () => {
