@@ -41,9 +41,15 @@ describe("judge()", () => {
   });
 
   test("a lost majority is the first problem", () => {
-    const [first, ...each] = diagnose([up(1n), down(2n), down(3n)]);
-    expect(first?.problem).toContain("1 of 3 voters are reachable, 2 are required");
+    const [first, ...each] = diagnose([up(1n, { leader: 0n }), down(2n), down(3n)]);
+    expect(first?.problem).toBe("1 of 3 voters are reachable, 2 are required: writes are unavailable");
     expect(each.map(({ next }) => next)).toEqual(["start it", "start it"]); // a removal needs a majority
+  });
+
+  test("no recovery is advised if only this client cannot reach a majority", () => {
+    const [first] = diagnose([up(1n, { leader: 2n }), down(2n), down(3n)]);
+    expect(first?.problem).toContain("node-1 has a leader");
+    expect(first?.next).not.toContain("recover");
   });
 
   test("a learner does not count for a majority", () => {

@@ -60,10 +60,20 @@ export function diagnoseCluster(
   const votersUp = voters.filter((report) => report.status !== undefined).length;
   const leaderless = !reachable.some(({ status }) => status.leader !== 0n);
   if (shortfall !== undefined) {
-    advice.push({
-      problem: `${votersUp} of ${voters.length} voters are reachable, ${shortfall}: writes are unavailable`,
-      next: `start the unreachable nodes; if their disks are permanently lost, run ${hint("recover DIR")} on a surviving node`,
-    });
+    const counted = `${votersUp} of ${voters.length} voters are reachable, ${shortfall}`;
+    // A recovery of a cluster that only this client cannot reach would leave two clusters that accept writes.
+    const led = reachable.find(({ status }) => status.leader !== 0n && !status.errorCodes.includes("no-majority"));
+    advice.push(
+      led === undefined
+        ? {
+            problem: `${counted}: writes are unavailable`,
+            next: `start the unreachable nodes; if their disks are permanently lost, run ${hint("recover DIR")} on a surviving node`,
+          }
+        : {
+            problem: `${counted}; but ${nameOf(led.member)} has a leader, so the cluster may be working`,
+            next: "check that this client can reach the public addresses of the others, and trusts their certificates",
+          },
+    );
   } else if (leaderless) {
     advice.push({
       problem: "the cluster has no leader",
