@@ -266,6 +266,7 @@ class DatabaseObjectStore implements OpenObjectStore {
       uploads: this.#uploads,
       garbage: this.#garbage,
       trash: this.trash,
+      timeBounds: options.timeBounds,
       random,
       observer,
       tasks,

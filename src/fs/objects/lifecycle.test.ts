@@ -122,6 +122,26 @@ test("old objects, older versions and forgotten uploads go, page by page, whiche
   for (const store of stores) await world.until(store.close());
 });
 
+test("lifecycle/majority-time: a node whose clock is ahead deletes nothing early", async () => {
+  const world = await worldWith([rule({ expireAfterDays: 1, abortUploadsAfterDays: 1 })], "never");
+  await world.until(world.put("a", "the text"));
+  const attributes = { headers: {}, metadata: {}, tags: {}, owner: "" };
+  await world.until(world.store.startUpload(world.nameOf("b"), attributes));
+  const left = async (): Promise<readonly unknown[]> => {
+    const { uploads } = await world.until(world.store.listUploads({ bucket: "photos", limit: 9 }));
+    return [...(await keysIn(world)), ...uploads.map(({ key }) => key)];
+  };
+  let earliestMs = world.cluster.link.clock.wallMs();
+  const store = world.open({ tuning, timeBounds: () => Promise.resolve({ earliestMs, latestMs: 1e15 }) });
+  store.beginLifecycle();
+  await pass(world, 365 * 24);
+  expect(await left()).toEqual(["a", "b"]);
+  earliestMs += 3 * DAY_MS;
+  await pass(world, 0);
+  expect(await left()).toEqual([]);
+  await world.until(store.close());
+});
+
 test("lifecycle/only-if-unchanged: an object that is put while a rule removes the old one stays", async () => {
   const world = await worldWith([rule({ expireAfterDays: 1 })], "never");
   const keys = Array.from({ length: 12 }, (_, i) => `old/${i + 10}`);

@@ -14,7 +14,10 @@
  *     an old version that became the newest again because the delete marker above it was removed.
  * lifecycle/buckets-isolated. A bucket whose rules fail, for example because it was deleted concurrently, does not
  *     block other buckets.
+ * lifecycle/majority-time. Data expires when the clocks of a majority of the voters have passed its date. So a node
+ *     whose clock is ahead deletes nothing early.
  */
+import { AlthingError } from "../../base/errors.ts";
 import { Liveness, type LivenessSession } from "../../database/liveness.ts";
 import { SessionRows } from "../../database/session-rows.ts";
 import { BackgroundTask, type StepResult } from "../../ports/background-task.ts";
@@ -28,6 +31,7 @@ import { isRequestError } from "./change-queue.ts";
 import type { Garbage } from "./garbage.ts";
 import { isUploadDue, type LifecycleAction, verdictOn } from "./lifecycle-rules.ts";
 import { LIFECYCLE_OWNER, VERSION } from "./object-keys.ts";
+import type { TimeBounds } from "./object-lock.ts";
 import { decodeObjectValue, type ObjectRow } from "./object-row.ts";
 import { type LifecycleRule, type ObjectName, ObjectStoreError, type TrashStore } from "./object-store.ts";
 import { targetIn } from "./object-versions.ts";
@@ -41,6 +45,7 @@ export interface LifecycleOptions {
   readonly uploads: Uploads;
   readonly garbage: Garbage;
   readonly trash: TrashStore;
+  readonly timeBounds: () => Promise<TimeBounds | undefined>;
   readonly random: Random;
   readonly observer: Observer;
   readonly tasks?: TaskRegistry | undefined;
@@ -119,11 +124,17 @@ export class Lifecycle {
   }
 
   async run(): Promise<void> {
-    const { garbage, buckets } = this.#options;
+    const { garbage, buckets, timeBounds } = this.#options;
     await garbage.removeAll();
+    const nowMs = (await timeBounds())?.earliestMs; // lifecycle/majority-time
+    if (nowMs === undefined)
+      throw new AlthingError(
+        "TIMEOUT",
+        "Cannot apply lifecycle rules: no majority of the voters has reported its time",
+      );
     for (const name of await buckets.names()) {
       try {
-        if (!(await this.#bucket(name))) return;
+        if (!(await this.#bucket(name, nowMs))) return;
       } catch (error) {
         if (!isRequestError(error)) throw error;
         this.#task.reportError(error); // lifecycle/buckets-isolated
@@ -131,11 +142,12 @@ export class Lifecycle {
     }
   }
 
-  async #bucket(name: string): Promise<boolean> {
-    if (!(await this.#trashOf(name))) return false;
+  async #bucket(name: string, nowMs: number): Promise<boolean> {
+    if (!(await this.#trashOf(name, nowMs))) return false;
     const { settings } = await this.#options.buckets.get(name);
     const rules = settings.lifecycle.filter(({ isEnabled }) => isEnabled);
-    return rules.length === 0 || ((await this.#objectsOf(name, rules)) && (await this.#uploadsOf(name, rules)));
+    if (rules.length === 0) return true;
+    return (await this.#objectsOf(name, rules, nowMs)) && (await this.#uploadsOf(name, rules, nowMs));
   }
 
   /** Returns false if this node is stopping or another node has taken over. */
@@ -144,9 +156,9 @@ export class Lifecycle {
     return !this.#task.signal.aborted && this.#session?.isValid === true;
   }
 
-  async #trashOf(bucket: string): Promise<boolean> {
+  async #trashOf(bucket: string, nowMs: number): Promise<boolean> {
     for (let next: string | undefined; ; ) {
-      const request = { dueMs: this.#clock.wallMs(), ...(next !== undefined && { next }) };
+      const request = { dueMs: nowMs, ...(next !== undefined && { next }) };
       const page = await this.#options.trash.removeSome(bucket, request);
       if (page.next === undefined) return true;
       ({ next } = page);
@@ -154,9 +166,9 @@ export class Lifecycle {
     }
   }
 
-  async #objectsOf(bucket: string, rules: readonly LifecycleRule[]): Promise<boolean> {
+  async #objectsOf(bucket: string, rules: readonly LifecycleRule[], nowMs: number): Promise<boolean> {
     const { parts, pageRows = PAGE_ROWS } = this.#options;
-    const evaluator = new RuleEvaluator(bucket, rules, this.#clock.wallMs());
+    const evaluator = new RuleEvaluator(bucket, rules, nowMs);
     let next: TreeListOptions | undefined = { limit: pageRows, everything: {} };
     while (next !== undefined) {
       const options: TreeListOptions = next;
@@ -200,12 +212,12 @@ export class Lifecycle {
     });
   }
 
-  async #uploadsOf(bucket: string, rules: readonly LifecycleRule[]): Promise<boolean> {
+  async #uploadsOf(bucket: string, rules: readonly LifecycleRule[], nowMs: number): Promise<boolean> {
     const { uploads, pageRows: limit = PAGE_ROWS } = this.#options;
     let after: { readonly key: string; readonly uploadId: string } | undefined;
     for (;;) {
       const page = await uploads.list({ bucket, limit, ...(after !== undefined && { after }) });
-      const due = page.uploads.filter((upload) => isUploadDue(upload, rules, this.#clock.wallMs()));
+      const due = page.uploads.filter((upload) => isUploadDue(upload, rules, nowMs));
       const abort = ({ key, uploadId }: (typeof due)[number]): Promise<void> =>
         uploads.abort({ bucket, key, uploadId });
       await Promise.allSettled(due.map(abort)); // clients may have ended them concurrently
