@@ -6,11 +6,11 @@
  * watermarks/never-falls. The watermark of a data directory never falls, because a crash loses no synced record, and a
  *     directory that has lost its log gets a new incarnation. So if a peer returns a higher watermark than the node has
  *     now, the node has lost records that it may have acknowledged.
- * watermarks/checked-by-owner. A watermark has the incarnation and a checksum, and only its owner reads it. So damage on
- *     a peer's disk can prevent a detection, but cannot stop an intact node.
+ * watermarks/checked-by-owner. A watermark has the incarnation and a checksum, and only its owner reads it. So damage
+ *     on a peer's disk can prevent a detection, but cannot stop an intact node.
  * watermarks/old-copy-stops. The node rejects that peer, writes the file `outdated`, and stops. It does not start while
- *     that file exists, because it might meet only peers that do not know. It deletes nothing: if all nodes were started
- *     from snapshots of different times, only the operator can choose which data to keep.
+ *     that file exists, because it might meet only peers that do not know. It deletes nothing: if all nodes were
+ *     started from snapshots of different times, only the operator can choose which data to keep.
  *
  * Example: entry 9 is committed on n1 and n2, while n3 is down. n3 has stored n2's watermark 500.
  *   1. n1 fails, and n2's disk is reverted to a snapshot with watermark 300, which lacks entry 9.

@@ -21,7 +21,7 @@ export type ClockVerdict =
   /** The clock is ahead of those of a majority. Their time is at most `offsetMs` plus this node's monotonic time. */
   | { readonly type: "ahead"; readonly offsetMs: number };
 
-/** Resolves with `confirmed` as soon as a majority of the voters, counting this node, have about the time of `clock`. */
+/** `confirmed` as soon as a majority of the voters, counting this node, have about the time of `clock`. */
 export function checkClock(handle: Handle, clock: OwnClock): Promise<ClockVerdict> {
   const offsets = askVoters(handle, clock);
   return new Promise((resolve) => {

@@ -15,8 +15,8 @@
  *     one of them would have voted for a later leader.
  * oracle/outvoted-clock. Before a cluster's first reservation, and before one that lags its clock by more than a
  *     step, the leader asks the voters for their time. If its clock is ahead of a majority's, it uses theirs for
- *     `OUTVOTED_MS`. Otherwise a wrong clock would move the timestamps 20 hours ahead in one hour. They would then stand
- *     still for as long, and no read or restore could select a point in that time.
+ *     `OUTVOTED_MS`. Otherwise a wrong clock would move the timestamps 20 hours ahead in one hour. They would then
+ *     stand still for as long, and no read or restore could select a point in that time.
  *
  * Without requests nothing is reserved, so a cluster that does not use timestamps has no reservations in its log.
  */
@@ -71,7 +71,7 @@ type State = { readonly type: "idle" } | Leading | { readonly type: "closed" };
 export class TimestampOracle {
   readonly #options: TimestampOracleOptions;
   readonly #stopListening: () => void;
-  /** oracle/outvoted-clock: the majority's time minus the monotonic time, and the monotonic time until which it holds. */
+  /** oracle/outvoted-clock: the majority's time minus the monotonic time, and the monotonic time of its expiry. */
   #outvoted: { readonly offsetMs: number; readonly untilMs: number } | undefined;
   #state: State = { type: "idle" };
 
