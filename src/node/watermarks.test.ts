@@ -23,7 +23,7 @@ async function threeNodes(consensus: ConsensusEngine) {
   const start = async (id: number, disk = new FakeDisk()) => {
     const machine = new AppendMachine();
     const ports = fakePorts({ clock, network, disk, random: fakeRandom(++starts) });
-    const runtime = await NodeRuntime.open(ports, configOf(id, 3, { consensus, walSegmentBytes: 64 * 1024 }));
+    const runtime = await NodeRuntime.open(ports, configOf(id, 3, { consensus }));
     const group = await runtime.openGroup(groupId(1), { directory: "group", machine });
     const node = {
       disk,
