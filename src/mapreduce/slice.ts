@@ -128,6 +128,7 @@ export function copyOf(value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;
   if (value instanceof Slice) return new Slice(new Uint8Array(value.bytes.subarray(value.from, value.to)));
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value); // a Buffer's `slice` does not copy
+  // oxlint-disable-next-line no-restricted-globals -- a copy does not read the clock
   if (value instanceof Date) return new Date(value);
   if (Array.isArray(value)) return value.map(copyOf);
   if (!isPlainObject(value)) return value;
