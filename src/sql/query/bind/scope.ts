@@ -106,7 +106,7 @@ export class NameScope {
   /** Deduplicates identical calls by their keys. */
   readonly knownAggregates: Map<string, Variable> = new Map();
   readonly knownWindows: Map<string, ScopeWindow> = new Map();
-  /** The items of the select list, without stars. */
+  /** The items of the select list without its stars, and the keys that later keys may repeat (`bindKey`). */
   readonly targets: { readonly node: Node; readonly expression: Expression }[] = [];
   /** Set-returning calls in the select list. */
   readonly sets: SetFunction[] = [];

@@ -50,5 +50,7 @@ export function bindKey(binding: Binding, scope: NameScope, node: Node): Express
   const e = binding.binders.expression(binding, scope, node);
   if (scope.windows.length + scope.groupings.length === 0 && !some(e, ({ type }) => type === "subquery")) return e;
   spend(scope.targets.length);
-  return scope.targets.find((target) => isSameTree(target.node, node))?.expression ?? e;
+  const same = scope.targets.find((target) => isSameTree(target.node, node));
+  if (same === undefined) scope.targets.push({ node, expression: e });
+  return same?.expression ?? e;
 }
