@@ -20,14 +20,14 @@ test("external-sort/stable: returns all records in order, again, and frees its f
       const records = suffixes.map((suffix, i) => ({
         tag: i % 256,
         key: Uint8Array.from([...prefix, ...suffix]),
-        value: new Uint8Array(i === 7 ? 70_000 : i % 50).fill(i), // one is longer than a chunk
+        value: new Uint8Array(i === 7 ? 70_000 : i % 50).map((_, at) => i + at), // one is longer than a chunk
       }));
       for (const record of records) {
         sort.buffer.add(record.tag, record.key, 0, record.key.length, record.value, 0, record.value.length);
         await sort.spillIfFull();
       }
       const text = ({ tag, key: bytes, value }: Pick<SortedRecords, "tag" | "key" | "value">): string =>
-        `${tag} ${bytes.join()} ${value.length} ${value.at(-1)}`;
+        `${tag} ${bytes.join()} ${value.length} ${value.subarray(-50).join()}`;
       const expected = records.toSorted((a, b) => compareBytes(a.key, b.key)).map(text);
       for (let pass = 0; pass < 2; pass++) {
         const found: string[] = [];
@@ -39,4 +39,24 @@ test("external-sort/stable: returns all records in order, again, and frees its f
     }),
     { numRuns: isLong ? 2_000 : 25 },
   );
+});
+
+test("spill() frees its buffer, unless sorted() has returned records from it", async () => {
+  const files = new SpillFiles(undefined, () => undefined);
+  const sort = new ExternalSort({
+    files,
+    batchSizes: { sortBytes: 1, sortFanIn: 128 },
+    pause: () => Promise.resolve(),
+  });
+  const value = new Uint8Array(100_000).fill(7);
+  sort.buffer.add(0, Uint8Array.of(2), 0, 1, value, 0, value.length);
+  const { bytes } = sort.buffer;
+  await sort.spill();
+  expect(bytes.length).toBe(0);
+  sort.buffer.add(0, Uint8Array.of(1), 0, 1, value, 0, value.length);
+  const records = await sort.sorted();
+  await sort.spill();
+  const found: number[][] = [];
+  while (await records.next()) found.push([...records.key, records.value.length]);
+  expect(found).toEqual([1, 2].map((first) => [first, value.length]));
 });

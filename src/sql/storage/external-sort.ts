@@ -6,12 +6,19 @@
  * external-sort/bounded. Memory is one buffer, and one chunk for each run. `sortFanIn` runs of one size are merged into
  *     one, so the number of runs grows with the logarithm of the input.
  */
+import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import type { BatchSizes } from "./batch-sizes.ts";
-import { compareSlices, copySlice, keyEndAt, RECORD_HEADER, SortBuffer, valueLengthAt } from "./sort-buffer.ts";
+import { keyEndAt, RECORD_HEADER, SortBuffer, valueLengthAt } from "./sort-buffer.ts";
 import type { SpillFile, SpillFiles } from "./spill-files.ts";
 
 /** The size of one read or write. */
 const CHUNK_BYTES = 64 * 1024;
+/** Up to this length a loop over words is faster than `set`. */
+const COPIED_BY_WORDS_MAX = 256;
+
+const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+const EMPTY_VIEW = viewOf(EMPTY_BYTES);
 
 export interface SortContext {
   readonly files: SpillFiles;
@@ -31,6 +38,8 @@ export class ExternalSort {
   buffer: SortBuffer = new SortBuffer();
   readonly #context: SortContext;
   readonly #runs: Run[] = [];
+  /** The buffer that `sorted` has returned last. The caller may still read it. */
+  #returned: SortBuffer | undefined;
 
   constructor(context: SortContext) {
     this.#context = context;
@@ -49,9 +58,11 @@ export class ExternalSort {
   async spill(): Promise<void> {
     const [runs, { buffer }] = [this.#runs, this];
     if (buffer.count === 0) return;
-    this.buffer = new SortBuffer();
+    this.buffer = new SortBuffer(undefined, Math.ceil(1.125 * buffer.length));
     await this.#sort(buffer);
     runs.push({ file: await this.#write(new SortedRecords([], buffer)), level: 0 });
+    // V8 would collect the whole heap after every few buffers.
+    if (buffer !== this.#returned) freeIfLarge(buffer.bytes);
     // external-sort/bounded
     const fanIn = Math.max(2, this.#context.batchSizes.sortFanIn);
     for (let level = 0; runs.length >= fanIn && runs.at(-fanIn)?.level === level; level++) {
@@ -63,6 +74,7 @@ export class ExternalSort {
 
   /** Returns all records in order. May be called again. */
   async sorted(): Promise<SortedRecords> {
+    this.#returned = this.buffer;
     await this.#sort(this.buffer);
     const files = this.#runs.map(({ file }) => file);
     return new SortedRecords(files, this.buffer);
@@ -71,6 +83,7 @@ export class ExternalSort {
   close(): void {
     for (const { file } of this.#runs.splice(0)) file.remove();
     this.buffer = new SortBuffer();
+    this.#returned = undefined;
   }
 
   async #sort(buffer: SortBuffer): Promise<void> {
@@ -79,26 +92,38 @@ export class ExternalSort {
 
   async #write(records: SortedRecords): Promise<SpillFile> {
     const file = this.#context.files.create();
-    let chunk = new Uint8Array(0);
+    let [chunk, view] = [EMPTY_BYTES, EMPTY_VIEW];
     let length = 0;
     for (;;) {
       const next = records.next();
       const hasNext = typeof next === "boolean" ? next : await next;
       const start = records.keyStart - RECORD_HEADER;
-      if (!hasNext || length + records.valueEnd - start > chunk.length) {
+      const size = records.valueEnd - start;
+      if (!hasNext || length + size > chunk.length) {
         if (length > 0) await Promise.all([file.append(chunk.subarray(0, length)), this.#context.pause()]);
         if (!hasNext) return file;
-        chunk = new Uint8Array(Math.max(CHUNK_BYTES, records.valueEnd - start));
+        chunk = new Uint8Array(Math.max(CHUNK_BYTES, size));
+        view = viewOf(chunk);
         length = 0;
       }
-      length = copySlice(records.bytes, start, records.valueEnd, chunk, length);
+      if (size >= 8 && size <= COPIED_BY_WORDS_MAX) copyWords(records.view, start, size, view, length);
+      else chunk.set(records.bytes.subarray(start, start + size), length);
+      length += size;
     }
   }
+}
+
+/** `size` is at least 8. The last word may overlap the one before it. */
+function copyWords(source: DataView, from: number, size: number, target: DataView, at: number): void {
+  const last = size - 8;
+  for (let i = 0; i < last; i += 8) target.setBigInt64(at + i, source.getBigInt64(from + i, true), true);
+  target.setBigInt64(at + last, source.getBigInt64(from + last, true), true);
 }
 
 /** The position in one run. */
 class RunCursor {
   bytes: Uint8Array;
+  view: DataView;
   keyStart = 0;
   keyEnd = 0;
   valueEnd = 0;
@@ -111,7 +136,8 @@ class RunCursor {
   constructor(source: SpillFile | SortBuffer, number: number) {
     this.#source = source;
     this.number = number;
-    this.bytes = source instanceof SortBuffer ? source.bytes : new Uint8Array(0);
+    this.bytes = source instanceof SortBuffer ? source.bytes : EMPTY_BYTES;
+    this.view = viewOf(this.bytes);
   }
 
   next(): boolean | Promise<boolean> {
@@ -124,6 +150,7 @@ class RunCursor {
 
   async #load(file: SpillFile): Promise<boolean> {
     this.bytes = await file.read(this.#position++);
+    this.view = viewOf(this.bytes);
     return this.#moveTo(0);
   }
 
@@ -135,14 +162,26 @@ class RunCursor {
   }
 }
 
+/** Compares four bytes at a time, because the next keys of all runs have a long common prefix. */
 function isBefore(a: RunCursor, b: RunCursor): boolean {
-  const order = compareSlices(a.bytes, a.keyStart, a.keyEnd, b.bytes, b.keyStart, b.keyEnd);
-  return order < 0 || (order === 0 && a.number < b.number);
+  const { view: aView, keyStart: aAt } = a;
+  const { view: bView, keyStart: bAt } = b;
+  const longer = a.keyEnd - aAt - (b.keyEnd - bAt);
+  const length = longer < 0 ? a.keyEnd - aAt : b.keyEnd - bAt;
+  let i = 0;
+  while (i + 4 <= length && aView.getInt32(aAt + i, true) === bView.getInt32(bAt + i, true)) i += 4;
+  for (; i < length; i++) {
+    const difference = aView.getUint8(aAt + i) - bView.getUint8(bAt + i);
+    if (difference !== 0) return difference < 0;
+  }
+  return longer < 0 || (longer === 0 && a.number < b.number);
 }
 
 /** A cursor over the merged runs. The value follows the key. The bytes of earlier records stay valid. */
 export class SortedRecords {
-  bytes: Uint8Array = new Uint8Array(0);
+  bytes: Uint8Array = EMPTY_BYTES;
+  /** Of `bytes`. */
+  view: DataView = EMPTY_VIEW;
   tag = 0;
   keyStart = 0;
   keyEnd = 0;
@@ -197,8 +236,9 @@ export class SortedRecords {
       hole = child;
     }
     heap[hole] = moved;
-    const { bytes, keyStart, keyEnd, valueEnd } = heap[0] as RunCursor;
+    const { bytes, view, keyStart, keyEnd, valueEnd } = heap[0] as RunCursor;
     this.bytes = bytes;
+    this.view = view;
     this.tag = bytes[keyStart - RECORD_HEADER] as number;
     this.keyStart = keyStart;
     this.keyEnd = keyEnd;

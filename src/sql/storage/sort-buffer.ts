@@ -61,9 +61,12 @@ export class SortBuffer {
   count = 0;
   /** Each key is above the previous one. */
   isAscending = true;
+  readonly #expectedBytes: number;
 
-  constructor(capacity = 256) {
+  /** Up to `expectedBytes` the buffer grows in larger steps, which leaves less garbage. */
+  constructor(capacity = 256, expectedBytes = 0) {
     this.bytes = new Uint8Array(capacity);
+    this.#expectedBytes = expectedBytes;
   }
 
   /** Copies both slices. The key has fewer than 65,536 bytes. */
@@ -100,7 +103,9 @@ export class SortBuffer {
 
   #grow(length: number): void {
     if (length > this.bytes.length) {
-      const bytes = new Uint8Array(Math.max(length, 2 * this.bytes.length));
+      const capacity = this.bytes.length;
+      const next = capacity < this.#expectedBytes ? Math.min(8 * capacity, this.#expectedBytes) : 2 * capacity;
+      const bytes = new Uint8Array(Math.max(length, next));
       bytes.set(this.bytes.subarray(0, this.length));
       this.bytes = bytes;
     }
