@@ -61,6 +61,8 @@ type Latin1 = (bytes: Uint8Array) => string;
 
 /** Maximum bytes copied per memtable. One version may exceed it. */
 const UNFLUSHED_BYTES_MAX = 1024 * 1024;
+/** An estimate for a part in the manifest. If it is too low, the export is copied once more. */
+const PART_BYTES = 128;
 
 export function packRange(
   piece: TabletPiece,
@@ -101,14 +103,18 @@ export function packRange(
     }
   }
   const range = { from, to };
-  const out = new ByteWriter(bytes + 256).varint(piece.keys.storageId).varint(piece.keys.tablet).u53(at);
+  const committed = new SegmentList(parts.filter((part) => compareEnds(part.from, to) < 0));
+  const exported = { committed, runs: [], cleared: manifest.cleared };
+  const unsaved = [...segmentsOf(exported)].filter((segment) => segment.unsaved !== undefined);
+  for (const { length } of unsaved) bytes += length + PART_BYTES;
+  const out = new ByteWriter(bytes + PART_BYTES * parts.length + 256)
+    .varint(piece.keys.storageId)
+    .varint(piece.keys.tablet)
+    .u53(at);
   encodeRange(out, range);
   out.u8(Number(mayHaveEntries));
   if (history === undefined) out.u8(0);
   else out.u8(1).u53(history.after).u8(Number(history.withBase));
-  const committed = new SegmentList(parts.filter((part) => compareEnds(part.from, to) < 0));
-  const exported = { committed, runs: [], cleared: manifest.cleared };
-  const unsaved = [...segmentsOf(exported)].filter((segment) => segment.unsaved !== undefined);
   out.varint(unsaved.length);
   for (const segment of unsaved) out.varint(segment.id).bytes(segment.unsaved ?? EMPTY_BYTES);
   encodeManifest(out, exported);

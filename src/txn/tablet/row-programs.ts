@@ -12,6 +12,7 @@
  */
 import { ByteReader, ByteWriter, concatBytes } from "../../base/bytes.ts";
 import { isCoreError } from "../../base/errors.ts";
+import { freeIfLarge, markExclusive } from "../../base/exclusive-memory.ts";
 import { ROW_UNITS, type SliceMeter } from "../../base/slices.ts";
 import { type ExportedRange, type ExportRequest, openExportedRange } from "../../keyspace/exported-range.ts";
 import { compareEnds } from "../../keyspace/key-range.ts";
@@ -66,6 +67,7 @@ export async function computeInThread(
       outcome = await readers.read(prepare, isNeeded);
     if (outcome.type !== "done" || exported?.isStillValid() !== true) return NOT_COMPUTED;
     const response = decodeResponse(concatBytes(outcome.response));
+    for (const part of outcome.response) freeIfLarge(part);
     const isTruncated = compareEnds(exported.range.to, range.to) < 0;
     return response.type === "computed" && isTruncated
       ? { ...response, more: response.more ?? exported.range.to }
@@ -84,7 +86,9 @@ export function rowProgramWorks(open: OpenProgram): ReaderWorks {
     const limit = input.varint();
     const batches = openExportedRange(new ByteReader(range), context.rows, kernels).batches();
     const response = yield* computeRows(() => open(input.raw(input.remaining), kernels, limit), batches, limit, meter);
-    yield encodeResponse(response);
+    const encoded = encodeResponse(response);
+    markExclusive(encoded); // it is freed once it is copied
+    yield encoded;
   };
   return { [WORK]: work };
 }

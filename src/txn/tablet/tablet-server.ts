@@ -31,6 +31,7 @@
  */
 
 import type { AlthingError } from "../../base/errors.ts";
+import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import type { GroupId, NodeId, Term } from "../../base/ids.ts";
 import { cachedLatin1 } from "../../base/latin1-cache.ts";
 import { ROW_UNITS } from "../../base/slices.ts";
@@ -512,6 +513,8 @@ export class TabletServer {
     const ended = (outcome: Outcome<TabletResult>): void => {
       const nowMs = clock.monotonicMs();
       this.#proposalsInFlight--;
+      // The log has a copy. Left to V8, the segments of a bulk load would cause full collections.
+      if (outcome.type === "committed") freeIfLarge(command);
       if (id === this.#fence) this.#fence = undefined;
       if (outcome.type === "unknown") this.#tickWithin(BUSY_TICK_MS, nowMs);
       this.#step(leader, { type: "proposed", id, outcome: endOf(outcome), nowMs });
