@@ -9,7 +9,7 @@
  */
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { AlthingError } from "../base/errors.ts";
-import { LONG_INTEGER, rawJSON, withExponent } from "../formats/text/json-lines.ts";
+import { hasLongInteger, rawJSON, withExponent } from "../formats/text/json-lines.ts";
 import { type Arena, ArenaCursor } from "./engine/arena.ts";
 import { putText } from "./engine/put-text.ts";
 
@@ -177,7 +177,7 @@ export function jsonText(value: unknown): string {
 /** As `jsonText`, for the `jsonl()` of a later stage: a large number remains a number. */
 export function jsonLine(value: unknown): string {
   const text = jsonText(value);
-  if (!LONG_INTEGER.test(text)) return text;
+  if (!hasLongInteger(text)) return text;
   return JSON.stringify(value, (_, one: unknown) =>
     typeof one === "bigint" ? rawJSON(String(one)) : withExponent(one),
   );

@@ -4,12 +4,16 @@ import { LineReader } from "./line-reader.ts";
 import type { Range, RecordReader, RecordSink } from "./record-reader.ts";
 import type { Encoding } from "./transcode.ts";
 
-/** Also matches within strings. */
-export const LONG_INTEGER: RegExp = /(?:^|[:,[\s])-?\d{16}/;
+const LONG_INTEGER = /(?:^|[:,[\s])-?\d{16}/;
+/** Without a quantifier V8 skips most characters, so this takes a third of the time. */
+const DIGITS = new RegExp("\\d".repeat(16));
+
+/** Also true for such digits within a string. */
+export const hasLongInteger = (json: string): boolean => DIGITS.test(json) && LONG_INTEGER.test(json);
 
 /** As `JSON.parse`, but an integer beyond 2^53, which that would round, becomes `ofDigits` of its text. */
 export function parseJson(text: string, ofDigits: (digits: string) => unknown): unknown {
-  if (!LONG_INTEGER.test(text)) return JSON.parse(text);
+  if (!hasLongInteger(text)) return JSON.parse(text);
   // The types of the library do not have the third parameter of a reviver yet.
   return JSON.parse(text, (_, value: unknown, { source = "" }: { readonly source?: string } = {}) =>
     typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d{16,400}$/.test(source)
