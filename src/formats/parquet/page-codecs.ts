@@ -12,6 +12,7 @@ const native: Readonly<Record<string, NativeCodec>> = { GZIP: "gzip", ZSTD: "zst
 const STEP_BYTES = 1024 * 1024;
 /** A loop copies fewer bytes faster than a call. */
 const SHORT_BYTES = 64;
+const WORD = 8;
 
 export async function unpackPage(
   { compression, pause }: Pick<ParquetOptions, "compression" | "pause">,
@@ -41,9 +42,13 @@ const wrongSize = (): RangeError => new RangeError("the page does not have the s
 
 // Both formats alternate literals and copies of earlier output. A step continues `out` at `from`, and returns its end.
 
-/** The default codec, so the loop uses only local variables. `skip` rejects a tag that ends beyond the input. */
+/**
+ * The default codec, so the loop uses only local variables. `skip` rejects a tag that ends beyond the input. Where there
+ * is space it copies whole words: the next tags overwrite the surplus, and no copy reads it.
+ */
 function snappyStep(input: Cursor, out: Uint8Array, from: number): number {
-  const { bytes } = input;
+  const { bytes, view } = input;
+  const words = new DataView(out.buffer, out.byteOffset, out.length);
   const inputEnd = bytes.length;
   const outEnd = out.length;
   const stepEnd = from + STEP_BYTES;
@@ -61,6 +66,8 @@ function snappyStep(input: Cursor, out: Uint8Array, from: number): number {
       }
       if (at + length > outEnd || next + length > inputEnd) throw wrongSize();
       if (length > SHORT_BYTES) out.set(bytes.subarray(next, next + length), at);
+      else if (at + length + WORD <= outEnd && next + length + WORD <= inputEnd)
+        for (let i = 0; i < length; i += WORD) words.setBigInt64(at + i, view.getBigInt64(next + i, true), true);
       else for (let i = 0; i < length; i++) out[at + i] = bytes[next + i] as number;
       next += length;
     } else {
@@ -72,7 +79,10 @@ function snappyStep(input: Cursor, out: Uint8Array, from: number): number {
       else distance = unsignedAt(bytes, next, 4);
       next += kind === 3 ? 4 : kind;
       if (distance === 0 || distance > at || at + length > outEnd) throw wrongSize();
-      for (let i = at, end = at + length; i < end; i++) out[i] = out[i - distance] as number;
+      const end = at + length;
+      if (distance >= WORD && end + WORD <= outEnd)
+        for (let i = at; i < end; i += WORD) words.setBigInt64(i, words.getBigInt64(i - distance, true), true);
+      else for (let i = at; i < end; i++) out[i] = out[i - distance] as number;
     }
     at += length;
   }
