@@ -227,6 +227,9 @@ export function checkedBigint(value: bigint): bigint {
   return value;
 }
 
+/** `BigInt()` is a call into V8's runtime, unless the compiler knows that its argument has 32 bits. */
+export const bigintOf = (value: number): bigint => ((value | 0) === value ? BigInt(value | 0) : BigInt(value));
+
 type Step = (environment: SqlEnvironment, value: SqlValue) => SqlValue;
 
 // The casts below are safe, because the source type's representation determines the value's type.
@@ -328,7 +331,7 @@ function numberConversion(from: SqlType, to: SqlType): Step {
       if (from.representation === "numeric") {
         return (_, value) => checkedBigint(integerOfNumeric(value as Numeric, "bigint"));
       }
-      if (from.representation === "integer") return (_, value) => BigInt(value as number);
+      if (from.representation === "integer") return (_, value) => bigintOf(value as number);
       return (_, value) => {
         const rounded = roundEven(value as number);
         if (!Number.isFinite(rounded)) throw outOfRange("bigint");

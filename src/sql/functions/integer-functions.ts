@@ -1,7 +1,7 @@
 /** Arithmetic on int2, int4 and int8. Overflow is an error and never wraps around. */
 import { SqlError } from "../sql-error.ts";
 import { divisionByZero, numericOf } from "../values/numeric-arithmetic.ts";
-import { checkedBigint, outOfRange } from "./casts.ts";
+import { bigintOf, checkedBigint, outOfRange } from "./casts.ts";
 import { type FunctionDefinition, fn, operator } from "./define-function.ts";
 
 const INT2_MAX = 32_767;
@@ -55,8 +55,7 @@ const small = (type: "int2" | "int4", check: (value: number) => number): readonl
   ];
 };
 
-/** `BigInt()` is a call into V8's runtime even for a bigint. */
-const wide = (value: bigint | number): bigint => (typeof value === "bigint" ? value : BigInt(value));
+const wide = (value: bigint | number): bigint => (typeof value === "bigint" ? value : bigintOf(value));
 
 const divideBig = (a: bigint, b: bigint): bigint => {
   if (b === 0n) throw divisionByZero();
