@@ -43,8 +43,8 @@ const wrongSize = (): RangeError => new RangeError("the page does not have the s
 // Both formats alternate literals and copies of earlier output. A step continues `out` at `from`, and returns its end.
 
 /**
- * The default codec, so the loop uses only local variables. `skip` rejects a tag that ends beyond the input. Where there
- * is space it copies whole words: the next tags overwrite the surplus, and no copy reads it.
+ * The default codec, so the loop uses only local variables. `skip` rejects a tag that ends beyond the input.
+ * Where there is space it copies whole words: the next tags overwrite the surplus, and no copy reads it.
  */
 function snappyStep(input: Cursor, out: Uint8Array, from: number): number {
   const { bytes, view } = input;
