@@ -233,6 +233,8 @@ export class MessageWriter {
       const column = columns[i];
       if (value === null || column === undefined) this.#u32(0xffff_ffff);
       else if (formatOf(formats, i) === 0) this.#value(column.type.textOf(value, environment));
+      // The binary format of a string type is its UTF-8, which needs no array of its own.
+      else if (column.type.category === "S" && typeof value === "string") this.#value(value);
       else {
         const bytes = column.type.binaryOf(value, environment);
         this.#u32(bytes.length).#raw(bytes);

@@ -8,7 +8,7 @@ import { compareNumeric, withoutTrailingZeros } from "./numeric-arithmetic.ts";
 import { numericText } from "./numeric-text.ts";
 import type { MapKey, Representation, ValueCodec } from "./sql-type.ts";
 import type { EnumValue, Interval, Jsonb, SqlValue, TimeWithZone } from "./sql-value.ts";
-import { compareText, trimTrailing } from "./text-order.ts";
+import { comparePadded, compareText, trimTrailing } from "./text-order.ts";
 
 export interface Order {
   compare(a: SqlValue, b: SqlValue): number;
@@ -54,7 +54,7 @@ export const orders: Readonly<Record<Exclude<Representation, "array" | "record" 
   },
   text: { compare: compareText, keyOf: (value: string) => value },
   "padded-text": {
-    compare: (a: string, b: string) => compareText(withoutPadding(a), withoutPadding(b)),
+    compare: comparePadded,
     keyOf: withoutPadding,
   },
   bytes: { compare: compareBytes, keyOf: (value: Uint8Array) => hexOf(value) },

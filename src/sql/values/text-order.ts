@@ -4,8 +4,15 @@ const SURROGATE = 0xd800;
 
 /** By code points, which is also the order of the UTF-8 bytes: PostgreSQL's "C" collation. */
 export function compareText(a: string, b: string): number {
-  if (a === b) return 0;
-  const length = Math.min(a.length, b.length);
+  return a === b ? 0 : comparePrefixes(a, a.length, b, b.length);
+}
+
+/** Like `compareText`, but ignores the trailing spaces that pad char(n). */
+export const comparePadded = (a: string, b: string): number =>
+  comparePrefixes(a, trimmedLength(a, " "), b, trimmedLength(b, " "));
+
+function comparePrefixes(a: string, aLength: number, b: string, bLength: number): number {
+  const length = Math.min(aLength, bLength);
   for (let i = 0; i < length; i++) {
     const left = a.charCodeAt(i);
     const right = b.charCodeAt(i);
@@ -14,7 +21,7 @@ export function compareText(a: string, b: string): number {
     if (left >= SURROGATE && right >= SURROGATE) return fixed(left) - fixed(right);
     return left - right;
   }
-  return a.length - b.length;
+  return aLength - bLength;
 }
 
 const fixed = (unit: number): number => (unit >= 0xe000 ? unit - 0x800 : unit + 0x2000);
@@ -49,7 +56,12 @@ function skip(text: string, at: number, count: number): number {
 
 /** Trims trailing `character`s. The regular expression / +$/ would restart at each space and take quadratic time. */
 export function trimTrailing(text: string, character: string): string {
+  const end = trimmedLength(text, character);
+  return end === text.length ? text : text.slice(0, end);
+}
+
+function trimmedLength(text: string, character: string): number {
   let end = text.length;
   while (end > 0 && text[end - 1] === character) end--;
-  return end === text.length ? text : text.slice(0, end);
+  return end;
 }
