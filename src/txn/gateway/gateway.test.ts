@@ -414,4 +414,19 @@ describe("cleanup after a commit", () => {
     expect(types()).toBe("prepare prepare decide resolve resolve one-phase-commit");
     expect(gateway.open).toBe(0);
   });
+
+  it("gateway/delayed-cleanup: is not delayed while a request may wait for it", async () => {
+    const cluster = new MemoryCluster(["m"]);
+    const { gateway, link } = cluster;
+    const resolves = (): number => link.sent.filter(({ type }) => type === "resolve").length;
+    const [holder, waiter] = [begin(gateway), begin(gateway)];
+    await cluster.until(holder.run([], lock("z")));
+    const waiting = waiter.run([], lock("z"));
+    await cluster.pass(0);
+    await cluster.until(holder.commit([put("a", "1"), put("z", "1")]));
+    expect(resolves()).toBe(2);
+    await cluster.until(waiting);
+    await cluster.until(waiter.commit([put("a", "2"), put("z", "2")]));
+    expect(resolves()).toBe(2);
+  });
 });

@@ -12,7 +12,8 @@
  * gateway/close. `close` gives each client a correct outcome: open transactions are rolled back; commits are waited
  *     for, and one that is still undecided after that is `unknown`.
  * gateway/delayed-cleanup. Cleanup requests of a commit whose client has its outcome are delayed briefly, and sent with
- *     the next request of any transaction. So they share log entries, syncs and messages with foreground work.
+ *     the next request of any transaction. So they share log entries, syncs and messages with foreground work. There
+ *     is no delay while a read or a lock request of this gateway is pending, because it may wait for that cleanup.
  * gateway/bounded-scans. Synchronous scans are limited per event-loop iteration, so that they do not starve heartbeats.
  * gateway/no-flush-on-full-disk. No flush is sent while any node has no space for it. A leader checks only its own
  *     disk, so a large transaction would otherwise fill a follower's disk until it cannot even log the rollback.
@@ -26,7 +27,14 @@ import { DeadlockDetector, type DeadlockEffect, type DeadlockMessage, type WaitC
 import type { SendEffect } from "../retried-request.ts";
 import { PreparedFinisher } from "../runs/finish-prepared.ts";
 import type { FreshRead, Routing, TabletLink } from "../tablet-link.ts";
-import type { ReadRequest, RequestOf, TabletResponse, TransactionId } from "../tablet-protocol.ts";
+import {
+  isRead,
+  type ReadRequest,
+  type RequestOf,
+  type TabletRequest,
+  type TabletResponse,
+  type TransactionId,
+} from "../tablet-protocol.ts";
 import { transactionId } from "../transaction-id.ts";
 import type {
   IsolationLevel,
@@ -120,6 +128,8 @@ export class Gateway implements TransactionService {
   /** gateway/delayed-cleanup */
   readonly #cleanups: (() => unknown)[] = [];
   #cleanupTimer: Timer | undefined;
+  /** Pending reads and lock requests. */
+  readonly #mayWait = new Set<TabletRequest>();
   #closing: Promise<void> | undefined;
   #whenIdle: (() => void) | undefined;
   #isClosed = false;
@@ -395,9 +405,19 @@ export class Gateway implements TransactionService {
     if (request.type === "flush") this.flushedBytes += request.segment.length;
     const baseMs = request.type === "flush" ? FLUSH_TIMEOUTS * this.#timeoutMs : this.#timeoutMs;
     const timeoutMs = baseMs + (request.type === "lock" ? Math.min(request.waitMs, LOCK_RESEND_MS) : 0);
-    const send = (): (() => void) =>
-      this.#options.link.send(key, request, timeoutMs, (response) => transaction.onResponse(id, response));
-    if (transaction.outcome !== undefined && (request.type === "decide" || request.type === "resolve")) {
+    const send = (): (() => void) => {
+      if (request.type === "lock" || isRead(request)) this.#mayWait.add(request);
+      const cancel = this.#options.link.send(key, request, timeoutMs, (response) => {
+        this.#mayWait.delete(request);
+        transaction.onResponse(id, response);
+      });
+      return () => {
+        this.#mayWait.delete(request);
+        cancel();
+      };
+    };
+    const isCleanup = transaction.outcome !== undefined && (request.type === "decide" || request.type === "resolve");
+    if (isCleanup && this.#mayWait.size === 0) {
       this.#cleanups.push(send);
       this.#cleanupTimer ??= this.#options.clock.timer(CLEANUP_MS, () => this.#sendCleanups());
       return ignore;
