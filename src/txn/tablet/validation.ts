@@ -61,7 +61,8 @@ const FORGOTTEN: TabletResult = { type: "forgotten" };
 export function validate(state: TabletState, input: ValidationInput): TabletResult | undefined {
   const { transaction, attempt, at, work } = input;
   const first = work.writes[0];
-  const newest = first === undefined ? undefined : state.latest(first.key);
+  // Only `untouchedRange` depends on versions below `at`, and finding those may take a lookup in every layer.
+  const newest = first && state.latest(first.key, work.writes.length < BULK_WRITES ? at : undefined);
   const early = checkAge(state, input, newest);
   if (early !== undefined) return early;
   // Scanning a range is expensive if it has rows, and the first key already shows that.
@@ -206,7 +207,7 @@ function checkReads(
     if (intent !== undefined) return blockedBy(key, intent);
   }
   for (const { key, strength, seen } of locks) {
-    const newest = state.latest(key);
+    const newest = state.latest(key, (seen + 1) as Timestamp); // only a bound, so it may exceed TIMESTAMP_MAX
     if (newest !== undefined && newest.timestamp > seen && !onlyCompatibleWrites(state, key, strength, newest, seen))
       return changed(key);
   }
