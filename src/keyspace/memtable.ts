@@ -88,6 +88,12 @@ export class Memtable implements MemtableView {
     this.#changes++;
   }
 
+  /** Drops this memtable's entry of the row, so that a lower layer's row is visible again, if there is one. */
+  dropRow(space: RowSpace, name: string): void {
+    rowsOf(this, space).delete(name);
+    this.#changes++;
+  }
+
   /** Returns an immutable view of the current content. */
   view(): MemtableView {
     return {

@@ -43,7 +43,7 @@ describe("SortedLayer", () => {
     ["in any order", (prng: Prng) => prng.below(3_000)],
     ["in order", (_: Prng, i: number) => i],
     ["against the order", (_: Prng, i: number) => 2_999 - i],
-  ])("is a sorted map, filled %s, and its views stay as they were", (_, pick) => {
+  ])("is a sorted map, filled and emptied %s, and its views stay as they were", (_, pick) => {
     const prng = new Prng(5);
     const layer = new SortedLayer<Entry>();
     const map = new Map<string, number>();
@@ -56,6 +56,19 @@ describe("SortedLayer", () => {
       map.set(name, i);
       expect(layer.get(name)?.value).toBe(i); // not what it has found a moment ago
       if (i % 700 === 650) views.push([layer.view(), new Map(map)]);
+    }
+    compare(layer, map, prng);
+    for (let i = 0; i < 9_000; i++) {
+      const name = nameOf(i < 3_000 ? pick(prng, i) : i % 3_000);
+      expect(layer.get(name)?.value).toBe(map.get(name));
+      layer.delete(name);
+      map.delete(name);
+      expect(layer.get(name)).toBeUndefined();
+      if (i < 5_000 && prng.chance(0.05)) {
+        layer.put({ name, value: i });
+        map.set(name, i);
+      }
+      if (i % 1_450 === 0) views.push([layer.view(), new Map(map)]);
     }
     compare(layer, map, prng);
     for (const [view, then] of views) compare(view, then, prng);

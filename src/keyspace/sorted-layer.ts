@@ -27,7 +27,7 @@ export interface LayerCursor<E> {
 
 export class SortedLayer<E extends Named> {
   readonly #chunks: Chunk<E>[];
-  /** The first name of each chunk but the first. A search here touches far less memory than one in the chunks. */
+  /** The lower bound of each chunk but the first. A search here touches far less memory than one in the chunks. */
   readonly #starts: string[];
   #generation = 0;
   #count: number;
@@ -89,7 +89,19 @@ export class SortedLayer<E extends Named> {
     this.#starts.splice(index, 0, (upper[0] as E).name); // both parts have entries
   }
 
-  /** Returns a read-only view of the current content. Later puts into this map do not change it. */
+  delete(name: string): void {
+    if (this.#search(name) === undefined) return;
+    this.#recent?.delete(name);
+    const index = this.#chunkOf(name);
+    const entries = this.#writable(index);
+    entries.splice(lowerBound(entries, name), 1);
+    this.#count--;
+    if (entries.length > 0) return;
+    this.#chunks.splice(index, 1);
+    this.#starts.splice(Math.max(0, index - 1), 1);
+  }
+
+  /** Returns a read-only view of the current content. Later changes of this map do not affect it. */
   view(): SortedLayer<E> {
     this.#generation++;
     return new SortedLayer(this.#chunks.slice(), this.#starts.slice(), this.#count);
@@ -109,7 +121,7 @@ export class SortedLayer<E extends Named> {
     return { chunk, at: lowerBound(this.#chunks[chunk]?.entries ?? [], name) };
   }
 
-  /** The index of the last chunk whose first entry is not above `name`; 0 if there is none. */
+  /** The index of the last chunk whose lower bound is not above `name`; 0 if there is none. */
   #chunkOf(name: string): number {
     const starts = this.#starts;
     let low = 0;

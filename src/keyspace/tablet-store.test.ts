@@ -162,7 +162,7 @@ describe("TabletStore checkpoints", () => {
     ]);
   });
 
-  test("that have stored no intent spare reads the lookup for one, and those that have do not (tablet-view/no-stored-intents)", async () => {
+  test("that have stored few intents spare reads the lookup for one, and those with many do not (tablet-view/cached-intents)", async () => {
     const { engine, open } = memory();
     const store = open();
     const lookups = vi.spyOn(engine, "get");
@@ -184,7 +184,55 @@ describe("TabletStore checkpoints", () => {
     }
     expect(store.row("intent", k("a"))).toEqual(k("held"));
     expect([...store.rows("intent")]).toEqual(held);
+    expect(lookups).not.toHaveBeenCalled();
+
+    store.setRow("intent", k("b"), new Uint8Array(40_000));
+    await store.durable.checkpoint(meta);
+    expect(store.row("intent", k("a"))).toEqual(k("held"));
+    expect([...store.rows("intent")].map(([key]) => key)).toEqual([k("a"), k("b")]);
     expect(lookups).toHaveBeenCalled();
+  });
+
+  test("fill a range that reads have stopped looking up in the engine (tablet-view/cached-gaps)", async () => {
+    const { engine, open } = memory();
+    const [store, twin] = [open(), new NaiveTablet()];
+    const at = timestamp(100);
+    const bounds = ["", "b", "b\0", "c", "d", "m", "x", "x\0", "z"].map(k);
+    const ranges = bounds.flatMap((from, i) => [...bounds.slice(i + 1), undefined].map((to) => ({ from, to })));
+    const readAll = (state: TabletState): unknown => [
+      bounds.map((key) => state.get(key, at)),
+      ranges.flatMap((range) => [false, true].map((reverse) => [...state.scan(range, { at, reverse })])),
+    ];
+    for (const state of [store, twin]) for (const key of ["b", "x"]) put(state, key, 10, "stored");
+    await store.durable.checkpoint(meta);
+    for (const prefix of ["a", "y"]) for (let i = 0; i < 1_024; i++) store.get(k(`${prefix}${i}`), at);
+    for (let i = 0; i < 128; i++) expect([...store.scan({ from: k("c"), to: k("d") }, { at })]).toEqual([]);
+    const [lookups, scans] = [vi.spyOn(engine, "get"), vi.spyOn(engine, "range")];
+    expect([store.get(k("a"), at), store.get(k("z"), at)]).toEqual([undefined, undefined]);
+    expect([store.get(k("n"), at), ...store.scan({ from: k("b\0"), to: k("x") }, { at })]).toEqual([undefined]);
+    expect([lookups.mock.calls, scans.mock.calls]).toEqual([[], []]);
+    expect(readAll(store)).toEqual(readAll(twin));
+
+    for (const state of [store, twin]) put(state, "m", 20, "new");
+    expect(readAll(store)).toEqual(readAll(twin));
+    await store.durable.checkpoint(meta);
+    expect(readAll(store)).toEqual(readAll(twin));
+  });
+
+  test("delete only those resolved intents that an earlier checkpoint has stored", async () => {
+    const { engine, open } = memory();
+    const store = open();
+    store.setRow("intent", k("stored"), k("first attempt"));
+    await store.durable.checkpoint(meta);
+    for (const key of ["stored", "transient"]) {
+      store.setRow("intent", k(key), k("held"));
+      store.setRow("intent", k(key), undefined);
+    }
+    expect([...store.rows("intent")]).toEqual([]);
+    const written = vi.spyOn(engine, "write");
+    await store.durable.checkpoint(meta);
+    expect(written.mock.calls.flatMap(([writes]) => writes).filter(({ type }) => type === "delete")).toHaveLength(1);
+    expect([...store.rows("intent")]).toEqual([]);
   });
 
   test("that fail because the disk is full lose nothing, and the next one contains everything", async () => {

@@ -296,7 +296,13 @@ export class TabletStore implements MergeableTablet {
     assert(key.length <= bytesMax, "a row's name within the limit", { space, length: key.length });
     const isKeyed = space === "intent";
     const piece = isKeyed ? this.#pieces.at(key) : this.#pieces.first;
-    piece.live.setRow(space, isKeyed ? this.#nameOf(key) : this.#latin1(key), key, bytes);
+    const name = isKeyed ? this.#nameOf(key) : this.#latin1(key);
+    if (isKeyed && bytes === undefined) {
+      // Most intents are resolved before a checkpoint. Their deletion markers would slow down every scan until then.
+      piece.live.dropRow(space, name);
+      if (this.#view.row(space, key) === undefined) return;
+    }
+    piece.live.setRow(space, name, key, bytes);
   }
 
   /**

@@ -5,9 +5,10 @@
  * tablet-view/newest-in-engine. A key that has older versions in the engine has a newest version there too.
  * tablet-view/newer-replaces. A version in a newer memtable replaces one with the same timestamp in an older memtable
  *     or in the engine.
- * tablet-view/no-stored-intents. If the engine has no intents when a view first checks, it has none for this view: what
- *     a checkpoint writes later is in the view's memtables, and there is a new view before these are dropped. So a
- *     tablet without stored intents, as most are, needs no lookup for them. The same holds for records and rejections.
+ * tablet-view/cached-intents. The intents that the engine has when a view first reads them are valid for this view:
+ *     what a checkpoint writes later is in the view's memtables, and there is a new view before these are dropped. The
+ *     engine has only those that were unresolved at a checkpoint, so they usually fit in memory and need no lookup.
+ *     Of records and rejections the view caches only that there are none.
  * tablet-view/cached-newest. A key's newest version in the engine can be cached for the lifetime of the view, for the
  *     same reason. A transaction accesses a key when it reads it, when it locks it, when its commit is validated and
  *     when it is applied; only the first time is a lookup in the engine.
@@ -23,7 +24,8 @@ import { TIMESTAMP_MAX, TIMESTAMP_ZERO, type Timestamp } from "../base/timestamp
 import type { EngineReader } from "../storage/engine/engine.ts";
 import { containsKey, EVERY_KEY, isEmptyRange, isOneKey, type KeyRange } from "./key-range.ts";
 import { type MemtableView, type RowEntry, rowsOf } from "./memtable.ts";
-import type { LayerCursor } from "./sorted-layer.ts";
+import { type LayerCursor, SortedLayer } from "./sorted-layer.ts";
+import { LOOKUP_COST, SCAN_COST, StoredGaps } from "./stored-gaps.ts";
 import { olderKeyOf, olderTimestampOf, type TabletKeys } from "./stored-keys.ts";
 import { olderVersionOf, timestampOf, versionOf, withoutTimestamp } from "./stored-version.ts";
 import {
@@ -38,6 +40,8 @@ import { type VersionEntry, versionAt } from "./version-chain.ts";
 /** tablet-view/cached-newest: the maximum number of cached newest versions, and the maximum size of each. */
 const LOOKUPS_MAX = 1_024;
 const LOOKUP_BYTES_MAX = 512;
+/** tablet-view/cached-intents: their maximum total size. */
+const CACHED_INTENT_BYTES_MAX = 32 * 1024;
 
 export interface TabletViewOptions {
   readonly range: KeyRange;
@@ -56,6 +60,12 @@ interface Group {
   readonly entries: (VersionEntry | undefined)[];
   /** The key's newest version in the engine. */
   stored: Uint8Array | undefined;
+}
+
+/** Where the rows of one space are: in `layers`, the newest first, and possibly in the engine. */
+interface RowSources {
+  readonly layers: readonly SortedLayer<RowEntry>[];
+  readonly needsEngine: boolean;
 }
 
 /** A version as `versions` returns it. `stored` is flag and value, without the timestamp. */
@@ -90,14 +100,15 @@ export class TabletView implements ContentView {
   readonly #to: string | undefined;
   /** No version in the engine is later. */
   readonly #newestStored: Timestamp;
-  /** tablet-view/no-stored-intents. Undefined: not checked yet. */
-  readonly #isStored: Record<RowSpace, boolean | undefined> = {
+  /** Undefined: not loaded yet. */
+  readonly #sources: Record<RowSpace, RowSources | undefined> = {
     intent: undefined,
     record: undefined,
     rejection: undefined,
   };
   /** tablet-view/cached-newest: cached newest versions by key name; undefined: the engine has none. */
   readonly #lookups = new Map<string, Uint8Array | undefined>();
+  readonly #gaps: StoredGaps;
 
   constructor({ range, horizon, layers, engine, keys, latin1 }: TabletViewOptions) {
     this.range = range;
@@ -109,6 +120,7 @@ export class TabletView implements ContentView {
     this.#from = latin1(range.from);
     this.#to = range.to === undefined ? undefined : latin1(range.to);
     this.#newestStored = layers.at(-1)?.newestBelow ?? TIMESTAMP_ZERO;
+    this.#gaps = new StoredGaps({ range, engine, keys, latin1 });
   }
 
   /** The key's name in the memtables. Asserts that the key is this tablet's (tablet-state/within-range). */
@@ -140,11 +152,12 @@ export class TabletView implements ContentView {
 
   /** tablet-view/cached-newest */
   #storedOf(key: Uint8Array, name: string): Uint8Array | undefined {
-    if (this.#newestStored === TIMESTAMP_ZERO) return undefined;
+    if (this.#newestStored === TIMESTAMP_ZERO || this.#gaps.hasKey(name)) return undefined;
     const cached = this.#lookups.get(name);
     if (cached !== undefined || this.#lookups.has(name)) return cached;
     const stored = this.#engine.get(this.#keys.newestLookup(key));
-    if (stored !== undefined && stored.length > LOOKUP_BYTES_MAX) return stored;
+    if (stored === undefined) this.#gaps.missed(key, LOOKUP_COST);
+    else if (stored.length > LOOKUP_BYTES_MAX) return stored;
     if (this.#lookups.size >= LOOKUPS_MAX) this.#lookups.clear();
     this.#lookups.set(name, stored);
     return stored;
@@ -170,7 +183,7 @@ export class TabletView implements ContentView {
     this.#requireReadable(at);
     let left = limit;
     if (left <= 0) return;
-    for (const group of this.#walk(range, reverse, true)) {
+    for (const group of this.#walk(range, reverse, "outside-gaps")) {
       const { key, entries, stored } = group;
       let best: VersionEntry | undefined;
       for (const newest of entries) {
@@ -194,7 +207,7 @@ export class TabletView implements ContentView {
       return version !== undefined && version.timestamp > after ? range.from : undefined;
     }
     let left = keysMax;
-    for (const { key, entries, stored } of this.#walk(range, false, isStored)) {
+    for (const { key, entries, stored } of this.#walk(range, false, isStored ? "outside-gaps" : "none")) {
       if (left-- === 0) return key;
       for (const newest of entries) {
         const entry = versionAt(newest, upTo);
@@ -209,46 +222,55 @@ export class TabletView implements ContentView {
   }
 
   row(space: RowSpace, key: Uint8Array): Uint8Array | undefined {
-    if (space === "intent" && this.#hasNoIntent && containsKey(this.range, key)) return undefined;
+    const sources = this.#sourcesOf(space);
+    if (isEmpty(sources) && containsKey(this.range, key)) return undefined;
     const name = space === "intent" ? this.nameOf(key) : this.#latin1(key);
-    for (const layer of this.#layers) {
-      const entry = rowsOf(layer, space).get(name);
+    for (const layer of sources.layers) {
+      const entry = layer.get(name);
       if (entry !== undefined) return entry.bytes;
     }
-    return this.#hasStored(space) ? this.#engine.get(this.#keys.row(space, key)) : undefined;
+    return sources.needsEngine ? this.#engine.get(this.#keys.row(space, key)) : undefined;
   }
 
-  /** True if the tablet is known to have no intents. Single-tablet commits leave none. */
-  get #hasNoIntent(): boolean {
-    for (const { intents } of this.#layers) if (intents.count > 0) return false;
-    return this.#isStored.intent === false;
+  #sourcesOf(space: RowSpace): RowSources {
+    return (this.#sources[space] ??= this.#loadSources(space));
   }
 
-  /** tablet-view/no-stored-intents */
-  #hasStored(space: RowSpace): boolean {
-    const cached = this.#isStored[space];
-    if (cached !== undefined) return cached;
+  /** tablet-view/cached-intents */
+  #loadSources(space: RowSpace): RowSources {
+    const layers = this.#layers.map((layer) => rowsOf(layer, space));
     const span = this.#keys.rowSpan(space, space === "intent" ? this.range : EVERY_KEY);
-    let has = false;
+    const cached = new SortedLayer<RowEntry>();
+    let bytesLeft = space === "intent" ? CACHED_INTENT_BYTES_MAX : 0;
     try {
-      for (const _ of this.#engine.range({ ...span, limit: 1 })) has = true;
+      for (const [stored, bytes] of this.#engine.range(span)) {
+        bytesLeft -= stored.length + bytes.length;
+        if (bytesLeft < 0) return { layers, needsEngine: true };
+        const key = this.#keys.nameOf(space, stored);
+        cached.put({ name: this.#latin1(key), key, bytes });
+      }
     } catch (error) {
       if (!hasCode(error, "DATA_CORRUPT")) throw error;
-      has = true; // other keys remain readable
+      return { layers, needsEngine: true }; // other keys remain readable
     }
-    this.#isStored[space] = has;
-    return has;
+    return { layers: cached.count === 0 ? layers : [...layers, cached], needsEngine: false };
   }
 
-  *rows(
+  rows(space: RowSpace, range: KeyRange = EVERY_KEY): Iterable<readonly [key: Uint8Array, bytes: Uint8Array]> {
+    const sources = this.#sourcesOf(space);
+    return isEmpty(sources) ? [] : this.#rows(space, range, sources);
+  }
+
+  *#rows(
     space: RowSpace,
-    range: KeyRange = EVERY_KEY,
+    range: KeyRange,
+    { layers, needsEngine }: RowSources,
   ): Generator<readonly [key: Uint8Array, bytes: Uint8Array], void, undefined> {
     const bounds = space === "intent" ? this.#within(range) : { range, ...this.#names(range) };
     if (bounds === undefined || isEmptyRange(bounds.range)) return;
-    const cursors = this.#layers.map((layer) => rowsOf(layer, space).cursor(bounds.from, bounds.to));
+    const cursors = layers.map((layer) => layer.cursor(bounds.from, bounds.to));
     const assertUnchanged = this.#writeGuard();
-    const engine = this.#hasStored(space) ? this.#engine.range(this.#keys.rowSpan(space, bounds.range)) : [];
+    const engine = needsEngine ? this.#engine.range(this.#keys.rowSpan(space, bounds.range)) : [];
     const stored = engine[Symbol.iterator]();
     let next = stored.next();
     try {
@@ -276,7 +298,7 @@ export class TabletView implements ContentView {
     const history = this.#engine.range(this.#keys.olderSpan(bounds.range))[Symbol.iterator]();
     try {
       let next = history.next();
-      for (const { key, entries, stored } of this.#walk(bounds.range, false, true)) {
+      for (const { key, entries, stored } of this.#walk(bounds.range, false, "all")) {
         const name = this.#latin1(key);
         const found = new Map<Timestamp, Uint8Array>();
         // Newer layers come last, because they replace what was found before (tablet-view/newer-replaces).
@@ -348,19 +370,28 @@ export class TabletView implements ContentView {
     return undefined;
   }
 
-  /** Iterates over the keys of the layers and, with `isStored`, of the engine. It reuses one object for all keys. */
-  *#walk(range: KeyRange, reverse: boolean, isStored: boolean): Generator<Group, void, undefined> {
+  /**
+   * Iterates over the keys of the layers and of the engine. It reuses one object for all keys. A caller that compares
+   * them with the engine's older versions needs `all` stored keys, including those that are also in a layer.
+   */
+  *#walk(
+    range: KeyRange,
+    reverse: boolean,
+    stored: "all" | "outside-gaps" | "none",
+  ): Generator<Group, void, undefined> {
     const bounds = this.#within(range);
     if (bounds === undefined) return;
     const assertUnchanged = this.#writeGuard();
     const cursors = this.#layers.map(({ versions }) => versions.cursor(bounds.from, bounds.to, reverse));
     const group: Group = { key: range.from, entries: cursors.map(() => undefined), stored: undefined };
+    const isStored = stored === "all" || (stored === "outside-gaps" && !this.#gaps.hasRange(bounds.from, bounds.to));
     const engine =
       isStored && this.#newestStored > TIMESTAMP_ZERO
         ? this.#engine.range({ ...this.#keys.newestSpan(bounds.range), reverse })[Symbol.iterator]()
         : undefined;
     try {
       let next = engine?.next();
+      if (next?.done === true) this.#gaps.missed(bounds.range.from, SCAN_COST);
       for (;;) {
         const storedKey =
           next === undefined || next.done === true ? undefined : this.#keys.nameOf("newest", next.value[0]);
@@ -428,6 +459,11 @@ export class TabletView implements ContentView {
 
 type Names = { readonly from: string; readonly to: string | undefined };
 type Cursors = readonly LayerCursor<{ readonly name: string }>[];
+
+function isEmpty({ layers, needsEngine }: RowSources): boolean {
+  for (const { count } of layers) if (count > 0) return false;
+  return !needsEngine;
+}
 
 function areExhausted(cursors: Cursors): boolean {
   for (const { current } of cursors) if (current !== undefined) return false;
