@@ -17,11 +17,21 @@ const { latin1Slice } = Buffer.prototype as unknown as {
   readonly latin1Slice: (this: Uint8Array, start: number, end: number) => string;
 };
 
+/** V8 keeps an array of up to 64 bytes on its heap. A native call moves it off, which costs more than this copy. */
+const shortCopy = new Uint8Array(new ArrayBuffer(64));
+
+function latin1(bytes: Uint8Array): string {
+  const { length } = bytes;
+  if (length > shortCopy.length || bytes.byteOffset > 0) return latin1Slice.call(bytes, 0, length);
+  for (let i = 0; i < length; i++) shortCopy[i] = bytes[i] as number; // in bounds
+  return latin1Slice.call(shortCopy, 0, length);
+}
+
 export const nodeKernels: Kernels = {
   crc32,
   crc32c: crc32With(CRC32C_POLYNOMIAL),
   crc64nvme,
-  latin1: (bytes) => latin1Slice.call(bytes, 0, bytes.length),
+  latin1,
   sha256: () => new NodeDigest("sha256"),
   sha2: (bits) => new NodeDigest(`sha${bits}`),
   sha1: () => new NodeDigest("sha1"),
