@@ -12,6 +12,7 @@
  *     disconnected, and the connection ends.
  */
 
+import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { SqlError } from "../../sql/sql-error.ts";
 import type { Piece } from "../../sql/values/long-output.ts";
@@ -129,6 +130,8 @@ export class ClientStream {
     this.#serveNow = undefined;
     if (serveNow?.() === true && this.#wake !== undefined && this.reader.pendingBytes === 0) this.#serveNow = serveNow;
     else this.#wakeUp();
+    // Otherwise the stream does this in a `process.nextTick`, which would be the only one of most statements.
+    if (!this.#isPaused && this.#socket instanceof Socket) this.#socket.read(0);
   }
 
   #wakeUp(): void {
