@@ -61,8 +61,7 @@ const FORGOTTEN: TabletResult = { type: "forgotten" };
 export function validate(state: TabletState, input: ValidationInput): TabletResult | undefined {
   const { transaction, attempt, at, work } = input;
   const first = work.writes[0];
-  // Only `untouchedRange` depends on versions below `at`, and finding those may take a lookup in every layer.
-  const newest = first && state.latest(first.key, work.writes.length < BULK_WRITES ? at : undefined);
+  const newest = first === undefined ? undefined : state.latest(first.key);
   const early = checkAge(state, input, newest);
   if (early !== undefined) return early;
   // Scanning a range is expensive if it has rows, and the first key already shows that.
