@@ -19,7 +19,7 @@ import { AlthingError, hasCode } from "../../base/errors.ts";
 import { SliceMeter } from "../../base/slices.ts";
 import type { Engine, EngineSnapshot, EngineWrite } from "../../storage/engine/engine.ts";
 import { type HistoryStep, historyRows, readError, type StoredRecord, storedRows } from "./history-rows.ts";
-import { decodeRecord, encodeRecord, type HistoryRecord, recordBytes, recordKey } from "./record.ts";
+import { decodeRecord, encodeRecord, type HistoryRecord, recordBytes, recordKey, recordWrite } from "./record.ts";
 
 /** Estimated bytes that the deletion of one record adds to a checkpoint. */
 const DROP_BYTES = 48;
@@ -219,9 +219,8 @@ export class History {
         const meter = new SliceMeter();
         for (const record of segment.records) {
           if (segment.dropped.has(record)) continue;
-          const value = encodeRecord(record);
-          writes.push({ type: "put", key: recordKey(record.kv.modRevision, record.sub), value });
-          if (!meter.spend(ENCODE_UNITS + value.length)) continue;
+          writes.push(recordWrite(record));
+          if (!meter.spend(ENCODE_UNITS + record.name.length)) continue;
           await pause();
           meter.refill();
         }

@@ -39,7 +39,7 @@ import type { KeyValue } from "../messages.ts";
 import type { History } from "./history.ts";
 import { KeyEntry, type KeyIndex, type KeyRevision } from "./key-index.ts";
 import type { LeaseTable } from "./lease-table.ts";
-import { Deletion, type HistoryRecord } from "./record.ts";
+import { Deletion, type HistoryRecord, Put } from "./record.ts";
 import type { RecordCache } from "./record-cache.ts";
 
 /** The revision of an empty store, as in etcd. */
@@ -169,7 +169,7 @@ export class Mvcc {
     return this.#revision;
   }
 
-  /** Within a transaction. The lease must exist or be 0. Retains the bytes, so they must not change. */
+  /** Within a transaction. The lease must exist or be 0. Copies the bytes. */
   put(key: Uint8Array, value: Uint8Array, lease: bigint): void {
     const main = this.#revision + 1;
     const sub = this.#nextSub();
@@ -189,13 +189,8 @@ export class Mvcc {
     if (lease !== 0n) this.#leases.attach(lease, entry);
     entry.lease = lease;
     const { createRevision, version } = entry;
-    const record = {
-      kv: { key, createRevision, modRevision: main, version, value, lease },
-      sub,
-      tombstone: false,
-      name: entry.name,
-    };
-    this.#history.append(record, main);
+    const kv = { key, createRevision, modRevision: main, version, value, lease };
+    this.#history.append(new Put(entry.name, kv, sub), main);
   }
 
   /** Must be called in a transaction. Deletes all keys in the range and returns their number. */

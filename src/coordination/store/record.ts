@@ -11,6 +11,7 @@
 import { ByteReader, BytesError, EMPTY_BYTES, varintSize } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import { Slab } from "../../base/slab.ts";
+import type { EngineWrite } from "../../storage/engine/engine.ts";
 import type { KeyValue } from "../messages.ts";
 
 /** `sub` numbers the changes within one main revision, from 0. */
@@ -56,6 +57,55 @@ export class Deletion implements HistoryRecord {
   }
 }
 
+/**
+ * A put that no checkpoint has written yet. It is encoded immediately, outside the JavaScript heap, and decoded when it
+ * is first read. Tens of thousands of them survive several garbage collections, so each is only one small object. For
+ * the same reason it serves as its own `EngineWrite`: `key` and `value` are those of its row in the engine.
+ */
+export class Put implements HistoryRecord {
+  readonly sub: number;
+  readonly name: string;
+  readonly valueBytes: number;
+  readonly #block: ArrayBufferLike;
+  readonly #from: number;
+  readonly #storedBytes: number;
+  #kv: KeyValue | undefined;
+
+  constructor(name: string, kv: KeyValue, sub: number) {
+    this.name = name;
+    this.sub = sub;
+    this.valueBytes = kv.value.length;
+    this.#storedBytes = storedBytes(kv);
+    const row = slab.allocate(KEY_BYTES + this.#storedBytes);
+    writeKey(row, kv.modRevision, sub);
+    writeRecord(row, KEY_BYTES, kv, false);
+    this.#block = row.buffer;
+    this.#from = row.byteOffset;
+  }
+
+  get tombstone(): boolean {
+    return false;
+  }
+
+  get kv(): KeyValue {
+    this.#kv ??= decodeRecord(this.key, this.value, () => this.name).kv;
+    return this.#kv;
+  }
+
+  get type(): "put" {
+    return "put";
+  }
+
+  get key(): Uint8Array {
+    return new Uint8Array(this.#block, this.#from, KEY_BYTES);
+  }
+
+  get value(): Uint8Array {
+    return new Uint8Array(this.#block, this.#from + KEY_BYTES, this.#storedBytes);
+  }
+}
+
+const KEY_BYTES = 17;
 const RECORDS = 1;
 const LEASES = 2;
 const STATE = 3;
@@ -89,16 +139,20 @@ function getU64(bytes: Uint8Array, at: number): number {
 }
 
 export function recordKey(main: number, sub: number): Uint8Array {
-  const key = slab.allocate(17);
-  key[0] = RECORDS;
-  putU64(key, 1, main);
-  putU64(key, 9, sub);
+  const key = slab.allocate(KEY_BYTES);
+  writeKey(key, main, sub);
   return key;
+}
+
+function writeKey(bytes: Uint8Array, main: number, sub: number): void {
+  bytes[0] = RECORDS;
+  putU64(bytes, 1, main);
+  putU64(bytes, 9, sub);
 }
 
 /** The inverse of `recordKey`. */
 export function revisionOfKey(engineKey: Uint8Array): { readonly main: number; readonly sub: number } {
-  if (engineKey.length !== 17 || engineKey[0] !== RECORDS) {
+  if (engineKey.length !== KEY_BYTES || engineKey[0] !== RECORDS) {
     throw new AlthingError("DATA_CORRUPT", "Cannot read a revision: its key is damaged");
   }
   return { main: getU64(engineKey, 1), sub: getU64(engineKey, 9) };
@@ -121,23 +175,33 @@ export function stateKey(name: number): Uint8Array {
 
 /** The estimated memory of a record: its bytes and its objects. */
 export function recordBytes(record: HistoryRecord): number {
-  return record.name.length + (record.tombstone ? 0 : record.kv.value.length) + 160;
+  const valueBytes = record instanceof Put ? record.valueBytes : record.tombstone ? 0 : record.kv.value.length;
+  return record.name.length + valueBytes + 160;
 }
 
+/** The result must not be modified. */
 export function encodeRecord(record: HistoryRecord): Uint8Array {
-  const { kv } = record;
+  if (record instanceof Put) return record.value;
+  const bytes = slab.allocate(storedBytes(record.kv));
+  writeRecord(bytes, 0, record.kv, record.tombstone);
+  return bytes;
+}
+
+/** The write that stores the record in the engine. */
+export function recordWrite(record: HistoryRecord): EngineWrite {
+  if (record instanceof Put) return record;
+  return { type: "put", key: recordKey(record.kv.modRevision, record.sub), value: encodeRecord(record) };
+}
+
+function storedBytes({ createRevision, version, lease, key, value }: KeyValue): number {
+  const numbers = varintSize(createRevision) + varintSize(version) + (lease === 0n ? 0 : 8) + varintSize(key.length);
+  return 1 + numbers + key.length + value.length;
+}
+
+function writeRecord(bytes: Uint8Array, from: number, kv: KeyValue, tombstone: boolean): void {
   const leased = kv.lease !== 0n;
-  const size =
-    1 +
-    varintSize(kv.createRevision) +
-    varintSize(kv.version) +
-    (leased ? 8 : 0) +
-    varintSize(kv.key.length) +
-    kv.key.length +
-    kv.value.length;
-  const bytes = slab.allocate(size);
-  bytes[0] = (record.tombstone ? TOMBSTONE : 0) | (leased ? LEASED : 0);
-  let at = putVarint(bytes, 1, kv.createRevision);
+  bytes[from] = (tombstone ? TOMBSTONE : 0) | (leased ? LEASED : 0);
+  let at = putVarint(bytes, from + 1, kv.createRevision);
   at = putVarint(bytes, at, kv.version);
   if (leased) {
     new DataView(bytes.buffer, bytes.byteOffset).setBigInt64(at, kv.lease);
@@ -146,7 +210,6 @@ export function encodeRecord(record: HistoryRecord): Uint8Array {
   at = putVarint(bytes, at, kv.key.length);
   bytes.set(kv.key, at);
   bytes.set(kv.value, at + kv.key.length);
-  return bytes;
 }
 
 function putVarint(bytes: Uint8Array, at: number, value: number): number {
@@ -165,7 +228,7 @@ export function decodeRecord(
   latin1: (bytes: Uint8Array) => string,
 ): HistoryRecord {
   try {
-    if (engineKey.length !== 17 || engineKey[0] !== RECORDS) throw new BytesError("not a record's key");
+    if (engineKey.length !== KEY_BYTES || engineKey[0] !== RECORDS) throw new BytesError("not a record's key");
     const modRevision = getU64(engineKey, 1);
     const input = new ByteReader(bytes);
     const flags = input.u8();

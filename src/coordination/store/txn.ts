@@ -306,6 +306,7 @@ function* runOp(context: Context, op: RequestOp, nested: Choice | undefined): St
       const previous = needsPrevious ? mvcc.select(keys, 0, 0, { countOnly: false }).kvs[0] : undefined;
       const value = put.ignoreValue ? (previous?.value ?? EMPTY_BYTES) : put.value;
       mvcc.put(put.key, value, put.ignoreLease ? (previous?.lease ?? 0n) : put.lease);
+      if (put.ignoreValue && meter.spend(value.length)) yield; // the size of the request does not bound this copy
       const prevKv = put.prevKv ? previous : undefined;
       return { type: "responsePut", value: { header: header(now()), prevKv } };
     }

@@ -7,6 +7,7 @@
  * Both threads run the same build, so the format has no version.
  */
 import { assert } from "../../base/assert.ts";
+import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { INSPECT_UNITS, runToEnd, type SliceMeter, type Steps, unlimited } from "../../base/slices.ts";
 import { ENGINE_KEY_BYTES_MAX, type EngineWrite } from "../../storage/engine/engine.ts";
 import { VALUE_HEADER_BYTES } from "./lmdb-value.ts";
@@ -40,24 +41,15 @@ export function* packInSlices(writes: readonly EngineWrite[], meter: SliceMeter)
   let at = 0;
   for (const write of writes) {
     const first = firstOf(write);
+    const second = write.type === "put" ? write.value : write.type === "delete" ? EMPTY_BYTES : write.to;
+    const secondLength = second.length + (write.type === "put" ? VALUE_HEADER_BYTES : 0);
     bytes[at] = write.type === "put" ? PUT : write.type === "delete" ? DELETE : DELETE_RANGE;
     view.setUint16(at + 1, first.length, true);
-    view.setUint32(at + 3, secondBytes(write), true);
+    view.setUint32(at + 3, secondLength, true);
     bytes.set(first, at + HEAD_BYTES);
-    at += HEAD_BYTES + first.length;
-    switch (write.type) {
-      case "put":
-        bytes.set(write.value, at + VALUE_HEADER_BYTES);
-        at += VALUE_HEADER_BYTES + write.value.length;
-        break;
-      case "delete":
-        break;
-      case "delete-range":
-        bytes.set(write.to, at);
-        at += write.to.length;
-        break;
-    }
-    if (meter.spend(WRITE_UNITS + secondBytes(write))) yield;
+    at += HEAD_BYTES + first.length + secondLength;
+    bytes.set(second, at - second.length);
+    if (meter.spend(WRITE_UNITS + secondLength)) yield;
   }
   return bytes;
 }
@@ -88,8 +80,9 @@ function firstOf(write: EngineWrite): Uint8Array {
     );
     return write.from;
   }
-  assert(write.key.length >= 1 && write.key.length <= ENGINE_KEY_BYTES_MAX, "not a key", { length: write.key.length });
-  return write.key;
+  const { key } = write;
+  assert(key.length >= 1 && key.length <= ENGINE_KEY_BYTES_MAX, "not a key", { length: key.length });
+  return key;
 }
 
 function secondBytes(write: EngineWrite): number {
