@@ -5,6 +5,7 @@ import type { Message } from "../base/protobuf.ts";
 import { runWithin, type SliceMeter, type Steps, TOO_LONG } from "../base/slices.ts";
 import type { CallOptions } from "../group/handle.ts";
 import type { JobResult } from "../ports/background-lane.ts";
+import { decodePut } from "./decode-put.ts";
 import { EtcdError, type EtcdErrorCode } from "./etcd-error.ts";
 import {
   CompactionRequest,
@@ -166,7 +167,7 @@ export class KvService {
 
   /** The fast path of Put: the bytes of the request go into the log as they are. Otherwise like `rangeBytes`. */
   putBytes(bytes: Uint8Array, done: BytesDone, headroom = 0): void {
-    const invalid = checkPut(PutRequest.decode(bytes));
+    const invalid = checkPut(decodePut(bytes));
     if (invalid !== undefined) return this.#store.clock.afterIteration(() => done(new EtcdError(invalid), undefined));
     this.#store.submit(commandOfBytes(CommandTag.put, bytes), (error, result) => {
       if (result === undefined) done(error, undefined);

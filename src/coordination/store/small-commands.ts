@@ -1,7 +1,8 @@
 /** Commands that touch one key at most, or none. `large-commands.ts` has the others. */
 import type { ApplyPoint } from "../../group/state-machine.ts";
 import type { Kernels } from "../../ports/kernels.ts";
-import { AlarmAction, AlarmRequest, AlarmType, CompactionRequest, PutRequest } from "../messages.ts";
+import { decodePut } from "../decode-put.ts";
+import { AlarmAction, AlarmRequest, AlarmType, CompactionRequest, type PutRequest } from "../messages.ts";
 import { reserve, restoredBound } from "../timestamps/timestamp-window.ts";
 import {
   CommandTag,
@@ -29,7 +30,7 @@ export function smallCommand(
 ): StoreResult {
   switch (tag) {
     case CommandTag.put:
-      return put(data, kernels, PutRequest.decode(body));
+      return put(data, kernels, decodePut(body));
     case CommandTag.compact:
       return compact(data, CompactionRequest.decode(body));
     case CommandTag.leaseGrant:
