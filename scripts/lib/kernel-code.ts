@@ -6,7 +6,7 @@ import { toBase64 } from "../../src/base/base64.ts";
 import { root } from "./repository.ts";
 
 /** The paths without an extension. */
-export const kernels = ["src/mapreduce/kernel/keys", "src/fs/erasure/galois"] as const;
+export const kernels = ["src/mapreduce/kernel/keys", "src/fs/erasure/galois", "src/host/fold"] as const;
 
 export const kernelCodePath = (kernel: string): string => `${kernel}-code.ts`;
 

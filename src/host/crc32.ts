@@ -1,10 +1,13 @@
 /** CRC-32, compatible with zlib. */
 import { crc32 as native } from "node:zlib";
 import { CRC32_POLYNOMIAL, crc32With } from "../base/crc.ts";
+import { FOLDED_BYTES_MIN, foldedCrc32 } from "./folded-crc32.ts";
 
 /** Up to this length the call into zlib costs more than the whole checksum in JavaScript. */
 const SHORT_BYTES = 96;
 const inJavaScript = crc32With(CRC32_POLYNOMIAL);
 
-export const crc32 = (bytes: Uint8Array, seed = 0): number =>
-  bytes.length <= SHORT_BYTES ? inJavaScript(bytes, seed) : native(bytes, seed);
+export function crc32(bytes: Uint8Array, seed = 0): number {
+  if (bytes.length <= SHORT_BYTES) return inJavaScript(bytes, seed);
+  return bytes.length < FOLDED_BYTES_MIN ? native(bytes, seed) : foldedCrc32(bytes, seed);
+}
