@@ -91,11 +91,17 @@ const isGuessable = ({ method }: LoginAttempt): boolean => method === "password"
 
 type Keys = Readonly<Record<"network" | "site" | "name" | "pair", string>>;
 
+/** Every signed request is a login, and most come from the same client as the previous one. */
+let last: (Pick<LoginAttempt, "method" | "name" | "address"> & { readonly keys: Keys }) | undefined;
+
 /** The protocol is in no key, because all protocols check the same password. */
 function keysOf({ method, name = "", address }: LoginAttempt): Keys {
+  if (last?.method === method && last.name === name && last.address === address) return last.keys;
   const network = networkOf(address);
   const qualified = `${method} ${truncated(name)}`;
-  return { network, site: networkOf(address, 48), name: qualified, pair: `${network} ${qualified}` };
+  const keys = { network, site: networkOf(address, 48), name: qualified, pair: `${network} ${qualified}` };
+  last = { method, name, address, keys };
+  return keys;
 }
 
 /**

@@ -184,3 +184,19 @@ test("a header whose signer was read before is checked as strictly as the first 
   expect(changed({ "x-amz-date": "20130524T990000Z" })).toBe("AuthorizationHeaderMalformed");
   expect(changed({ "x-amz-content-sha256": undefined })).toBe("InvalidRequest");
 });
+
+test("paths have the same signature exactly if they decode to the same name", () => {
+  const claim = readClaim(getObject, NOW_MS);
+  const verifier = new SignatureVerifier(nodeKernels);
+  const names = [
+    ["/a/%C3%A9!", "/%61%2f%c3%a9%21"],
+    ["/a%252F%25", "/a%252F%"],
+    ["/a/%25", "/a%2F%"],
+    ["/%EF%BF%BD", "/%C3"],
+  ];
+  const signatures = names.map((paths) => [
+    ...new Set(paths.map((path) => claim && verifier.signatureOf({ ...getObject, path }, claim, SECRET))),
+  ]);
+  expect(signatures.map(({ length }) => length)).toEqual([1, 1, 1, 1]);
+  expect(new Set(signatures.flat()).size).toBe(names.length);
+});

@@ -212,7 +212,7 @@ function canonicalRequest(
 
 /** Most paths need no encoding. */
 function canonicalPath(path: string): string {
-  return /^[\w.~/-]*$/.test(path) ? path : decode(path).split("/").map(encode).join("/");
+  return /^[\w.~/-]*$/.test(path) ? path : encode(decode(path)).replaceAll("%2F", "/");
 }
 
 function canonicalQuery(query: string): string {
@@ -391,6 +391,14 @@ export function encode(text: string): string {
 /** Like `decodeURIComponent`, but a `%` without two digits stays as it is. */
 function decode(text: string): string {
   if (!text.includes("%")) return text;
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return decodeMalformed(text);
+  }
+}
+
+function decodeMalformed(text: string): string {
   const bytes = utf8(text);
   let length = 0;
   for (let i = 0; i < bytes.length; i++) {
