@@ -4,9 +4,9 @@ import { PutRequest } from "./messages.ts";
 
 function outcome(decode: (bytes: Uint8Array) => PutRequest, bytes: Uint8Array): string {
   try {
-    const { key, value, ...rest } = decode(bytes);
+    const { key, value, lease, prevKv, ignoreValue, ignoreLease } = decode(bytes);
     const views = [key, value].map(({ byteOffset, length }) => (length === 0 ? "empty" : `${byteOffset}+${length}`));
-    return [...views, ...Object.entries(rest).sort()].join(" ");
+    return [...views, lease, prevKv, ignoreValue, ignoreLease].join(" ");
   } catch (error) {
     return String(error);
   }

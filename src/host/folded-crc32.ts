@@ -25,10 +25,17 @@ const HEAD = 8 * 1024;
 /** zlib inverts its seed, so this one starts its register at zero. */
 const ZERO_REGISTER = 0xffff_ffff;
 
+/** As in `fold.wat`. */
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
   readonly fold: (source: number, target: number, length: number) => void;
 }
+
+/** The types of Node.js lack it. */
+declare const WebAssembly: {
+  readonly Module: new (code: Uint8Array) => object;
+  readonly Instance: new (module: object) => { readonly exports: Exports };
+};
 
 /** Null: this process cannot run the module. */
 let kernel: { readonly heap: Uint8Array; readonly fold: Exports["fold"] } | null | undefined;
@@ -36,7 +43,7 @@ let kernel: { readonly heap: Uint8Array; readonly fold: Exports["fold"] } | null
 function load(): Exclude<typeof kernel, undefined> {
   try {
     const module = new WebAssembly.Module(fromBase64(foldCode));
-    const { memory, fold } = new WebAssembly.Instance(module).exports as Exports; // as in `fold.wat`
+    const { memory, fold } = new WebAssembly.Instance(module).exports;
     return { heap: new Uint8Array(memory.buffer), fold };
   } catch {
     return null; // a CPU without SIMD, or too little address space under `ulimit -v`
