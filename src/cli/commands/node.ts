@@ -20,7 +20,7 @@ import { SupervisorLink } from "../dev/supervisor-link.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { type CliFailure, toFailure } from "../failure.ts";
 import { StopRequests } from "../stop-signal.ts";
-import { setHeapFlags } from "../v8-flags.ts";
+import { scheduleHeapFlags } from "../v8-flags.ts";
 import { VERSION } from "../version.ts";
 
 interface NodeFlags extends GlobalOptions {
@@ -137,7 +137,7 @@ async function serve(
     try {
       const { address, peerAddress } = server;
       emit({ event: "ready", id: settings.node.id, pid: process.pid, address, peerAddress });
-      setHeapFlags();
+      scheduleHeapFlags();
       // Only on a terminal. Otherwise the JSON log has the same information.
       if (isTerminal)
         context.output.note(
