@@ -5,6 +5,7 @@
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { utf8 } from "../base/bytes.ts";
+import { defaultLimits } from "../config/limits.ts";
 import { collected } from "../database/testing/memory-database.ts";
 import type { Files } from "../fs/files/files.ts";
 import { type InodeRef, WRITE_BYTES_MAX } from "../fs/inodes/inode-service.ts";
@@ -20,7 +21,7 @@ let files: Files;
 const cleanups: (() => unknown)[] = [];
 
 beforeAll(async () => {
-  node = await SecuredNode.open();
+  node = await SecuredNode.open({}, { ...defaultLimits, pendingBytesMax: 1.25 * WRITE_BYTES_MAX });
   files = openHttpFiles([node.endpoint], { token: node.root.token });
   await files.createBucket(bucket);
 });
@@ -142,6 +143,14 @@ describe("HttpInodes", () => {
     await expect(service.call("getattr", { bucket, file })).rejects.toMatchObject({ code: "UNREACHABLE" });
   });
 
+  it("signs a write with a digest of its request and its bytes", async () => {
+    await node.addUser("signer", "admin");
+    const { id, secret } = await node.administer("users/signer/access-keys", {});
+    const credentials = { accessKey: { id: String(id), secret: String(secret) } };
+    await append(await sessionOf(serviceAt([node.endpoint], { credentials })), await refOf("signed", "a"), "b");
+    expect(await files.text("box/signed")).toBe("ab");
+  });
+
   it("fails immediately if it has never reached a node", async () => {
     const proxy = await Proxy.open();
     proxy.stop();
@@ -190,6 +199,7 @@ describe("file handles", () => {
     await file.pwrite(data, 3);
     const { bytesRead, buffer } = await file.pread(Buffer.alloc(20), WRITE_BYTES_MAX - 7);
     expect(buffer.toString("utf8", 0, bytesRead)).toBe(data.subarray(-15).toString());
+    await file.pwrite(data.subarray(WRITE_BYTES_MAX / 2), 0); // fits only if the node has released its budget
   });
 
   it("opens as the flags say, also concurrently", async () => {

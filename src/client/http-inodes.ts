@@ -26,7 +26,7 @@ import {
 } from "../fs/inodes/inode-service.ts";
 import type { Clock } from "../ports/clock.ts";
 import { retry } from "../ports/retry.ts";
-import { FOUND_HEADER, frameWrite, INODES_PATH, READ_PATH, WRITE_PATH } from "../protocols/api/inode-wire.ts";
+import { FOUND_HEADER, INODES_PATH, READ_PATH, WRITE_PATH, writePrefix } from "../protocols/api/inode-wire.ts";
 import type { Credentials } from "./credentials.ts";
 import { Failover } from "./http/failover.ts";
 import { jsonOf } from "./http/response-error.ts";
@@ -107,7 +107,7 @@ export class HttpInodes implements InodeService {
   }
 
   write(request: InodeWrite, bytes: Uint8Array, { signal }: FileCallOptions = {}): ReturnType<InodeService["write"]> {
-    const post = this.#post(WRITE_PATH, frameWrite(request, bytes), "application/octet-stream", signal);
+    const post = this.#post(WRITE_PATH, bytes, "application/octet-stream", signal, writePrefix(request));
     return this.#sendForJson({ ...post, readOnly: false });
   }
 
@@ -219,10 +219,21 @@ export class HttpInodes implements InodeService {
     return result;
   }
 
-  #post(path: string, body: Uint8Array, contentType: string, signal: AbortSignal | undefined): HttpRequest {
-    const digest = this.#signs ? { "content-md5": createHash("md5").update(body).digest("base64") } : {};
+  #post(
+    path: string,
+    body: Uint8Array,
+    contentType: string,
+    signal: AbortSignal | undefined,
+    bodyPrefix?: Uint8Array,
+  ): HttpRequest {
+    const md5 = this.#signs
+      ? createHash("md5")
+          .update(bodyPrefix ?? "")
+          .update(body)
+      : undefined;
+    const digest = md5 === undefined ? {} : { "content-md5": md5.digest("base64") };
     const headers = { "content-type": contentType, ...digest };
-    return { method: "POST", path, headers, body, connectTimeoutMs: CONNECT_TIMEOUT_MS, signal };
+    return { method: "POST", path, headers, body, bodyPrefix, connectTimeoutMs: CONNECT_TIMEOUT_MS, signal };
   }
 }
 

@@ -8,7 +8,7 @@ import { HttpInodes } from "../client/http-inodes.ts";
 import { collected } from "../database/testing/memory-database.ts";
 import type { EntryRef, FileLock, InodeRef } from "../fs/inodes/inode-service.ts";
 import { ClientSession } from "../fs/sessions/client-session.ts";
-import { frameWrite } from "../protocols/api/inode-wire.ts";
+import { writePrefix } from "../protocols/api/inode-wire.ts";
 import { type Account, SecuredNode } from "./testing/secured-node.ts";
 
 const bucket = "box";
@@ -260,7 +260,7 @@ test("malformed requests are rejected", async () => {
   ];
   for (const [name, field, request] of requests)
     expect((await node.post(node.root, `inodes/${name}`, request)).json).toMatchObject({ error: { field } });
-  const framed = frameWrite({ ...change, ranges: [{ offset: 0, byteCount: 2 }] }, utf8("abc"));
+  const framed = Buffer.concat([writePrefix({ ...change, ranges: [{ offset: 0, byteCount: 2 }] }), utf8("abc")]);
   for (const body of [framed, framed.subarray(0, 20), framed.subarray(0, 2)])
     expect((await node.fetch(node.root, "inodes/write", { method: "POST", body: Buffer.from(body) })).status).toBe(400);
   const deep = `{"bucket":${"[".repeat(5_000)}${"]".repeat(5_000)}}`;

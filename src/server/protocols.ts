@@ -253,7 +253,8 @@ export function fileContents(port: Port, { objects }: Pick<DataServices, "object
 function inodeContents(port: Port, { objects, inodes }: DataServices): Protocol {
   const http = httpAccessOf(port);
   const guard = new FileGuard(http, objects);
-  const contents = new InodeContents({ inodes, http, guard, budget: port.pending, observer: port.observer });
+  const recycle = (part: Uint8Array): void => objects.contents.recycle?.(part);
+  const contents = new InodeContents({ inodes, http, guard, budget: port.pending, observer: port.observer, recycle });
   return {
     mounts: {
       [READ_PATH]: (path, _, response) => path === READ_PATH && contents.serve("read", response),

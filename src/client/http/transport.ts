@@ -37,6 +37,8 @@ export interface HttpRequest {
   readonly headers?: Readonly<Record<string, string>>;
   /** Chunks are sent with backpressure. If their source fails, the request is aborted. */
   readonly body?: Uint8Array | AsyncIterable<Uint8Array> | undefined;
+  /** Sent before a `body` of bytes, which then need not be copied to join them. */
+  readonly bodyPrefix?: Uint8Array | undefined;
   /** True if the request changes nothing. Affects only error messages. Default: true for GET. */
   readonly readOnly?: boolean | undefined;
   /** The time limit for establishing a new connection. Default: no limit of its own. */
@@ -93,7 +95,7 @@ export class HttpTransport {
    */
   open(endpoint: string, request: HttpRequest): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
-      const { method, path, body, signal } = request;
+      const { method, path, body, bodyPrefix, signal } = request;
       const authorization = bearerOf(this.#options.credentials);
       const headers = authorization === undefined ? request.headers : { ...request.headers, authorization };
       const origin = this.#originOf(endpoint);
@@ -108,6 +110,8 @@ export class HttpTransport {
         signal,
       });
       new Exchange(endpoint, request, outgoing, this.#options).start(resolve, reject);
+      if (bodyPrefix !== undefined && body instanceof Uint8Array)
+        outgoing.setHeader("content-length", bodyPrefix.length + body.length).write(bodyPrefix);
       if (body === undefined || body instanceof Uint8Array)
         outgoing.end(body); // sets content-length
       else process.getBuiltinModule("node:stream").pipeline(body, outgoing, () => undefined); // `outgoing` fails too

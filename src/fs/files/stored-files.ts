@@ -132,6 +132,11 @@ export class StoredFiles implements FileService {
     };
   }
 
+  /** Releases the memory of a part of an opened file. The caller must not use the part afterwards. */
+  recycle(part: Uint8Array): void {
+    this.#store.contents.recycle?.(part);
+  }
+
   /** Makes the bytes durable. `check` runs before that completes, and may reject them. */
   async #storeContent(
     target: WriteTarget,

@@ -1,6 +1,7 @@
 /** Bodies of the HTTP API: requests that are buffered within a limit, and downloads that are streamed. */
+import { once } from "node:events";
 import type { OutgoingHttpHeaders, ServerResponse } from "node:http";
-import { pipeline } from "node:stream/promises";
+import { finished } from "node:stream/promises";
 import { AssertionError } from "../../base/assert.ts";
 import type { ByteBudget } from "../../base/byte-budget.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -36,12 +37,16 @@ export function receiveApiBody(
   });
 }
 
-/** Reads the first part before sending the status, so that missing data gets an error, not an empty response. */
+/**
+ * Reads the first part before sending the status, so that missing data gets an error, not an empty response. `sent` is
+ * called when the socket no longer reads a part. Fails if the client disconnects.
+ */
 export async function sendDownload(
   response: ServerResponse,
   source: AsyncIterable<Uint8Array>,
   status: number,
   headers: OutgoingHttpHeaders,
+  sent?: (part: Uint8Array) => void,
 ): Promise<void> {
   const parts = source[Symbol.asyncIterator]();
   try {
@@ -49,10 +54,18 @@ export async function sendDownload(
     response.setTimeout(STALL_MS, () => response.destroy());
     response.writeHead(status, headers);
     if (first.done === true) return void response.end();
-    await pipeline(async function* () {
-      yield first.value;
-      yield* { [Symbol.asyncIterator]: () => parts };
-    }, response);
+    const ended = finished(response);
+    ended.catch(() => undefined); // awaited below, unless the source fails
+    for (let next: IteratorResult<Uint8Array> = first; next.done !== true; next = await parts.next()) {
+      const part = next.value;
+      const mayContinue = response.write(part, (error) => (error ? undefined : sent?.(part)));
+      if (!mayContinue) await Promise.race([once(response, "drain"), ended]);
+    }
+    response.end();
+    await ended;
+  } catch (error) {
+    if (response.headersSent) response.destroy();
+    throw error;
   } finally {
     await parts.return?.();
   }

@@ -149,7 +149,8 @@ export class FileContents {
     const status = isBeyondEnd ? 416 : range === undefined ? 200 : 206;
     headers["content-length"] = isBeyondEnd ? 0 : to - from;
     if (range !== undefined) headers["content-range"] = `bytes ${isBeyondEnd ? "*" : `${from}-${to - 1}`}/${file.size}`;
-    if (method !== "HEAD" && from < to) return await sendDownload(response, bytes, status, headers);
+    if (method !== "HEAD" && from < to)
+      return await sendDownload(response, bytes, status, headers, (part) => this.#files.recycle(part));
     try {
       response.writeHead(status, headers).end();
     } finally {

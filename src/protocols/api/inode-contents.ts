@@ -8,6 +8,7 @@ import type { ServerResponse } from "node:http";
 import type { Principal } from "../../access/principal.ts";
 import type { ByteBudget } from "../../base/byte-budget.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import { type InodeService, WRITE_BYTES_MAX } from "../../fs/inodes/inode-service.ts";
 import type { NodeInodes } from "../../fs/sessions/node-inodes.ts";
 import type { Observer } from "../../ports/observer.ts";
@@ -27,6 +28,8 @@ export interface InodeContentsOptions {
   readonly guard: FileGuard;
   readonly budget: ByteBudget;
   readonly observer: Observer;
+  /** Releases the memory of a part that was read and sent. */
+  readonly recycle: (part: Uint8Array) => void;
 }
 
 export class InodeContents {
@@ -83,6 +86,7 @@ export class InodeContents {
     } finally {
       budget.release(body.length);
     }
+    freeIfLarge(body); // not after a failure, because the write may still be running
   }
 
   async #read(service: InodeService, principal: Principal, body: Uint8Array, response: ServerResponse): Promise<void> {
@@ -90,10 +94,11 @@ export class InodeContents {
     const { bytes, ...found } = await service.read(request);
     const resource = { type: "bucket", name: request.bucket, prefix: found.path } as const;
     this.#options.http.abortOnRevocation(response, principal, [["read", resource]]);
-    await sendDownload(response, bytes, 200, {
+    const headers = {
       ...BINARY_HEADERS,
       "content-length": Math.max(0, Math.min(request.to, found.attributes.size) - request.from),
       [FOUND_HEADER]: Buffer.from(JSON.stringify(found)).toString("base64"),
-    });
+    };
+    await sendDownload(response, bytes, 200, headers, this.#options.recycle);
   }
 }

@@ -20,11 +20,12 @@ export const REQUEST_BYTES_MAX: number = 128 * 1024;
 
 const LENGTH_BYTES = 4;
 
-export function frameWrite(request: InodeWrite, bytes: Uint8Array): Uint8Array {
+/** What precedes the bytes in the body of a write. */
+export function writePrefix(request: InodeWrite): Uint8Array {
   const json = Buffer.from(JSON.stringify(request));
   const length = Buffer.alloc(LENGTH_BYTES);
   length.writeUInt32BE(json.length);
-  return Buffer.concat([length, json, bytes]);
+  return Buffer.concat([length, json]);
 }
 
 /** Fails with REQUEST_INVALID. */

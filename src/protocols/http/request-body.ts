@@ -1,6 +1,7 @@
 /** Reads a request body. The limit is checked against the declared length, then before each chunk is buffered. */
 import type { IncomingMessage } from "node:http";
 import type { ByteBudget } from "../../base/byte-budget.ts";
+import { freeChunk } from "../../base/exclusive-memory.ts";
 
 export type Body =
   | { readonly type: "complete"; readonly bytes: Uint8Array }
@@ -43,7 +44,11 @@ export function readBody(
     chunks.push(chunk);
   };
   request.on("data", onData);
-  request.once("end", () => settle({ type: "complete", bytes: Buffer.concat(chunks) }));
+  request.once("end", () => {
+    const joined = Buffer.concat(chunks);
+    for (const chunk of chunks) freeChunk(chunk); // left to the garbage collector, they cause full collections
+    settle({ type: "complete", bytes: joined });
+  });
   request.once("error", () => settle({ type: "aborted" }));
   request.once("close", () => settle({ type: "aborted" }));
 }

@@ -5,7 +5,7 @@ import * as m from "../../coordination/messages.ts";
 import { encodeKey } from "../../database/database-key.ts";
 import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { encodeCall } from "../../database/remote/call-wire.ts";
-import { frameWrite } from "../../protocols/api/inode-wire.ts";
+import { writePrefix } from "../../protocols/api/inode-wire.ts";
 import { permissionsOf } from "./secured-node.ts";
 
 /** Each level may do what those before it may. `tenant` has all data permissions, but on other resources. */
@@ -107,7 +107,7 @@ export const rows: Readonly<Record<string, Row>> = {
     calls: ["reader", encodeCall({ ...call, action: read })],
     "files/": ["reader", undefined, "files/aaa/file"],
     "inodes/read": ["reader", { ...inode, from: 0, to: 6 }],
-    "inodes/write": ["reader", frameWrite({ ...change, ...inode, ranges: [] }, new Uint8Array(0))],
+    "inodes/write": ["reader", writePrefix({ ...change, ...inode, ranges: [] })],
     "job-sql/load": ["writer", new Uint8Array(0), "job-sql/load?table=table:spare&mode=append&job=load"],
     "job-sql/rows": ["reader", { input: "table:t", at: 1 }],
     "runs/": ["writer", undefined, "runs/1/job?ranges=a/b/0/1"],

@@ -9,7 +9,7 @@ import { encodeKey } from "../../../src/database/database-key.ts";
 import { API_PREFIX, CALLS_PATH } from "../../../src/database/remote/api-path.ts";
 import { encodeCall, type TransactionCall } from "../../../src/database/remote/call-wire.ts";
 import { call } from "../../../src/database/testing/arbitrary-calls.ts";
-import { frameWrite } from "../../../src/protocols/api/inode-wire.ts";
+import { writePrefix } from "../../../src/protocols/api/inode-wire.ts";
 import { bucket, job, put, rows, run, staging } from "../../../src/server/testing/matrix-routes.ts";
 import { matrixSchema } from "../../../src/server/testing/matrix-statements.ts";
 import type { SecuredNode } from "../../../src/server/testing/secured-node.ts";
@@ -153,7 +153,7 @@ export const api: Target = async (probe) => {
           ? mutateText(random, "1\n2\n")
           : "";
       if (typeof body === "string" && path.endsWith("inodes/write"))
-        body = frameWrite(input as never, Buffer.alloc(random.below(3))); // any JSON
+        body = Buffer.concat([writePrefix(input as never), Buffer.alloc(random.below(3))]); // any JSON
       if (!route.hasBody) {
         const query = random.chance(0.3) ? mutateValue(random, input, true) : input;
         path += `?${String(new URLSearchParams(query as Record<string, string>))}`; // other values become strings
