@@ -5,7 +5,10 @@
  *
  * read-ahead/current. A segment is used only if the file's `dataVersion` has not changed since it was requested.
  * read-ahead/bounded. The segments of all handles stay within one limit. Without memory, reads are not prefetched.
+ * read-ahead/free-after-reply. The chunks of a dropped segment are freed once every read that uses them has replied.
+ *     Left to the garbage collector, they cause frequent full collections.
  */
+import { freeChunk } from "../base/exclusive-memory.ts";
 import type { Inode } from "./inode-cache.ts";
 
 const SEGMENT_BYTES_MIN = 256 * 1024;
@@ -25,6 +28,8 @@ interface Segment {
   /** Undefined: the request has failed. The read that needs the bytes repeats it, and reports the error. */
   readonly chunks: Promise<readonly Uint8Array[] | undefined>;
   unreadBytes: number;
+  /** The reads that use it, and the handle until it drops it. */
+  users: number;
 }
 
 /** The segments of all handles. */
@@ -86,6 +91,7 @@ export class ReadAhead {
     if (to > 0 && this.#memory.tryAcquire(to)) this.#add(0, to, Promise.resolve(chunks));
   }
 
+  /** The result is valid until the end of the event-loop iteration. */
   async read(from: number, to: number): Promise<readonly Uint8Array[]> {
     this.#lastReadMs = performance.now();
     if (this.#version !== this.#inode.dataVersion) this.#restart(from); // read-ahead/current
@@ -96,8 +102,23 @@ export class ReadAhead {
 
     const end = from < size ? Math.min(to, size) : to;
     const segments = this.#segments.filter((segment) => segment.from < end && from < segment.to);
-    for (const segment of segments) segment.unreadBytes -= Math.min(end, segment.to) - Math.max(from, segment.from);
+    for (const segment of segments) {
+      segment.unreadBytes -= Math.min(end, segment.to) - Math.max(from, segment.from);
+      segment.users++;
+    }
     this.#drop((segment) => segment.unreadBytes <= 0 || segment.to + REORDER_BYTES < from);
+    try {
+      return await this.#collect(segments, { from, end, to });
+    } finally {
+      if (segments.length > 0) setImmediate(() => segments.forEach(leave)); // read-ahead/free-after-reply
+    }
+  }
+
+  /** Takes the bytes up to `end` from the segments. If some are missing, it fetches the rest up to `to`. */
+  async #collect(
+    segments: readonly Segment[],
+    { from, end, to }: Readonly<Record<"from" | "end" | "to", number>>,
+  ): Promise<readonly Uint8Array[]> {
     const parts: Uint8Array[] = [];
     let at = from;
     for (const segment of segments) {
@@ -135,7 +156,7 @@ export class ReadAhead {
   }
 
   #add(from: number, to: number, chunks: Segment["chunks"]): void {
-    this.#segments.push({ from, to, chunks, unreadBytes: to - from });
+    this.#segments.push({ from, to, chunks, unreadBytes: to - from, users: 1 });
     this.#run.fetchedTo = to;
     this.#memory.holders.add(this);
   }
@@ -144,10 +165,16 @@ export class ReadAhead {
     this.#segments = this.#segments.filter((segment) => {
       if (!isObsolete(segment)) return true;
       void segment.chunks.then(() => this.#memory.release(segment.to - segment.from));
+      leave(segment);
       return false;
     });
     if (this.#segments.length === 0) this.#memory.holders.delete(this);
   }
+}
+
+/** read-ahead/free-after-reply */
+function leave(segment: Segment): void {
+  if (--segment.users === 0) void segment.chunks.then((chunks) => chunks?.forEach(freeChunk));
 }
 
 export const lengthOf = (chunks: readonly Uint8Array[]): number => chunks.reduce((sum, { length }) => sum + length, 0);
