@@ -188,6 +188,24 @@ test("word count, from text to text", () => {
   expect(counters).toMatchObject({ lines: 2, "Records in": 2, "Records emitted": 6, Groups: 4, "Records out": 4 });
 });
 
+test("a counter may have the name of a property of Object", () => {
+  const counting = job({
+    input: lines(),
+    map(line, emit, context) {
+      context.count(line);
+      emit(line, 1);
+    },
+    reduce: sum(),
+  });
+  const { counters } = runInline(counting, { input: "constructor\n__proto__\n" });
+  expect(Object.entries(counters)).toEqual(
+    expect.arrayContaining([
+      ["constructor", 1],
+      ["__proto__", 1],
+    ]),
+  );
+});
+
 test("an empty key is counted, also for the line in which words() forgets the strings that it has kept", () => {
   const lineCount = job({
     input: lines(),
@@ -297,6 +315,29 @@ test("number-table/one-record-per-key two keys with the same hash stay two, also
 test("without a reduce the output is what the maps emit, in order", () => {
   const grep = job({ input: lines(), map: (line, emit) => line.includes("a") && emit(line, 1), output: jsonlOutput() });
   expect(runInline(grep, { input: "ba\nc\nab" }).text).toBe('{"key":"ba","value":1}\n{"key":"ab","value":1}\n');
+});
+
+test.each([0, 1])("a map may modify an object after it has emitted it, with badRecords %i", (max) => {
+  const explode = job<string, null, object>({
+    input: lines(),
+    output: jsonlOutput(),
+    badRecords: { max },
+    map(line, emit) {
+      const row = { item: { tag: "" }, day: new Date(0) };
+      for (const tag of line) {
+        row.item.tag = tag;
+        emit(null, row);
+        row.day.setUTCDate(2);
+      }
+    },
+  });
+  const expected = [
+    { item: { tag: "a" }, day: new Date(0) },
+    { item: { tag: "ä" }, day: new Date(86_400_000) },
+  ];
+  const result = runInline(explode, { input: ["aä"] });
+  expect(result.text).toBe(expected.map((row) => `${JSON.stringify(row)}\n`).join(""));
+  expect(result.records).toEqual(expected.map((row) => [null, row]));
 });
 
 test("map/bad-record-emits-nothing a map that throws ends the job, or leaves nothing of its record but a bad record", () => {

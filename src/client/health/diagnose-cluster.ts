@@ -10,11 +10,14 @@ import type { MemberErrorCode } from "../../coordination/maintenance-service.ts"
 import type { StatusResponse } from "../../coordination/messages.ts";
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
 import { formatMemberId } from "../etcd/format-id.ts";
+import { isAboutTls } from "../socket-error.ts";
 import { isRemoved, type MemberReport } from "./member-report.ts";
 import { unreachableRemedy } from "./unreachable-remedy.ts";
 
 /** How many entries a healthy follower may lag behind during writes. */
 const LAG_MAX = 5_000;
+
+const TLS_REMEDY = "it is running: check its certificate files and ca.crt, and those of this client";
 
 export interface Advice {
   readonly problem: string;
@@ -57,10 +60,20 @@ export function diagnoseCluster(
   const votersUp = voters.filter((report) => report.status !== undefined).length;
   const leaderless = !reachable.some(({ status }) => status.leader !== 0n);
   if (shortfall !== undefined) {
-    advice.push({
-      problem: `${votersUp} of ${voters.length} voters are reachable, ${shortfall}: writes are unavailable`,
-      next: `start the unreachable nodes; if their disks are permanently lost, run ${hint("recover DIR")} on a surviving node`,
-    });
+    const counted = `${votersUp} of ${voters.length} voters are reachable, ${shortfall}`;
+    // A recovery of a cluster that only this client cannot reach would leave two clusters that accept writes.
+    const led = reachable.find(({ status }) => status.leader !== 0n && !status.errorCodes.includes("no-majority"));
+    advice.push(
+      led === undefined
+        ? {
+            problem: `${counted}: writes are unavailable`,
+            next: `start the unreachable nodes; if their disks are permanently lost, run ${hint("recover DIR")} on a surviving node`,
+          }
+        : {
+            problem: `${counted}; but ${nameOf(led.member)} has a leader, so the cluster may be working`,
+            next: "check that this client can reach the public addresses of the others, and trusts their certificates",
+          },
+    );
   } else if (leaderless) {
     advice.push({
       problem: "the cluster has no leader",
@@ -70,11 +83,11 @@ export function diagnoseCluster(
   const canRemove = shortfall === undefined && !leaderless;
   for (const { member, status, unreachableReason } of members) {
     const name = nameOf(member);
-    if (status === undefined)
-      advice.push({
-        problem: `${name} is unreachable: ${unreachableReason ?? ""}`,
-        next: canRemove ? unreachableRemedy(member.id, replication, command) : "start it",
-      });
+    if (status === undefined) {
+      const remedy = canRemove ? unreachableRemedy(member.id, replication, command) : "start it";
+      const reason = unreachableReason ?? "";
+      advice.push({ problem: `${name} is unreachable: ${reason}`, next: isAboutTls(reason) ? TLS_REMEDY : remedy });
+    }
     for (const [i, error] of (status?.errors ?? []).entries()) {
       const text = error.trim(); // etcd's alarm text ends in a space
       const code = status?.errorCodes[i] ?? etcdErrorCode(text);

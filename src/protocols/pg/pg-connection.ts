@@ -59,7 +59,7 @@ import { parseReplicationCommand, type ReplicationCommand } from "./replication-
 import { runReplicationCommand } from "./replication-sender.ts";
 import { ScramExchange } from "./scram-exchange.ts";
 import { SessionPermissions } from "./sql-permissions.ts";
-import { isReplication, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
+import { isReplication, POOLED_PARAMETER, settingsOf, TOKEN_PARAMETER } from "./startup.ts";
 import { readDirect, runOptimistically, unnamedCall } from "./unnamed-call.ts";
 
 export interface PgConnectionOptions {
@@ -70,7 +70,7 @@ export interface PgConnectionOptions {
   readonly random: Random;
   readonly observer: Observer;
   readonly startMs: number;
-  /** Further clients are rejected. Unauthenticated ones do not count. Default: no limit. */
+  /** Beyond it only a few administrators are admitted. Unauthenticated clients do not count. Default: no limit. */
   readonly sessionsMax?: number;
   /** Records the latency and errors that clients observe. */
   readonly traffic?: Traffic | undefined;
@@ -79,6 +79,8 @@ export interface PgConnectionOptions {
 /** A client with more queued notifications is disconnected, and so knows that it has missed some. */
 const NOTIFICATION_BYTES_MAX = 8 * 1024 * 1024;
 const LATEST_MINOR = 2;
+/** Sessions beyond `sessionsMax` for administrators, like PostgreSQL's `superuser_reserved_connections`. */
+const RESERVED_SESSIONS = 3;
 
 type Message<T extends ClientMessage["type"]> = Extract<ClientMessage, { readonly type: T }>;
 
@@ -90,6 +92,7 @@ export class PgConnection {
   #stopWatching: (() => void) | undefined;
   /** The client has authenticated, and counts toward `sessionsMax`. */
   #isAdmitted = false;
+  #isPooled = false;
   #session: SqlSession | undefined;
   /** ReadyForQuery was sent, and the client has sent nothing since. */
   #isIdle = false;
@@ -164,13 +167,15 @@ export class PgConnection {
     if (user === undefined || user === "")
       throw new SqlError("28000", "no PostgreSQL user name specified in startup packet");
     if (isReplication(parameters)) this.#replication = "idle";
+    this.#isPooled = parameters.has(POOLED_PARAMETER);
     const unknown = [...parameters.keys()].filter((name) => name.startsWith("_pq_."));
     if (minor > LATEST_MINOR || unknown.length > 0)
       this.#stream.writer.negotiateVersion(Math.min(minor, LATEST_MINOR), unknown);
     const database = parameters.get("database") ?? user;
-    const client = await this.#authenticate(user, database, parameters.get(TOKEN_PARAMETER));
+    const { isAdministrator, ...client } = await this.#authenticate(user, database, parameters.get(TOKEN_PARAMETER));
     authenticated(); // the rest is server-side work, and may be slow on a busy machine
-    if (this.#load.sessions >= (this.#options.sessionsMax ?? Number.POSITIVE_INFINITY))
+    const { sessionsMax = Number.POSITIVE_INFINITY } = this.#options;
+    if (this.#load.sessions >= sessionsMax + (isAdministrator ? RESERVED_SESSIONS : 0))
       throw new SqlError("53300", "sorry, too many clients already");
     this.#load.sessions++;
     this.#isAdmitted = true;
@@ -200,9 +205,9 @@ export class PgConnection {
     user: string,
     database: string,
     token: string | undefined,
-  ): Promise<Pick<SqlSessionOptions, "user" | "permissions">> {
+  ): Promise<Pick<SqlSessionOptions, "user" | "permissions"> & { readonly isAdministrator: boolean }> {
     const { authenticator, kernels, random } = this.#options;
-    if (authenticator === "in-process") return { user };
+    if (authenticator === "in-process") return { user, isAdministrator: false };
     const security = securityOf(this.#socket);
     const prove = async (verifier: string): Promise<Uint8Array> => {
       const { channelBinding } = security;
@@ -212,13 +217,17 @@ export class PgConnection {
     if (signature !== undefined) this.#stream.writer.authentication(AUTH.final, signature);
     const permissions = new SessionPermissions(authenticator.access, principal, database);
     this.#stopWatching = permissions.watch((error) => void this.shutDown(error));
-    return { user: isUser(principal) ? principal.user : user, permissions };
+    const isAdministrator = authenticator.access.isAdministrator(principal);
+    return { user: isUser(principal) ? principal.user : user, permissions, isAdministrator };
   }
 
   // Messages
 
-  #ready({ transaction }: SqlSession): Promise<void> | undefined {
+  #ready(session: SqlSession): Promise<void> | undefined {
+    const { transaction } = session;
     if (transaction === "none") this.#sendNotifications();
+    if (transaction === "none" && this.#isPooled && session.endPooledUse())
+      this.#stream.writer.parameterStatus(POOLED_PARAMETER, "has state");
     this.#stream.writer.ready(transaction);
     if (this.#beganMs !== undefined) this.#options.traffic?.end("sql", this.#beganMs, this.#hasFailed);
     this.#beganMs = undefined;
