@@ -206,7 +206,7 @@ function checkReads(
     if (intent !== undefined) return blockedBy(key, intent);
   }
   for (const { key, strength, seen } of locks) {
-    const newest = state.latest(key);
+    const newest = state.latest(key, (seen + 1) as Timestamp); // only a bound, so it may exceed TIMESTAMP_MAX
     if (newest !== undefined && newest.timestamp > seen && !onlyCompatibleWrites(state, key, strength, newest, seen))
       return changed(key);
   }
