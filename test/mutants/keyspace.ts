@@ -7,7 +7,9 @@ import type { Mutant } from "./mutant.ts";
 const store = "src/keyspace/tablet-store.ts";
 const view = "src/keyspace/tablet-view.ts";
 const garbage = "src/keyspace/gc-pass.ts";
+const gaps = "src/keyspace/stored-gaps.ts";
 const stream = "src/keyspace/tablet-stream.ts";
+const storeTest = "src/keyspace/tablet-store.test.ts";
 
 export const keyspaceMutants: readonly Mutant[] = [
   {
@@ -219,7 +221,7 @@ export const keyspaceMutants: readonly Mutant[] = [
     name: "run-commits-first-write",
     engine: "unit",
     invariant: "provisional-run/last-write",
-    test: "src/keyspace/tablet-store.test.ts",
+    test: storeTest,
     edits: [
       {
         file: "src/keyspace/runs/row-merge.ts",
@@ -246,5 +248,63 @@ export const keyspaceMutants: readonly Mutant[] = [
     test: "src/keyspace/runs/tablet-compaction.test.ts",
     edits: [{ file: "src/keyspace/tablet-store.ts", find: " && !isRewritten()", replace: "" }],
     why: "a reader thread misses the rows that were folded while it ran",
+  },
+  {
+    name: "gap-outlives-its-view",
+    engine: "unit",
+    invariant: "tablet-view/cached-gaps",
+    test: storeTest,
+    edits: [
+      {
+        file: view,
+        find: "this.#gaps = new StoredGaps(",
+        replace: "this.#gaps = (keys as TabletKeys & { gaps?: StoredGaps }).gaps ??= new StoredGaps(",
+      },
+    ],
+    why: "a row that a checkpoint has written into a gap is invisible",
+  },
+  {
+    name: "gap-covers-the-next-key",
+    engine: "unit",
+    invariant: "tablet-view/cached-gaps",
+    test: storeTest,
+    edits: [{ file: gaps, find: "(to !== undefined && to <= gap.before)", replace: "to !== undefined" }],
+    why: "a scan that begins in a gap misses the stored rows after it",
+  },
+  {
+    name: "cached-intents-truncated",
+    engine: "unit",
+    invariant: "tablet-view/cached-intents",
+    test: storeTest,
+    edits: [
+      {
+        file: view,
+        find: "if (bytesLeft < 0) return",
+        replace: "if (bytesLeft < 0 && cached.count > 0) break;\n        if (bytesLeft < 0) return",
+      },
+    ],
+    why: "stored intents that do not fit in the cache are invisible",
+  },
+  {
+    name: "stored-intent-without-marker",
+    engine: "unit",
+    invariant: "memtable/newer-hides-older",
+    test: storeTest,
+    edits: [{ file: store, find: "if (this.#view.row(space, key) === undefined) return;", replace: "return;" }],
+    why: "an intent that a checkpoint has stored is never resolved",
+  },
+  {
+    name: "frozen-intent-without-marker",
+    engine: "unit",
+    invariant: "memtable/newer-hides-older",
+    test: storeTest,
+    edits: [
+      {
+        file: store,
+        find: "if (this.#view.row(space, key) === undefined) return;",
+        replace: "if (this.#engine.get(piece.keys.row(space, key)) === undefined) return;",
+      },
+    ],
+    why: "an intent that is resolved while a checkpoint writes it reappears",
   },
 ];
