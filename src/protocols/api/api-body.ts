@@ -55,11 +55,13 @@ export async function sendDownload(
     response.writeHead(status, headers);
     if (first.done === true) return void response.end();
     const ended = finished(response);
-    ended.catch(() => undefined); // awaited below, unless the source fails
+    // A `Promise.race` with `ended` would retain memory for each part until the download ends.
+    const disconnect = new AbortController();
+    ended.catch((error: unknown) => disconnect.abort(error));
     for (let next: IteratorResult<Uint8Array> = first; next.done !== true; next = await parts.next()) {
       const part = next.value;
       const mayContinue = response.write(part, (error) => (error ? undefined : sent?.(part)));
-      if (!mayContinue) await Promise.race([once(response, "drain"), ended]);
+      if (!mayContinue) await once(response, "drain", { signal: disconnect.signal });
     }
     response.end();
     await ended;
