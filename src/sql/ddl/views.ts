@@ -5,6 +5,7 @@
 
 import type { Node, ViewStmt } from "@pgsql/types";
 import { isTemporary, type View } from "../catalog/relation.ts";
+import { spend, withinSteps } from "../query/bound/planning-steps.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { StarColumn } from "../query/query-plan.ts";
 import { whyNotUpdatable } from "../query/view-targets.ts";
@@ -91,21 +92,26 @@ export function checkCheckOption(ddl: DdlContext, view: View): void {
 const commented = (comment: string | undefined): Pick<View, "comment"> => (comment === undefined ? {} : { comment });
 
 /** Expands `*` and `(record).*`, so that columns added later do not become columns of the view, or fields of a ROW. */
-export function withoutStars<T>(node: T, stars: ReadonlyMap<object, readonly StarColumn[]>): T {
+export const withoutStars = <T>(node: T, stars: Stars): T => withinSteps(() => expanded(node, stars));
+
+type Stars = ReadonlyMap<object, readonly StarColumn[]>;
+
+function expanded<T>(node: T, stars: Stars): T {
   if (Array.isArray(node)) {
     return node.flatMap((item: unknown) => {
       const target = as(item as Node, "ResTarget");
       const value = target?.val ?? (item as Node); // the argument of ROW is no target
       const columns = stars.get(as(value, "ColumnRef") ?? as(value, "A_Indirection") ?? value);
-      if (columns === undefined || isAmbiguous(columns)) return [withoutStars(item, stars)];
-      const values = columns.map((column) => referenceTo(column, withoutStars(value, stars)));
+      if (columns === undefined || isAmbiguous(columns)) return [expanded(item, stars)];
+      const star = expanded(value, stars);
+      // planning/work-spends-steps: each field repeats the whole expression of its record.
+      if ("A_Indirection" in star) spend(columns.length * JSON.stringify(star).length);
+      const values = columns.map((column) => referenceTo(column, expanded(star, stars)));
       return target === undefined ? values : values.map((val) => ({ ResTarget: { val } }));
     }) as T; // a list of the same kind of nodes
   }
   if (typeof node !== "object" || node === null) return node;
-  return Object.fromEntries(
-    Object.entries(node).map(([name, field]) => [name, withoutStars<unknown>(field, stars)]),
-  ) as T;
+  return Object.fromEntries(Object.entries(node).map(([name, field]) => [name, expanded<unknown>(field, stars)])) as T;
 }
 
 /** Whether a reference could not tell two columns apart, as those of a subquery with `a.id` and `b.id`. */

@@ -26,6 +26,19 @@ test.each([
   expect(await client.run("select count(*) from t")).toEqual(["0"]);
 });
 
+test("a view in which each of many fields would repeat a long record is rejected", async () => {
+  const { client } = await connect();
+  const text = `create view v as select (row(${list(400, String)})).*`;
+  expect(await client.run(text)).toEqual([expect.stringMatching(/^54001 .* more than \d+ steps/)]);
+});
+
+test("deeply nested BETWEEN is rejected after few of its comparisons were bound", async () => {
+  const { client } = await connect();
+  const between = (depth: number): string => `select ${nested(depth, "(1 = 1)", (e) => `(${e} between 'f' and 't')`)}`;
+  expect(await client.run(between(6))).toEqual(["t"]);
+  expect(await client.run(between(11))).toEqual([expect.stringMatching(/^54001 /)]);
+});
+
 test.each([
   [
     "65,535 parameters in VALUES",

@@ -13,6 +13,7 @@ import type { SqlType } from "../../values/sql-type.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { constantOf, isVolatile, some, variableOf } from "../bound/expression.ts";
+import { spend, stepsSpent } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, isUnknown, resolveUnknown } from "./coercion.ts";
 import { collatedCall, mergedCollation, withCollation } from "./collations.ts";
@@ -81,9 +82,18 @@ export function bindOperation(binding: Binding, scope: NameScope, node: A_Expr):
     case "AEXPR_BETWEEN_SYM":
     case "AEXPR_NOT_BETWEEN_SYM": {
       const [low, high] = as(rexpr, "List")?.items ?? [];
-      // as in PostgreSQL, the value is computed for each comparison
+      // As in PostgreSQL, the value is computed for each comparison. So the work multiplies with each nested BETWEEN.
+      // A repetition spends its steps twice, which rejects deep nesting after a small part of that work.
+      const seen = new Set<Node | undefined>();
+      const operand = (child: Node | undefined): Expression => {
+        const before = stepsSpent();
+        const e = bind(child);
+        if (seen.has(child)) spend(stepsSpent() - before);
+        seen.add(child);
+        return e;
+      };
       const compare = (operator: string, bound: Node | undefined): Expression =>
-        operation(binding, operator, bind(lexpr), bind(bound), location);
+        operation(binding, operator, operand(lexpr), operand(bound), location);
       const within = (from: Node | undefined, to: Node | undefined): Expression =>
         junction(binding, "and", [compare(">=", from), compare("<=", to)], location);
       const ranges = kind.endsWith("SYM") ? [within(low, high), within(high, low)] : [within(low, high)];
