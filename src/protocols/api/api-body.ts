@@ -55,11 +55,12 @@ export async function sendDownload(
     response.writeHead(status, headers);
     if (first.done === true) return void response.end();
     const ended = finished(response);
-    ended.catch(() => undefined); // awaited below, unless the source fails
+    const broken = new AbortController(); // a race with `ended` would retain a reaction for every part
+    ended.catch((error: unknown) => broken.abort(error));
     for (let next: IteratorResult<Uint8Array> = first; next.done !== true; next = await parts.next()) {
       const part = next.value;
       const mayContinue = response.write(part, (error) => (error ? undefined : sent?.(part)));
-      if (!mayContinue) await Promise.race([once(response, "drain"), ended]);
+      if (!mayContinue) await once(response, "drain", { signal: broken.signal });
     }
     response.end();
     await ended;
