@@ -180,7 +180,7 @@ export class NodeRuntime {
     const stored = new StoredIdentity(ports.disk, identity);
     const lag = scope.own(new LagMonitor(ports, config.timings.electionMs));
     const floor = new VersionFloor(stored, supported);
-    const watermarks = scope.own(await Watermarks.open(ports, { incarnation: identity.incarnation, wal }));
+    const watermarks = scope.own(await Watermarks.open(ports, { identity: stored, wal }));
     const peers = new Peers(ports, {
       floor,
       watermarks,

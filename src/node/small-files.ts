@@ -1,5 +1,5 @@
 /** Small files of a data directory that are read as a whole and replaced atomically. */
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
 import type { Disk } from "../ports/disk.ts";
 
 /** Returns at most the first `bytesMax` bytes, or undefined if the file does not exist. */
@@ -28,4 +28,10 @@ export async function replaceFile(disk: Disk, path: string, bytes: Uint8Array): 
   }
   await disk.rename(temporary, path);
   await disk.syncDirectory(path.split("/").slice(0, -1).join("/"));
+}
+
+/** A full disk, or a lack of file descriptors, is no failure of the disk. */
+export function isTransientDiskError(error: unknown): boolean {
+  if (hasCode(error, "DISK_FULL")) return true;
+  return hasCode(error, "DISK_FAILED") && ["EMFILE", "ENFILE"].includes(String(error.details["errno"]));
 }

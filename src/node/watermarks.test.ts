@@ -1,12 +1,14 @@
 /** Nodes that start from an old copy of their data directory. */
 import { describe, expect, test } from "vitest";
-import { groupId } from "../base/ids.ts";
+import { AlthingError } from "../base/errors.ts";
+import { groupId, incarnation, nodeId } from "../base/ids.ts";
 import { type ConsensusEngine, consensusEngines } from "../config/node-config.ts";
 import { AppendMachine, appendCommand } from "../sim/testing/append-machine.ts";
 import { FakeDisk, FakeNetwork, fakePorts, fakeRandom } from "../sim/testing/fake-ports.ts";
 import { configOf } from "../sim/testing/group-scenario.ts";
 import { ManualClock } from "../sim/testing/manual-clock.ts";
 import { NodeRuntime } from "./node-runtime.ts";
+import { Watermarks } from "./watermarks.ts";
 
 const outdated = { code: "GROUP_DAMAGED", message: expect.stringContaining("it is an old copy") };
 
@@ -105,4 +107,34 @@ test("a damaged watermark stops no node (watermarks/checked-by-owner)", async ()
   await restarted.append(6);
   expect([one, two, restarted].map(({ failure }) => failure)).toEqual([undefined, undefined, undefined]);
   await Promise.all([one, two, restarted].map((node) => node.close()));
+});
+
+test("a node reports nothing while a lost log would keep its incarnation (watermarks/never-falls)", async () => {
+  const clock = new ManualClock();
+  const current = { incarnation: incarnation(2), joined: false };
+  const watermarks = await Watermarks.open(fakePorts({ clock }), { identity: { current }, wal: { watermark: 7 } });
+  let reports = 0;
+  watermarks.reportTo({ connected: [nodeId(2)], sendWatermark: () => void reports++ });
+  await clock.advance(3_500);
+  expect(reports).toBe(0);
+  current.joined = true;
+  await clock.advance(1_000);
+  expect(reports).toBe(1);
+  await watermarks.close();
+});
+
+test("a failed sync stops a node, but a full disk or EMFILE does not (watermarks/failed-disk)", async () => {
+  const { clock, nodes } = await threeNodes("raft");
+  const [failing, full, crowded] = nodes;
+  const failToOpen = (disk: FakeDisk, error: AlthingError): void => {
+    const open = disk.open.bind(disk);
+    disk.open = (path, options) => (path.startsWith("watermarks") ? Promise.reject(error) : open(path, options));
+  };
+  failing.disk.failsAt = "watermarks";
+  failToOpen(full.disk, new AlthingError("DISK_FULL", "no space"));
+  failToOpen(crowded.disk, new AlthingError("DISK_FAILED", "too many open files", { details: { errno: "EMFILE" } }));
+  await clock.advance(10_000);
+  const stopped = expect.objectContaining({ code: "DISK_FAILED" });
+  expect(nodes.map(({ failure }) => failure)).toEqual([stopped, undefined, undefined]);
+  await Promise.all(nodes.map((node) => node.close()));
 });

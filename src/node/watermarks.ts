@@ -5,12 +5,15 @@
  *
  * watermarks/never-falls. The watermark of a data directory never falls, because a crash loses no synced record, and a
  *     directory that has lost its log gets a new incarnation. So if a peer returns a higher watermark than the node has
- *     now, the node has lost records that it may have acknowledged.
+ *     now, the node has lost records that it may have acknowledged. A node reports only once it has joined: before
+ *     that, a lost log looks like a new one, and keeps its incarnation.
  * watermarks/checked-by-owner. A watermark has the incarnation and a checksum, and only its owner reads it. So damage
  *     on a peer's disk can prevent a detection, but cannot stop an intact node.
  * watermarks/old-copy-stops. The node rejects that peer, writes the file `outdated`, and stops. It does not start while
  *     that file exists, because it might meet only peers that do not know. It deletes nothing: if all nodes were
  *     started from snapshots of different times, only the operator can choose which data to keep.
+ * watermarks/failed-disk. If the disk fails while the file is stored, the node stops, as after a failed sync of its
+ *     log. A full disk, or a lack of file descriptors, only postpones the file.
  *
  * Example: entry 9 is committed on n1 and n2, while n3 is down. n3 has stored n2's watermark 500.
  *   1. n1 fails, and n2's disk is reverted to a snapshot with watermark 300, which lacks entry 9.
@@ -19,8 +22,8 @@
  */
 import { ByteReader, BytesError, ByteWriter, equalBytes, fromUtf8, utf8 } from "../base/bytes.ts";
 import { Deferred } from "../base/deferred.ts";
-import { AlthingError } from "../base/errors.ts";
-import type { Incarnation, NodeId } from "../base/ids.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
+import type { NodeId } from "../base/ids.ts";
 import { Rotation } from "../base/rotation.ts";
 import { ignoreOperatingError } from "../group/ignore-operating-error.ts";
 import { WATERMARK_BYTES, type WatermarkKeeper } from "../group/peers/hello.ts";
@@ -28,7 +31,8 @@ import type { Peers } from "../group/peers/peers.ts";
 import { BackgroundTask, type StepResult } from "../ports/background-task.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Ports } from "../ports/ports.ts";
-import { readSmallFile, replaceFile } from "./small-files.ts";
+import type { Identity } from "./data-directory.ts";
+import { isTransientDiskError, readSmallFile, replaceFile } from "./small-files.ts";
 
 const FILE = "watermarks";
 const OUTDATED_FILE = "outdated";
@@ -40,7 +44,7 @@ const REPORTS_PER_STORE = 10;
 const CHECKED_BYTES = WATERMARK_BYTES - 4;
 
 interface OwnLog {
-  readonly incarnation: Incarnation;
+  readonly identity: { readonly current: Pick<Identity, "incarnation" | "joined"> };
   readonly wal: { readonly watermark: number };
 }
 
@@ -66,7 +70,7 @@ export class Watermarks implements WatermarkKeeper {
     this.#ofPeers = ofPeers;
   }
 
-  /** Resolves with the reason why the node must stop (watermarks/old-copy-stops). */
+  /** Resolves with the reason why the node must stop (watermarks/old-copy-stops, watermarks/failed-disk). */
   get failed(): Promise<AlthingError> {
     return this.#failed.promise;
   }
@@ -74,8 +78,13 @@ export class Watermarks implements WatermarkKeeper {
   reportTo(peers: Pick<Peers, "connected" | "sendWatermark">): void {
     const step = async (): Promise<StepResult> => {
       const watermark = this.#encodeOwn();
-      for (const id of this.#turns.take(peers.connected, PEERS_PER_REPORT)) peers.sendWatermark(id, watermark);
-      if (++this.#reports % REPORTS_PER_STORE === 0) await this.#store();
+      const recipients = this.#own.identity.current.joined ? peers.connected : []; // watermarks/never-falls
+      for (const id of this.#turns.take(recipients, PEERS_PER_REPORT)) peers.sendWatermark(id, watermark);
+      if (++this.#reports % REPORTS_PER_STORE !== 0) return "idle";
+      await this.#store().catch((error: unknown) => {
+        if (isTransientDiskError(error) || !hasCode(error, "DISK_FAILED")) throw error;
+        this.#failed.resolve(error); // watermarks/failed-disk
+      });
       return "idle";
     };
     this.#task = new BackgroundTask(this.#ports, { name: "watermarks", intervalMs: REPORT_MS, step });
@@ -129,7 +138,8 @@ export class Watermarks implements WatermarkKeeper {
   }
 
   #encodeOwn(): Uint8Array {
-    const checked = new ByteWriter(CHECKED_BYTES).u53(this.#own.incarnation).u53(this.#own.wal.watermark).finish();
+    const { identity, wal } = this.#own;
+    const checked = new ByteWriter(CHECKED_BYTES).u53(identity.current.incarnation).u53(wal.watermark).finish();
     return new ByteWriter(WATERMARK_BYTES).raw(checked).u32(this.#ports.kernels.crc32(checked)).finish();
   }
 
@@ -138,7 +148,7 @@ export class Watermarks implements WatermarkKeeper {
     const checked = bytes.subarray(0, CHECKED_BYTES);
     if (new ByteReader(bytes, CHECKED_BYTES).u32() !== this.#ports.kernels.crc32(checked)) return undefined;
     const input = new ByteReader(checked);
-    return input.u53() === this.#own.incarnation ? input.u53() : undefined;
+    return input.u53() === this.#own.identity.current.incarnation ? input.u53() : undefined;
   }
 }
 

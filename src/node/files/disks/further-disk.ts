@@ -7,11 +7,12 @@
  *     the page cache may show data that is not on the disk (`ports/disk.ts`).
  */
 import { hexOf } from "../../../base/bytes.ts";
-import { AlthingError, hasCode } from "../../../base/errors.ts";
+import { AlthingError } from "../../../base/errors.ts";
 import type { Disk } from "../../../ports/disk.ts";
 import { noopObserver } from "../../../ports/observer.ts";
 import { type BlobPorts, BlobStore, type BlobStoreOptions } from "../../../storage/blobs/blob-store.ts";
 import { FreeSpaceMonitor } from "../../../storage/wal/free-space-monitor.ts";
+import { isTransientDiskError } from "../../small-files.ts";
 import { type BlobDirectory, type BlobDisk, DRAIN_FILE } from "./blob-disk.ts";
 import { DiskGuard, type DiskGuardOptions } from "./disk-guard.ts";
 import {
@@ -241,8 +242,6 @@ export class FurtherDisk implements BlobDisk {
 
 const closedError = (): AlthingError => new AlthingError("CLOSED", "Cannot use the disk: it is closed");
 
-/** A full disk, or a lack of file descriptors, is no failure of the disk. */
 function ignoreTransient(error: unknown): void {
-  if (hasCode(error, "DISK_FULL")) return;
-  if (!hasCode(error, "DISK_FAILED") || !["EMFILE", "ENFILE"].includes(String(error.details["errno"]))) throw error;
+  if (!isTransientDiskError(error)) throw error;
 }
