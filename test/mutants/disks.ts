@@ -1,4 +1,4 @@
-/** Bugs of a node with several disks. */
+/** Bugs of a node with several disks, or with an old copy of its disk. */
 import type { Mutant } from "./mutant.ts";
 
 const test = "src/node/files/disks/blob-disks.test.ts";
@@ -51,5 +51,27 @@ export const diskMutants: readonly Mutant[] = [
       { file: "src/fs/upkeep/upkeep.ts", find: "if (changes !== this.#diskChanges.count) return true;", replace: "" },
     ],
     why: "the last copy of a blob is deleted as an orphan when its disk returns",
+  },
+  {
+    name: "old-copy-keeps-its-vote",
+    engine: "unit",
+    invariant: "watermarks/old-copy-stops",
+    test: "src/node/watermarks.test.ts",
+    edits: [{ file: "src/node/watermarks.ts", find: "reported <= now", replace: "now >= 0" }],
+    why: "a node that starts from a disk snapshot elects a leader that lacks committed entries",
+  },
+  {
+    name: "watermark-of-a-replaced-disk-counts",
+    engine: "unit",
+    invariant: "watermarks/checked-by-owner",
+    test: "src/node/watermarks.test.ts",
+    edits: [
+      {
+        file: "src/node/watermarks.ts",
+        find: "input.u53() === this.#own.identity.current.incarnation",
+        replace: "input.u53() > 0",
+      },
+    ],
+    why: "a node with a new, empty disk stops as if it were an old copy",
   },
 ];
