@@ -29,11 +29,14 @@ export interface KeyspaceCall {
   readonly args: readonly unknown[];
 }
 
+/** `options` can only keep a call from starting (start-gate/cancelled-stays-undone). */
+export type SendKeyspaceCall = (call: KeyspaceCall, options: WaitOptions) => Promise<unknown>;
+
 export async function callAdmin(admin: KeyspaceAdmin, { name, args }: KeyspaceCall): Promise<unknown> {
   return await Reflect.apply(admin[name], admin, args);
 }
 
-export function keyspaceServices(send: (call: KeyspaceCall) => Promise<unknown>, clock: Clock): KeyspaceServices {
+export function keyspaceServices(send: SendKeyspaceCall, clock: Clock): KeyspaceServices {
   const call = async <Name extends keyof KeyspaceAdmin>(
     name: Name,
     args: Parameters<KeyspaceAdmin[Name]>,
@@ -42,7 +45,7 @@ export function keyspaceServices(send: (call: KeyspaceCall) => Promise<unknown>,
   ): Result<Name> => {
     const action = `call ${name}()`;
     checkKnownOptions(action, options, [...ownOptions, ...waitOptionNames]);
-    return await (withDeadline(clock, action, options, () => send({ name, args })) as Result<Name>);
+    return await (withDeadline(clock, action, options, (signal) => send({ name, args }, { signal })) as Result<Name>);
   };
   return {
     tablets: (options) => call("tablets", [], options),

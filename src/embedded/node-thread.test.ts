@@ -164,10 +164,13 @@ describe.each([true, false])("start({ thread: %s })", (thread) => {
     const lease = first.coordination.leases.grant(m.LeaseGrantRequest.make({ ttl: 60 }), { timeoutMs: 20 });
     await expect(lease).rejects.toThrow("Cannot reach a majority of the cluster: timed out");
     await expect(kv.put("cancelled", "", { timeoutMs: 20 })).rejects.toMatchObject({ code: "TIMEOUT" });
+    const placed = first.keyspace.place(nodeId(1), { zone: "cancelled" }, { timeoutMs: 20 });
+    await expect(placed).rejects.toMatchObject({ code: "TIMEOUT" });
     await using _second = await member(2, { thread: false });
     await ended;
     await scan.return?.();
     expect(await kv.get("cancelled")).toBeUndefined();
+    expect(await first.keyspace.nodes()).not.toContainEqual(expect.objectContaining({ zone: "cancelled" }));
   });
 
   test("calls that wait for the other members fail when the node closes", async () => {

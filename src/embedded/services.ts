@@ -5,7 +5,7 @@ import type { Coordination } from "../coordination/coordination.ts";
 import type { Database } from "../database/database.ts";
 import type { Files } from "../fs/files/files.ts";
 import type { AlthingNodeStatus } from "../node/node.ts";
-import type { KeyspaceCall } from "./keyspace-services.ts";
+import type { SendKeyspaceCall } from "./keyspace-services.ts";
 import type { PgTransport } from "./pg-socket.ts";
 
 /** etcd's services as methods that take and return its messages. They fail with `EtcdError`. */
@@ -32,7 +32,7 @@ export interface NodeServices {
   readonly files: Files;
   readonly sql: SqlService;
   readonly pg: PgTransport;
-  readonly keyspace: (call: KeyspaceCall) => Promise<unknown>;
+  readonly keyspace: SendKeyspaceCall;
   readonly subscribe: Subscribe;
   status(): Promise<AlthingNodeStatus>;
   close(): Promise<void>;
