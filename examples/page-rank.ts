@@ -1,6 +1,5 @@
 // PageRank (Brin & Page 1998) over lines like `from to`: a chain of jobs, each reading the previous job's output.
 // Run it:  npx althing job run examples/page-rank.ts --input links.txt --output /tmp/ranks
-// In your project: "althing/mapreduce"
 import { f64, iterate, job, json, jsonl, jsonlOutput, lines, str, text } from "althing/mapreduce";
 
 interface Page {

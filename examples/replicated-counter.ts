@@ -3,7 +3,6 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-// In your project: "althing/raft"
 import { ByteReader, ByteWriter, replicate, type StateMachine } from "althing/raft";
 
 /** Sums numbers. Every replica applies the same commands in the same order. */

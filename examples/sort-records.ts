@@ -1,7 +1,6 @@
 // Sorts 100-byte records by their first ten bytes, as in the Sort Benchmark. The concatenated output is sorted.
 // Run it:  npx althing job run examples/sort-records.ts --input records.bin --output /tmp/sorted --partitions 4
 // sort-data.ts generates such records and validates the output.
-// In your project: "althing/mapreduce"
 import { binaryOutput, byteRecords, identityReduce, job, slice } from "althing/mapreduce";
 
 export default job({

@@ -3,7 +3,6 @@
  * forever. Every grant has an increasing fencing token, which lets a service detect requests from a former holder.
  * Source: Burrows 2006, "The Chubby lock service", section 2.4 (sequencers).
  */
-// In your project: "althing/sim"
 import { ByteReader, ByteWriter, type MachineSnapshot, type StateMachine } from "althing/sim";
 
 export type LockResult = { readonly granted: true; readonly token: number } | { readonly granted: false };

@@ -4,7 +4,6 @@
  * paused node, or a response is delayed, it overwrites the next holder's write. With `fencing`, the storage rejects any
  * token older than the newest it has seen.
  */
-// "althing/sim"
 import { type GroupSimNode, replicatedGroup, type SimClient, type SimulationPlan } from "althing/sim";
 import { acquireCommand, LockMachine, type LockResult, type LockState, releaseCommand } from "./lock-machine.ts";
 

@@ -3,7 +3,6 @@
  * function call that may be dropped. In a real system, messages cross a network, and an acceptor must persist its
  * promises and accepted values before it responds.
  */
-// In your project: "althing/paxos"
 import { Acceptor, ballot, Learner, nodeId, Proposer, quorumsOf } from "althing/paxos";
 
 const NODES = [1, 2, 3] as const;

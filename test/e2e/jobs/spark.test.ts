@@ -77,7 +77,7 @@ whenInstalled(hasSpark(), "jobs on Spark need `spark-submit` on the PATH", () =>
       const isJoin = file === "join.ts";
       const whole = Object.values(inputs).join("");
       await project.write({
-        [file]: source.replace("../src/mapreduce.ts", "althing/mapreduce"),
+        [file]: source,
         ...(isJoin ? inputs : { input: whole }), // the name of an inline input
       });
       const args = [
