@@ -55,13 +55,12 @@ export async function sendDownload(
     response.writeHead(status, headers);
     if (first.done === true) return void response.end();
     const ended = finished(response);
-    // A `Promise.race` with `ended` would retain memory for each part until the download ends.
-    const disconnect = new AbortController();
-    ended.catch((error: unknown) => disconnect.abort(error));
+    const broken = new AbortController(); // a race with `ended` would retain a reaction for every part
+    ended.catch((error: unknown) => broken.abort(error));
     for (let next: IteratorResult<Uint8Array> = first; next.done !== true; next = await parts.next()) {
       const part = next.value;
       const mayContinue = response.write(part, (error) => (error ? undefined : sent?.(part)));
-      if (!mayContinue) await once(response, "drain", { signal: disconnect.signal });
+      if (!mayContinue) await once(response, "drain", { signal: broken.signal });
     }
     response.end();
     await ended;
