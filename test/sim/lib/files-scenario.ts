@@ -277,6 +277,11 @@ export function filesScenario(
     tally.names = names.answered;
     tally.appended = names.appended;
     tally.renamed = names.renamed;
+    if (options.move?.isWatched === true && snapshots.length > 0) {
+      // Dropping a snapshot releases the blobs of deleted files, so the move must end first.
+      await untilTidy(c, beganMs);
+      move?.end();
+    }
     for (const one of snapshots) {
       for (let isDone = false; !isDone; ) {
         const why = await checkSnapshot(c, one);
@@ -287,6 +292,9 @@ export function filesScenario(
         if (!isDone) await c.sleep(200);
       }
     }
+    await untilTidy(c, beganMs);
+  };
+  const untilTidy = async (c: Client, beganMs: number): Promise<void> => {
     for (;;) {
       const why = (await move?.unfinished(c)) ?? (await untidy(c)) ?? (await wrongCopy(c));
       if (why === undefined) break;
