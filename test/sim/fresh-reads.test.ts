@@ -159,7 +159,7 @@ test("a lease delays the failover after a crash by little more than its length (
 describe("under faults, with the leaders at the oracle", () => {
   testSeeds(
     "reads with and without a transaction are strictly serializable",
-    { usual: 6, long: 200 },
+    { usual: 6, long: 200, further: 6 },
     async (seed) => {
       const shape = shapeOf(seed);
       const scenario = keyspaceScenario(seed, {
