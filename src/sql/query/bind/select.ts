@@ -96,9 +96,9 @@ function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, o
     const expression = orderExpression(binding, scope, sort.node as Node, outputs, "ORDER BY");
     return sortKey(binding, sort, resolveUnknown(binding, expression));
   });
+  const { isDistinct, on } = distinctOf(binding, scope, statement, outputs, order); // may add aggregates
   const grouping = groupBy(binding, scope, statement, outputs, having !== undefined);
   if (scope.aggregates.length > 0) checkNotRecursive(binding, scope, statement);
-  const { isDistinct, on } = distinctOf(binding, scope, statement, outputs, order);
   const { from, locks } = lockedRows(binding, scope, statement, sources, grouping !== undefined);
 
   let node: QueryNode = condition === undefined ? from : { type: "filter", input: from, condition };
