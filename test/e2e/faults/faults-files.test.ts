@@ -85,7 +85,7 @@ describeWithNeeds("files on disks of their own", [xfs], () => {
         for (const { process } of nodes) process.pause(); // or the last ones could sync while the first disk is cut
         for (const disk of disks) disk.shutDown();
         await Promise.all(nodes.map(({ process }) => process.kill()));
-        for (const disk of disks) disk.remount();
+        for (const disk of disks) await disk.remount();
         for (const { process } of nodes) process.start();
         await site.cluster.ready();
         await expectWhole(patient(2));

@@ -206,7 +206,7 @@ async function cut(site: TortureSite, make: () => void): Promise<void> {
 }
 
 async function remount(site: TortureSite, nodes: readonly ClusterNode[]): Promise<void> {
-  for (const node of nodes) site.diskOf(node).remount();
+  for (const node of nodes) await site.diskOf(node).remount();
   for (const node of nodes) node.process.start();
 }
 

@@ -7,6 +7,7 @@ import { spawnSync } from "node:child_process";
 import { closeSync, fsyncSync, mkdirSync, openSync, rmSync, truncateSync, writeFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { atExit } from "../at-exit.ts";
+import { until } from "../until.ts";
 
 const BALLAST = "ballast";
 const MIB = 1024 * 1024;
@@ -88,9 +89,13 @@ export class SmallDisk {
     run("xfs_io", ["-x", "-c", "shutdown", this.#mount]);
   }
 
-  /** Unmounts and mounts the disk again, so that its journal is replayed. No process may have an open file on it. */
-  remount(): void {
-    run("umount", [this.#mount]);
+  /**
+   * Unmounts and mounts the disk again, so that its journal is replayed. It waits until no process has an open file on
+   * it, because the job executors of a killed node exit shortly after the node.
+   */
+  async remount(): Promise<void> {
+    const unmount = (): true | undefined => spawnSync("umount", [this.#mount]).status === 0 || undefined;
+    await until(`the last close on ${this.#mount}`, 30_000, unmount, 100);
     this.#attach();
   }
 
