@@ -11,6 +11,8 @@ export class Connection {
   bytes: Buffer = Buffer.alloc(0);
   isClosed = false;
   readonly #socket: Socket;
+  /** Unused bytes of the buffer after `bytes`. */
+  #spareBytes = 0;
   #wake: () => void = () => undefined;
 
   static async open(address: string): Promise<Connection> {
@@ -24,13 +26,25 @@ export class Connection {
     this.#socket = socket;
     socket.on("error", () => undefined); // a reset; `close` follows
     socket.on("data", (chunk: Buffer) => {
-      this.bytes = this.bytes.length === 0 ? chunk : Buffer.concat([this.bytes, chunk]);
+      this.#append(chunk);
       this.#wake();
     });
     socket.on("close", () => {
       this.isClosed = true;
       this.#wake();
     });
+  }
+
+  /** Doubles the buffer when it is full, so that the CPU time of a large response is the node's and not ours. */
+  #append(chunk: Buffer): void {
+    const { length } = this.bytes;
+    if (chunk.length > this.#spareBytes) {
+      this.#spareBytes = length + chunk.length;
+      this.bytes = Buffer.concat([this.bytes], length + this.#spareBytes).subarray(0, length);
+    }
+    this.bytes = Buffer.from(this.bytes.buffer, this.bytes.byteOffset, length + chunk.length);
+    this.bytes.set(chunk, length);
+    this.#spareBytes -= chunk.length;
   }
 
   send(...parts: readonly Uint8Array[]): void {

@@ -98,6 +98,7 @@ export const values: Target = async (probe) => {
     run: async (random) => {
       if (random.chance(0.25)) return await run(mutantOf(random, [`select ${random.pick(expressions)}`], 0));
       const { args, sql } = random.pick(callSources).draw(random);
+      if (args.length === 0) return await run(`select ${sql([])}`);
       const at = random.below(args.length);
       const { type, text } = args[at] ?? { type: "text", text: "" };
       const select = (changed: string): string => `select ${sql(args.map(sqlOf).with(at, changed))}`;
