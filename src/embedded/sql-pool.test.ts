@@ -44,7 +44,7 @@ describe.each<[string, Sql]>([
 
   test("sql-pool/no-shared-state: a function's setting, currval, and the lock of a failed transaction", async () => {
     const before = await sql.query(STATE);
-    await sql`select set_tenant(), nextval('numbers'), 'pg_advisory_lock(1)'`;
+    await sql`select set_tenant(), nextval('numbers'), 'pg_advisory_lock(1)' as pg_advisory_lock`;
     await expect(sql.transaction((own) => own.exec("select pg_advisory_lock(1); select 1 / 0"))).rejects.toThrow(
       "zero",
     );

@@ -10,7 +10,7 @@ const CANDIDATE = /^\s*(?:--|\/\*|set|prepare|declare|create)|set_config|advisor
 const PATTERNS = [
   /^(SET|PREPARE|DECLARE|CREATE (?:OR REPLACE |GLOBAL |LOCAL )?TEMP(?:ORARY)?)\b/,
   /^SELECT (?:PG_CATALOG )?(SET_CONFIG)(?: \d+| TEXT)* (?:TRUE|FALSE)(?: AS \w+)?$/,
-  /^(?:SELECT|WITH)\b.* (PG_(?:TRY_)?ADVISORY_LOCK(?:_SHARED)?)\b/,
+  /^(?:SELECT|WITH)\b.*(?<! AS) (PG_(?:TRY_)?ADVISORY_LOCK(?:_SHARED)?)\b/,
 ];
 
 /** Throws SqlError 0A000. A script with any other statement passes: its state lasts until it ends. */

@@ -118,7 +118,7 @@ export class SqlSessions implements SqlService {
   }
 
   get #connectionsMax(): number {
-    return CONNECTIONS_MAX + this.#slots.guests;
+    return CONNECTIONS_MAX + this.#slots.sharing;
   }
 
   async #runAutocommit(request: SqlRequest, signal: AbortSignal | undefined): Promise<SqlResponse> {

@@ -11,9 +11,9 @@ test("transaction-slots/nested-proceed: nested transactions take turns, and the 
     await Promise.resolve();
     return admitted.splice(0);
   };
-  expect([await afterLeaving(0), slots.guests]).toEqual([[1, 11, 111], 2]);
+  expect([await afterLeaving(0), slots.sharing]).toEqual([[1, 11, 111], 2]);
   expect(await afterLeaving(11)).toEqual([]);
   expect(await afterLeaving(111)).toEqual([12]);
-  expect([await afterLeaving(1), slots.guests]).toEqual([[], 0]);
+  expect([await afterLeaving(1), slots.sharing]).toEqual([[], 0]);
   expect(await afterLeaving(12)).toEqual([2]);
 });

@@ -30,7 +30,7 @@ export class TransactionSlots {
   }
 
   /** The number of transactions that share the slot of another one. */
-  get guests(): number {
+  get sharing(): number {
     return this.#bySession.size - this.#used;
   }
 
