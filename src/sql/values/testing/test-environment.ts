@@ -2,6 +2,7 @@
 import { Prng } from "../../../base/prng.ts";
 import { nodeKernels } from "../../../host/node-kernels.ts";
 import { nodeTimeZones } from "../../../host/node-time-zones.ts";
+import { simKernels } from "../../../sim/sim-kernels.ts";
 import { Budget } from "../../budget/budget.ts";
 import { SqlError } from "../../sql-error.ts";
 import type { SqlEnvironment } from "../sql-environment.ts";
@@ -12,6 +13,9 @@ import { type CatalogNames, defaultValueSettings, type ValueSettings } from "../
 const TEST_NOW = 774_362_096_789_012n;
 
 const noNames: CatalogNames = { textOf: () => undefined, oidOf: () => undefined };
+
+/** Tests advance a manual clock while they wait, so work in another thread would race with their timeouts. */
+const kernels = { ...nodeKernels, bcrypt: simKernels.bcrypt, pbkdf2Sha256: simKernels.pbkdf2Sha256 };
 
 export function testEnvironment(settings: Partial<ValueSettings> = {}): SqlEnvironment {
   const prng = new Prng(1);
@@ -26,7 +30,7 @@ export function testEnvironment(settings: Partial<ValueSettings> = {}): SqlEnvir
       below: (bound) => prng.below(bound),
       bytes: (length) => Uint8Array.from({ length }, () => prng.below(256)),
     },
-    kernels: nodeKernels,
+    kernels,
     types: builtinTypes,
     names: noNames,
     budget: new Budget(),
