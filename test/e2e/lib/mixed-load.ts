@@ -29,11 +29,14 @@ const DISK_IMAGE = `${BUCKET}/disk.img`;
 const SECTOR_BYTES = 5_000;
 const WORD_COUNT = fileURLToPath(new URL("../../../examples/word-count.ts", import.meta.url));
 
-/** The errors that a fault may cause. Any other one fails the run at its end, so that a long run reports all. */
+/**
+ * The errors that a fault may cause. Any other one fails the run at its end, so that a long run reports all. A branch of
+ * two-phase commit gets 55P03 if a fault keeps the previous branch prepared for longer than its `lock_timeout` of 5 s.
+ */
 const expectedCodes = new Set(
   `GROUP_NO_LEADER GROUP_OVERLOADED OUTCOME_UNKNOWN SESSION_EXPIRED TIMEOUT CLOSED UNREACHABLE TXN_RETRY TXN_TIMEOUT
-   TXN_DEADLOCK TXN_LOCK_TIMEOUT NO_LEADER LEADER_CHANGED 08001 08003 08006 08007 40001 40003 40P01 57014 57P01
-   57P03 TIMEOUT_CONNECTION_LOST DISK_FULL NO_SPACE 53100`.split(/\s+/),
+   TXN_DEADLOCK TXN_LOCK_TIMEOUT NO_LEADER LEADER_CHANGED 08001 08003 08006 08007 40001 40003 40P01 55P03 57014
+   57P01 57P03 TIMEOUT_CONNECTION_LOST DISK_FULL NO_SPACE 53100`.split(/\s+/),
 );
 
 const definitions = [
