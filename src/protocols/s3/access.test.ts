@@ -207,6 +207,24 @@ describe("a URL or form signed with version 2, as boto3 makes them", () => {
     }
   });
 
+  test("sigv2/unambiguous: a signed parameter or header cannot be hidden in the previous one", async () => {
+    const read = urlOf("GET", "/photos/b?response-expires=0&versionId=null");
+    const write = urlOf("PUT", "/photos/tagged", { "x-amz-meta-a": "1", "x-amz-tagging": "new" });
+    expect(await codeOf({ path: read })).toBe(200);
+    expect(await codeOf({ method: "PUT", path: write, body: "" })).toBe(200);
+    for (const [method, path] of [
+      ["GET", read.replace("=0&versionId=", "=0%26versionId%3D")],
+      ["GET", read.replace("=0&versionId=", "%3D0%26versionId=")],
+      ["PUT", write.replace("=1&x-amz-tagging=", "=1%0Ax-amz-tagging:")],
+      ["PUT", write.replace("=1&x-amz-tagging=", ":1%0Ax-amz-tagging=")],
+      ["GET", `${urlOf("GET", "/photos")}&policyStatus`],
+    ] as const) {
+      expect(await codeOf({ method, path }), path).toBe("SignatureDoesNotMatch");
+    }
+    const named = urlOf("GET", "/photos/b?response-content-disposition=Q&A.pdf");
+    expect(await codeOf({ path: named.replace("Q&A", "Q%26A") })).toBe(200);
+  });
+
   test("uploads a file", async () => {
     const conditions = [{ bucket: Bucket }, ["starts-with", "$key", "old-"]];
     const policy = Buffer.from(

@@ -7,6 +7,8 @@
  * sigv2/signed-parts. The signature covers the method, the path, `x-amz-` headers and the query parameters that select
  *     an operation or a version. It does not cover the body or the host, so prefer version 4 wherever there is a
  *     choice.
+ * sigv2/unambiguous. The signed text has no escapes. So a parameter or header that contains the next one is rejected:
+ *     `response-expires=0%26versionId%3D7` has the text of two parameters, but would read the newest version.
  */
 import { createHmac } from "node:crypto";
 import { S3Error } from "../aws/s3-error.ts";
@@ -18,6 +20,7 @@ const signedParameters: ReadonlySet<string> = new Set([
   "accelerate",
   "acl",
   "analytics",
+  "attributes",
   "cors",
   "delete",
   "encryption",
@@ -32,6 +35,7 @@ const signedParameters: ReadonlySet<string> = new Set([
   "ownershipControls",
   "partNumber",
   "policy",
+  "policyStatus",
   "publicAccessBlock",
   "replication",
   "requestPayment",
@@ -47,6 +51,14 @@ const signedParameters: ReadonlySet<string> = new Set([
   "versions",
   "website",
 ]);
+
+const isSigned = (name: string): boolean => signedParameters.has(name) || name.startsWith("response-");
+
+/** sigv2/unambiguous. Other ampersands are allowed, as in `attachment; filename="Q&A.pdf"`. */
+function hidesParameter([name, value]: readonly [string, string]): boolean {
+  const [, ...rest] = value.split("&");
+  return /[&=]/.test(name) || rest.some((piece) => isSigned(piece.split("=", 1).join("")));
+}
 
 export interface V2Claim {
   readonly accessKeyId: string;
@@ -74,12 +86,13 @@ export function verifyV2Url(
   { query, bucketInHost }: { readonly query: ReadonlyMap<string, string>; readonly bucketInHost: string | undefined },
   { signature, secret }: { readonly signature: string; readonly secret: string },
 ): void {
-  const amz = Object.keys(headers)
-    .filter((name) => name.startsWith("x-amz-"))
-    .sort()
-    .map((name) => `${name}:${(headers[name] ?? "").replaceAll(/^ +| +$/g, "")}\n`);
-  const parameters = [...query]
-    .filter(([name]) => signedParameters.has(name) || name.startsWith("response-"))
+  const names = Object.keys(headers).filter((name) => name.startsWith("x-amz-"));
+  const signed = [...query].filter(([name]) => isSigned(name));
+  const hidesHeader = (name: string): boolean => /[:\n]/.test(name) || headers[name]?.includes("\n") === true;
+  // sigv2/unambiguous
+  if (names.some(hidesHeader) || signed.some(hidesParameter)) throw new S3Error("SignatureDoesNotMatch");
+  const amz = names.sort().map((name) => `${name}:${(headers[name] ?? "").replaceAll(/^ +| +$/g, "")}\n`);
+  const parameters = signed
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, value]) => (value === "" ? name : `${name}=${value}`));
   const search = parameters.length === 0 ? "" : `?${headerBytes(parameters.join("&"))}`;
