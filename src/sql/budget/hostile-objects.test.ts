@@ -44,3 +44,16 @@ test.for<readonly [string, string, RegExp]>([
   expect(state).toMatch(states);
   expect(cpuMs).toBeLessThan(2 * TIMEOUT_MS);
 });
+
+// Each record has the previous one twice, so the last one is a tree of 2^32 records.
+test.for<readonly [string, (i: number) => string]>([
+  ["assignments to fields", (i) => `x${i + 1}.a := x${i}; x${i + 1}.b := x${i}`],
+  ["SELECT INTO", (i) => `select x${i}, x${i} into x${i + 1}`],
+])("records that share their fields are limited in size: %s", async ([, nest]) => {
+  await client.run(`begin; set local statement_timeout = 0; set local search_path = public; create type c0 as (a int);
+    ${list(32, (i) => `create type c${i + 1} as (a c${i}, b c${i})`, ";")}`);
+  const body = `declare ${list(33, (i) => `x${i} c${i}`, ";")}; begin x0.a := 1; ${list(32, nest, ";")}; end`;
+  const { state, message } = await server.measure(client, `do $$${body}$$`);
+  await client.run("rollback");
+  expect([state, message]).toEqual(["54000", "requested length too large"]);
+});

@@ -18,6 +18,7 @@ import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
 import { characterCount } from "../values/text-order.ts";
 import { textType } from "../values/text-types.ts";
+import { checkedIfNested } from "../values/value-size.ts";
 import { convert, converted, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
 import { type Evaluate, ExpressionSite, isPending, overSlots } from "./expressions.ts";
 import type { Frame, PlanScope } from "./frame.ts";
@@ -56,7 +57,7 @@ function withField(
   const values = before instanceof SqlRecord ? before.fields.slice() : fields.map((): SqlValue => null);
   values[index] = value;
   return before instanceof SqlRecord
-    ? new SqlRecord(values, before.typeOids, before.names)
+    ? checkedIfNested(new SqlRecord(values, before.typeOids, before.names))
     : recordWith(fields, values);
 }
 

@@ -22,6 +22,7 @@ import type { CompositeField } from "../values/record-type.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import { baseTypeOf, requireType, type SqlType } from "../values/sql-type.ts";
 import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
+import { checkedIfNested } from "../values/value-size.ts";
 
 export const isRow = (type: SqlType): boolean => type.representation === "record" && type.kind !== "domain";
 
@@ -127,7 +128,7 @@ export function shapeOf(fields: readonly Pick<CompositeField, "name" | "type">[]
 
 export function recordWith(fields: readonly Pick<CompositeField, "name" | "type">[], values: SqlRow): SqlRecord {
   const { oids, names } = shapeOf(fields);
-  return new SqlRecord(values, oids, names);
+  return checkedIfNested(new SqlRecord(values, oids, names));
 }
 
 /** Assigns values to fields by position. Missing ones are null, and further ones are ignored. */

@@ -136,10 +136,16 @@ export class SqlRecord {
   readonly typeOids: readonly number[];
   /** The column names, which become the keys of a JSON object. undefined for `row(1, 'a')`: f1 and f2. */
   readonly names: readonly string[] | undefined;
+  #size: number | undefined;
 
   constructor(fields: readonly SqlValue[], typeOids: readonly number[], names?: readonly string[]) {
     this.fields = fields;
     this.typeOids = typeOids;
     this.names = names;
+  }
+
+  /** Computed once. Records can share their fields, so 23 of them can form a tree with millions of nodes. */
+  size(measure: (fields: readonly SqlValue[]) => number): number {
+    return (this.#size ??= measure(this.fields));
   }
 }

@@ -19,6 +19,10 @@ export function checked<T extends SqlValue>(value: T): T {
   return value;
 }
 
+/** Like `checked`, if the record contains another one. Each level of nesting can multiply the size. */
+export const checkedIfNested = (record: SqlRecord): SqlRecord =>
+  record.fields.some((field) => field instanceof SqlRecord) ? checked(record) : record;
+
 /** Zero for values of a fixed size. Counting stops somewhere above `VALUE_BYTES_MAX`. */
 export function sizeOf(value: SqlValue | undefined): number {
   if (typeof value === "string") return value.length;
@@ -30,7 +34,7 @@ function sizeOfObject(value: object): number {
   if (value instanceof Jsonb) return value.size(sizeOfNode);
   if (value instanceof SqlArray) return value.size(sizeOfItems);
   if (value instanceof Uint8Array) return value.length;
-  if (value instanceof SqlRecord) return sizeOfItems(value.fields);
+  if (value instanceof SqlRecord) return value.size(sizeOfItems);
   return (value as Partial<CustomValue>).byteSize ?? 0;
 }
 
