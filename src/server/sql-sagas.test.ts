@@ -303,6 +303,17 @@ describe("the views", () => {
 describe("permissions", () => {
   const DENIED = { code: "42501" };
 
+  test("a role cannot replace the functions by creating their schema", async () => {
+    await db.query("begin; create role squatter; grant create on database althing to squatter");
+    onTestFinished(async () => void (await db.query("rollback")));
+    await db.query("set local role squatter; create schema mine; savepoint s");
+    for (const text of ["create schema althing", "alter schema mine rename to althing"]) {
+      await expect(db.query(text)).rejects.toMatchObject(DENIED);
+      await db.query("rollback to s");
+    }
+    await db.query("reset role; create schema althing");
+  });
+
   test("each function and view needs its permission on the saga", async () => {
     await node.addUser("anna", "connect,read,write database:althing", "start,read saga:echo");
     const anna = await node.connectSql("anna");

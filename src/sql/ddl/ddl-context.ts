@@ -1,6 +1,7 @@
 /** The context of a DDL statement. */
 
 import type { Node, RangeVar, RoleSpec, TypeName } from "@pgsql/types";
+import { ALTHING_SCHEMA } from "../query/bind/althing-calls.ts";
 import type { Authority } from "../catalog/authority.ts";
 import type { TableIndex } from "../catalog/catalog.ts";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
@@ -334,8 +335,15 @@ export function checkRole(name: string, others: readonly string[], { scope }: Au
   });
 }
 
-/** Throws 42939 if a schema cannot be created with this name, or renamed to it. */
+/** Throws 42939 or 42501 if a schema cannot be created with this name, or renamed to it. */
 export function checkSchemaName(ddl: DdlContext, name: string): void {
+  // Its objects take precedence over the built-in ones, so its owner's code would run as whoever calls `althing.start`.
+  if (name === ALTHING_SCHEMA && !ddl.authority.ownsAll) {
+    throw ddl.error("42501", `permission denied to create schema "${name}"`).with({
+      detail: "Its objects would replace the built-in functions and views of that schema.",
+      hint: "Choose another name, or let a superuser create the schema.",
+    });
+  }
   if (!isSystemSchema(name)) return;
   throw ddl.error("42939", `unacceptable schema name "${name}"`).with({
     detail: 'The prefix "pg_" is reserved for system schemas.',
