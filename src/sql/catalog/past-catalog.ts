@@ -7,20 +7,43 @@
  *     privileges. A new owner has never approved the old definition.
  * past-catalog/replaced-code. The old definition of a view or routine is open only to its owner too. Today's grants
  *     are for today's definition, which may have been written to hide what the old one shows.
+ * past-catalog/rebound-names. Today's policy is bound with the old catalog. If it is newer than that catalog, and one of
+ *     its names may have meant an object of another role, no policy applies, which hides all rows. Otherwise a role
+ *     could create a function, drop it, and have it called in place of the one that a later policy names.
  */
 import { type Acl, aclKindOf, aclOf, defaultAcl, type Owned, PUBLIC } from "./acl.ts";
 import { CatalogVersion } from "./catalog-version.ts";
-import type { CatalogObject, Column, Table } from "./relation.ts";
+import type { CatalogObject, Column, Policy, Table } from "./relation.ts";
 
 export function pastCatalog(past: CatalogVersion, current: CatalogVersion): CatalogVersion {
   if (past.version === current.version) return current;
-  const objects = [...past.objects()].map((it) => [it.oid, withPrivilegesOf(it, current.objectOf(it.oid))] as const);
+  let rebound: readonly CatalogObject[] | undefined;
+  const reboundOf = (): readonly CatalogObject[] => (rebound ??= reboundObjects(past, current));
+  const objects = [...past.objects()].map(
+    (it) => [it.oid, withPrivilegesOf(it, current.objectOf(it.oid), reboundOf)] as const,
+  );
   // Plans are cached by version and overlay. The overlays of temporary objects are positive.
   return new CatalogVersion(past.version, new Map(objects), { overlay: -current.version });
 }
 
+/** The past objects whose name now belongs to other objects, or to further ones, or to none. */
+function reboundObjects(past: CatalogVersion, current: CatalogVersion): readonly CatalogObject[] {
+  const byName = (catalog: CatalogVersion) => Map.groupBy(catalog.objects(), ({ name }) => name);
+  const identities = (catalog: CatalogVersion, objects: readonly CatalogObject[] = []): string =>
+    objects
+      .map((it) => JSON.stringify([it.oid, "schema" in it && catalog.schemaOf(it.schema)?.name, codeOf(it)]))
+      .sort()
+      .join();
+  const today = byName(current);
+  return [...byName(past)].flatMap(([name, objects]) =>
+    identities(past, objects) === identities(current, today.get(name)) ? [] : objects,
+  );
+}
+
+type Rebound = () => readonly CatalogObject[];
+
 /** past-catalog/todays-privileges */
-function withPrivilegesOf(object: CatalogObject, current: CatalogObject | undefined): CatalogObject {
+function withPrivilegesOf(object: CatalogObject, current: CatalogObject | undefined, rebound: Rebound): CatalogObject {
   if (aclKindOf(object) === undefined) return object;
   // past-catalog/replaced-code
   const today = current !== undefined && codeOf(current) === codeOf(object) ? current : undefined;
@@ -34,7 +57,7 @@ function withPrivilegesOf(object: CatalogObject, current: CatalogObject | undefi
   });
   if (object.kind === "view") return { ...object, acl, columns: object.columns.map(column) };
   if (object.kind !== "table") return Object.assign({ ...object }, { owner, acl });
-  const security = today?.kind === "table" ? rowSecurityOf(today, object) : {};
+  const security = today?.kind === "table" ? rowSecurityOf(today, object, rebound) : {};
   return { ...object, owner, acl, columns: object.columns.map(column), ...security };
 }
 
@@ -52,10 +75,29 @@ function ownerOnly(object: Owned): Acl {
 }
 
 /** Policies name columns. If a name meant another column then, no policy applies, which hides all rows. */
-function rowSecurityOf(today: Table, past: Table): Pick<Table, "hasRowSecurity" | "forcesRowSecurity" | "policies"> {
+function rowSecurityOf(
+  today: Table,
+  past: Table,
+  rebound: Rebound,
+): Pick<Table, "hasRowSecurity" | "forcesRowSecurity" | "policies"> {
   const { hasRowSecurity = false, forcesRowSecurity = false, policies = [] } = today;
   const isAmbiguous = today.columns.some((now) =>
     past.columns.some(({ name, number }) => name === now.name && number !== now.number),
   );
-  return { hasRowSecurity, forcesRowSecurity, policies: isAmbiguous ? [] : policies };
+  // past-catalog/rebound-names
+  const isRebound = policies.some(
+    (policy) =>
+      past.policies?.some((old) => textOf(old) === textOf(policy)) !== true &&
+      rebound().some(({ name, owner }) => owner !== today.owner && mentions(policy.using?.sql ?? "", name)),
+  );
+  return { hasRowSecurity, forcesRowSecurity, policies: isAmbiguous || isRebound ? [] : policies };
+}
+
+/** A transaction at a past time only reads, so WITH CHECK does not matter. */
+const textOf = ({ oid, using }: Policy): string => JSON.stringify([oid, using?.sql, using?.searchPath]);
+
+/** Also true if the name is only in a string. */
+function mentions(sql: string, name: string): boolean {
+  const pattern = name.replaceAll('"', '""').replaceAll(/[$()*+.?[\\\]^{|}]/g, "\\$&");
+  return new RegExp(`(?<!\\w)${pattern}(?!\\w)`, "i").test(sql);
 }

@@ -114,6 +114,22 @@ describe("AS OF SYSTEM TIME", () => {
     expect(await a.run(`select count(*) from v ${before}`)).toEqual(["2"]);
   });
 
+  test("past-catalog/rebound-names", async () => {
+    const { server, a, mark } = await start();
+    await a.run(`create role bob login; grant create on schema public to bob;
+      create table u (name varchar); insert into u values ('bob'), ('Zoë'); create table w as table u;
+      create function allowed(text) returns bool language sql return $1 = 'bob'; grant select on u, w to bob`);
+    const bob = await server.connect(server.server, "althing", "bob");
+    await bob.run("create function allowed(varchar) returns bool language sql return true");
+    const before = await mark();
+    await bob.run("drop function allowed(varchar)");
+    await a.run(`alter table u enable row level security; create policy p on u using (allowed(name));
+      alter table w enable row level security; create policy p on w using (name = 'bob')`);
+    expect(await bob.run("table u")).toEqual(["bob"]);
+    expect(await bob.run(`select count(*) from u ${before}`)).toEqual(["0"]);
+    expect(await bob.run(`table w ${before}`)).toEqual(["bob"]);
+  });
+
   test("as-of/own-node: rejects writes, locks, and places where it would not apply", async () => {
     const { a, mark } = await start();
     await a.run("create temp table scratch (n int); create sequence s");
