@@ -435,3 +435,20 @@ test("parquet/safe-skipping read_parquet() skips the row groups that its conditi
   await put("skip/n=-1/a.parquet", await readFile(file));
   await expectSame("read_parquet('s3://lake/skip/n=-1/')", "n = -1");
 });
+
+test("a user's function replaces read_csv only on the search path, and not in an existing view", async () => {
+  await put("shadowed.csv", "a\n1\n");
+  const call = "read_csv('s3://lake/shadowed.csv')";
+  await sql.query(`begin; create schema other; set local search_path = public, other;
+    create view shadowed as select * from ${call}; set local search_path = public;
+    create function other.read_csv(text) returns table (a int8) language sql as 'select 2'`);
+  try {
+    expect(await rowsOf(`select * from ${call}`)).toEqual(["(1)"]);
+    expect(await rowsOf(`select * from ${call} t(a int)`)).toEqual(["(1)"]);
+    await sql.query("set local search_path = public, other");
+    expect(await rowsOf(`select * from ${call}`)).toEqual(["(2)"]);
+    expect(await rowsOf("table shadowed")).toEqual(["(1)"]);
+  } finally {
+    await sql.query("rollback");
+  }
+});

@@ -29,12 +29,13 @@ interface OpenCall {
   readonly url: string;
 }
 
-function openCallsIn({ runner, block }: SessionContext, tree: Node): readonly OpenCall[] {
+function openCallsIn({ runner: { setup }, block, roles }: SessionContext, tree: Node): readonly OpenCall[] {
+  const catalog = setup.newestCatalog(block);
+  const lookup = catalog && { catalog, searchPath: roles.authority.usablePath(catalog, setup.path) };
   const calls: OpenCall[] = [];
   visit(tree, (node) => {
     const range = as(node, "RangeFunction");
-    const call =
-      range && range.coldeflist === undefined ? fileCallOf(range, runner.setup.newestCatalog(block)) : undefined;
+    const call = range && range.coldeflist === undefined ? fileCallOf(range, lookup) : undefined;
     const url = as(call?.node.args?.[0], "A_Const")?.sval?.sval ?? "";
     if (range !== undefined && call !== undefined && url.startsWith(SCHEME)) calls.push({ range, call, url });
   });

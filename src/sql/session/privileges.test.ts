@@ -63,3 +63,13 @@ test("two roles cannot have the same OID", async () => {
   expect(await session.run("create role tenant_25284")).toEqual(rejection);
   expect(await session.run("alter role clerk rename to tenant_25284")).toEqual(rejection);
 });
+
+test("routines/stored-calls-stable: a function cannot take the call of a type or of an extension's function", async () => {
+  const a = await new MemoryServer().connect();
+  await a.run(`create extension pg_trgm; create domain label as text;
+    create view v as select label('a'), similarity('a'::varchar, 'a'::varchar)`);
+  for (const signature of ["label(text)", "similarity(varchar, varchar)"])
+    expect(await a.rows(`create function ${signature} returns int language sql return 7`)).toMatch(/^0A000 /);
+  await a.run("create function similarity(int) returns int language sql return 7");
+  expect(await a.run("table v")).toEqual(["a|1"]);
+});

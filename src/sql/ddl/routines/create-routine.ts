@@ -83,7 +83,9 @@ export function putRoutine(ddl: DdlContext, described: Routine, mayReplace: bool
   const routine = { ...kept, ...described, oid: old?.oid ?? ddl.change.newOid(), owner: kept.owner };
   const before = ddl.change.catalog;
   ddl.change.put(routine);
-  if (old === undefined) preserveCalls(ddl, before, [routine.name]);
+  // With a new default, name or VARIADIC, the routine matches calls that it did not match before.
+  const matchesSameCalls = JSON.stringify(old?.parameters) === JSON.stringify(routine.parameters);
+  if (!matchesSameCalls) preserveCalls(ddl, before, [routine.name]);
   return routine;
 }
 

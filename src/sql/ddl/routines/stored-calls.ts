@@ -9,6 +9,7 @@
  */
 
 import type { FuncCall, Node } from "@pgsql/types";
+import { fileFormats } from "../../buckets/sql-buckets.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import { installedExtensions, visibleExtensions } from "../../catalog/extensions.ts";
 import type { StoredExpression, Table } from "../../catalog/relation.ts";
@@ -17,6 +18,7 @@ import { typeName } from "../../definitions/sql-names.ts";
 import { functionsNamed } from "../../functions/function-catalog.ts";
 import type { ResolvedRoutine } from "../../query/bind/routine-resolution.ts";
 import type { PlanContext } from "../../query/query-plan.ts";
+import { SqlError } from "../../sql-error.ts";
 import { as, firstTarget, namesOf } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import type { DdlContext } from "../ddl-context.ts";
@@ -25,8 +27,7 @@ import { putChanged, putChangedPolicies, rewritten } from "../stored-names.ts";
 
 /** routines/stored-calls-stable. `names`: the old and the new name of the routine that has been put. */
 export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly string[]): void {
-  const isNew = (name: string): boolean => before.routines(name).length + functionsNamed(name).length === 0;
-  if (names.every(isNew) && installedExtensions(before).length === 0) return;
+  if (!names.some((name) => isCallable(ddl, before, name)) && installedExtensions(before).length === 0) return;
   const follow = (stored: StoredExpression, table?: Table): StoredExpression => {
     if (!names.some((name) => stored.sql.includes(name.replaceAll('"', '""')))) return stored;
     const [old, now] = [before, ddl.change.catalog].map((catalog) => callsIn({ ...ddl.plan, catalog }, stored, table));
@@ -35,9 +36,10 @@ export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly 
       const [was, is] = [old, now].map((calls) =>
         calls?.has(call.location) === true ? (calls.get(call.location)?.call.routine.oid ?? 0) : undefined,
       );
-      return was !== undefined && was !== is;
+      // Any routine of its name hides a file function, even one that does not match the call.
+      return was !== undefined && (was !== is || isFileFunction(namesOf(call.funcname).at(-1)));
     };
-    return rewritten(stored, table === undefined ? "query" : "expression", (node) => {
+    const pinned = rewritten(stored, table === undefined ? "query" : "expression", (node) => {
       // A column or a FROM item is named after its function. Parents are visited first.
       const [target, range] = [as(node, "ResTarget"), as(node, "RangeFunction")];
       const inner = as(target?.val ?? as(range?.functions?.[0], "List")?.items?.[0], "FuncCall");
@@ -49,19 +51,44 @@ export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly 
       pin(ddl, call, old?.get(call.location), stored.searchPath);
       return true;
     });
+    if (pinned !== stored) checkPinned(old, callsIn({ ...ddl.plan, catalog: ddl.change.catalog }, pinned, table));
+    return pinned;
   };
   putChanged(ddl, follow, follow);
   putChangedPolicies(ddl, follow);
 }
 
+/** Whether stored SQL can have a call with this name. That of a type is a cast: `uuid(x)`. */
+function isCallable({ plan }: DdlContext, catalog: Catalog, name: string): boolean {
+  if (catalog.routines(name).length > 0 || isBuiltin(plan, name)) return true;
+  const schemas = [...catalog.objects()].flatMap((it) => (it.kind === "schema" ? [it.name] : []));
+  return catalog.types.byName(name) !== undefined || catalog.userType(name, schemas) !== undefined;
+}
+
+const isBuiltin = ({ sessionFunctions }: PlanContext, name: string): boolean =>
+  functionsNamed(name).length > 0 ||
+  sessionFunctions?.get(name)?.some(({ extension }) => extension === undefined) === true ||
+  isFileFunction(name);
+
+const isFileFunction = (name: string | undefined): boolean => fileFormats.some((format) => name === `read_${format}`);
+
+type Calls = ReadonlyMap<number | undefined, ResolvedRoutine | undefined>;
+
+/** A schema does not distinguish a routine from a type, or from a function of an extension, in the same schema. */
+function checkPinned(old: Calls | undefined, now: Calls): void {
+  const known = new Set([...(old?.values() ?? [])].map((it) => it?.call.routine.oid));
+  const routine = [...now.values()].find((it) => it !== undefined && !known.has(it.call.routine.oid))?.call.routine;
+  if (routine === undefined) return;
+  throw new SqlError("0A000", `function "${routine.name}" would replace another one in a stored definition`, {
+    detail: "A view, default, constraint, index or policy calls a type or a function of an extension by this name.",
+    hint: "Use another name or schema.",
+  });
+}
+
 const nameNodes = (names: readonly string[]): Node[] => names.map((sval) => ({ String: { sval } }));
 
 /** By location. A built-in function is undefined. */
-function callsIn(
-  context: PlanContext,
-  stored: StoredExpression,
-  table: Table | undefined,
-): ReadonlyMap<number | undefined, ResolvedRoutine | undefined> {
+function callsIn(context: PlanContext, stored: StoredExpression, table: Table | undefined): Calls {
   const found = new Map<number | undefined, ResolvedRoutine | undefined>();
   const own = table === undefined ? stored.sql : `SELECT ${stored.sql}`;
   const onCall: PlanContext["onCall"] = (text, location, resolved) => {
@@ -78,10 +105,9 @@ function pin(ddl: DdlContext, call: FuncCall, resolved: ResolvedRoutine | undefi
   const name = namesOf(call.funcname).at(-1) ?? "";
   if (resolved === undefined) {
     const extension = visibleExtensions(catalog, path).find(({ contents }) => contents.named(name).length > 0);
-    call.funcname = nameNodes([
-      functionsNamed(name).length > 0 ? "pg_catalog" : (extension?.schemaName ?? "pg_catalog"),
-      name,
-    ]);
+    const typeSchema = ["pg_catalog", ...path].find((schema) => catalog.types.byName(name, schema) !== undefined);
+    const schema = isBuiltin(ddl.plan, name) ? undefined : (extension?.schemaName ?? typeSchema);
+    call.funcname = nameNodes([schema ?? "pg_catalog", name]);
     return;
   }
   const routine = catalog.objectOf(resolved.call.routine.oid) as Routine; // it was not dropped

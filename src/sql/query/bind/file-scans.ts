@@ -6,7 +6,6 @@ import type { FuncCall, Node, RangeFunction } from "@pgsql/types";
 import { fileRows, type ReadOptions } from "../../buckets/file-rows.ts";
 import { LIST_HINT } from "../../buckets/infer-columns.ts";
 import { type FileFormat, fileContext, fileFormats, pathOf } from "../../buckets/sql-buckets.ts";
-import type { Catalog } from "../../catalog/catalog.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, namesOf } from "../../syntax/node-tag.ts";
 import { booleanOf } from "../../values/number-types.ts";
@@ -16,6 +15,7 @@ import type { Binding } from "./binding.ts";
 import { coerce } from "./coercion.ts";
 import { checkedInput } from "./domain-checks.ts";
 import { definedFields, setCall } from "./record-functions.ts";
+import { visibleRoutines } from "./routine-resolution.ts";
 import type { NameScope } from "./scope.ts";
 
 export interface FileCall {
@@ -24,13 +24,17 @@ export interface FileCall {
   readonly node: FuncCall;
 }
 
-/** Undefined: it is another function. A user's function of the same name takes precedence. */
-export function fileCallOf({ functions = [] }: RangeFunction, catalog: Catalog | undefined): FileCall | undefined {
+/** Undefined: it is another function. A user's function of the same name takes precedence, if it is on the path. */
+export function fileCallOf(
+  { functions = [] }: RangeFunction,
+  lookup: Pick<Binding, "catalog" | "searchPath"> | undefined,
+): FileCall | undefined {
   const node = as(as(functions[0], "List")?.items?.[0], "FuncCall");
-  const name = namesOf(node?.funcname).join(".");
+  const names = namesOf(node?.funcname);
+  const name = names.join(".").replace(/^pg_catalog\./, "");
   const format = fileFormats.find((one) => name === `read_${one}`);
-  if (node === undefined || format === undefined || (catalog?.routines(name).length ?? 0) > 0) return undefined;
-  return { name, format, node };
+  if (node === undefined || format === undefined) return undefined;
+  return lookup !== undefined && visibleRoutines(lookup, names).length > 0 ? undefined : { name, format, node };
 }
 
 /** The arguments after the path: `header => true`, or `header = true` as in DuckDB. Fails with 22023. */
@@ -90,6 +94,7 @@ function constantText(node: Node | undefined): string | undefined {
 
 export function fileScan(binding: Binding, scope: NameScope, range: RangeFunction, call: FileCall): QueryNode {
   const { name, node } = call;
+  binding.context.onCall?.(binding.text, node.location, undefined); // routines/stored-calls-stable
   if (range.is_rowsfrom === true || range.ordinality === true)
     throw notSupported(`${name} with ROWS FROM or WITH ORDINALITY`);
   const options = binding.at(node.location, () => fileOptionsOf(call));

@@ -337,7 +337,7 @@ function bindFunctions(
 ): FromItem {
   const { functions = [], ordinality, alias, coldeflist } = range;
   const innerScope = itemScope(scope, left, true);
-  const fileCall = fileCallOf(range, binding.catalog);
+  const fileCall = fileCallOf(range, binding);
   if (fileCall !== undefined) {
     const rows = fileScan(binding, innerScope, range, fileCall);
     return withPresence(binding, rows, [tableOf(binding, alias, fileCall.name, variablesOf(rows))]);
@@ -420,7 +420,11 @@ function userFunction(
   const [call, definitions] = as(item, "List")?.items ?? [item];
   const node = as(call, "FuncCall");
   const names = namesOf(node?.funcname);
-  if (node === undefined || binding.catalog.routines(names.at(-1) ?? "").length === 0) return undefined;
+  if (node === undefined) return undefined;
+  if (binding.catalog.routines(names.at(-1) ?? "").length === 0) {
+    binding.context.onCall?.(binding.text, node.location, undefined); // routines/stored-calls-stable
+    return undefined;
+  }
   const args = (node.args ?? []).map((arg) =>
     binding.binders.expression(binding, scope, as(arg, "NamedArgExpr")?.arg ?? arg),
   );
