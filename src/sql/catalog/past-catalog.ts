@@ -7,7 +7,7 @@
  *     privileges. A new owner has never approved the old definition.
  * past-catalog/replaced-code. The old definition of a view or routine is open only to its owner too. Today's grants
  *     are for today's definition, which may have been written to hide what the old one shows.
- * past-catalog/rebound-names. Today's policy is bound with the old catalog. If it is newer than that catalog, and one of
+ * past-catalog/rebound-names. Today's policy is bound with the old catalog. If it is newer than that one, and one of
  *     its names may have meant an object of another role, no policy applies, which hides all rows. Otherwise a role
  *     could create a function, drop it, and have it called in place of the one that a later policy names.
  */

@@ -337,7 +337,7 @@ export function checkRole(name: string, others: readonly string[], { scope }: Au
 
 /** Throws 42939 or 42501 if a schema cannot be created with this name, or renamed to it. */
 export function checkSchemaName(ddl: DdlContext, name: string): void {
-  // Its objects take precedence over the built-in ones, so its owner's code would run as whoever calls `althing.start`.
+  // Its objects replace the built-in ones, so its owner's code would run as each caller of `althing.start`.
   if (name === ALTHING_SCHEMA && !ddl.authority.ownsAll) {
     throw ddl.error("42501", `permission denied to create schema "${name}"`).with({
       detail: "Its objects would replace the built-in functions and views of that schema.",
