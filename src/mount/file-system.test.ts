@@ -4,7 +4,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { Deferred } from "../base/deferred.ts";
 import { AlthingError } from "../base/errors.ts";
-import { type Found, type InodeService, TIME_SECONDS_MAX } from "../fs/inodes/inode-service.ts";
+import { type Found, type InodeRef, type InodeService, TIME_SECONDS_MAX } from "../fs/inodes/inode-service.ts";
 import { Cluster } from "./cluster.ts";
 import { FileSystem } from "./file-system.ts";
 import type { Reply, Request } from "./fuse/channel.ts";
@@ -30,13 +30,22 @@ class Rig {
   readonly stored = { size: 10, version: 0 };
   invalidations = 0;
   isWatched = false;
+  /** The name that another client has given to the file "a". */
+  renamedTo: string | undefined;
+  readonly invalidatedNames: string[] = [];
   readonly #held = new Map<string, Deferred<void>>();
   readonly #fileSystem: FileSystem;
 
   constructor() {
     const service = {
-      call: (name: string, request: { readonly name?: string; readonly forWriting?: boolean }) =>
-        this.#respond(request.forWriting === true ? "getattr for writing" : name, request.name),
+      call: (
+        name: string,
+        request: { readonly name?: string; readonly file?: InodeRef; readonly forWriting?: boolean },
+      ) =>
+        this.#respond(
+          request.forWriting === true ? "getattr for writing" : name,
+          request.name ?? this.renamedTo ?? request.file?.path,
+        ),
       write: () => this.#respond("write"),
     } as unknown as InodeService;
     const statistics = new Statistics();
@@ -46,7 +55,7 @@ class Rig {
       kernel: {
         invalidateAttributes: () => undefined,
         invalidateData: () => Promise.resolve(void this.invalidations++),
-        invalidateName: () => Promise.resolve(),
+        invalidateName: (_, name) => Promise.resolve(void this.invalidatedNames.push(name)),
       },
       root: this.#found(""),
       defaults: { uid: 0, gid: 0, fileMode: 0o644, directoryMode: 0o755 },
@@ -262,6 +271,23 @@ describe("the mount's file system", () => {
     await expect(locked).rejects.toThrow("EINTR");
     await turn();
     expect(rig.completed.at(-1)).toBe("unlock");
+  });
+
+  it("mount/open-by-current-name: has the kernel look up the name of a renamed file again, once", async () => {
+    const rig = await Rig.withOpenFile();
+    const open = (): Promise<unknown> => rig.send("open", message(8, { 0: constants.O_RDWR }));
+    rig.renamedTo = "a.1";
+    await expect(open()).rejects.toThrow("ESTALE");
+    rig.renamedTo = "a.2";
+    await open(); // the kernel would pass a second ESTALE to the application
+  });
+
+  it("mount/open-by-current-name: invalidates the old name of a file that is found under a new one", async () => {
+    const rig = await Rig.withOpenFile();
+    rig.renamedTo = "a.1";
+    for (const _ of "12") await rig.send("lookup", Buffer.from("a.1\0"), ROOT_ID);
+    expect(rig.invalidatedNames).toEqual(["a"]);
+    await rig.send("open", message(8, { 0: constants.O_RDWR }));
   });
 
   it("clamps a time that the cluster would reject, together with the buffered writes", async () => {

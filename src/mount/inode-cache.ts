@@ -62,6 +62,10 @@ export class Inode {
   removal: Promise<unknown> | undefined;
   /** This mount has deleted it. The kernel may still ask for its attributes, for example those of an open FIFO. */
   isDeleted = false;
+  /** Another client has changed its path since the kernel last looked it up (mount/open-by-current-name). */
+  hasMoved = false;
+  /** The threads whose `open` has failed for that reason. The kernel repeats an `open` only once. */
+  reopeners: Set<number> | undefined;
 
   constructor(id: number, found: Found, fetchedMs: number) {
     this.id = id;
@@ -159,6 +163,7 @@ export class InodeCache {
     this.#byId.set(inode.id, inode);
     inode.lookups++;
     this.setName(parent, name, inode);
+    if (inode.hasMoved) this.#invalidateOldNames(inode, parent, name);
     if (this.#byId.size > this.#evictAbove) void this.#evict();
     return { inode, entry: entryReply(inode.id, this.stat(inode), this.remainingMs(startedMs)) };
   }
@@ -193,6 +198,7 @@ export class InodeCache {
   move(inode: Inode, parent: Inode, name: string): void {
     this.setName(parent, name, inode);
     inode.path = parent.pathOf(name);
+    inode.hasMoved = false;
     inode.expire();
     const moved = new Set([inode]); // renames by other clients can leave cycles among the cached names
     for (const directory of moved) {
@@ -208,6 +214,7 @@ export class InodeCache {
   observe(inode: Inode, found: Found, startedMs: number): void {
     if (startedMs < inode.changedMs || inode.changesInFlight > 0) return; // mount/no-stale-overwrite
     if (found.attributes.etag !== inode.attributes.etag) this.dropData(inode); // mount/foreign-change
+    inode.hasMoved ||= inode.path !== found.path;
     inode.path = found.path;
     inode.attributes = found.attributes;
     inode.fetchedMs = inode.changedMs = startedMs;
@@ -226,6 +233,7 @@ export class InodeCache {
 
   /** Takes the attributes from the response to a change. */
   adopt(inode: Inode, found: Found): void {
+    inode.hasMoved ||= inode.path !== found.path;
     inode.path = found.path;
     inode.attributes = found.attributes;
     inode.fetchedMs = inode.changedMs = performance.now();
@@ -287,6 +295,15 @@ export class InodeCache {
     inode.wasRead = false;
     inode.hasStalePages = inode.open === undefined;
     if (inode.open !== undefined) inode.invalidation = this.#kernel.invalidateData(inode.id);
+  }
+
+  /** mount/open-by-current-name. It cannot wait, because the kernel holds a directory's lock during a lookup. */
+  #invalidateOldNames(inode: Inode, parent: Inode, name: string): void {
+    inode.hasMoved = false;
+    if (inode.attributes.type !== "file" || inode.attributes.links !== 1) return;
+    for (const old of inode.names) {
+      if (old.parent !== parent || old.name !== name) void this.#kernel.invalidateName(old.parent.id, old.name);
+    }
   }
 
   /** mount/bounded-inodes. A pass is repeated for the inodes that were entered during it. */

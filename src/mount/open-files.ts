@@ -4,6 +4,8 @@
  *
  * mount/close-to-open. `close` and `fsync` return only when the file's buffered writes are durable, or with their
  *     error. `open` asks the cluster for the current version. So an `open` sees everything that was closed before it.
+ * mount/open-by-current-name. If another client has renamed a file, `open` does not reach it by its cached old name.
+ *     Otherwise a write to a log that has just been rotated would truncate the rotated file.
  * mount/errors-reach-writers. After a failed write-back, `write`, `fsync` and `close` fail on every handle that was
  *     open. Only a lack of space is forgotten, once `fsync` has reported it, so that a database can roll back.
  *     Until one of them has failed, a rename of the file over another one fails too.
@@ -136,6 +138,7 @@ export class OpenFiles {
     try {
       await handle.file.drain();
       await this.#validate(handle); // mount/close-to-open
+      checkNotMoved(inode, request.pid);
       if (isFirst) handle.file.reportedEtag = inode.attributes.etag;
       await inode.invalidation;
     } catch (error) {
@@ -319,6 +322,14 @@ export class OpenFiles {
       this.#cache.dropData(file.inode);
     }
   }
+}
+
+/** mount/open-by-current-name */
+function checkNotMoved(inode: Inode, pid: number): void {
+  const isRepeated = inode.reopeners?.delete(pid) === true;
+  if (isRepeated || !inode.hasMoved || inode.attributes.links === 0) return;
+  (inode.reopeners ??= new Set()).add(pid);
+  throw new SyscallError("ESTALE");
 }
 
 async function sync(handle: Handle): Promise<void> {

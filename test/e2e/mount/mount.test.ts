@@ -97,6 +97,12 @@ describeWithNeeds("althing mount", needs, () => {
     expect(await a.sh(script, { B: b.path })).toBe("v1\nr1\nv2\nr2\nv3\nr3\n");
   });
 
+  it("does not write to a file that another mount has renamed, through its cached name", async () => {
+    const script = `echo old > rotated; cat "$B/rotated"; mv rotated rotated.1
+      echo new > "$B/rotated"; cat rotated.1 rotated`;
+    expect(await a.sh(script, { B: b.path })).toBe("old\nold\nnew\n");
+  });
+
   it("lets exactly one of two mounts create a file with O_EXCL, and both without it", async () => {
     await a.sh("mkdir race");
     const script = `
