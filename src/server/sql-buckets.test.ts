@@ -296,6 +296,30 @@ test("read_csv() has the NULLs of a single column, and read_json() prefers the e
   expect(await rowsOf("select * from read_json('s3://lake/cases.jsonl') t(name int)")).toEqual(["(1)", "(1)", "(3)"]);
 });
 
+test("a JSON member with a long name fills the column with the truncated name", async () => {
+  const long = "größe".repeat(10);
+  await put("long/one.jsonl", `{"${long}":1}\n{"${long}":2}\n`);
+  await put("long/two.jsonl", `{"${long}a":1}\n{"${long}b":2}\n`);
+  const select = (name: string): string => `select * from read_json('s3://lake/long/${name}') as t(${long} int)`;
+  expect(await rowsOf(select("one.jsonl"))).toEqual(["(1)", "(2)"]);
+  expect((await failure(select("two.jsonl"))).code).toBe("42702");
+});
+
+test("a value from the path replaces no other column of the file", async () => {
+  await put("own/year=1/a.csv", "Year,FileName\n5,x.png\n");
+  expect(await rowsOf("select * from read_csv('s3://lake/own/', filename => true)")).toEqual([
+    "(5,x.png,1,s3://lake/own/year=1/a.csv)",
+  ]);
+  await put("own.csv", "filename,n\nx.png,1\n");
+  expect((await failure("select * from read_csv('s3://lake/own.csv', filename => true)")).code).toBe("42701");
+});
+
+test("the elements of a Parquet list of JSON values do not become dimensions", async () => {
+  const lists = `values ('{"[1, 2]","[3, 4]"}'::jsonb[]), ('{[1],2,"null",NULL}'), ('{}')`;
+  await sql.query(`copy (${lists}) to 's3://lake/lists.parquet'`);
+  expect(await rowsOf("select * from read_parquet('s3://lake/lists.parquet')")).toEqual(await rowsOf(lists));
+});
+
 test("COPY FROM takes a column from a directory only if the file lacks it", async () => {
   await sql.query("create table dated (id int, day int)");
   for (const suffix of ["parquet", "jsonl"]) {

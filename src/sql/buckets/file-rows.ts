@@ -94,8 +94,11 @@ function fixedValues(
   const [names, texts] = [[...values.keys()], [...values.values()]];
   if (options.hasFilename === true && !fields.some(({ name }) => name === FILENAME))
     throw new SqlError("42703", `the column definition list has no column "${FILENAME}"`);
+  const exactNames = new Set(fields.map(({ name }) => name));
   return fields.map(({ name, type, typmod }) => {
-    const text = texts[indexOfName(names, name)];
+    const at = indexOfName(names, name);
+    // An exact name takes precedence over one that differs in case.
+    const text = names[at] !== name && exactNames.has(names[at] ?? "") ? undefined : texts[at];
     try {
       return typeof text === "string" ? type.parse(withoutNul(text), typmod, environment) : text;
     } catch (error) {

@@ -37,6 +37,11 @@ export async function inferColumns(
       const infer = { csv: csvColumns, json: jsonColumns, parquet: parquetColumns }[options.format];
       const found = await infer(context, file, options);
       if (found.columns.size === 0) continue;
+      if (options.hasFilename === true && found.columns.has(FILENAME)) {
+        throw new SqlError("42701", `${urlOf(file)} already has a column "${FILENAME}"`, {
+          hint: "Omit the option filename.",
+        });
+      }
       const own = [...found.columns].map(([name, type]) => [name, options.isAllText === true ? "text" : type] as const);
       const columns = new Map([...own, ...(await pathColumns(context, files, options))]);
       const long = [...columns.keys()].find((name) => name === "" || name.includes("\0") || nameOfText(name) !== name);

@@ -9,6 +9,7 @@ import { FORMAT_WORK } from "../values/metered-types.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
+import { nameOfText } from "../values/text-types.ts";
 import { checkExact } from "./exact-text.ts";
 import { type FileBatch, type FileField, located, RecordPump } from "./record-pump.ts";
 
@@ -54,6 +55,10 @@ export class JsonLines {
   readonly #options: JsonLinesOptions;
   readonly #pump: RecordPump<string>;
   readonly #positions: ReadonlyMap<string, number>;
+  /** Whether the name of a field may be the start of a longer one. A character has at most four bytes. */
+  readonly #hasLongName: boolean;
+  /** By the position of a field: the member whose truncated name it has. */
+  readonly #longKeys = new Map<number, string>();
 
   constructor(options: JsonLinesOptions) {
     this.#options = options;
@@ -64,6 +69,7 @@ export class JsonLines {
       ...fields.map(({ name }, i) => [name.toLowerCase(), i] as const),
       ...fields.map(({ name }, i) => [name, i] as const),
     ]);
+    this.#hasLongName = fields.some(({ name }) => nameOfText(`${name}1234`) !== `${name}1234`);
   }
 
   /** Returns the rows that these bytes complete. Undefined: the input has ended. Blank lines are skipped. */
@@ -94,7 +100,7 @@ export class JsonLines {
     const row = new Array<SqlValue>(fields.length).fill(missing);
     const hasSameCase: boolean[] = [];
     for (const { key = "", text } of members) {
-      const at = this.#positions.get(key) ?? this.#positions.get(key.toLowerCase()) ?? -1;
+      const at = this.#positionOf(key) ?? this.#positionOfLong(key) ?? -1;
       const field = fields[at];
       if (field === undefined) {
         if (isStrict) throw extraColumn(key);
@@ -111,6 +117,23 @@ export class JsonLines {
       }
     }
     return row;
+  }
+
+  #positionOf(key: string): number | undefined {
+    return this.#positions.get(key) ?? this.#positions.get(key.toLowerCase());
+  }
+
+  /** SQL truncates names to 63 bytes. */
+  #positionOfLong(key: string): number | undefined {
+    const at = this.#hasLongName ? this.#positionOf(nameOfText(key)) : undefined;
+    if (at === undefined) return undefined;
+    if ((this.#longKeys.get(at) ?? key) !== key) {
+      throw new SqlError("42702", `the names of two members are truncated to "${nameOfText(key)}"`, {
+        hint: "Give the members names that differ in their first 63 bytes.",
+      });
+    }
+    this.#longKeys.set(at, key);
+    return at;
   }
 }
 

@@ -10,7 +10,7 @@ import { FORMAT_WORK } from "../values/metered-types.ts";
 import { precisionAndScale } from "../values/numeric-text.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
 import type { SqlType } from "../values/sql-type.ts";
-import type { SqlArray, SqlValue } from "../values/sql-value.ts";
+import { SqlArray, type SqlValue } from "../values/sql-value.ts";
 import { defaultValueSettings } from "../values/value-environment.ts";
 import { type FieldComparison, type FileField, withoutNul } from "./record-pump.ts";
 
@@ -23,6 +23,8 @@ const sqlNames = {
 const PRECISION_MAX = 38;
 
 const isNested = ({ type }: ColumnType): boolean => type === "list" || type === "map" || type === "struct";
+
+const isJsonType = (type: SqlType): boolean => /^jsonb?$/.test((type.base ?? type).name);
 
 const isTimeName = (name: string): boolean => /^time(?:stamp(?:tz)?)?$/.test(name);
 const isTime = ({ type }: ColumnType): boolean => isTimeName(type);
@@ -49,7 +51,20 @@ export function sqlConverter(
 ): (value: unknown) => SqlValue {
   const { type, typmod } = field;
   const { budget } = environment;
-  const isJson = /^jsonb?$/.test((type.base ?? type).name);
+  const isJson = isJsonType(type);
+  const { element } = type.base ?? type;
+  if (from.type === "list" && from.element.type === "json" && element !== undefined && isJsonType(element)) {
+    // In one JSON text, elements that are arrays would become a dimension.
+    const convert = sqlConverter(from.element, { ...field, type: element }, environment);
+    return (value) => {
+      const items = Array.from(value as ArrayLike<unknown>, (item) => {
+        budget.created(16);
+        budget.spend(FORMAT_WORK);
+        return item === null ? null : convert(item);
+      });
+      return new SqlArray(items, items.length === 0 ? [] : [items.length]);
+    };
+  }
   const hasTimes = isTime(from.type === "list" ? from.element : from) && isTimeName((type.element ?? type).name);
   if (isNested(from) || (isJson && from.type !== "json" && from.type !== "string")) {
     return (value) => {
