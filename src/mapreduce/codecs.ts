@@ -169,9 +169,11 @@ export function jsonText(value: unknown): string {
     // As in `losslessJson`
     if (typeof value !== "object" && typeof value !== "bigint") throw error;
   }
-  return JSON.stringify(value, (name, one: unknown) =>
-    typeof one === "bigint" ? rawJSON(String(one)) : rejectLossy(name, one),
-  );
+  return JSON.stringify(value, toOutput);
+}
+
+function toOutput(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
+  return typeof value === "bigint" ? rawJSON(String(value)) : rejectLossy(value, this[name]);
 }
 
 /** As `jsonText`, for the `jsonl()` of a later stage: a large number remains a number. */
@@ -183,7 +185,10 @@ export function jsonLine(value: unknown): string {
   );
 }
 
-function rejectLossy(_name: string, value: unknown): unknown {
+/** `original` is the value before its `toJSON`. */
+function rejectLossy(value: unknown, original: unknown): unknown {
+  if (value === null && original instanceof Date)
+    throw new TypeError("Cannot write an invalid Date as JSON: convert it to null or a string");
   if (isNonFinite(value)) throw new TypeError(`Cannot write ${String(value)} as JSON: convert it to null or a string`);
   if (!isOpaque(value)) return value;
   throw new TypeError(`Cannot write a ${value.constructor.name} as JSON: convert it to an array or a plain object`);
@@ -194,7 +199,7 @@ function toTyped(this: Readonly<Record<string, unknown>>, name: string, value: u
   if (original instanceof Uint8Array) return `b${toBase64(original)}`;
   if (typeof original === "bigint") return `i${original}`;
   if (typeof value === "string") return `s${value}`;
-  return isNonFinite(value) ? `n${String(value)}` : rejectLossy(name, value);
+  return isNonFinite(value) ? `n${String(value)}` : rejectLossy(value, original);
 }
 
 function fromTyped(_name: string, value: unknown): unknown {

@@ -472,6 +472,19 @@ test("CSV output writes null as an empty field", () => {
   expect(runInline(one, { input: ["é"] }).text).toBe("é,,1\n");
 });
 
+test.each([
+  ["text", text(), "é\t1970-01-01T00:00:00.000Z\n"],
+  ["CSV", csvOutput(), "é,1970-01-01T00:00:00.000Z\n"],
+  ["JSON", jsonlOutput(), '{"key":"é","value":["1970-01-01T00:00:00.000Z"]}\n'],
+])("%s output writes a Date as its text, and rejects an invalid one", (_, output, expected) => {
+  const run = (date: Date): string =>
+    runInline(job({ input: lines(), value: json(), map: (line, emit) => emit(line, [date]), output }), {
+      input: ["é"],
+    }).text;
+  expect(run(new Date(0))).toBe(expected);
+  expect(() => run(new Date("31.12.2026"))).toThrow("Cannot write an invalid Date");
+});
+
 test.each(["NaN", "Infinity", "-Infinity"])("a sum or mean with %s is not a finite number", (odd) => {
   for (const reduce of [sum(), mean()]) {
     const one = job({ input: lines(), map: (line, emit) => emit("é", Number(line)), reduce });

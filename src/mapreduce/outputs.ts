@@ -108,7 +108,9 @@ function textOf(field: unknown): string {
   if (typeof field === "string") return field;
   if (typeof field === "number" || typeof field === "bigint" || typeof field === "boolean") return String(field);
   if (field instanceof Slice) return field.toString();
-  return field === undefined ? "" : jsonText(field);
+  if (field === undefined) return "";
+  const json = jsonText(field);
+  return json.startsWith('"') ? (JSON.parse(json) as string) : json; // from `toJSON`, as for a Date
 }
 
 /** A fast path of `putLine` for the most common records. It allocates no array, and no string for bytes. */
