@@ -19,6 +19,7 @@ import { type Content, type Extent, INLINE_BYTES_MAX } from "../contents/content
 import { type EncryptionKey, MANAGED } from "../encryption/encrypted-contents.ts";
 import { keyForRow } from "../encryption/encrypted-writes.ts";
 import { markedFor } from "../encryption/object-encryption.ts";
+import { withoutContentMetadata } from "../objects/content-metadata.ts";
 import { giveUpNumber, shareVersion } from "../objects/copies.ts";
 import { type Link, withInodeOf } from "../objects/hard-links.ts";
 import type { ObjectRow } from "../objects/object-row.ts";
@@ -224,7 +225,7 @@ export class FileContents {
     // Unique, and with a `-` because it is not the MD5 of the content
     const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]);
     const { checksum: _, partSizes: __, partChecksums: ___, uploadId: ____, ...rest } = newest;
-    rest.attributes = markedFor(newest.attributes, byteCountOf(newest.content), added);
+    rest.attributes = markedFor(withoutContentMetadata(newest.attributes), byteCountOf(newest.content), added);
     const row = await this.#replace(work, file, isDraft, async (old) => {
       const { content, isShared } = await produce(old);
       return { ...rest, etag, modifiedMs, posix, content, isShared: isShared || others.length > 0 };

@@ -168,3 +168,18 @@ it("the trash returns a file with its holes and attributes, and a symbolic link"
     expect(await paths.stat("d/symlink")).toMatchObject({ type: "symlink", target: "YQ==" });
     await expectAllFreed(world);
   }));
+
+it.each(["write", "truncate", "append"] as const)("%s removes the metadata about the old contents", (change) =>
+  inWorld(async (world, paths) => {
+    const metadata = { mtime: "1000", md5chksum: "kAFQmDzST7DWlj99KOF/cg==", author: "ada" };
+    const metadataOf = async (key: string): Promise<object> => (await world.store.get(world.nameOf(key))).info.metadata;
+    await world.put("größe", "abc", { metadata });
+    await paths.link("größe", "link");
+    expect(await metadataOf("größe")).toEqual(metadata);
+    const key = change === "truncate" ? "link" : "größe";
+    if (change === "write") await paths.write(key, [0, "X"]);
+    else if (change === "truncate") await paths.truncate(key, 1);
+    else await world.store.append(world.nameOf(key), world.objectOf(key, "d").content);
+    expect(await metadataOf("größe")).toEqual({ author: "ada" });
+  }),
+);

@@ -24,6 +24,7 @@ import type { TransactionRows } from "../namespace/transaction-rows.ts";
 import { decodeFile, encodeFile } from "../namespace/tree-rows.ts";
 import { checkObjectKey } from "./bucket-names.ts";
 import type { QueuedChange } from "./change-queue.ts";
+import { withoutContentMetadata } from "./content-metadata.ts";
 import { numberedTokenKey, tokenKey } from "./object-keys.ts";
 import { type AppendOptions, type ObjectName, ObjectStoreError } from "./object-store.ts";
 import { type FoundObject, NO_ATTRIBUTES, type Target, targetIn } from "./object-versions.ts";
@@ -131,7 +132,7 @@ async function attemptIn(
   const etag = etagOfParts(kernels, [{ byteCount: 0, etag: newId() }]);
   const result = { offset: byteCountOf(before), etag };
   const modifiedMs = clock.wallMs();
-  const attributes = markedFor(old?.attributes ?? NO_ATTRIBUTES, byteCountOf(before), content);
+  const attributes = markedFor(withoutContentMetadata(old?.attributes ?? NO_ATTRIBUTES), byteCountOf(before), content);
   if (found === undefined || old === undefined) {
     const version = { etag, attributes, content: joined, isShared: false, modifiedMs };
     await versions.add(work, target, version);

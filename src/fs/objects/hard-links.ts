@@ -14,6 +14,7 @@ import type { TreeLocation } from "../namespace/name-tree.ts";
 import type { RowReader } from "../namespace/transaction-rows.ts";
 import type { BucketRow } from "./bucket-table.ts";
 import type { QueuedChange } from "./change-queue.ts";
+import { withoutContentMetadata } from "./content-metadata.ts";
 import { InodeIndex, isSamePlace, type Place, placeOf } from "./inode-index.ts";
 import type { LockTarget } from "./object-lock.ts";
 import type { ObjectRow } from "./object-row.ts";
@@ -54,12 +55,13 @@ export function withInodeOf(other: ObjectRow, row: ObjectRow): ObjectRow {
   const { checksum: _, partSizes: __, partChecksums: ___, uploadId: ____, ...rest } = other;
   const { content, etag, modifiedMs, posix, checksum, partSizes, partChecksums } = row;
   const { encryption } = row.attributes;
+  const attributes = etag === other.etag ? other.attributes : withoutContentMetadata(other.attributes);
   return {
     ...rest,
     ...(checksum !== undefined && { checksum }),
     ...(partSizes !== undefined && { partSizes }),
     ...(partChecksums !== undefined && { partChecksums }),
-    attributes: encryption === undefined ? other.attributes : { ...other.attributes, encryption },
+    attributes: encryption === undefined ? attributes : { ...attributes, encryption },
     content,
     etag,
     modifiedMs,
