@@ -208,7 +208,9 @@ export class Directories {
       const { type, links } = inode.attributes;
       const { kept } = await remove(inode.open === undefined ? [] : [inode.attributes.inode]);
       inode.isDeleted = kept === undefined && inode.open === undefined && (type === "directory" || links <= 1);
-      if (inode.isDeleted) inode.attributes = { ...inode.attributes, links: 0, changed: currentTime() };
+      // The cached attributes are used despite their expiry while a write is in flight.
+      const left = inode.isDeleted || kept !== undefined ? 0 : Math.max(1, links - 1);
+      inode.attributes = { ...inode.attributes, links: left, changed: currentTime() };
       inode.expire();
       if (kept !== undefined) await this.#files.keep(inode, kept);
     })();

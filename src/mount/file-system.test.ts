@@ -97,6 +97,7 @@ class Rig {
     await this.#held.get(call)?.promise;
     this.completed.push(call);
     if (call === "open-session") return { session: "s", ttlMs: 600_000, heartbeatMs: 300_000 };
+    if (call === "unlink") return { kept: { path: "/kept", inode: this.#found(name).attributes.inode } };
     const previousEtag = String(this.stored.version);
     if (call === "write" || call === "setattr") this.stored.version++;
     const response = { ...this.#found(name), previousEtag };
@@ -288,6 +289,19 @@ describe("the mount's file system", () => {
     for (const _ of "12") await rig.send("lookup", Buffer.from("a.1\0"), ROOT_ID);
     expect(rig.invalidatedNames).toEqual(["a"]);
     await rig.send("open", message(8, { 0: constants.O_RDWR }));
+  });
+
+  it("mount/open-survives-unlink: shows no links while a write to the unlinked file is in flight", async () => {
+    const rig = await Rig.withOpenFile();
+    await rig.send("unlink", Buffer.from("a\0"), ROOT_ID);
+    const write = rig.hold("write");
+    await rig.write(0, 1);
+    const synced = rig.withHandle("fsync");
+    await turn();
+    const [attributes = []] = (await rig.send("getattr", message(16, {}))) ?? [];
+    expect(Buffer.from(attributes).readUInt32LE(80)).toBe(0); // nlink
+    write.resolve();
+    await synced;
   });
 
   it("clamps a time that the cluster would reject, together with the buffered writes", async () => {
