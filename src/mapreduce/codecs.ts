@@ -187,6 +187,7 @@ export function jsonLine(value: unknown): string {
 
 /** `original` is the value before its `toJSON`. */
 function rejectLossy(value: unknown, original: unknown): unknown {
+  // oxlint-disable-next-line no-restricted-globals -- a type check does not read the clock
   if (value === null && original instanceof Date)
     throw new TypeError("Cannot write an invalid Date as JSON: convert it to null or a string");
   if (isNonFinite(value)) throw new TypeError(`Cannot write ${String(value)} as JSON: convert it to null or a string`);
