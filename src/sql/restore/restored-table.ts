@@ -4,6 +4,8 @@
  *
  * restored-table/same-encoding. A type of the backup is replaced only by one that reads its stored values the same way,
  *     and accepts all of them.
+ * restored-table/same-keys. Index entries and partitions are restored as they are, so the functions and collations that
+ *     have computed them must be unchanged.
  * restored-table/no-outside-keys. Foreign keys to other tables are left out, because those tables have changed.
  */
 import { utf8 } from "../../base/bytes.ts";
@@ -18,6 +20,7 @@ import { expressionsOf, followRelations, mapExpressions } from "../ddl/stored-na
 import type { PlanContext } from "../query/query-plan.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
+import { keyFunctions } from "./key-functions.ts";
 
 /** The fields of a table or sequence that define an OID, and those that refer to such an OID. */
 const OWN_OIDS = /^(oid|rowType|rowArrayType)$/;
@@ -95,8 +98,10 @@ export function restoredTable({ objects }: TableParts, target: TableTarget): rea
     return { ...rest, indexes: table.indexes.map((it) => named(it)), constraints };
   });
   const restored = JSON.parse(JSON.stringify(renamed), translate) as readonly CatalogObject[]; // the same descriptors
-  const context = target.context(current.with(-1, restored));
-  for (const table of restored.filter((it) => it.kind === "table")) {
+  const catalog = current.with(-1, restored);
+  const context = target.context(catalog);
+  const tables = restored.filter((it) => it.kind === "table");
+  for (const table of tables) {
     for (const stored of expressionsOf({ ...table, triggers: [] })) {
       try {
         planStoredExpression(context, table, stored, { clause: "UPDATE" });
@@ -107,6 +112,13 @@ export function restoredTable({ objects }: TableParts, target: TableTarget): rea
       }
     }
   }
+  // restored-table/same-keys
+  const now = tables.flatMap((table) => keyFunctions(catalog, context, table));
+  const changed = objects
+    .flatMap((it) => (it.kind === "table" ? keyFunctions(old, target.context(old), it) : []))
+    .find(({ what, definition }) => !now.some((it) => it.what === what && it.definition === definition));
+  if (changed !== undefined)
+    throw outside.unusable(`the ${changed.what} has changed, and an index or a partition key uses it`);
   return restored;
 }
 
@@ -173,7 +185,13 @@ class OutsideObjects {
     const before = old.objectOf(oid);
     if (before?.kind !== "collation") return oid;
     const name = [old.schemaOf(before.schema)?.name ?? "", before.name];
-    return this.#found(findCollation(current, name, []), `collation "${name.join(".")}"`);
+    const what = `collation "${name.join(".")}"`;
+    const id = this.#found(findCollation(current, name, []), what);
+    const now = typeof id === "number" ? current.objectOf(id) : undefined;
+    // restored-table/same-keys
+    if (now?.kind === "collation" && (now.provider !== before.provider || now.locale !== before.locale))
+      throw this.unusable(`the ${what} has changed`);
+    return id;
   }
 
   /** The function of a trigger, which has no parameters. */

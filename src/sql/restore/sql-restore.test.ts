@@ -131,6 +131,31 @@ test("restored-table/same-encoding: a missing or changed dependency is rejected"
   expect(await failure(table("orders"))).toMatch(/^REQUEST_INVALID .* "public.mood" has changed/);
 });
 
+test("restored-table/same-keys: a function or collation of an index or a partition key must be unchanged", async () => {
+  const { server, sql, backup } = await start(`create function step() returns int immutable return 1;
+    create function f(x int) returns int immutable language plpgsql as 'begin return x + STEP(); end';
+    create function g(x int) returns int immutable return x; create collation c (provider = icu, locale = 'de');
+    create table keyed (n int); create index on keyed (f(n)); insert into keyed values (4);
+    create table filtered (n int); create index on filtered (n) where g(n) > 0;
+    create table split (n int) partition by range (g(n)); create table checked (n int default g(1) check (g(n) > 0));
+    create table sorted (s text collate c); create index on sorted (s) where s < 'z'`);
+  const outcome = (name: string): Promise<string> =>
+    restore(server, sourceOf(backup), { ...table(name), newName: `${name}${restores}` }).then(
+      () => "restored",
+      (error: AlthingError) => error.message,
+    );
+  await sql.run(`drop table keyed, filtered, split, checked, sorted; drop function g; drop collation c;
+    create function g(x int) returns int immutable return x; create collation c (provider = icu, locale = 'de')`);
+  for (const name of ["keyed", "filtered", "split", "sorted"]) expect(await outcome(name)).toBe("restored");
+  await sql.run(`create or replace function step() returns int immutable return 100;
+    create or replace function g(x int) returns int immutable return -x;
+    drop collation c cascade; create collation c (provider = icu, locale = 'sv')`);
+  expect(await outcome("keyed")).toMatch(/the function "public.step" has changed, and an index or a partition key/);
+  for (const name of ["filtered", "split"]) expect(await outcome(name)).toMatch(/function "public.g" has changed/);
+  expect(await outcome("sorted")).toMatch(/the collation "public.c" has changed/);
+  expect(await outcome("checked")).toBe("restored");
+});
+
 const NUMBERS =
   "create table t (n int primary key, m int unique); insert into t select n, -n from generate_series(1, 100) n";
 const failingAfter = (rows: number) => (): void => {
