@@ -96,13 +96,12 @@ export function backupRoutes(backups: NodeBackups, access: Authorizer): readonly
       return audited(call, "cancel", nameIn(call), () => jobs.cancel(nameIn(call)));
     }),
     post("schedules", async (call) => {
-      const input = parseRequest(scheduleFields, call.input, "create the schedule");
+      const { replace = false, ...input } = parseRequest(scheduleFields, call.input, "create the schedule");
       const { target, secrets } = targetOf(access, call, input.target);
-      const { name, cron, fullEveryMs = DAY_MS, retainMs = 7 * DAY_MS, keepHistoryMs = null, replace = false } = input;
-      return await audited(call, "schedule.create", name, async () => {
-        await jobs.checkCron(cron);
+      return await audited(call, "schedule.create", input.name, async () => {
+        await jobs.checkCron(input.cron);
         await backups.prepareTarget(target, secrets);
-        return await jobs.putSchedule({ name, target, cron, fullEveryMs, retainMs, keepHistoryMs }, secrets, replace);
+        return await jobs.putSchedule({ ...input, target }, secrets, replace);
       });
     }),
     post("schedules/{}/delete", async (call) => {

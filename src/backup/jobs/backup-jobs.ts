@@ -39,10 +39,9 @@ export interface BackupRequest {
   readonly retainMs?: number;
 }
 
-export type ScheduleRequest = Pick<
-  ScheduleView,
-  "name" | "target" | "cron" | "fullEveryMs" | "retainMs" | "keepHistoryMs"
->;
+/** An omitted setting keeps its value if the schedule exists, and otherwise has its default. */
+export type ScheduleRequest = Pick<ScheduleView, "name" | "target" | "cron"> &
+  Partial<Pick<ScheduleView, "fullEveryMs" | "retainMs" | "keepHistoryMs">>;
 
 export interface BackupJobsOptions {
   readonly ports: Pick<Ports, "random">;
@@ -58,6 +57,7 @@ export interface BackupJobsOptions {
 const HOUR_MS = 3_600_000;
 export const DAY_MS: number = 24 * HOUR_MS;
 const SCHEDULES_MAX = 32;
+const SCHEDULE_DEFAULTS = { fullEveryMs: DAY_MS, retainMs: 7 * DAY_MS, keepHistoryMs: null };
 /** The end of the year 9999, for a pattern that has no further match. */
 const NEVER_MS = 253_402_300_799_000;
 
@@ -162,7 +162,7 @@ export class BackupJobs {
       }
       if (old === undefined && all.length >= SCHEDULES_MAX)
         throw new AlthingError("REQUEST_INVALID", `Cannot create the schedule ${name}: the limit is ${SCHEDULES_MAX}`);
-      const first = { createdAtMs: nowMs, lastSuccessAtMs: null, failures: 0, error: null };
+      const first = { ...SCHEDULE_DEFAULTS, createdAtMs: nowMs, lastSuccessAtMs: null, failures: 0, error: null };
       const created: ScheduleRow = { ...first, ...old, ...settings, nextAtMs: nowMs, startedAtMs: null };
       tx.put(scheduleKey(name), created);
       return created;

@@ -55,7 +55,10 @@ export function defineBackup(program: Command): void {
       "hold the history for the next increment at most this long (default: two runs, at least 24h)",
       duration,
     )
-    .option("--replace", "change the schedule if it exists, for example to rotate S3 credentials")
+    .option(
+      "--replace",
+      "change the schedule if it exists, for example to rotate S3 credentials; omitted durations are kept",
+    )
     .action(oneShot(async () => (await load()).createSchedule));
   clientCommand(schedule.command("list"))
     .description("list the schedules, with their last success and error")

@@ -106,6 +106,17 @@ test("no response has the key (backup-routes/no-secrets)", async () => {
   }
 });
 
+test("replacing a schedule keeps the durations that are not given", async () => {
+  const create = (...flags: string[]) =>
+    json("backup", "schedule", "create", "kept", "kept", "--cron", "@yearly", ...flags);
+  const [hour, day] = [3_600_000, 86_400_000];
+  expect(await create("--retain", "90d", "--keep-history", "1h")).toMatchObject({ fullEveryMs: day });
+  expect(await create("--replace", "--full-every", "2d")).toMatchObject({
+    ...{ fullEveryMs: 2 * day, retainMs: 90 * day, keepHistoryMs: hour },
+  });
+  await json("backup", "schedule", "delete", "kept");
+});
+
 test("a restore accepts a large CA bundle, and names a rejected signature", async () => {
   await writeFile(path.join(folder, "bundle"), "\n".repeat(300_000));
   const wrong = { ...env, AWS_SECRET_ACCESS_KEY: "wrong", AWS_CA_BUNDLE: "bundle" };
