@@ -174,7 +174,10 @@ async function requireFreeSpace(directory: string, usedBytes: number): Promise<v
 function describe({ output }: CommandContext, survivor: SurvivingNode): void {
   const { groups, identity, keyspace, lostKeys, members, store } = survivor;
   const others = members.filter(({ id }) => id !== identity.nodeId);
-  const lost = others.map(({ id, name, address }) => `${name} (id ${formatMemberId(id)}, ${address})`);
+  const lost = others.map(
+    ({ id, name, address }) =>
+      `${name === "" ? "one that never started" : name} (id ${formatMemberId(id)}, ${address})`,
+  );
   output.line(`Node ${identity.nodeId} of cluster ${identity.cluster}, on ${identity.consensus}`);
   if (lost.length > 0) output.line(`The other members were ${lost.join(" and ")}`);
   output.line(`etcd's data: revision ${store.revision}, ${plural(store.keyCount, "key")}`);
@@ -188,8 +191,10 @@ function describe({ output }: CommandContext, survivor: SurvivingNode): void {
       ? "- Writes in the damaged part of the log, if it is damaged."
       : "- Writes that the other nodes acknowledged before this node received them.",
   );
-  if (others.length > 2)
-    output.line("- File contents that were only on other nodes; `althing fs doctor` reports them.");
+  if (others.length > 0) {
+    output.line("- File contents that were only on other nodes. That includes erasure-coded ones, of which this node");
+    output.line("  has a single shard. `althing fs doctor` counts them.");
+  }
   const open = groups.filter(({ committed, last }) => last > committed).length;
   if (open > 0) {
     const where = open === 1 ? "1 group has" : `${open} groups have`;

@@ -346,6 +346,7 @@ describe("a snapshot taken under load", () => {
     await rm(file("last/node-1/certs"), { recursive: true });
     expect([text.code, text.stderr]).toEqual([0, expect.stringContaining("Then add nodes with new ids")]);
     expect(text.stdout).toContain("Writes that the other nodes acknowledged");
+    expect(text.stdout).toContain("That includes erasure-coded ones");
     expect(await readdir(file("last"))).toEqual(["node-1"]);
 
     const ports = (await freePorts(6)).slice(0, 2);
