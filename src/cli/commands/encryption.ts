@@ -48,7 +48,8 @@ export async function rotate(
   context.output.note(
     after.masterKey === before.masterKey
       ? `The newest key is the master key already; nothing was changed. ${hint("encryption add-key FILE")} adds one`
-      : `Next: take a full backup. Then ${hint("encryption retire-keys FILE")} removes the old keys`,
+      : "Next: take a full backup, and archive a copy of the key file, which older backups need. " +
+          `Then ${hint("encryption retire-keys FILE")} erases the old keys`,
   );
   return "success";
 }
