@@ -132,5 +132,5 @@ function errorOf(id: BlobId, { reasons }: TooFewNodes): AlthingError {
   }
   return has("DATA_CORRUPT")
     ? new AlthingError("DATA_CORRUPT", `${blob}: every copy is damaged; restore the file from a backup`)
-    : new AlthingError("NOT_FOUND", `${blob}: no node has it; the file was deleted`);
+    : new AlthingError("NOT_FOUND", `${blob}: no node has it; the file was deleted, or its contents are lost`);
 }
