@@ -19,7 +19,11 @@ const HANGS_AFTER_MS = 300_000;
  * Files run one after another in one process, because starting a process for each took longer than the tests. Node.js
  * loads the modules itself: Vite's module runner turns every use of an import into the call of a getter.
  */
-const inProcess = { isolate: false, experimental: { viteModuleRunner: false, nodeLoader: false } } as const;
+const inProcess = {
+  isolate: false,
+  experimental: { viteModuleRunner: false, nodeLoader: false },
+  setupFiles: "test/property-seed.ts",
+} as const;
 
 /** `scripts/check.ts` may run these with a low priority. */
 const patient = { ...inProcess, testTimeout: 6 * HANGS_AFTER_MS, hookTimeout: 6 * HANGS_AFTER_MS } as const;
