@@ -9,11 +9,15 @@ import type { SqlNotification, SqlResult, SqlSession } from "../../contract/sql-
 import { openRowProgram } from "../../query/programs/row-program.ts";
 import { SqlError } from "../../sql-error.ts";
 import { type BatchSizes, defaultBatchSizes } from "../../storage/batch-sizes.ts";
+import { loadParser } from "../../syntax/parse-statement.ts";
 import { type LocalThreadOptions, localThreads } from "../../threads/testing/local-threads.ts";
 import type { SqlNotice } from "../../values/sql-row.ts";
 import { testEnvironment } from "../../values/testing/test-environment.ts";
 import { LocalSqlServer } from "../sql-server.ts";
 import { type ExecutionPath, statementCacheOf, transactionsOf } from "./execution-paths.ts";
+
+// It is read and compiled in other threads, which the clock of `until` does not wait for.
+await loadParser();
 
 /** Options for a node on which every batch and page has this size. Rows stay inline, unless `chunkBytes` is given. */
 export function withBatchesOf(size: number, chunkBytes?: number): Partial<SqlServerOptions> {
