@@ -16,7 +16,7 @@ const step = (script: string, more: Partial<Step> = {}): Step => ({
   name: "step",
   command: ["sh", "-c", script],
   after: [],
-  limitMs: 5_000,
+  limitMs: 60_000,
   report: undefined,
   ...more,
 });

@@ -34,7 +34,7 @@ test("an export of a broken job, or onto one of its modules, names the cause and
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
-}, 60_000);
+});
 
 test("an export does not contain the runtime behind run(), even if the job's file uses that function", async () => {
   const directory = await mkdtemp(join(tmpdir(), "althing-export-test-"));
@@ -46,7 +46,7 @@ test("an export does not contain the runtime behind run(), even if the job's fil
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
-}, 60_000);
+});
 
 test("an export without vite, or with an old one, says what to install", async () => {
   let vite = "not-installed";

@@ -41,7 +41,7 @@ test("executor/exits-with-parent what a function has started ends with the proce
     }
     await rm(directory, { recursive: true, force: true });
   }
-}, 40_000);
+});
 
 test("executor/no-leftover-files with a node, an attempt leaves nothing but the runs that the node keeps", async () => {
   const directory = await mkdtemp(join(tmpdir(), "althing-executor-"));
@@ -98,7 +98,7 @@ test("executor/no-leftover-files with a node, an attempt leaves nothing but the 
     executor.kill("SIGKILL");
     await rm(directory, { recursive: true, force: true });
   }
-}, 40_000);
+});
 
 test("executors are killed, and yet the next one finds what they have compiled", async () => {
   const directory = await mkdtemp(join(tmpdir(), "althing-executor-"));
@@ -129,4 +129,4 @@ test("executors are killed, and yet the next one finds what they have compiled",
     executor.kill("SIGKILL");
     await rm(directory, { recursive: true, force: true });
   }
-}, 40_000);
+});

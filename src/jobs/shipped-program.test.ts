@@ -66,4 +66,4 @@ test("a program runs without its sources, however its CommonJS modules require e
   } finally {
     await rm(root, { recursive: true, force: true });
   }
-}, 60_000);
+});

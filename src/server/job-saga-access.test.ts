@@ -329,7 +329,7 @@ describe("sagas", () => {
     await boss.run("é").approve("check", { by: "the director" });
     expect(await run.result()).toMatchObject({ amount: 5, ok: true, user: "boss", by: "the director" });
     expect(await run.timeline()).toMatchObject([{ path: "check", user: "boss" }]);
-  }, 90_000);
+  });
 
   test("the cursor of a listing reveals no run that the principal may not read", async () => {
     const namespace = "paged";
@@ -343,7 +343,7 @@ describe("sagas", () => {
     expect(await list(reader)).toMatchObject({ runs: [{ id: "first" }], next: "first" });
     expect(await list(reader, { from: "first" })).toMatchObject({ runs: [{ id: "last" }], next: null });
     expect(await list(await node.addUser("stranger", "read saga:elsewhere/*"))).toEqual({ runs: [], next: null });
-  }, 90_000);
+  });
 
   test("saga-access/own-namespace a worker reaches only its namespace, where ids are its own", async () => {
     const account = await node.addUser("tenant", "work saga:other/*");

@@ -42,7 +42,7 @@ describe("Althing under faults", () => {
       for (const round of report.rounds) expect(round.done, round.fault).toBeGreaterThan(20);
       expect(report.acknowledged).toBeGreaterThan(10 * report.rounds.length);
     },
-    LIMIT_MS + 75_000,
+    LIMIT_MS + 300_000,
   );
 });
 

@@ -104,7 +104,7 @@ test("`npx althing` runs the sources of a clone, also from a subdirectory", () =
   expect(done.stdout).toContain("Usage: althing sql");
   expect(done.stderr.includes("src/cli/program.ts")).toBe(true);
   expect(done.stderr.includes("dist/bundle/")).toBe(false);
-}, 60_000);
+});
 
 describe("the console", () => {
   /** Without its template, which only stores the hashes of later chunks: a browser loads nothing from there. */
@@ -180,13 +180,13 @@ describe("the bundle", () => {
       console.log(JSON.stringify({ isShared: classes.get("AlthingError").length > 1, twice, renamed }));
     `;
     expect(runProgram(program)).toBe('{"isShared":true,"twice":[],"renamed":[]}\n');
-  }, 60_000);
+  });
 
   it("names its functions in a stack trace", () => {
     const program = `import { restorePlacement } from "althing/ring";
       try { restorePlacement({}); } catch (error) { console.log(error.stack); }`;
     expect(runProgram(program)).toMatch(/at restorePlacement \(.*\/dist\/bundle\/ring\.js:\d{2,}:/);
-  }, 60_000);
+  });
 
   it("fails with a clear error when an older Node.js imports it", () => {
     const program = `Object.defineProperty(process.versions, "node", { value: "22.17.1" });
@@ -194,7 +194,7 @@ describe("the bundle", () => {
         console.log(await import(name).catch((error) => error.message));`;
     const error = /^Cannot load althing: it needs Node\.js 22\.18 or newer, this is 22\.17\.1\. Next: /gm;
     expect(runProgram(program).match(error)).toHaveLength(entryPoints().length);
-  }, 60_000);
+  });
 
   it.each([`${bundleFolder}/main.js`, "src/cli/main.ts"])(
     "%s answers --version, and runs a node with its threads",

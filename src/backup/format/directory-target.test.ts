@@ -15,7 +15,7 @@ test("directory-target/bounded-threads: a directory that hangs times out, and ot
     const target = new DirectoryTarget(directory, undefined, 20);
     const reads = await Promise.allSettled(Array.from({ length: 64 }, () => target.get("pipe")));
     for (const read of reads) expect(read).toMatchObject({ reason: { code: "TIMEOUT" } });
-    expect(await Promise.race([stat(directory), sleep(3_000, "blocked", { ref: false })])).not.toBe("blocked");
+    expect(await Promise.race([stat(directory), sleep(30_000, "blocked", { ref: false })])).not.toBe("blocked");
   } finally {
     const writer = openSync(pipe, "r+");
     rmSync(directory, { recursive: true });

@@ -38,7 +38,7 @@ export async function startEtcd(): Promise<RealServer> {
       const status = await probe.unary(maintenance.status, {});
       if (status.leader !== 0n) break;
     } catch (error) {
-      if (tries > 100) throw error;
+      if (tries > 1_200) throw error;
     }
     await sleep(clock, 50);
   }

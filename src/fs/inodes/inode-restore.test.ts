@@ -37,7 +37,7 @@ async function treeOf(paths: InodePaths, path = ""): Promise<readonly unknown[]>
   return tree;
 }
 
-it("bucket-restore/inodes: a restore keeps attributes, links, holes and long paths", { timeout: 60_000 }, () =>
+it("bucket-restore/inodes: a restore keeps attributes, links, holes and long paths", () =>
   inWorld(
     async (world, paths) => {
       const { store: objects } = world;
@@ -71,5 +71,4 @@ it("bucket-restore/inodes: a restore keeps attributes, links, holes and long pat
       expect([problems, [...world.contents.blobs.keys()].sort()]).toEqual([[], [...named].sort()]);
     },
     { extentsMax: 3 },
-  ),
-);
+  ));

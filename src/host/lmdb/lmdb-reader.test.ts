@@ -109,5 +109,4 @@ test.each(["fail", "fill the heap", "hang"])(
     expect(events[0]).toBe("reader-thread-lost");
     expect(await values()).toBe("one2");
   },
-  60_000,
 );

@@ -32,4 +32,4 @@ class FlakyJobs {
 test("a job is cancelled although the first call fails", async () => {
   const following = followJob(new FlakyJobs(), "a", { signal: AbortSignal.abort(), onEvent: () => undefined });
   await expect(following).rejects.toMatchObject({ code: "ABORTED" });
-}, 30_000);
+});

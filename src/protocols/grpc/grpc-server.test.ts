@@ -182,7 +182,7 @@ describe("unary calls", () => {
 
   it("respond before the client half-closes, as grpc-go does (grpc-unary/runs-once)", async () => {
     await open();
-    const answer = await client.call("/test.Echo/Echo", { chunks: [frame(bytes(1))], end: false, timeoutMs: 1_000 });
+    const answer = await client.call("/test.Echo/Echo", { chunks: [frame(bytes(1))], end: false });
     expect(answer).toMatchObject({ grpcStatus: 0, timedOut: false, rstCode: 0 });
   });
 

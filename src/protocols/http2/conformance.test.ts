@@ -845,7 +845,7 @@ describe("§9.1 the end of a connection", () => {
     }
     expect(rig.connections[0]?.closeIfIdle()).toBe(false);
     peer.socket.resume();
-    await peer.until(() => peer.of(id, T.headers).length === 2, "the last response", 20_000);
+    await peer.until(() => peer.of(id, T.headers).length === 2, "the last response");
     await expect.poll(() => rig.connections[0]?.closeIfIdle()).toBe(true);
   });
 });

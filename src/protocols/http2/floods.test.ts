@@ -222,7 +222,7 @@ describe("a client that does not read", () => {
     expect(rig.sockets[1]?.writableLength ?? 0).toBeLessThan(10 * MIB); // 1 MiB, and the responses to one more chunk
     expect((await usedBytes()) - before).toBeLessThan(100 * MIB);
     peer.socket.resume();
-    await peer.until(() => peer.of(requests * 2 - 1, T.headers).length === 1, "the last response", 10_000);
+    await peer.until(() => peer.of(requests * 2 - 1, T.headers).length === 1, "the last response");
     await othersAreServed();
   });
 

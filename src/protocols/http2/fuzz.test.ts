@@ -152,7 +152,7 @@ describe("random frames", () => {
     }
     expect(survived).toBeGreaterThan(50);
     await stillServes();
-  }, 20_000);
+  });
 });
 
 /** The server responds to a ping, or the connection has ended, because a valid frame at the wrong place is an error too. */

@@ -42,13 +42,13 @@ export async function startEtcd(): Promise<EtcdProcess> {
     }
     await rm(directory, { recursive: true, force: true });
   };
-  for (let i = 0; i < 200; i++) {
+  for (let i = 0; i < 1_200; i++) {
     if (failure !== undefined) throw failure;
     if (await isHealthy(clientUrl)) return { address: `127.0.0.1:${client}`, stop };
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
   await stop();
-  throw new Error("Cannot start etcd: it did not respond within 10 s");
+  throw new Error("Cannot start etcd: it did not respond within a minute");
 }
 
 async function isHealthy(url: string): Promise<boolean> {

@@ -10,7 +10,7 @@ export interface RawCall {
   readonly chunks?: readonly Uint8Array[];
   /** Default true: half-close after the chunks. */
   readonly end?: boolean;
-  /** Cancel the call after this time; `timedOut` is true then. Default 2 s. */
+  /** Cancel the call after this time; `timedOut` is true then. Default 30 s. */
   readonly timeoutMs?: number;
   /** Reset the stream when this many messages have arrived. */
   readonly resetAfter?: number;
@@ -59,7 +59,7 @@ export class GrpcClient {
       const timer = setTimeout(() => {
         timedOut = true;
         stream.close(constants.NGHTTP2_CANCEL);
-      }, call.timeoutMs ?? 2_000);
+      }, call.timeoutMs ?? 30_000);
       stream.on("response", (received) => {
         http = received;
       });

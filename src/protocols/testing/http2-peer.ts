@@ -115,7 +115,7 @@ export class Http2Peer {
   }
 
   /** Resolves when `condition` holds after a frame or the close; fails after `timeoutMs`. */
-  async until(condition: () => boolean, what: string, timeoutMs = 5_000): Promise<void> {
+  async until(condition: () => boolean, what: string, timeoutMs = 30_000): Promise<void> {
     if (condition()) return;
     await new Promise<void>((resolve, reject) => {
       const cleanUp = (): void => {

@@ -104,7 +104,7 @@ whenInstalled(chromiumPath !== undefined, "the console needs chromium", () =>
       await client?.close();
       await cluster?.done;
       await rm(folder, { recursive: true, force: true, maxRetries: 20 }); // the nodes may still be closing
-    }, 60_000);
+    });
 
     test("/ leads to the overview, which shows the nodes, their leader and their requests", async () => {
       open = await openPage(browser, hosts());

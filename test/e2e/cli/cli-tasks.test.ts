@@ -44,4 +44,4 @@ test("the table and the metrics show the last success, the backlog and the error
   expect(metrics).toMatch(/^althing_task_last_success_timestamp_seconds\{task="resource-metrics"\} \d{10}/m);
   expect(metrics).toContain('althing_task_errors_total{task="gc"} 0\n');
   expect(metrics).toContain('althing_task_backlog{task="blob-handoff"} 0\n');
-}, 60_000);
+});

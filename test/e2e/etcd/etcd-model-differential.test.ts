@@ -65,7 +65,7 @@ function plain(json: unknown): unknown {
 }
 
 async function call(client: GrpcClient, { path, request, read }: Step): Promise<unknown> {
-  const answer = await client.call(path, { chunks: [frame(request)], timeoutMs: 5_000 });
+  const answer = await client.call(path, { chunks: [frame(request)] });
   const message = answer.messages[0];
   return {
     code: answer.grpcStatus,

@@ -113,12 +113,14 @@ export class Engine {
       resolve(`uncaught ${error instanceof Error ? error.stack : String(error)}`);
     const onExit = (): void => resolve("the thread has exited");
     worker.on("message", onReport).on("error", onError).on("exit", onExit);
+    const startMs = 5 * Math.max(job.hangMs, defaultLimits.hangMs);
     let since = { inputs: 0, wallMs: performance.now(), cpuMs: cpuMs() };
     const timer = setInterval(() => {
       const now = { inputs: progress.inputs, wallMs: performance.now(), cpuMs: cpuMs() };
       if (now.inputs !== since.inputs) since = now;
       else if (now.inputs > 0 && now.cpuMs - since.cpuMs > 5 * job.cpuMsMax) resolve("the input does not stop running");
-      else if (now.wallMs - since.wallMs > job.hangMs * (now.inputs > 0 ? 1 : 5)) resolve("the input has no response");
+      else if (now.wallMs - since.wallMs > (now.inputs > 0 ? job.hangMs : startMs))
+        resolve("the input has no response");
     }, POLL_MS);
     worker.postMessage(job);
     const ending = await promise;
