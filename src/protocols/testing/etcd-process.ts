@@ -5,9 +5,9 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { freePorts } from "../../../test/e2e/lib/free-ports.ts";
 
 export interface EtcdProcess {
   /** `host:port` of the client port. */
@@ -18,7 +18,7 @@ export interface EtcdProcess {
 /** Starts etcd and waits until it responds. Fails if it is not installed (Debian: etcd-server). */
 export async function startEtcd(): Promise<EtcdProcess> {
   const directory = await mkdtemp(join(tmpdir(), "althing-etcd-oracle-"));
-  const [client, peer] = [await freePort(), await freePort()];
+  const [client, peer] = await freePorts(2);
   const clientUrl = `http://127.0.0.1:${client}`;
   const peerUrl = `http://127.0.0.1:${peer}`;
   const child = spawn(
@@ -58,13 +58,4 @@ async function isHealthy(url: string): Promise<boolean> {
   } catch {
     return false;
   }
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const address = server.address();
-  await new Promise((resolve) => server.close(resolve));
-  if (address === null || typeof address === "string") throw new Error("Cannot find a free port");
-  return address.port;
 }
