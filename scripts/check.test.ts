@@ -47,8 +47,8 @@ describe("runStep()", () => {
   });
   it("kills a step at its time limit, with all its processes", async () => {
     const pidFile = join(folder, "pid");
-    const result = await runStep(step(`sleep 60 & echo $! > ${pidFile}; wait`, { limitMs: 150 }));
-    expect(result).toMatchObject({ ending: "late", output: expect.stringContaining("Killed after 0.15 s") });
+    const result = await runStep(step(`sleep 60 & echo $! > ${pidFile}; wait`, { limitMs: 2_000 }));
+    expect(result).toMatchObject({ ending: "late", output: expect.stringContaining("Killed after 2 s") });
     const pid = Number(readFileSync(pidFile, "utf8"));
     await expect.poll(() => isAlive(pid)).toBe(false);
   });

@@ -22,12 +22,13 @@ afterEach(() => {
 
 test("waits for a slow call as long as the node responds to probes", async () => {
   let probes = 0;
+  const probedTwice = Promise.withResolvers<void>();
   const link = await linkTo(10_000, (request, response) => {
     request.resume();
     if (request.method === "GET") {
-      probes++;
+      if (++probes === 2) probedTwice.resolve();
       response.end("{}");
-    } else void new Promise((resolve) => setTimeout(resolve, 300)).then(() => response.end("done"));
+    } else void probedTwice.promise.then(() => response.end("done"));
   });
   expect(new TextDecoder().decode(await link.send(0, new Uint8Array(3)))).toBe("done");
   expect(probes).toBeGreaterThan(1);

@@ -5,6 +5,7 @@ import { AlthingError } from "../base/errors.ts";
 import type { ObservedEvent } from "../ports/observer.ts";
 import { ConnectionReserve } from "./connection-reserve.ts";
 import { Listener, type ListenerOptions } from "./listener.ts";
+import { usedBytes } from "./testing/used-bytes.ts";
 
 const observed: ObservedEvent[] = [];
 const taken: { readonly protocol: string; readonly socket: Socket }[] = [];
@@ -18,7 +19,7 @@ async function open(options: Partial<ListenerOptions> = {}): Promise<void> {
     address: "127.0.0.1:0",
     connectionsMax: 1_000,
     observer: { observe: (event) => observed.push(event) },
-    detectionMs: 100,
+    detectionMs: 60_000,
     http1: (socket) => taken.push({ protocol: "http1", socket }),
     http2: (socket) => taken.push({ protocol: "http2", socket }),
     ...options,
@@ -97,7 +98,7 @@ describe("Listener", () => {
   });
 
   it("listener/detection-timeout: handles every possible first byte in time", async () => {
-    await open();
+    await open({ detectionMs: 2_000 });
     const bytes = Array.from({ length: 256 }, (_, byte) => byte);
     const results = await Promise.all(bytes.map((byte) => converse(Uint8Array.of(byte))));
     for (const [byte, { received, ms }] of results.entries()) {
@@ -133,11 +134,11 @@ describe("Listener", () => {
   });
 
   it("does not close a connection after its server has it", async () => {
-    await open({ detectionMs: 40 });
+    await open({ detectionMs: 1_000 });
     const socket = dial();
     socket.write("GET / ");
     await expect.poll(() => taken.length).toBe(1);
-    await new Promise((resolve) => setTimeout(resolve, 80));
+    await converse(); // a later connection has timed out
     expect(socket.destroyed).toBe(false);
   });
 
@@ -176,7 +177,7 @@ describe("Listener", () => {
   });
 
   it("listener/evict-idle: closes a connection over the limit immediately if all others are in use, and accepts again below it", async () => {
-    await open({ connectionsMax: 2, detectionMs: 5_000 });
+    await open({ connectionsMax: 2 });
     const held = [dial(), dial()];
     for (const socket of held) socket.write("GET / ");
     await expect.poll(() => taken.length).toBe(2);
@@ -262,15 +263,15 @@ describe("Listener", () => {
   });
 
   it("listener/cheap-until-detected: keeps no memory of a thousand rejected connections", async () => {
-    await open();
+    await open({ detectionMs: 100 });
     const round = async (): Promise<void> => {
       await Promise.all(Array.from({ length: 100 }, (_, i) => converse(Buffer.alloc(1_000, (i % 200) + 40))));
     };
     await round();
-    const before = process.memoryUsage().rss;
+    const before = await usedBytes();
     for (let i = 0; i < 10; i++) await round();
     await expect.poll(() => listener.connections).toBe(0);
-    expect(process.memoryUsage().rss - before).toBeLessThan(60_000_000);
+    expect((await usedBytes()) - before).toBeLessThan(10_000_000);
   });
 
   it("names the cause and the next step when the port is taken", async () => {

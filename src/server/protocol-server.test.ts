@@ -3,7 +3,7 @@
 import { Agent, request as httpRequest, type IncomingHttpHeaders } from "node:http";
 import { connect as connectHttp2 } from "node:http2";
 import { connect } from "node:net";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { AlthingError, type ErrorCode, errors } from "../base/errors.ts";
 import { nodeId } from "../base/ids.ts";
 import { defaultLimits } from "../config/limits.ts";
@@ -410,8 +410,12 @@ describe("gRPC", () => {
 
   it("stops waiting for a lock when the client cancels the call", async () => {
     const request = m.LockRequest.encode({ name: Buffer.from("held") });
-    const answer = await client.call("/v3lockpb.Lock/Lock", { chunks: [frame(request)], timeoutMs: 50 });
-    expect(answer.timedOut).toBe(true);
+    using lock = vi.spyOn(store.locks, "lock");
+    const stop = new AbortController();
+    const answer = client.call("/v3lockpb.Lock/Lock", { chunks: [frame(request)], signal: stop.signal });
+    await expect.poll(() => lock.mock.calls.length).toBe(1);
+    stop.abort();
+    expect((await answer).timedOut).toBe(true);
     await expect.poll(() => store.watchStats.pauses).toBe(-1);
   });
 

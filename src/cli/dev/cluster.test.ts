@@ -111,20 +111,30 @@ describe("DevCluster", () => {
 
   test("dev-cluster/close-ends-all: no restart happens after `close`, nor after a `kill` while a restart is pending", async () => {
     await cluster.close();
+    let onPending = (): void => undefined;
+    /** Resolves before any timer can fire. */
+    const crash = (): Promise<void> =>
+      new Promise((resolve) => {
+        onPending = resolve;
+        process.kill(pid(), "SIGKILL");
+      });
     cluster = new DevCluster({
       plan: cluster.plan,
       command: () => ({ file: program, args: ["-e", PROGRAM, broken()] }),
-      onEvent: (event) => events.push(event),
+      onEvent: (event) => {
+        events.push(event);
+        if (event.type === "node-restarts") onPending();
+      },
       restarts: { firstMs: 50, maxAttempts: 3, steadyMs: 60_000 },
     });
     await cluster.start();
-    process.kill(pid(), "SIGKILL");
-    await expect.poll(state, { interval: 1 }).toBe("waiting");
+    await crash();
+    expect(state()).toBe("waiting");
     expect(await cluster.kill(1)).toBe(false);
     expect(state()).toBe("stopped");
     await cluster.startNode(1);
-    process.kill(pid(), "SIGKILL");
-    await expect.poll(state, { interval: 1 }).toBe("waiting");
+    await crash();
+    expect(state()).toBe("waiting");
     await cluster.close();
     const before = types();
     await new Promise((resolve) => setTimeout(resolve, 100));

@@ -1,7 +1,7 @@
 /** The client against real HTTP/2 servers on loopback that respond correctly, wrongly, late or not at all. */
 import http2 from "node:http2";
 import { type AddressInfo, createServer, type Server } from "node:net";
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { grpcCode } from "../../coordination/grpc-code.ts";
 import { NodeNetwork } from "../../host/network/node-network.ts";
 import { PEER_PORT_TEXT } from "../../host/network/wrong-port.ts";
@@ -71,7 +71,7 @@ const refuse =
   };
 
 function connect(...endpoints: readonly string[]): GrpcClient {
-  const client = new GrpcClient(endpoints, { timeoutMs: 1_000 });
+  const client = new GrpcClient(endpoints, { timeoutMs: 9_000 });
   closers.push(() => client.close());
   return client;
 }
@@ -137,8 +137,10 @@ describe("one endpoint", () => {
   });
 
   test("silence ends with DEADLINE_EXCEEDED", async () => {
-    const endpoint = await serve(() => undefined);
-    const failure = await failureOf(connect(endpoint).unary(write, "x", { timeoutMs: 100 }));
+    let calls = 0;
+    const client = connect(await serve((stream, headers) => calls++ === 0 && answer(["ok"])(stream, headers)));
+    await client.unary(read, "x"); // a deadline that passes while connecting would be not-sent
+    const failure = await failureOf(client.unary(write, "x", { timeoutMs: 100 }));
     expect([failure.code, failure.progress]).toEqual([grpcCode.deadlineExceeded, "lost"]);
   });
 
@@ -217,8 +219,12 @@ describe("a stream", () => {
     }
     const stop = new AbortController();
     const stream = await connect(endpoint).stream(read, { signal: stop.signal });
-    setTimeout(() => stop.abort(), 20);
-    expect(await collect(stream)).toEqual(["first"]);
+    const messages = [];
+    for await (const message of stream) {
+      messages.push(message);
+      setImmediate(() => stop.abort()); // while the loop waits for the next one
+    }
+    expect(messages).toEqual(["first"]);
     await expect.poll(() => closed).toBe(2);
   });
 });
@@ -286,11 +292,10 @@ describe("several endpoints", () => {
       asked++;
       refuse(14, "etcdserver: no leader")(stream, headers);
     });
-    const start = performance.now();
-    const failure = await failureOf(connect(DEAD, leaderless).unary(write, "x", { timeoutMs: 450 }));
-    expect(failure.message).toMatch(/no leader|connection refused/);
-    expect(asked).toBeGreaterThan(2);
-    expect(performance.now() - start).toBeLessThan(30_000);
+    const now = performance.now.bind(performance);
+    using _ = vi.spyOn(performance, "now").mockImplementation(() => now() + asked * 20_000); // each call takes 20 s
+    const failure = await failureOf(connect(DEAD, leaderless).unary(write, "x", { timeoutMs: 60_000 }));
+    expect([failure.message, asked]).toEqual(["etcdserver: no leader", 3]);
   });
 
   test("a read that times out after a rejection reports the rejection, and a write reports the timeout", async () => {

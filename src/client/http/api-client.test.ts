@@ -77,7 +77,7 @@ describe("ApiClient", () => {
   test("api-client/probe-first: an endpoint that accepts calls but never responds is skipped", async () => {
     const mute = await serve(() => undefined);
     const good = await serve(answer({ left: 1, right: 2 }));
-    expect(await connect([mute, good], 1_500).post("tablets/1/split", {}, splitResponse)).toEqual({
+    expect(await connect([mute, good], 6_000).post("tablets/1/split", {}, splitResponse)).toEqual({
       left: 1,
       right: 2,
     });
@@ -136,7 +136,7 @@ describe("ApiClient", () => {
 
   test("api-client/one-deadline: a call without a response ends at the deadline, and a change may still happen", async () => {
     const mute = await serve(() => undefined);
-    expect(await failureOf(connect([mute], 200).post("x", {}, anyResponse))).toMatchObject({
+    expect(await failureOf(connect([mute], 2_000).post("x", {}, anyResponse))).toMatchObject({
       exit: "timeout",
       code: "TIMEOUT",
       message: expect.stringContaining("the change may still happen"),

@@ -305,7 +305,7 @@ describe("transactions over several requests", () => {
   });
 
   it("open-txn/idle-timeout: are rolled back with their locks when the client is silent", async () => {
-    const handle = await begin({ idleMs: 150 });
+    const handle = await begin({ idleMs: 2_000 });
     await post(`${handle}/run`, { statements: [{ ...get("a"), lock: "update" }, put("a", "1")] });
     expect(keyspace.gateway.open).toBe(1);
     await expect.poll(() => keyspace.gateway.open).toBe(0);

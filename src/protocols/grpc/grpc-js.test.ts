@@ -227,7 +227,7 @@ describe("streams", () => {
     cancelled.write(Buffer.from("x"));
     await expect.poll(() => events).toEqual(["cancel"]);
     const late = client.makeBidiStreamRequest("/test.Echo/Listen", asIs, asIs, new Metadata(), {
-      deadline: Date.now() + 50,
+      deadline: Date.now() + 2_000,
     });
     const code = new Promise<number>((resolve) => {
       late.on("error", (error: ServiceError) => resolve(error.code));

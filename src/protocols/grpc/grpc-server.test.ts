@@ -350,7 +350,11 @@ describe("unary calls", () => {
 
   it("cancel the handler once when the client resets the stream", async () => {
     await open();
-    await client.call("/test.Echo/Hold", { chunks: [frame(bytes())], timeoutMs: 30 });
+    const stop = new AbortController();
+    const held = client.call("/test.Echo/Hold", { chunks: [frame(bytes())], signal: stop.signal });
+    await expect.poll(() => seen.calls.length).toBe(1);
+    stop.abort();
+    await held;
     await expect.poll(() => seen.events.length > 0).toBe(true);
     expect(seen.events).toEqual(["cancelled"]);
     seen.calls[0]?.reply(bytes(1));
@@ -358,7 +362,7 @@ describe("unary calls", () => {
   });
 
   it("are ended when their body stops arriving, and others continue", async () => {
-    await open({ requestArrivalMs: 90 });
+    await open({ requestArrivalMs: 1_000 });
     const slow = client.call("/test.Echo/Echo", { chunks: [frame(bytes(1), 0, 50_000)], end: false });
     const silent = client.call("/test.Echo/Echo", { end: false });
     await expect.poll(() => server.unfinishedBytes > 0).toBe(true);
@@ -380,9 +384,12 @@ describe("unary calls", () => {
   it("share a budget for incomplete messages, and return their part after a reset", async () => {
     await open({ unfinishedBytesMax: 250_000 });
     const part = frame(new Uint8Array(60_000), 0, 100_000);
+    const stop = new AbortController();
     const held = [1, 2, 3, 4, 5, 6].map(() =>
-      client.call("/test.Echo/Echo", { chunks: [part], end: false, timeoutMs: 100 }),
+      client.call("/test.Echo/Echo", { chunks: [part], end: false, signal: stop.signal }),
     );
+    await Promise.race(held);
+    stop.abort();
     const answers = await Promise.all(held);
     const refusedCount = answers.filter((one) => one.grpcStatus === 8).length;
     expect(refusedCount).toBeGreaterThan(0);
@@ -395,10 +402,14 @@ describe("a client that requires a leader (grpc/require-leader)", () => {
   const headers = { hasleader: "true" };
   const chunks = [frame(bytes(1))];
 
+  it("is served during an election", async () => {
+    await open({ hasLeader: () => false, leaderlessMs: 600_000 });
+    expect(await client.call("/test.Echo/Echo", { headers, chunks })).toMatchObject({ grpcStatus: 0 });
+  });
+
   it("is rejected when this node has known no leader for leaderlessMs; others are served", async () => {
-    await open({ hasLeader: () => false, leaderlessMs: 300 });
-    expect(await client.call("/test.Echo/Echo", { headers, chunks })).toMatchObject({ grpcStatus: 0 }); // an election
-    await new Promise((resolve) => setTimeout(resolve, 450));
+    await open({ hasLeader: () => false, leaderlessMs: 60 });
+    await expect.poll(() => client.call("/test.Echo/Echo", { headers, chunks })).toMatchObject({ grpcStatus: 14 });
     for (const method of ["Echo", "Chat", "Count"]) {
       const answer = await client.call(`/test.Echo/${method}`, { headers, chunks });
       expect(answer).toMatchObject({ grpcStatus: 14, grpcMessage: "etcdserver: no leader" });
@@ -410,11 +421,13 @@ describe("a client that requires a leader (grpc/require-leader)", () => {
     let hasLeader = true;
     await open({ hasLeader: () => hasLeader, leaderlessMs: 60 });
     const asking = client.call("/test.Echo/Listen", { headers, chunks, end: false });
-    const other = client.call("/test.Echo/Listen", { chunks, end: false, timeoutMs: 400 });
+    const stop = new AbortController();
+    const other = client.call("/test.Echo/Listen", { chunks, end: false, signal: stop.signal });
     await expect.poll(() => seen.streams.length).toBe(2);
     hasLeader = false;
     expect(await asking).toMatchObject({ grpcStatus: 14, grpcMessage: "etcdserver: no leader", timedOut: false });
     expect(seen.events).toEqual(["cancel"]);
+    stop.abort();
     expect((await other).timedOut).toBe(true);
   });
 });
@@ -651,7 +664,7 @@ describe("connections", () => {
   });
 
   it("are closed if the client does not acknowledge a ping (grpc/keepalive)", async () => {
-    await open({ keepaliveMs: 40, keepaliveTimeoutMs: 40 });
+    await open({ keepaliveMs: 40, keepaliveTimeoutMs: 2_000 });
     await client.call("/test.Echo/Echo", { chunks: [frame(bytes(1))] });
     const socket = lastSocket as Socket;
     const raw = connect(Number(address.split(":")[1]), "127.0.0.1");

@@ -630,7 +630,7 @@ describe("§6.8 GOAWAY", () => {
     await peer.barrier();
     peer.socket.pause();
     peer.send(headers(1, "/bytes/6000000", LAST));
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await expect.poll(() => rig.served.length).toBe(1);
     rig.connections[0]?.drain();
     await new Promise((resolve) => setTimeout(resolve, 1_200));
     peer.socket.resume();
@@ -823,12 +823,10 @@ describe("§9.1 the end of a connection", () => {
     await peer.barrier();
     peer.socket.pause();
     peer.send(headers(1, "/bytes/20000000", LAST));
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await expect.poll(() => rig.sockets[0]?.writableLength).toBeGreaterThan(0);
     peer.socket.end();
     const socket = rig.sockets[0];
-    for (let i = 0; i < 300 && socket?.destroyed === false; i++)
-      await new Promise((resolve) => setTimeout(resolve, 10));
-    expect(socket?.destroyed).toBe(true);
+    await expect.poll(() => socket?.destroyed).toBe(true);
     expect(rig.queuedBytes).toBe(0);
   });
 

@@ -3,11 +3,10 @@
  * are served meanwhile.
  * Source  CVE-2019-9511 to -9518, CVE-2023-44487, CVE-2024-27316, CVE-2025-8671; RFC 9113 section 10.5.
  */
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { blockBytes, frameBytes, Http2Peer, settingsBytes, uint32Bytes } from "../testing/http2-peer.ts";
 import { Http2Rig } from "../testing/http2-rig.ts";
+import { usedBytes } from "../testing/used-bytes.ts";
 import { ErrorCode, Flag, FrameType, Setting } from "./frame.ts";
 
 const T = FrameType;
@@ -64,19 +63,6 @@ async function endsCalmly(peer: Http2Peer): Promise<void> {
   expect(await peer.goaway()).toBe(ErrorCode.enhanceYourCalm);
   await othersAreServed();
   expect(rig.openStreams).toBe(0);
-}
-
-setFlagsFromString("--expose-gc");
-const collect = runInNewContext("gc") as () => void; // V8's own, made visible by the flag
-
-/** The memory in use, on V8's heap and outside of it, after closed sockets are gone. */
-async function usedBytes(): Promise<number> {
-  for (let i = 0; i < 4; i++) {
-    await new Promise((resolve) => setTimeout(resolve, 5));
-    collect();
-  }
-  const { heapUsed, arrayBuffers } = process.memoryUsage();
-  return heapUsed + arrayBuffers;
 }
 
 describe("a client that floods", () => {

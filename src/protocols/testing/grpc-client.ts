@@ -12,6 +12,8 @@ export interface RawCall {
   readonly end?: boolean;
   /** Cancel the call after this time; `timedOut` is true then. Default 30 s. */
   readonly timeoutMs?: number;
+  /** Cancels the call, as the timeout does. */
+  readonly signal?: AbortSignal;
   /** Reset the stream when this many messages have arrived. */
   readonly resetAfter?: number;
 }
@@ -56,10 +58,12 @@ export class GrpcClient {
       let trailers: IncomingHttpHeaders | undefined;
       let timedOut = false;
       const data: Buffer[] = [];
-      const timer = setTimeout(() => {
+      const cancel = (): void => {
         timedOut = true;
         stream.close(constants.NGHTTP2_CANCEL);
-      }, call.timeoutMs ?? 30_000);
+      };
+      const timer = setTimeout(cancel, call.timeoutMs ?? 30_000);
+      call.signal?.addEventListener("abort", cancel);
       stream.on("response", (received) => {
         http = received;
       });

@@ -123,10 +123,10 @@ describe("etcd3 with every host of a cluster", () => {
     });
     lease.on("keepaliveSucceeded", () => kept++);
     await lease.put("lease/a").value("1");
-    const gone = client.lease(2, { autoKeepAlive: false });
-    await gone.put("lease/b").value("1");
     const watcher = await client.watch().key("lease/b").create();
     const expired = new Promise<IKeyValue>((resolve) => watcher.on("delete", resolve));
+    const gone = client.lease(2, { autoKeepAlive: false });
+    await gone.put("lease/b").value("1");
     await expired;
     await watcher.cancel();
     expect(await client.get("lease/b")).toBeNull();
