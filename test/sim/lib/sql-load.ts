@@ -14,9 +14,13 @@ import { verdictText } from "../../../src/sim/checkers/txn-verdict.ts";
 import { type PlannedOp, TxnWorkload } from "../../../src/sim/checkers/txn-workload.ts";
 import type { SqlServer, SqlSession } from "../../../src/sql/contract/sql-session.ts";
 import { SqlError } from "../../../src/sql/sql-error.ts";
+import { loadParser } from "../../../src/sql/syntax/parse-statement.ts";
 import type { SqlValue } from "../../../src/sql/values/sql-value.ts";
 import type { IsolationLevel } from "../../../src/txn/transaction-service.ts";
 import { type Client, type End, type Load, type LoadOptions, promised } from "./keyspace-loads.ts";
+
+// It takes real time, so a simulation whose first session loaded it would not repeat.
+await loadParser();
 
 /** After one of these nothing has happened: the client may run the transaction again. */
 const retryable = new Set(["40001", "40P01", "53100", "53400", "55P03", "57014", "57P01", "57P03", "58000"]);
