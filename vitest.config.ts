@@ -4,6 +4,7 @@
  * `ALTHING_TIER` restricts a run to one tier of `test/tiers.ts`, and `ALTHING_SEEDS` to the seeded tests.
  */
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
 import { type Project, projects, testFiles, tiers } from "./test/tiers.ts";
 
@@ -22,7 +23,7 @@ const HANGS_AFTER_MS = 300_000;
 const inProcess = {
   isolate: false,
   experimental: { viteModuleRunner: false, nodeLoader: false },
-  setupFiles: "test/property-seed.ts",
+  setupFiles: fileURLToPath(new URL("./test/property-seed.ts", import.meta.url)),
 } as const;
 
 /** `scripts/check.ts` may run these with a low priority. */
