@@ -35,6 +35,14 @@ describe("jsonValues", () => {
 });
 
 describe("encodeValue()", () => {
+  it("copies a Buffer, and the bytes of a codec that reuses them", () => {
+    const buffer = Buffer.of(1);
+    const reusing = { encode: () => buffer, decode: () => 1 };
+    const kept = [encodeValue("put", byteValues, buffer), encodeValue("put", reusing, 1), byteValues.decode(buffer)];
+    buffer.fill(2);
+    expect(kept.map((bytes) => bytes[0])).toEqual([1, 1, 1]);
+  });
+
   it("fails with REQUEST_INVALID when a codec throws, or returns something else than bytes", () => {
     const refused = expect.objectContaining({ code: "REQUEST_INVALID" }) as Error;
     expect(() => encodeValue("put", textValues, 7 as unknown as string)).toThrow(refused);

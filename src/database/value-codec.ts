@@ -44,10 +44,13 @@ export const textValues: ValueCodec<string> = {
 export const byteValues: ValueCodec<Uint8Array> = {
   encode: (value) => {
     if (!(value instanceof Uint8Array)) throw new TypeError(`a value is a Uint8Array, not ${kindOf(value)}`);
-    return value.slice(); // the caller may change its array afterwards
+    return new Uint8Array(value); // the caller may change its array afterwards, and `slice` of a Buffer does not copy
   },
-  decode: (bytes) => bytes.slice(),
+  decode: (bytes) => new Uint8Array(bytes),
 };
+
+/** These return new bytes for each value. */
+const ownCodecs: ReadonlySet<unknown> = new Set([jsonValues, textValues, byteValues]);
 
 /** JSON values of your own type, which is not checked at run time: `db.withValues(jsonOf<Account>())`. */
 export function jsonOf<V extends JsonCompatible>(): ValueCodec<V> {
@@ -69,7 +72,8 @@ export function encodeValue<V>(action: string, codec: ValueCodec<V>, value: V): 
   if (value === undefined) throw invalid(action, "the value is undefined; delete() removes a key");
   try {
     const bytes: unknown = codec.encode(value);
-    if (bytes instanceof Uint8Array) return bytes;
+    // The bytes wait in the transaction, and another codec may reuse its buffer meanwhile.
+    if (bytes instanceof Uint8Array) return ownCodecs.has(codec) ? bytes : new Uint8Array(bytes);
     throw new TypeError(`the codec returned ${kindOf(bytes)}, not bytes`);
   } catch (error) {
     if (error instanceof DepthError)
