@@ -33,6 +33,40 @@ describe.each(journalKinds)("the %s journal takes", (kind) => {
   });
 });
 
+describe("an object that changes after the call is used as it was", () => {
+  const echo = saga("echo", (_, { n }: { n: number }) => Promise.resolve(n));
+  const shared = { n: 0 };
+  const twice = <T>(call: (name: string) => Promise<T>): Promise<T[]> =>
+    Promise.all([1, 2].map((n) => ((shared.n = n), call(`call ${n}`))));
+
+  it("as the input of a run", async () => {
+    const schema = { "~standard": { version: 1, vendor: "test", validate: (value: unknown) => ({ value }) } } as const;
+    const validated = saga("validated", { input: schema }, (_, input: unknown) => Promise.resolve(input));
+    const rig = new SagaRig();
+    const engine = await rig.engine([echo, validated]);
+    expect(await rig.until(twice(async () => (await engine.start(echo, shared)).result()))).toEqual([1, 2]);
+    const results = twice(async () => (await engine.start(validated, shared)).result());
+    expect(await rig.until(results)).toEqual([{ n: 1 }, { n: 2 }]);
+  });
+
+  it("as the input of a child, and as the body of a request", async () => {
+    const rig = new SagaRig();
+    const bodies: unknown[] = [];
+    const send = ({ body }: { readonly body?: unknown }): Promise<never> => {
+      bodies.push(body);
+      return new Promise(() => undefined);
+    };
+    rig.services = { participants: new Participants({ send }, rig.clock) };
+    const parent = saga("parent", (ctx) => twice((name) => ctx.child(name, echo, shared)));
+    const caller = saga("caller", (ctx) => twice((name) => ctx.http(name, "https://bank.example/", { body: shared })));
+    const engine = await rig.engine([echo, parent, caller]);
+    expect(await rig.until((await rig.until(engine.start(parent, undefined))).result())).toEqual([1, 2]);
+    await rig.until(engine.start(caller, undefined));
+    await rig.clock.advance(1_000);
+    expect(bodies).toEqual(['{"n":1}', '{"n":2}']);
+  });
+});
+
 it("rejects a version that PostgreSQL's integer cannot hold", () => {
   expect(() => saga("late", { version: 202_612_251_200 }, other.run)).toThrow(/from 1 to 2147483647/);
 });

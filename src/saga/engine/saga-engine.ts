@@ -12,6 +12,7 @@ import { sleep } from "../../ports/clock.ts";
 import { retry } from "../../ports/retry.ts";
 import { keyIdOf } from "../admission/keys.ts";
 import { type AdmissionOptions, admissionOf, admissionOptionNames } from "../admission/start-options.ts";
+import { copyOfArgument } from "../argument-copy.ts";
 import type { Saga } from "../context.ts";
 import { failureOfProgram, invalid, PermanentConflict } from "../failure.ts";
 import { type RunHeader, type RunView, SEED_MARK } from "../journal.ts";
@@ -138,7 +139,7 @@ export class SagaEngine implements api.SagaEngine {
   }
 
   async start<I, O>(saga: Saga<I, O>, input: I, options: StartRunOptions = {}): Promise<Run<O>> {
-    const start = () => this.#startChecked(saga, input, options);
+    const start = () => this.#startChecked(saga, copyOfArgument(input), options);
     return await publicCall(this.#ports.clock, "start a run", options, start, ["id", ...admissionOptionNames, "tx"]);
   }
 

@@ -16,6 +16,7 @@ import { messageOf } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { sha256 } from "../../base/sha256.ts";
 import type { Sql } from "../../database/sql-api.ts";
+import { copyOfArgument } from "../argument-copy.ts";
 import type { AttributeChanges } from "../attributes.ts";
 import type {
   Action,
@@ -230,8 +231,9 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
     input: J,
     options: Pick<StepOptions<O, I>, "compensate"> = {},
   ): Promise<O> {
+    const copy = copyOfArgument(input);
     const wait = ({ signal }: Attempt, path: string): Promise<O> =>
-      this.#host.child(path, saga, input, signal) as Promise<O>; // what that saga returned
+      this.#host.child(path, saga, copy, signal) as Promise<O>; // what that saga returned
     const begin = (): Promise<O> =>
       this.#step(name, wait, { ...options, timeoutMs: SLEEP_MS_MAX }, "child", (path) => this.#host.confirmChild(path));
     return checked(name, options, ["compensate"], begin);
@@ -284,7 +286,8 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       const { method, body, headers, compensate, ...rest } = options;
       if (typeof compensate !== "string") checkCompensation(name, compensate);
       const { timeoutMs = ATTEMPT_TIMEOUT_MS } = rest;
-      const step = httpStep((branch, request) => this.#host.service(branch, request), url, options, timeoutMs);
+      const copy = copyOfArgument(options); // each attempt sends the same request
+      const step = httpStep((branch, request) => this.#host.service(branch, request), url, copy, timeoutMs);
       return this.#step(name, step.action, { ...rest, compensate: step.compensate });
     });
   }
