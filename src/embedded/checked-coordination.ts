@@ -3,13 +3,18 @@
  *
  * The codecs trust their types. Unchecked, the string "a" in a field of bytes would be encoded as one zero byte, so all
  * keys or locks with names of the same length would be the same one.
+ *
+ * Messages are copied in both directions. A node in the application's thread responds with the bytes of its store, so
+ * an application that wipes a secret after use would otherwise change the value on this replica.
  */
 import { AlthingError } from "../base/errors.ts";
 import { checkKnownOptions, withKnownOptions } from "../base/known-options.ts";
 import type { FieldInfo, Message } from "../base/protobuf.ts";
 import { NESTING_MAX } from "../base/protobuf-wire.ts";
 import * as m from "../coordination/messages.ts";
+import type { WatchListener, WatchStream } from "../coordination/watch/watch-stream.ts";
 import { callOptionNames } from "../group/handle.ts";
+import { notify } from "./notify.ts";
 import type { CoordinationServices } from "./services.ts";
 
 type Schema = Pick<Message<unknown, never>, "fields" | "make">;
@@ -42,7 +47,7 @@ export function checkedCoordination(services: CoordinationServices): Coordinatio
       txn: m.TxnRequest,
       compact: m.CompactionRequest,
     }),
-    watches,
+    watches: { open: (listener) => openWatch(watches, listener) },
     leases: withRequests(withKnownOptions(leases, { list: first }), {
       grant: m.LeaseGrantRequest,
       revoke: m.LeaseRevokeRequest,
@@ -82,15 +87,55 @@ function withRequests<T extends object>(service: T, schemas: { readonly [Name in
       checkKnownOptions(action, options, callOptionNames);
       checkMessage({ action, path: "request", depth: 0 }, schema, request);
       const method = Reflect.get(service, name) as (...args: readonly unknown[]) => unknown; // a key of `schemas`
-      return method.call(service, schema.make(request as never), options); // just checked
+      return method.call(service, schema.make(copyOf(request) as never), options); // just checked
     };
     // `observe` returns an iterator, and so throws.
-    checked[name] = name === "observe" ? call : async (...args: Parameters<typeof call>) => await call(...args);
+    checked[name] =
+      name === "observe"
+        ? (...args: Parameters<typeof call>) => copiesOf(call(...args) as AsyncIterator<unknown>)
+        : async (...args: Parameters<typeof call>) => copyOf(await call(...args));
   }
   const others = withKnownOptions(service, {}); // binds the methods
   return new Proxy(others, {
     get: (target, name): unknown => Reflect.get(Object.hasOwn(checked, name) ? checked : target, name),
   });
+}
+
+function openWatch(watches: CoordinationServices["watches"], listener: WatchListener): WatchStream {
+  for (const name of ["onResponse", "onFailure"] as const)
+    if (typeof listener?.[name] !== "function") throw invalid({ action: "watch", path: name, depth: 0 }, "a function");
+  const stream = watches.open({
+    onResponse: (response) => notify(() => listener.onResponse(copyOf(response))),
+    onFailure: (error) => notify(() => listener.onFailure(error)),
+  });
+  return {
+    request(request) {
+      const place = { action: "watch", path: "request", depth: 0 };
+      checkMessage(place, m.WatchRequest, request);
+      // The node ignores a request without one, as etcd does, and the caller would wait forever.
+      if (request.requestUnion === undefined) throw invalid({ ...place, path: "request.requestUnion" }, "set");
+      stream.request(m.WatchRequest.make(copyOf(request)));
+    },
+    pause: () => stream.pause(),
+    resume: () => stream.resume(),
+    close: () => stream.close(),
+  };
+}
+
+/** `structuredClone` would copy the whole buffer of which a value is a part. */
+function copyOf<T>(message: T): T {
+  if (typeof message !== "object" || message === null) return message;
+  // Each copy has the type of its original.
+  if (message instanceof Uint8Array) return new Uint8Array(message) as T;
+  if (Array.isArray(message)) return message.map(copyOf) as T;
+  return Object.fromEntries(Object.entries(message).map(([name, value]) => [name, copyOf(value)])) as T;
+}
+
+/** Changes the iterator itself, so that its other methods remain. */
+function copiesOf(messages: AsyncIterator<unknown>): AsyncIterator<unknown> {
+  const next = messages.next.bind(messages);
+  messages.next = async () => copyOf(await next());
+  return messages;
 }
 
 interface Place {

@@ -190,6 +190,38 @@ describe.each([true, false])("start({ thread: %s })", (thread) => {
     expect(await kv.range({ key: utf8("absent") } as never)).toMatchObject({ count: 0 });
   });
 
+  test("rejects a watch with a wrong listener or message, and completes one that lacks fields", async () => {
+    const { watches } = node.coordination;
+    expect(() => watches.open({ onResponse: () => undefined } as never)).toThrow("onFailure must be a function");
+    const created = Promise.withResolvers<m.WatchResponse>();
+    const stream = watches.open({ onResponse: created.resolve, onFailure: created.reject });
+    const create = (key: unknown): never => ({ requestUnion: { type: "createRequest", value: { key } } }) as never;
+    expect(() => stream.request(create("a"))).toThrow("request.requestUnion.value.key must be a Uint8Array");
+    expect(() => stream.request({ createRequest: {} } as never)).toThrow("createRequest");
+    expect(() => stream.request({} as never)).toThrow("request.requestUnion must be");
+    stream.request(create(utf8("a")));
+    expect(await created.promise).toMatchObject({ created: true, canceled: false });
+    stream.close();
+  });
+
+  test("shares no bytes of etcd's messages with the application", async () => {
+    const { kv, watches } = node.coordination;
+    const request = put("shared", "secret");
+    const written = kv.put(request);
+    request.value.fill(0);
+    const revision = (await written).header?.revision;
+    (await kv.range(m.RangeRequest.make({ key: utf8("shared") }))).kvs[0]?.value.fill(1);
+    const watched = Promise.withResolvers<unknown>();
+    const stream = watches.open({
+      onResponse: ({ events: [event] }) => event && watched.resolve(event.kv?.value.fill(2)),
+      onFailure: watched.reject,
+    });
+    stream.request(watchFrom("shared", revision));
+    await watched.promise;
+    stream.close();
+    expect(await node.kv.get("shared")).toBe("secret");
+  });
+
   test("fails with the same classes and codes", async () => {
     const { kv } = node.coordination;
     const empty = await failureOf(kv.put(put("", "x")));
