@@ -279,6 +279,8 @@ export class DdlContext {
   /** 42P01 if it does not exist, 42809 if it is something else. */
   table(name: RangeVar | undefined): Table {
     const relation = this.find(name);
+    if (relation === undefined && this.findType(name)?.kind === "composite")
+      throw this.error("42809", `"${name?.relname}" is a composite type`, name?.location);
     if (relation === undefined) throw this.missing(name);
     if (relation.kind !== "table") throw this.error("42809", `"${relation.name}" is not a table`, name?.location);
     return relation;

@@ -270,6 +270,8 @@ export function comment(ddl: DdlContext, statement: CommentStmt): string {
         change.put({ ...view, columns: view.columns.map((it) => (it.name === name ? withComment(it) : it)) });
         break;
       }
+      if (objtype === "OBJECT_COLUMN" && view === undefined && ddl.findType(range)?.kind === "composite")
+        throw notSupported("COMMENT ON COLUMN of a composite type");
       const table = ddl.table(range);
       if (objtype === "OBJECT_COLUMN") {
         const { number } = columnOf(ddl, table, name);

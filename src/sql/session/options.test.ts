@@ -30,6 +30,7 @@ describe("an option that Althing has not", () => {
       "update t set id = 1 returning xmax",
       "set transform_null_equals = on",
       "select int4abs(1)",
+      "comment on column pair.a is 'first'",
       "select rank(id) within group (order by id) from t group by rollup (id)",
     ]) {
       expect((await session.run(sql)).join(), sql).toMatch(/^0A000 /);
