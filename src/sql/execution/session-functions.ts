@@ -12,6 +12,7 @@ import { similarityThreshold } from "../extensions/pg-trgm.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import { andThen } from "../maybe-promise.ts";
 import type { Execution, SessionFunction } from "../query/query-plan.ts";
+import { SLOT_LOCKS } from "../services/advisory-locks.ts";
 import type { Sequences } from "../services/sequence-values.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import { serverVersion } from "../state/setting-definitions.ts";
@@ -264,7 +265,7 @@ const all: readonly SessionFunction[] = [
   },
   ...advisoryFunctions(),
   define("pg_advisory_unlock_all()", "void", ({ owner }) => {
-    owner.advisoryLocks.releaseAll();
+    owner.advisoryLocks.releaseAll(({ key }) => key.startsWith(SLOT_LOCKS));
     return "";
   }),
 ];

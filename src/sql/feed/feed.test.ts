@@ -280,6 +280,7 @@ describe("the change feed", () => {
     await last("select pg_create_logical_replication_slot('s', 'pgoutput', true)", reader);
     for (const text of [replica.query("s", "p"), "select pg_drop_replication_slot('s')"])
       expect(await last(text)).toBe(`55006 replication slot "s" is active for PID ${reader.session.processId}`);
+    await last("select pg_advisory_unlock_all()", reader);
     expect(await ok("select slot_name, temporary, active from pg_replication_slots")).toBe("s|t|t");
     await server.until(reader.session.close());
     expect(await ok("select count(*) from pg_replication_slots")).toBe("0");

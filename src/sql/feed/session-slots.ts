@@ -16,7 +16,7 @@ import { sleep } from "../../ports/clock.ts";
 import type { Subscriber } from "../catalog/publication.ts";
 import { slotsOf } from "../catalog/publications.ts";
 import type { SessionContext } from "../execution/session-context.ts";
-import type { AdvisoryLock } from "../services/advisory-locks.ts";
+import { type AdvisoryLock, SLOT_LOCKS } from "../services/advisory-locks.ts";
 import { SqlError } from "../sql-error.ts";
 import { SqlTransaction } from "../storage/sql-transaction.ts";
 import { addSubscriber, changeOwnSubscribers, changeSubscribers, removeSlot } from "./subscribers.ts";
@@ -26,8 +26,7 @@ export const PLUGIN = "pgoutput";
 const BUSY_ATTEMPTS = 4;
 const BUSY_DELAY_MS = 150;
 
-/** No client can name this lock, because the first number is not an int4. */
-export const slotLock = ({ oid }: Subscriber): AdvisoryLock => ({ key: `${2 ** 32},${oid}`, isShared: false });
+export const slotLock = ({ oid }: Subscriber): AdvisoryLock => ({ key: `${SLOT_LOCKS}${oid}`, isShared: false });
 
 const sessions = new WeakMap<SessionContext, SessionSlots>();
 
@@ -138,6 +137,14 @@ export class SessionSlots {
     await this.#dropAcquired(slot);
     if (this.#temporary.some(({ oid }) => oid === slot.oid)) this.release(slot);
     this.#temporary = this.#temporary.filter(({ oid }) => oid !== slot.oid);
+  }
+
+  /** For DISCARD ALL, which releases the locks that show these slots to be in use. */
+  async dropTemporary(): Promise<void> {
+    for (const slot of this.#temporary) {
+      await this.#dropAcquired(slot);
+      this.#temporary = this.#temporary.filter(({ oid }) => oid !== slot.oid);
+    }
   }
 
   async #dropAcquired(slot: Subscriber): Promise<void> {

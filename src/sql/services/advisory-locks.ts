@@ -44,6 +44,9 @@ export interface AdvisoryLock {
   readonly isShared: boolean;
 }
 
+/** The prefix of the locks of replication slots. No client can name one, because the first number is not an int4. */
+export const SLOT_LOCKS: string = `${2 ** 32},`;
+
 interface Held extends AdvisoryLock, StoredClaim {
   queue: SqlTransaction | undefined;
   count: number;
@@ -314,8 +317,8 @@ export class AdvisoryLocks implements SessionWaits {
   }
 
   /** Releases all session-level locks. Transaction-level locks remain. */
-  releaseAll(): void {
-    for (const held of this.#held.values()) this.#release(held, held.count - held.pinned);
+  releaseAll(isKept?: (lock: AdvisoryLock) => boolean): void {
+    for (const held of this.#held.values()) if (isKept?.(held) !== true) this.#release(held, held.count - held.pinned);
   }
 
   /** Releases all but the first `retained` transaction-level locks, at the end of the transaction or at ROLLBACK TO. */

@@ -10,6 +10,7 @@ import { queueNotification, textColumn, warn } from "../execution/notices.ts";
 import { isPlannable } from "../execution/planned-statement.ts";
 import type { RunOptions, SessionContext } from "../execution/session-context.ts";
 import { changeSetting, checkOutsideBlock, formatSetting, resetSetting } from "../execution/transaction-settings.ts";
+import { slotsOfSession } from "../feed/session-slots.ts";
 import { quotedName } from "../functions/quote.ts";
 import { awaited, type Coroutine, type MaybePromise, runCoroutine } from "../maybe-promise.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
@@ -324,6 +325,7 @@ function show(session: SessionContext, name: string): StatementRun {
 async function discard(session: SessionContext, target: string | undefined): Promise<string> {
   if (target === "DISCARD_ALL") {
     checkOutsideBlock(session, "DISCARD ALL");
+    await slotsOfSession(session).dropTemporary();
     session.settings = session.settings.reset("session_authorization").reset("role").resetAll();
     deallocate(session, { isall: true });
     session.closePortals(0);
