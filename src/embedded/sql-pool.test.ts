@@ -2,8 +2,8 @@
 import { afterAll, describe, expect, test } from "vitest";
 import { until } from "../../test/e2e/lib/until.ts";
 import { type Sql, start } from "../althing.ts";
-import { connect } from "../client.ts";
 import { CONNECTIONS_MAX, TRANSACTIONS_MAX } from "../client/sql/sql-sessions.ts";
+import { connect } from "../client.ts";
 
 const node = await start({ memory: true });
 const client = await until("the node", 120_000, () => connect(node.endpoints).catch(() => undefined));
@@ -51,6 +51,19 @@ describe.each<[string, Sql]>([
     expect(await sql.query(STATE)).toEqual(before);
     await sql`select nextval('numbers')`;
     await expect(sql`select lastval()`).rejects.toMatchObject({ code: "55000" });
+  });
+
+  test("sql-pool/no-shared-state: a temporary replication slot", async () => {
+    const slots = "select slot_name from pg_replication_slots where active";
+    await sql.transaction(async (own) => {
+      await own`select pg_create_logical_replication_slot('brief', 'pgoutput', true)`;
+      expect(await own.query(slots)).toEqual([{ slot_name: "brief" }]);
+    });
+    expect(await sql`select slot_name from pg_replication_slots`).toEqual([]);
+  });
+
+  test("rejects more parameters than the protocol can count", async () => {
+    await expect(sql.query("select $1", Array(65_536).fill(1))).rejects.toThrow("at most 65535");
   });
 
   test("a session that a timeout has closed is replaced", async () => {

@@ -100,7 +100,8 @@ test("the names of other libraries lead to the right option", async () => {
 });
 
 test("parameters that would be stored as something else are rejected", async () => {
-  for (const value of [new Map([[1, 2]]), new Set([1]), () => 1, { a: [new Set([1])] }, { id: 1n }])
+  const opaque = [new Blob(["a"]), new ReadableStream(), /a/, { a: new ArrayBuffer(1) }, [new Blob([])]];
+  for (const value of [new Map([[1, 2]]), new Set([1]), () => 1, { a: [new Set([1])] }, { id: 1n }, ...opaque])
     await expect(node.sql`select ${value}::text`).rejects.toMatchObject({ code: "0A000" });
   await expect(node.sql`listen news`).rejects.toThrow("needs a PostgreSQL driver");
   await expect(node.kv.put("\ud800", "")).rejects.toThrow("lone surrogate");

@@ -126,6 +126,7 @@ export function parameterText(value: SqlParameter): string | null {
   if (Array.isArray(value)) return `{${Array.from(value, (item) => itemText(item as SqlParameter)).join(",")}}`;
   return JSON.stringify(value, (_, inner: unknown) => {
     if (typeof inner === "bigint") throw unsupported("a bigint inside JSON", "Convert it with String() or Number().");
+    if (inner instanceof ArrayBuffer) throw unsupported("an ArrayBuffer inside JSON", "Encode it as a string.");
     if (typeof inner === "object") checkNotLost(inner);
     return inner;
   });
@@ -140,6 +141,9 @@ function checkNotLost(value: unknown): void {
   }
   if (value instanceof Map) throw unsupported("a Map", "Convert it with Object.fromEntries().");
   if (value instanceof Set) throw unsupported("a Set", "Convert it with Array.from().");
+  if (value instanceof RegExp) throw unsupported("a RegExp", "Pass its source.");
+  if (value instanceof Blob || (typeof value === "object" && value !== null && Symbol.asyncIterator in value))
+    throw unsupported("a Blob or a stream", "Read it into a Uint8Array or a string first.");
   if (typeof value === "function" || typeof value === "symbol") throw unsupported(`a ${typeof value}`, "Pass a value.");
 }
 

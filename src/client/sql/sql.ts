@@ -65,6 +65,7 @@ function sqlOf(context: Context): Sql {
   const run = (text: string, parameters: SqlRequest["parameters"], options: WaitOptions): Promise<SqlResponse> => {
     if (typeof text !== "string") throw invalid("run the statement", "its text must be a string");
     if (LISTEN.test(text)) throw listenNeedsDriver();
+    if (parameters !== undefined && parameters.length > PARAMETERS_MAX) throw tooManyParameters(parameters.length);
     if (block === undefined) checkNotSessionOnly(text);
     else block.admit();
     return withDeadline(ports.clock, "run the statement", options, (signal) =>
@@ -132,6 +133,14 @@ function sqlIn(context: Context, block: SqlBlock, run: SqlService["run"]): Sql {
   const own: SqlService = { open: (options) => service.open(options), close: (number) => service.close(number), run };
   return sqlOf({ ...context, service: own, block });
 }
+
+/** The protocol counts them in 16 bits. */
+const PARAMETERS_MAX = 65_535;
+
+const tooManyParameters = (count: number): SqlError =>
+  new SqlError("54000", `a statement can have at most ${PARAMETERS_MAX} parameters, and this one has ${count}`, {
+    hint: "Nothing was changed. Split the statement, or pass arrays to unnest().",
+  });
 
 const listenNeedsDriver = (): SqlError =>
   new SqlError("0A000", "LISTEN needs a PostgreSQL driver", { hint: "Use a pg.Client, as with node.pgConfig()." });
