@@ -200,6 +200,16 @@ describe("a URL or form signed with version 2, as boto3 makes them", () => {
     expect(await codeOf({ path: urlOf("GET", "/photos/b", {}, -1) })).toBe("AccessDenied");
   });
 
+  test("may sign a bucket with a final slash, and need not sign `attributes`", async () => {
+    const listing = urlOf("GET", "/photos/").replace("/?", "?list-type=2&");
+    expect((await call({ path: listing })).text).toContain("<Key>b</Key>");
+    for (const object of ["/photos/b/", "/photos%2Fb/"])
+      expect(await codeOf({ path: urlOf("GET", object).replace("/?", "?") })).not.toBe(200);
+    const attributes = `${urlOf("GET", "/photos/b", { "x-amz-object-attributes": "ObjectSize" })}&attributes`;
+    expect((await call({ path: attributes })).text).toContain("<ObjectSize>6<");
+    expect(await codeOf({ path: `${urlOf("GET", "/photos/b")}&attributes` })).toBe("InvalidArgument");
+  });
+
   test("takes no further header in its query, however that is spelled", async () => {
     const url = urlOf("PUT", "/photos/stolen", { "x-amz-acl": "private" });
     for (const more of ["x-amz-copy-source=photos/b", "X-Amz-Copy-Source=photos/b", "X-AMZ-ACL=public-read"]) {

@@ -15,12 +15,11 @@ import { S3Error } from "../aws/s3-error.ts";
 import { type SignedRequest, timingSafeEqualStrings } from "../aws/signature.ts";
 import { headerBytes } from "./s3-request.ts";
 
-/** Parameters that are signed, if the query has them. */
+/** Parameters that are signed, if the query has them. boto3 does not sign `attributes`, but the header that it needs. */
 const signedParameters: ReadonlySet<string> = new Set([
   "accelerate",
   "acl",
   "analytics",
-  "attributes",
   "cors",
   "delete",
   "encryption",
@@ -96,13 +95,19 @@ export function verifyV2Url(
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, value]) => (value === "" ? name : `${name}=${value}`));
   const search = parameters.length === 0 ? "" : `?${headerBytes(parameters.join("&"))}`;
-  const resource = `${bucketInHost === undefined ? "" : `/${bucketInHost}`}${path}${search}`;
+  const resource = `${bucketInHost === undefined ? "" : `/${bucketInHost}`}${path}`;
   const lines = [method, headers["content-md5"] ?? "", headers["content-type"] ?? "", query.get("Expires") ?? ""];
-  verifyV2Text(Buffer.from(`${lines.join("\n")}\n${amz.join("")}${resource}`, "latin1"), signature, secret);
+  const textOf = (end: string): Uint8Array =>
+    Buffer.from(`${lines.join("\n")}\n${amz.join("")}${resource}${end}${search}`, "latin1");
+  // boto3 requests `/photos`, but signs `/photos/`. Both mean the bucket.
+  if (/^\/[^/%]+$/.test(resource) && isSignatureOf(textOf("/"), signature, secret)) return;
+  verifyV2Text(textOf(""), signature, secret);
 }
+
+const isSignatureOf = (text: string | Uint8Array, signature: string, secret: string): boolean =>
+  timingSafeEqualStrings(createHmac("sha1", secret).update(text).digest("base64"), signature);
 
 /** Verifies the policy field of a form, verbatim. Fails with SignatureDoesNotMatch. */
 export function verifyV2Text(text: string | Uint8Array, signature: string, secret: string): void {
-  if (timingSafeEqualStrings(createHmac("sha1", secret).update(text).digest("base64"), signature)) return;
-  throw new S3Error("SignatureDoesNotMatch");
+  if (!isSignatureOf(text, signature, secret)) throw new S3Error("SignatureDoesNotMatch");
 }
