@@ -30,7 +30,9 @@ export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly 
   if (!names.some((name) => isCallable(ddl, before, name)) && installedExtensions(before).length === 0) return;
   const follow = (stored: StoredExpression, table?: Table): StoredExpression => {
     if (!names.some((name) => stored.sql.includes(name.replaceAll('"', '""')))) return stored;
-    const [old, now] = [before, ddl.change.catalog].map((catalog) => callsIn({ ...ddl.plan, catalog }, stored, table));
+    const beforeAndAfter = (text: StoredExpression): readonly Calls[] =>
+      [before, ddl.change.catalog].map((catalog) => callsIn({ ...ddl.plan, catalog }, text, table));
+    const [old, now] = beforeAndAfter(stored);
     const isAffected = (call: FuncCall | undefined): call is FuncCall => {
       if (call === undefined || !names.includes(namesOf(call.funcname).at(-1) ?? "")) return false;
       const [was, is] = [old, now].map((calls) =>
@@ -51,7 +53,7 @@ export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly 
       pin(ddl, call, old?.get(call.location), stored.searchPath);
       return true;
     });
-    if (pinned !== stored) checkPinned(old, callsIn({ ...ddl.plan, catalog: ddl.change.catalog }, pinned, table));
+    if (pinned !== stored) checkPinned(names.at(-1) ?? "", old, beforeAndAfter(pinned));
     return pinned;
   };
   putChanged(ddl, follow, follow);
@@ -68,6 +70,7 @@ function isCallable({ plan }: DdlContext, catalog: Catalog, name: string): boole
 const isBuiltin = ({ sessionFunctions }: PlanContext, name: string): boolean =>
   functionsNamed(name).length > 0 ||
   sessionFunctions?.get(name)?.some(({ extension }) => extension === undefined) === true ||
+  /^jsonb?_(to|populate)_record(set)?$/.test(name) ||
   isFileFunction(name);
 
 const isFileFunction = (name: string | undefined): boolean => fileFormats.some((format) => name === `read_${format}`);
@@ -75,11 +78,12 @@ const isFileFunction = (name: string | undefined): boolean => fileFormats.some((
 type Calls = ReadonlyMap<number | undefined, ResolvedRoutine | undefined>;
 
 /** A schema does not distinguish a routine from a type, or from a function of an extension, in the same schema. */
-function checkPinned(old: Calls | undefined, now: Calls): void {
+function checkPinned(name: string, old: Calls | undefined, [before, now]: readonly Calls[]): void {
   const known = new Set([...(old?.values() ?? [])].map((it) => it?.call.routine.oid));
-  const routine = [...now.values()].find((it) => it !== undefined && !known.has(it.call.routine.oid))?.call.routine;
-  if (routine === undefined) return;
-  throw new SqlError("0A000", `function "${routine.name}" would replace another one in a stored definition`, {
+  const isTaken = [...(now?.values() ?? [])].some((it) => it !== undefined && !known.has(it.call.routine.oid));
+  // Binding stops at a call whose arguments are invalid for the routine that has taken it.
+  if (!isTaken && (now?.size ?? 0) >= (before?.size ?? 0)) return;
+  throw new SqlError("0A000", `function "${name}" would replace another one in a stored definition`, {
     detail: "A view, default, constraint, index or policy calls a type or a function of an extension by this name.",
     hint: "Use another name or schema.",
   });

@@ -64,7 +64,10 @@ export function builtinCandidates(
 ): readonly { readonly arguments: readonly string[] }[] {
   const [name = "", schema] = names.toReversed();
   const session = isUserSchema(binding, schema) ? [] : (binding.context.sessionFunctions?.get(name) ?? []);
+  // `definedSet` binds these functions, which have no definition.
+  const json = count === 1 && !isUserSchema(binding, schema) ? /^(jsonb?)_to_record(set)?$/.exec(name)?.[1] : undefined;
   return [
+    ...(json === undefined ? [] : [{ arguments: [json] }]),
     ...session
       .filter(({ argumentTypes, extension }) => argumentTypes.length === count && extension === undefined)
       .map(({ argumentTypes }) => ({ arguments: argumentTypes.map(({ oid }) => signatureNameOf(oid)) })),
