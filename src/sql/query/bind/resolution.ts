@@ -146,8 +146,9 @@ export function findFunction(
   } catch (error) {
     if (!(error instanceof SqlError) || (error.sqlState !== "42883" && error.sqlState !== "0A000")) throw error;
     // The name of a type with one argument is a cast: `date(x)`.
-    if (args.length === 1 && binding.catalog.types.byName(name) !== undefined) return { type: "missing", error };
-    const isKnown = kindOfFunction(name) !== undefined || binding.context.sessionFunctions?.has(name) === true;
+    const isCast = args.length === 1 && binding.catalog.types.byName(name) !== undefined;
+    const isKnown =
+      isCast || kindOfFunction(name) !== undefined || binding.context.sessionFunctions?.has(name) === true;
     const isBuiltin =
       isVisible(undefined) &&
       (isKnown ? isPostgresCall("functions", name, types, binding.catalog.types) : isPostgresFunction(name));
