@@ -1,6 +1,7 @@
 /** The context of a DDL statement. */
 
 import type { Node, RangeVar, RoleSpec, TypeName } from "@pgsql/types";
+import { ALTHING_SCHEMA } from "../query/bind/althing-calls.ts";
 import type { Authority } from "../catalog/authority.ts";
 import type { TableIndex } from "../catalog/catalog.ts";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
@@ -279,6 +280,8 @@ export class DdlContext {
   /** 42P01 if it does not exist, 42809 if it is something else. */
   table(name: RangeVar | undefined): Table {
     const relation = this.find(name);
+    if (relation === undefined && this.findType(name)?.kind === "composite")
+      throw this.error("42809", `"${name?.relname}" is a composite type`, name?.location);
     if (relation === undefined) throw this.missing(name);
     if (relation.kind !== "table") throw this.error("42809", `"${relation.name}" is not a table`, name?.location);
     return relation;
@@ -334,8 +337,15 @@ export function checkRole(name: string, others: readonly string[], { scope }: Au
   });
 }
 
-/** Throws 42939 if a schema cannot be created with this name, or renamed to it. */
+/** Throws 42939 or 42501 if a schema cannot be created with this name, or renamed to it. */
 export function checkSchemaName(ddl: DdlContext, name: string): void {
+  // Its objects replace the built-in ones, so its owner's code would run as each caller of `althing.start`.
+  if (name === ALTHING_SCHEMA && !ddl.authority.ownsAll) {
+    throw ddl.error("42501", `permission denied to create schema "${name}"`).with({
+      detail: "Its objects would replace the built-in functions and views of that schema.",
+      hint: "Choose another name, or let a superuser create the schema.",
+    });
+  }
   if (!isSystemSchema(name)) return;
   throw ddl.error("42939", `unacceptable schema name "${name}"`).with({
     detail: 'The prefix "pg_" is reserved for system schemas.',
