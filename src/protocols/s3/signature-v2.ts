@@ -15,7 +15,7 @@ import { S3Error } from "../aws/s3-error.ts";
 import { type SignedRequest, timingSafeEqualStrings } from "../aws/signature.ts";
 import { headerBytes } from "./s3-request.ts";
 
-/** Parameters that are signed, if the query has them. boto3 does not sign `attributes`, but the header that it needs. */
+/** Parameters that are signed, if the query has them. For `attributes`, boto3 signs only the required header. */
 const signedParameters: ReadonlySet<string> = new Set([
   "accelerate",
   "acl",
