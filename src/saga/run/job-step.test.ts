@@ -170,3 +170,23 @@ test.each([
   if (end === "SAGA_PARKED") await rig.until(run.cancel());
   await rig.when(async () => (await run.status()).status === "aborted");
 });
+
+test("a job is submitted with its settings as they were at the call", async () => {
+  const rig = new SagaRig();
+  const days: unknown[] = [];
+  const none = (): Promise<undefined> => Promise.resolve(undefined);
+  const submit: JobRunner["submit"] = (_id, _file, { params }) => {
+    days.push(params);
+    return new Promise(() => undefined);
+  };
+  rig.services = { jobs: { find: none, cancel: none, abandon: none, submit } };
+  const report = saga("report", (ctx) => {
+    const params = { day: "" };
+    const count = (day: string): Promise<unknown> =>
+      ctx.job(day, "count.ts", { params: Object.assign(params, { day }) });
+    return Promise.all([count("Monday"), count("Tuesday")]).then(() => undefined);
+  });
+  await rig.until((await rig.engine([report])).start(report, undefined));
+  await rig.when(() => days.length === 2);
+  expect(days).toEqual([{ day: "Monday" }, { day: "Tuesday" }]);
+});

@@ -241,7 +241,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
 
   job(name: string, file: string | URL, options: JobStepOptions<I> = {}): Promise<JobStepResult> {
     return checked(name, options, [...jobSettingNames, "compensate"], () => {
-      const { compensate, ...settings } = options;
+      const { compensate, ...settings } = copyOfArgument({ ...options });
       const path = jobFileOf(name, file, this.#host.hasPivoted);
       const wait = (attempt: Attempt): Promise<JobStepResult> => this.#host.jobs().run(path, settings, attempt);
       return this.#step(name, wait, { compensate, timeoutMs: SLEEP_MS_MAX }, "job", (step) =>
