@@ -53,6 +53,16 @@ describe.each<[string, Sql]>([
     await expect(sql`select lastval()`).rejects.toMatchObject({ code: "55000" });
   });
 
+  test("COPY TO STDOUT is rejected, and changes nothing", async () => {
+    await sql.exec("drop table if exists copied; create table copied (n int)");
+    await expect(sql.exec("copy copied to stdout")).rejects.toMatchObject({ code: "0A000" });
+    await sql`insert into copied values (1)`;
+    const move = "/* move */ COPY (delete from copied returning n) TO STDOUT (format csv)";
+    await expect(sql.query(move)).rejects.toMatchObject({ code: "0A000" });
+    await expect(sql.exec(`insert into copied values (2); ${move}`)).rejects.toMatchObject({ code: "0A000" });
+    expect(await sql`select n from copied where 'a; copy copied to stdout' <> ''`).toEqual([{ n: 1 }]);
+  });
+
   test("sql-pool/no-shared-state: a temporary replication slot", async () => {
     const slots = "select slot_name from pg_replication_slots where active";
     await sql.transaction(async (own) => {

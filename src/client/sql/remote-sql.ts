@@ -3,6 +3,7 @@
 import { AlthingError, messageOf } from "../../base/errors.ts";
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { SqlError } from "../../sql/sql-error.ts";
+import { tokensOf } from "../../tm/transaction-control.ts";
 import type { Credentials } from "../credentials.ts";
 import { PgSession } from "./pg-session.ts";
 import { EMPTY_RESPONSE, type SqlRequest, type SqlResponse } from "./sql-service.ts";
@@ -104,6 +105,13 @@ const ELEMENT_TYPE =
 const BASE_TYPE = "SELECT typbasetype FROM pg_catalog.pg_type WHERE oid = $1 AND typtype = 'd'";
 const FIRST_USER_OID = 16_384;
 
+/** Checked before a script is sent: the node would commit `COPY (DELETE … RETURNING *)`, and its rows would be lost. */
+function copiesOut(script: string): boolean {
+  if (!/\bstd(?:out|in)\b/i.test(script)) return false;
+  const statements = [...tokensOf(script)].join(" ").split(";");
+  return statements.some((words) => /^ ?COPY\b.* TO STD(?:OUT|IN) /.test(words)); // the grammar accepts both
+}
+
 class RemoteConnection implements SqlConnection {
   readonly #session: PgSession;
   readonly #endpoints: Endpoints;
@@ -133,12 +141,10 @@ class RemoteConnection implements SqlConnection {
 
   async run({ text, parameters }: SqlRequest, signal?: AbortSignal): Promise<SqlResponse> {
     throwIfCancelled(signal);
+    if (copiesOut(text)) throw new SqlError("0A000", "COPY TO STDOUT needs a PostgreSQL driver");
     this.#isRunning = true;
     try {
-      const results = await this.#session.query(text, parameters);
-      if (results.some(({ columns, rows, tag }) => tag.startsWith("COPY") && columns.length === 0 && rows.length > 0))
-        throw new SqlError("0A000", "COPY TO STDOUT needs a PostgreSQL driver");
-      const [result] = results;
+      const [result] = await this.#session.query(text, parameters);
       return parameters === undefined || result === undefined ? EMPTY_RESPONSE : await this.#withElementTypes(result);
     } finally {
       this.#isRunning = false;
