@@ -6,8 +6,9 @@
  *     that is marked incomplete. A matching one that the partition already has serves as the copy.
  */
 import type { RangeVar } from "@pgsql/types";
+import { assert } from "../../../base/assert.ts";
 import type { TableIndex } from "../../catalog/catalog.ts";
-import { mapColumns, parentOf, partitionsOf } from "../../catalog/partitions.ts";
+import { descendantsOf, mapColumns, parentOf, partitionsOf } from "../../catalog/partitions.ts";
 import {
   type Column,
   type Constraint,
@@ -75,9 +76,17 @@ export async function inheritParts(
     const inherited = { ...(own ?? { ...copy, oid: ddl.change.newOid(), name }), inheritedFrom: model.oid };
     table = { ...table, constraints: [...table.constraints.filter((it) => it !== own), inherited] };
     if (own === undefined && inherited.isValidated) constraints.push(inherited);
+    if (known === undefined && copy.type === "foreign-key") await blockReferenced(ddl, copy.parent);
   }
   checkPartitioned(table);
   return { table, indexes, constraints };
+}
+
+/** foreign-key/parent-exists. A transaction that does not know the new partition could delete a referenced row. */
+async function blockReferenced({ change }: DdlContext, oid: Oid): Promise<void> {
+  const referenced = change.catalog.tableOf(oid);
+  assert(referenced !== undefined, "a foreign key references a table", { oid });
+  for (const { rows } of [referenced, ...descendantsOf(change.catalog, referenced)]) await change.blockWriters(rows);
 }
 
 function constraintFor(parent: Table, model: Constraint, child: Table): Constraint {
