@@ -61,6 +61,12 @@ describe("BoundedLoads", () => {
     const again = BoundedLoads.from(bounded.snapshot(), (inner) => Ring.from(inner));
     expect([0, 1, 2].map((node) => again.load(node))).toEqual([0, 1, 2].map((node) => bounded.load(node)));
   });
+
+  it.each([0, 1, 2, 3])("reads a snapshot from a Buffer at offset %i", (offset) => {
+    const snapshot = new BoundedLoads(new Ring({ nodes: someNodes(3) })).snapshot();
+    const buffer = Buffer.concat([new Uint8Array(offset), snapshot]).subarray(offset);
+    expect(BoundedLoads.from(buffer, (inner) => Ring.from(inner)).snapshot()).toEqual(snapshot);
+  });
 });
 
 describe("assignBounded()", () => {

@@ -53,7 +53,8 @@ export function encodeSnapshot(parts: SnapshotParts): Uint8Array {
 /** The parts of a block. The tables are views of it, or copies if the block does not start at a multiple of four. */
 export function decodeSnapshot(input: Uint8Array): SnapshotParts {
   if (input.length < HEADER_AT) throw damaged("it is too short");
-  const bytes = input.byteOffset % 4 === 0 ? input : input.slice();
+  const view = new Uint8Array(input.buffer, input.byteOffset, input.length); // `slice` of a Buffer does not copy
+  const bytes = view.byteOffset % 4 === 0 ? view : view.slice();
   const [magic, format, hashVersion, checksum, headerLength] = new Uint32Array(bytes.buffer, bytes.byteOffset, 5);
   if (magic !== MAGIC) throw damaged("it is not a snapshot of a placement");
   if (format !== FORMAT) throw damaged(`its format is ${format}, this version reads ${FORMAT}`);
