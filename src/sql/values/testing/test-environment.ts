@@ -2,6 +2,7 @@
 import { Prng } from "../../../base/prng.ts";
 import { nodeKernels } from "../../../host/node-kernels.ts";
 import { nodeTimeZones } from "../../../host/node-time-zones.ts";
+import type { Kernels } from "../../../ports/kernels.ts";
 import { simKernels } from "../../../sim/sim-kernels.ts";
 import { Budget } from "../../budget/budget.ts";
 import { SqlError } from "../../sql-error.ts";
@@ -15,7 +16,11 @@ const TEST_NOW = 774_362_096_789_012n;
 const noNames: CatalogNames = { textOf: () => undefined, oidOf: () => undefined };
 
 /** Tests advance a manual clock while they wait, so work in another thread would race with their timeouts. */
-const kernels = { ...nodeKernels, bcrypt: simKernels.bcrypt, pbkdf2Sha256: simKernels.pbkdf2Sha256 };
+const kernels: Kernels = {
+  ...nodeKernels,
+  bcrypt: (...args) => simKernels.bcrypt(...args),
+  pbkdf2Sha256: (...args) => simKernels.pbkdf2Sha256(...args),
+};
 
 export function testEnvironment(settings: Partial<ValueSettings> = {}): SqlEnvironment {
   const prng = new Prng(1);
