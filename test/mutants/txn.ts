@@ -29,7 +29,8 @@ export const txnMutants: readonly Mutant[] = [
   },
   {
     name: "new-leader-without-its-mark",
-    engine: "txn",
+    engine: "unit",
+    test: "src/txn/tablet/tablet-leader.test.ts", // the simulation needs more than 500 runs
     invariant: "tablet-leader/no-write-below-read",
     edits: [{ file: leader, find: "new TimestampCache(served, {", replace: "new TimestampCache(read, {" }],
     why: "a write is placed below a read that the last leader had served",
