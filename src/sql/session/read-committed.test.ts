@@ -178,8 +178,23 @@ test.each(["abc", "acb", "bac", "bca", "cab", "cba"])(
   },
 );
 
-test("lock-order/no-later-locks: a statement that waits for a row holds none of the rows after it", async () => {
-  const { server, a, b, c } = await setUp();
+/** The key of the last row of `post`, which is the same on every new server. */
+async function lastRowKey(): Promise<string> {
+  const { link, a } = await setUp();
+  const keys: Uint8Array[] = [];
+  link.onSend = (request) => {
+    for (const { key, strength } of requestedLocks(request)) if (strength === "update") keys.push(key);
+    return undefined;
+  };
+  await a.run("begin; select from post order by id for update");
+  expect(keys).toHaveLength(3);
+  return String.fromCharCode(...(keys[2] ?? []));
+}
+
+// One tablet stops at the first busy row. A second, remote one grants its rows, and the gateway has to release them.
+test.each([1, 2])("lock-order/no-later-locks: a waiting statement holds no later row, on %i tablets", async (count) => {
+  const { server, link, a, b, c } = await setUp(count === 1 ? [] : [await lastRowKey()]);
+  link.readsNow = count === 1;
   await a.run("begin; select from post where id = 2 for update");
   const waiting = b.start("select id from post order by id for update");
   await server.cluster.pass(30);
