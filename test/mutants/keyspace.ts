@@ -28,7 +28,8 @@ export const keyspaceMutants: readonly Mutant[] = [
   },
   {
     name: "garbage-up-to-the-present-horizon",
-    engine: "txn",
+    engine: "unit",
+    test: "src/keyspace/tablet-store.test.ts",
     invariant: "gc-pass/checkpoint-horizon",
     edits: [
       {
