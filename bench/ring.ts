@@ -208,7 +208,7 @@ function measurePlans(): string {
   return [
     "## The next slot table: time, and replicas moved",
     "",
-    "| | first table | a node leaves | a node is added | a node gets weight 3 |",
+    "| | first table | remove a node | add a node | set a weight to 3 |",
     "|---|--:|--:|--:|--:|",
     ...rows,
     "",
