@@ -30,7 +30,7 @@ export function comparisonsOf(page: string): readonly Comparison[] {
   }));
 }
 
-const [WIDTH, TOP, ROW_HEIGHT, LABELS_END, EQUAL_X, DOUBLING_WIDTH] = [920, 52, 22, 470, 645, 46];
+const [WIDTH, TOP, ROW_HEIGHT, LABELS_END, EQUAL_X, DOUBLING_WIDTH] = [920, 52, 22, 445, 645, 46];
 const TICKS = [1 / 8, 1 / 4, 1 / 2, 1, 2, 4, 8, 16, 32];
 
 const xOf = (ratio: number): number => Math.round(EQUAL_X + DOUBLING_WIDTH * Math.log2(ratio));
