@@ -349,7 +349,8 @@ function changeType(
   const expression = { sql: using === undefined ? quoted : textOfNode(using), searchPath: ddl.path };
   const target = { type: type.oid, typmod, name };
   try {
-    columnExpression(ddl.plan, table, expression, target, "UPDATE");
+    // USING reads the old row, with the columns that this statement drops or changes.
+    columnExpression(ddl.plan, ddl.change.catalog.tableOf(table.oid) ?? table, expression, target, "UPDATE");
   } catch (error) {
     if (using !== undefined) throw error;
     throw ddl.error("42804", `column "${name}" cannot be cast automatically to type ${type.sqlName}`).with({

@@ -76,10 +76,10 @@ export async function changeRows(
   const rows = online?.rows ?? ddl.rows;
   if (isCopied) {
     table = await withNewStorage(ddl, table);
-    // The old rows also have the constant defaults of new columns.
-    const added = table.columns.filter(
-      ({ number, missing }) => number >= before.columnNumberNext && missing !== undefined,
-    );
+    // The old rows also have the constant defaults of new columns, whose names may be those of dropped ones.
+    const added = table.columns
+      .filter(({ number, missing }) => number >= before.columnNumberNext && missing !== undefined)
+      .map((column) => ({ ...column, name: "" }));
     await rows.copyRows({ ...before, columns: [...before.columns, ...added] }, table, work.values, checks);
     ddl.change.discardStorage(...new Set([before.rows.storage, ...before.indexes.map(({ storage }) => storage)]));
   } else {
