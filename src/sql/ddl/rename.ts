@@ -19,7 +19,8 @@ import { rangeOf } from "./drop.ts";
 import { extensionWithType, memberError } from "./extension-members.ts";
 import { changeOwnerOfNamed, commentOnNamed, isRegistered, renameNamed, setSchemaOfNamed } from "./named-objects.ts";
 import { propagateSearchRenames } from "./stored-literals.ts";
-import { mapExpressions, propagateRenames, rewritten } from "./stored-names.ts";
+import { propagateRenames, rewritten } from "./stored-names.ts";
+import { mapExpressions } from "./stored-sql.ts";
 import { putWithViews } from "./view-columns.ts";
 
 const tags: Readonly<Record<string, string>> = {

@@ -4,79 +4,38 @@
  * `'2020-01-01 00:00:00+00'`, and `'now'` as the time of the statement. Otherwise sessions in different time zones
  * would disagree on which rows a partial index contains.
  */
-import type { Node } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
-import { isDomain, mapDomainExpressions } from "../catalog/domains.ts";
-import type { Column, Oid, SearchObject, StoredExpression, Table } from "../catalog/relation.ts";
+import type { Oid, SearchObject, StoredExpression } from "../catalog/relation.ts";
 import { ownSearchObjects } from "../catalog/text-search.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
-import { planQuery } from "../query/plan-query.ts";
 import type { Literal, PlanContext } from "../query/query-plan.ts";
-import { planTableExpression } from "../query/table-expressions.ts";
-import { notSupported, SqlError } from "../sql-error.ts";
-import { as, firstTarget } from "../syntax/node-tag.ts";
-import { parseStatements } from "../syntax/parse-statement.ts";
+import { notSupported } from "../sql-error.ts";
+import { as } from "../syntax/node-tag.ts";
 import { partTypesOf } from "../values/domain-type.ts";
 import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
-import { valueUse } from "./stored-expression.ts";
-import {
-  expressionsOf,
-  mapExpressions,
-  putChanged,
-  putChangedPolicies,
-  relationText,
-  rewritten,
-} from "./stored-names.ts";
+import { rewritten } from "./stored-names.ts";
+import { bindSql, putChanged, type SqlOwner, statementText, storedSqlOf } from "./stored-sql.ts";
 
 /** Returns a literal's replacement text, or undefined to keep it. */
 type Replace = (literal: Literal, text: string) => string | undefined;
 
-/** The context of an expression. Without a table it is the query of a view. */
-interface Owner {
-  readonly table?: Table;
-  readonly column?: Column | undefined;
-  /** The expression may have subqueries, so it is bound as a query on the table. */
-  readonly isPolicy?: boolean;
-}
-
-function bind(context: PlanContext, text: string, node: Node | undefined, { table, column, isPolicy }: Owner): void {
-  const select = as(node, "SelectStmt");
-  const value = firstTarget(node);
-  const isQuery = table === undefined || isPolicy === true;
-  if (isQuery && select !== undefined) planQuery(select, text, context);
-  if (isQuery || value === undefined) return;
-  const use = column === undefined ? ({ clause: "UPDATE" } as const) : valueUse(context, column, "UPDATE");
-  planTableExpression(context, table, { node: value, text }, use);
-}
-
-function fromClause(catalog: Catalog, table: Table | undefined): string {
-  const { schema = 0, name = "" } = catalog.tableOf(table?.oid ?? 0) ?? {};
-  return ` from ${relationText(catalog.schemaOf(schema)?.name ?? "", name)}`;
-}
-
 /** Returns the typed literals by location. Empty if the expression cannot be bound with this catalog. */
-function literalsOf(context: PlanContext, stored: StoredExpression, owner: Owner): ReadonlyMap<number, Literal> {
+function literalsOf(context: PlanContext, stored: StoredExpression, owner: SqlOwner): ReadonlyMap<number, Literal> {
   const literals = new Map<number, Literal>();
   if (!stored.sql.includes("'")) return literals;
-  const from = owner.isPolicy === true ? fromClause(context.catalog, owner.table) : "";
-  const text = owner.table === undefined ? stored.sql : `select ${stored.sql}${from}`;
+  const text = statementText(context, stored, owner);
   const onLiteral = (literal: Literal): void => {
     if (literal.statement === text) literals.set(literal.location, literal); // skip the literals of views that it reads
   };
-  try {
-    bind({ ...context, searchPath: stored.searchPath, onLiteral }, text, parseStatements(text)[0]?.node, owner);
-  } catch (error) {
-    if (!(error instanceof SqlError) || error.sqlState === "54001") throw error;
-    literals.clear();
-  }
+  if (bindSql({ ...context, onLiteral }, stored, owner) === undefined) literals.clear();
   return literals;
 }
 
 function withLiterals(
   context: PlanContext,
   stored: StoredExpression,
-  owner: Owner,
+  owner: SqlOwner,
   replace: Replace,
 ): StoredExpression {
   const literals = literalsOf(context, stored, owner);
@@ -110,12 +69,7 @@ export function propagateSearchRenames(ddl: DdlContext, before: Catalog): void {
 
 function replaceLiterals(ddl: DdlContext, before: Catalog, replace: Replace): void {
   const old: PlanContext = { ...ddl.plan, catalog: before };
-  putChanged(
-    ddl,
-    (stored, table, column) => withLiterals(old, stored, { table, column }, replace),
-    (query) => withLiterals(old, query, {}, replace),
-  );
-  putChangedPolicies(ddl, (stored, table) => withLiterals(old, stored, { table, isPolicy: true }, replace));
+  putChanged(ddl, (stored, owner) => withLiterals(old, stored, owner, replace));
 }
 
 /** Rewrites date and time literals in explicit form, in the expressions added since `before`. */
@@ -133,28 +87,11 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   for (const object of [...context.catalog.objects()]) {
     const old = before.objectOf(object.oid);
     if (old === object) continue;
-    if (object.kind === "view") {
-      const query = withLiterals(context, object.query, {}, replace);
-      if (query !== object.query) ddl.change.put({ ...object, query });
-    } else if (object.kind === "table") {
-      const known = new Set(old?.kind === "table" ? expressionsOf(old) : []);
-      const table = mapExpressions(object, (stored, column) =>
-        known.has(stored) ? stored : withLiterals(context, stored, { table: object, column }, replace),
-      );
-      const given = expressionsOf(object);
-      if (expressionsOf(table).some((stored, i) => stored !== given[i])) ddl.change.put(table);
-    } else if (isDomain(object)) {
-      const domain = mapDomainExpressions(object, (stored, table, column) =>
-        withLiterals(context, stored, { table, column }, replace),
-      );
-      if (domain !== object) ddl.change.put(domain);
-    }
+    const known = new Set(old && storedSqlOf(old).map(([stored]) => stored));
+    const freeze = (stored: StoredExpression, owner: SqlOwner): StoredExpression =>
+      known.has(stored) ? stored : withLiterals(context, stored, owner, replace);
+    putChanged(ddl, freeze, [object]);
   }
-  putChangedPolicies(ddl, (stored, table) =>
-    before.tableOf(table.oid)?.policies === table.policies
-      ? stored
-      : withLiterals(context, stored, { table, isPolicy: true }, replace),
-  );
 }
 
 function isInsideComposite(type: SqlType, oid: Oid): boolean {

@@ -1,16 +1,12 @@
 /** Names in the SQL text of stored expressions and views: a rename rewrites them, and a drop searches them. */
 
-import type { Node, RangeVar } from "@pgsql/types";
+import type { ColumnRef, Node, RangeVar } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import { findCollation } from "../catalog/collations.ts";
-import { isDomain, mapDomainExpressions } from "../catalog/domains.ts";
-import type { CatalogObject, Column, Oid, StoredExpression, Table } from "../catalog/relation.ts";
-import { type IndexPart } from "../catalog/relation.ts";
-import type { Routine } from "../catalog/routine.ts";
+import type { CatalogObject, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { quotedName } from "../functions/quote.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { PlanContext } from "../query/query-plan.ts";
-import { viewAsTable } from "../query/view-targets.ts";
 import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, firstTarget, nameOf, namesOf, visit } from "../syntax/node-tag.ts";
@@ -18,43 +14,7 @@ import { parseStatements } from "../syntax/parse-statement.ts";
 import { asciiLower, trimSpaces } from "../values/ascii.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { extensionMoves, followMoves, pathAfterMoves } from "./extension-moves.ts";
-
-/** `column`: the column that receives the expression's value. */
-type MapExpression = (expression: StoredExpression, column?: Column) => StoredExpression;
-
-/** Maps all expressions of a table: defaults, generated columns, checks, index expressions and index predicates. */
-export function mapExpressions(table: Table, map: MapExpression): Table {
-  const { partitioning } = table;
-  const mapPart = <T extends Pick<IndexPart, "expression">>(part: T): T =>
-    part.expression === undefined ? part : { ...part, expression: map(part.expression) };
-  return {
-    ...table,
-    columns: table.columns.map((column) => ({
-      ...column,
-      ...(column.default === undefined ? {} : { default: map(column.default, column) }),
-      ...(column.generated === undefined ? {} : { generated: map(column.generated, column) }),
-    })),
-    ...(table.triggers && {
-      triggers: table.triggers.map((it) => ({ ...it, condition: it.condition && map(it.condition) })),
-    }),
-    constraints: table.constraints.map((it) => (it.type === "check" ? { ...it, expression: map(it.expression) } : it)),
-    ...(partitioning === undefined ? {} : { partitioning: { ...partitioning, key: partitioning.key.map(mapPart) } }),
-    indexes: table.indexes.map((index) => ({
-      ...index,
-      key: index.key.map(mapPart),
-      ...(index.where === undefined ? {} : { where: map(index.where) }),
-    })),
-  };
-}
-
-export function expressionsOf(table: Table): readonly StoredExpression[] {
-  const found: StoredExpression[] = [];
-  mapExpressions(table, (stored) => {
-    found.push(stored);
-    return stored;
-  });
-  return found;
-}
+import { bindSql, putChanged, type SqlOwner } from "./stored-sql.ts";
 
 /** Returns whether it changed the node. `ctes`: the names that WITH defines anywhere in the text. */
 type ChangeNode = (node: Node, ctes: ReadonlySet<string>) => boolean;
@@ -236,18 +196,15 @@ export function propagateRenames(
     return isSame && find(after, path.map(schemaNow))?.oid === found.oid ? undefined : [schema, now.name];
   };
   const change =
-    (stored: StoredExpression, table: Table | undefined): ChangeNode =>
+    (stored: StoredExpression, owner: SqlOwner): ChangeNode =>
     (node, ctes) => {
+      const { table } = owner;
       const path = stored.searchPath;
       // CHECK (t.a > 0) names the table itself
       const column = as(node, "ColumnRef");
       const oldName = before.relationOf(table?.oid ?? 0)?.name;
-      if (column !== undefined && table !== undefined && table.name !== oldName) {
-        const fields = column.fields ?? [];
-        if (fields.length < 2 || nameOf(fields.at(-2)) !== oldName) return false;
-        column.fields = fields.slice(-1);
-        return true;
-      }
+      if (column !== undefined && table !== undefined && oldName !== undefined && table.name !== oldName)
+        return followOwnTable(column, table, oldName);
       const collate = as(node, "CollateClause");
       if (collate !== undefined) {
         const names = namesOf(collate.collname);
@@ -287,38 +244,49 @@ export function propagateRenames(
         path,
       );
       if (now === undefined) return false;
-      const mayBeCte = schemaname === undefined && ctes.has(relname);
-      if (
-        mayBeCte &&
-        !readView({ ...ddl.plan, catalog: before }, stored)?.ranges.some(([it]) => it.location === range.location)
-      )
-        return false;
+      const mayBeCte = schemaname === undefined && change === undefined && ctes.has(relname);
+      if (mayBeCte && !isRelationAt({ ...ddl.plan, catalog: before }, stored, owner, range.location)) return false;
       range.alias ??= { aliasname: relname };
       [range.schemaname, range.relname] = now;
       return true;
     };
-  const follow = (stored: StoredExpression, table?: Table): StoredExpression => {
+  const follow = (stored: StoredExpression, owner: SqlOwner): StoredExpression => {
     if (isAffected?.(stored) === false) return stored;
     const searchPath = pathAfterMoves(moves, stored.searchPath, stored.searchPath.map(schemaNow));
     const isSame = searchPath.every((name, i) => name === stored.searchPath[i]);
-    const kind = table === undefined ? "query" : "expression";
-    return rewritten(isSame ? stored : { ...stored, searchPath }, kind, change(stored, table));
+    const kind = owner.table === undefined ? "query" : "expression";
+    return rewritten(isSame ? stored : { ...stored, searchPath }, kind, change(stored, owner));
   };
-  putChanged(ddl, follow, follow);
-  putChangedPolicies(ddl, follow);
+  putChanged(ddl, follow);
 }
 
-/** Stores each table in whose policies an expression has changed. */
-export function putChangedPolicies(
-  ddl: DdlContext,
-  map: (expression: StoredExpression, table: Table) => StoredExpression,
-): void {
-  for (const table of ddl.change.catalog.tables()) {
-    const followed = (it: StoredExpression | undefined) => it && map(it, table);
-    const policies = table.policies?.map((it) => ({ ...it, using: followed(it.using), check: followed(it.check) }));
-    if (policies !== undefined && JSON.stringify(policies) !== JSON.stringify(table.policies))
-      ddl.change.put({ ...table, policies });
-  }
+/** Adapts `t.a`, and `t` or `t.*` for the whole row, in an expression of a renamed table. */
+function followOwnTable(reference: ColumnRef, table: Table, oldName: string): boolean {
+  const { fields = [] } = reference;
+  const isColumn = (name: string): boolean => table.columns.some((column) => column.name === name);
+  const isBareRow = fields.length === 1 && nameOf(fields[0]) === oldName && !isColumn(oldName);
+  if (!isBareRow && (fields.length < 2 || nameOf(fields.at(-2)) !== oldName)) return false;
+  const row: Node[] = [{ String: { sval: table.name } }, { A_Star: {} }];
+  if (isBareRow) reference.fields = isColumn(table.name) ? row : row.slice(0, 1);
+  else reference.fields = as(fields.at(-1), "A_Star") === undefined ? fields.slice(-1) : row;
+  return true;
+}
+
+/** Whether the name at this location is that of a relation, and not of a WITH query. */
+function isRelationAt(
+  context: PlanContext,
+  stored: StoredExpression,
+  owner: SqlOwner,
+  location: number | undefined,
+): boolean {
+  const named = new Set<object>();
+  const node = bindSql({ ...context, onRelation: (range) => void named.add(range) }, stored, owner);
+  const locations = new Set<number | undefined>();
+  visit(node, (inner) => {
+    const range = as(inner, "RangeVar");
+    if (range !== undefined && named.has(range)) locations.add(range.location);
+  });
+  return locations.has(location);
 }
 
 /** A new table, sequence or type may shadow one later in a search path. Qualifies the references to the old one. */
@@ -330,72 +298,4 @@ export function qualifyShadowed(ddl: DdlContext, before: Catalog): void {
   // With one schema per tenant, names repeat constantly. Parse only SQL with that schema in its search path.
   const schemas = new Set(added.map(({ schema }) => ddl.schemaName(schema)));
   propagateRenames(ddl, before, ({ searchPath }) => searchPath.some((name) => schemas.has(name)));
-}
-
-/** Stores each table and view in which an expression has changed. */
-export function putChanged(
-  ddl: DdlContext,
-  map: (expression: StoredExpression, table: Table, column: Column | undefined) => StoredExpression,
-  mapQuery: (query: StoredExpression) => StoredExpression,
-): void {
-  for (const object of [...ddl.change.catalog.objects()]) {
-    if (object.kind === "view") {
-      const query = mapQuery(object.query);
-      const columns = object.columns.map((column) => {
-        const now = column.default && map(column.default, viewAsTable(object), { ...column, isNotNull: false });
-        return now === undefined || now === column.default ? column : { ...column, default: now };
-      });
-      if (query !== object.query || columns.some((it, i) => it !== object.columns[i]))
-        ddl.change.put({ ...object, query, columns });
-    } else if (object.kind === "table") {
-      const old = object.materialized;
-      const query = old && mapQuery(old.query);
-      const holder =
-        old === undefined || query === undefined || query === old.query
-          ? object
-          : { ...object, materialized: { ...old, query } };
-      const changed: StoredExpression[] = [];
-      const table = mapExpressions(holder, (expression, column) => {
-        const now = map(expression, object, column);
-        if (now !== expression) changed.push(now);
-        return now;
-      });
-      if (changed.length > 0 || holder !== object) ddl.change.put(table);
-    } else if (object.kind === "routine") {
-      const routine = mapRoutine(object, (stored) => map(stored, NO_TABLE, undefined), mapQuery);
-      if (routine !== object) ddl.change.put(routine);
-    } else if (isDomain(object)) {
-      const domain = mapDomainExpressions(object, map);
-      if (domain !== object) ddl.change.put(domain);
-    }
-  }
-}
-
-/** The defaults of a routine read no columns. */
-const NO_TABLE = { oid: 0, name: "", columns: [] } as unknown as Table;
-
-/** Maps the defaults of a routine, and a body in the standard's syntax. */
-function mapRoutine(
-  routine: Routine,
-  map: (stored: StoredExpression) => StoredExpression,
-  mapQuery: typeof map,
-): Routine {
-  let isChanged = false;
-  const noting = (stored: StoredExpression, change: typeof map): StoredExpression => {
-    const now = change(stored);
-    isChanged ||= now !== stored;
-    return now;
-  };
-  const parameters = routine.parameters.map((it) =>
-    it.default === undefined ? it : { ...it, default: noting(it.default, map) },
-  );
-  if (routine.standardBody === undefined) return isChanged ? { ...routine, parameters } : routine;
-  const { form, searchPath, statements } = routine.standardBody;
-  const parts = statements.map((sql) => noting({ sql, searchPath }, form === "return" ? map : mapQuery));
-  const standardBody = {
-    form,
-    searchPath: parts[0]?.searchPath ?? searchPath,
-    statements: parts.map(({ sql }) => sql),
-  };
-  return isChanged ? { ...routine, parameters, standardBody } : routine;
 }

@@ -12,7 +12,7 @@ import type { FuncCall, Node } from "@pgsql/types";
 import { fileFormats } from "../../buckets/sql-buckets.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
 import { installedExtensions, visibleExtensions } from "../../catalog/extensions.ts";
-import type { StoredExpression, Table } from "../../catalog/relation.ts";
+import type { StoredExpression } from "../../catalog/relation.ts";
 import type { Routine } from "../../catalog/routine.ts";
 import { typeName } from "../../definitions/sql-names.ts";
 import { functionsNamed } from "../../functions/function-catalog.ts";
@@ -23,15 +23,16 @@ import { as, firstTarget, namesOf } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { expressionDependencies, queryDependencies } from "../expression-dependencies.ts";
-import { putChanged, putChangedPolicies, rewritten } from "../stored-names.ts";
+import { rewritten } from "../stored-names.ts";
+import { bindSql, putChanged, type SqlOwner, statementText } from "../stored-sql.ts";
 
 /** routines/stored-calls-stable. `names`: the old and the new name of the routine that has been put. */
 export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly string[]): void {
   if (!names.some((name) => isCallable(ddl, before, name)) && installedExtensions(before).length === 0) return;
-  const follow = (stored: StoredExpression, table?: Table): StoredExpression => {
+  const follow = (stored: StoredExpression, owner: SqlOwner): StoredExpression => {
     if (!names.some((name) => stored.sql.includes(name.replaceAll('"', '""')))) return stored;
     const beforeAndAfter = (text: StoredExpression): readonly Calls[] =>
-      [before, ddl.change.catalog].map((catalog) => callsIn({ ...ddl.plan, catalog }, text, table));
+      [before, ddl.change.catalog].map((catalog) => callsIn({ ...ddl.plan, catalog }, text, owner));
     const [old, now] = beforeAndAfter(stored);
     const isAffected = (call: FuncCall | undefined): call is FuncCall => {
       if (call === undefined || !names.includes(namesOf(call.funcname).at(-1) ?? "")) return false;
@@ -41,7 +42,7 @@ export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly 
       // Any routine of its name hides a file function, even one that does not match the call.
       return was !== undefined && (was !== is || isFileFunction(namesOf(call.funcname).at(-1)));
     };
-    const pinned = rewritten(stored, table === undefined ? "query" : "expression", (node) => {
+    const pinned = rewritten(stored, owner.table === undefined ? "query" : "expression", (node) => {
       // A column or a FROM item is named after its function. Parents are visited first.
       const [target, range] = [as(node, "ResTarget"), as(node, "RangeFunction")];
       const inner = as(target?.val ?? as(range?.functions?.[0], "List")?.items?.[0], "FuncCall");
@@ -56,8 +57,7 @@ export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly 
     if (pinned !== stored) checkPinned(names.at(-1) ?? "", old, beforeAndAfter(pinned));
     return pinned;
   };
-  putChanged(ddl, follow, follow);
-  putChangedPolicies(ddl, follow);
+  putChanged(ddl, follow);
 }
 
 /** Whether stored SQL can have a call with this name. That of a type is a cast: `uuid(x)`. */
@@ -92,13 +92,16 @@ function checkPinned(name: string, old: Calls | undefined, [before, now]: readon
 const nameNodes = (names: readonly string[]): Node[] => names.map((sval) => ({ String: { sval } }));
 
 /** By location. A built-in function is undefined. */
-function callsIn(context: PlanContext, stored: StoredExpression, table: Table | undefined): Calls {
+function callsIn(context: PlanContext, stored: StoredExpression, owner: SqlOwner): Calls {
+  const { table, body } = owner;
   const found = new Map<number | undefined, ResolvedRoutine | undefined>();
-  const own = table === undefined ? stored.sql : `SELECT ${stored.sql}`;
+  const own =
+    table === undefined || body !== undefined ? statementText(context, stored, owner) : `SELECT ${stored.sql}`;
   const onCall: PlanContext["onCall"] = (text, location, resolved) => {
     if (text === own) found.set(location, resolved as ResolvedRoutine | undefined); // by contract
   };
-  if (table === undefined) queryDependencies({ ...context, onCall }, stored);
+  if (body !== undefined) bindSql({ ...context, onCall }, stored, owner);
+  else if (table === undefined) queryDependencies({ ...context, onCall }, stored);
   else expressionDependencies({ ...context, onCall }, stored, table);
   return found;
 }
