@@ -62,7 +62,7 @@ export function renameAttribute(ddl: DdlContext, range: RangeVar | undefined, fr
 function putChecked(ddl: DdlContext, type: UserType): void {
   const { plan } = ddl;
   for (const holder of plan.catalog.objects()) {
-    if (!["view", "table", "domain"].includes(holder.kind)) continue;
+    if (!["view", "table", "domain", "routine"].includes(holder.kind)) continue;
     for (const { kind, object, dependencies } of objectsWithin(holder, plan)) {
       const usesAttribute = dependencies.some(
         ({ oid, column }) => oid === type.oid && column !== undefined && isChanged(column),

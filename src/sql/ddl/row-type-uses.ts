@@ -4,17 +4,18 @@ import { partTypesOf } from "../values/domain-type.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
-const rowTypeOf = (holder: CatalogObject): Oid => ("rowType" in holder ? holder.rowType : holder.oid);
+export const rowTypeOf = (holder: CatalogObject): Oid => ("rowType" in holder ? holder.rowType : holder.oid);
 
-function contains(type: SqlType | undefined, row: Oid): boolean {
+/** Whether values of a type contain one of these row types. */
+export function containsAny(type: SqlType | undefined, rows: ReadonlySet<Oid>): boolean {
   if (type === undefined) return false;
-  if (type.oid === row) return true;
-  return type.base?.oid === row || partTypesOf(type).some((part) => contains(part, row));
+  if (rows.has(type.oid) || rows.has(type.base?.oid ?? 0)) return true;
+  return partTypesOf(type).some((part) => containsAny(part, rows));
 }
 
 /** Whether values of a type contain the row type of a table, or a composite type. */
 export const containsRow = (ddl: DdlContext, type: Oid, holder: CatalogObject): boolean =>
-  contains(ddl.change.catalog.types.byOid(type), rowTypeOf(holder));
+  containsAny(ddl.change.catalog.types.byOid(type), new Set([rowTypeOf(holder)]));
 
 /**
  * Stored values of a row type are not rewritten when its columns change. A new null column is the exception

@@ -32,6 +32,7 @@ import { createAggregate } from "./routines/create-aggregate.ts";
 import { alterRoutine, createRoutine } from "./routines/create-routine.ts";
 import { createSchemaWithElements } from "./schema-elements.ts";
 import { alterSequence, createSequence } from "./sequences.ts";
+import { checkFieldsKept } from "./stored-fields.ts";
 import { freezeTimeLiterals } from "./stored-literals.ts";
 import { qualifyShadowed } from "./stored-names.ts";
 import { alterConfiguration, alterDictionary, createConfiguration, createDictionary } from "./text-search.ts";
@@ -132,6 +133,7 @@ export async function preservingReferences<T>(ddl: DdlContext, work: (ddl: DdlCo
   await inheritTriggers(ddl, before);
   freezeTimeLiterals(ddl, before);
   qualifyShadowed(ddl, before);
+  checkFieldsKept(ddl, before);
   await lockNewlyCaptured(ddl.change, before);
   return result;
 }

@@ -107,6 +107,7 @@ export class Binding {
   /** Called for each reference to a column by its name. */
   onReference: ((variable: Variable, location: number) => void) | undefined;
   #guards: Map<number | Expression, () => void> | undefined;
+  #fields: Map<number, () => void> | undefined;
   readonly #types = new Map<string, SqlType>();
   #variables = 0;
   #depth = 0;
@@ -147,7 +148,15 @@ export class Binding {
     this.checkGuards(column);
     if (column.type === "variable" && location !== undefined) this.onReference?.(column.variable, location);
     if (column.type === "variable") this.context.onColumn?.(column.variable);
+    if (column.type === "variable") this.#fields?.get(column.variable.id)?.();
     return column;
+  }
+
+  /** For a function in FROM that returns rows: a reference to this variable is one to the field of `row`. */
+  markAsField(variable: Variable, row: SqlType, index: number): Variable {
+    if (this.context.onColumn !== undefined)
+      (this.#fields ??= new Map()).set(variable.id, () => this.recordField(row.base ?? row, index));
+    return variable;
   }
 
   /** privileges/guarded-columns. `check` is called for each reference to a variable or a view's column. */

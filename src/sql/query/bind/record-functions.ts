@@ -175,7 +175,7 @@ function fieldColumns(
   return fields.map(({ name, type, typmod }, index) => {
     const field: Expression = { type: "field", argument, index, dataType: type, typmod };
     return {
-      variable: binding.variable(name, type, typmod),
+      variable: binding.markAsField(binding.variable(name, type, typmod), record.type, index),
       expression: isInput ? checkedInput(binding, field) : field,
     };
   });

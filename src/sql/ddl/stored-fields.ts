@@ -1,0 +1,94 @@
+/**
+ * Stored SQL that uses the columns of a table or view as the fields of its row type, or the attributes of a composite
+ * type. Unlike a relation in FROM (`view-columns.ts`), such text is not adapted when the columns change.
+ *
+ * stored-sql/same-fields. After a change of columns or attributes, the stored SQL of other objects still binds, and
+ *     uses the same ones. Otherwise the statement fails.
+ *
+ * A view has `SELECT a FROM f()`, and `f` returns `SETOF t`. Without this rule it would fail after `RENAME a TO old`,
+ * and return the values of another column after `ADD a`.
+ */
+import type { Catalog } from "../catalog/catalog.ts";
+import type { CatalogObject, Column, Oid, StoredExpression } from "../catalog/relation.ts";
+import type { PlanContext } from "../query/query-plan.ts";
+import { notSupported } from "../sql-error.ts";
+import type { DdlContext } from "./ddl-context.ts";
+import { containsAny, rowTypeOf } from "./row-type-uses.ts";
+import { bindSql, type SqlOwner, storedSqlOf } from "./stored-sql.ts";
+
+type Field = Pick<Column, "number" | "name" | "type">;
+
+function fieldsOf(object: CatalogObject | undefined): readonly Field[] {
+  if (object?.kind === "table" || object?.kind === "view") return object.columns;
+  return object?.kind === "composite" ? (object.fields ?? []).map((field, i) => ({ ...field, number: i + 1 })) : [];
+}
+
+const shapeOf = (object: CatalogObject): string =>
+  JSON.stringify(fieldsOf(object).map(({ number, name, type }) => [number, name, type]));
+
+function typesOf(object: CatalogObject): readonly Oid[] {
+  if (object.kind === "routine") return [object.resultType, ...object.parameters.map(({ type }) => type)];
+  return [object.oid, ...fieldsOf(object).map(({ type }) => type)];
+}
+
+/** stored-sql/same-fields. Fails with 0A000. */
+export function checkFieldsKept(ddl: DdlContext, before: Catalog): void {
+  const after = ddl.change.catalog;
+  const objects = [...after.objects()];
+  const changed = objects.filter((object) => {
+    const old = before.objectOf(object.oid);
+    return old !== undefined && old !== object && shapeOf(old) !== shapeOf(object);
+  });
+  const [first] = changed;
+  if (first === undefined) return;
+  const oids = new Set(changed.map(({ oid }) => oid));
+  const rowTypes = new Set(changed.map(rowTypeOf));
+  // SQL gets such a row only from an object that it names or belongs to.
+  const sources = new Set(
+    objects.filter((it) => typesOf(it).some((type) => containsAny(after.types.byOid(type), rowTypes))),
+  );
+  const names = [...new Set([...changed, ...sources].map(({ name }) => name.replaceAll('"', '""')))];
+  for (const object of objects) {
+    const old = before.objectOf(object.oid);
+    if (old === undefined || oids.has(object.oid)) continue;
+    const texts = storedSqlOf(object).filter(
+      ([{ sql }]) => sources.has(object) || names.some((it) => sql.includes(it)),
+    );
+    if (texts.length === 0) continue;
+    const known = storedSqlOf(old).map((it) => usesOf({ ...ddl.plan, catalog: before }, after, oids, it));
+    if (texts.every((it) => known.includes(usesOf(ddl.plan, before, oids, it)))) continue;
+    const user = `${object.kind === "table" ? "a definition of" : `the ${object.kind}`} ${object.name}`;
+    throw notSupported(`this change of the columns of ${first.name} under ${user}`).with({
+      detail: "Its stored SQL would become invalid, or use another column.",
+      hint: "Nothing was changed. Drop that definition, and recreate it afterwards.",
+    });
+  }
+}
+
+/** The fields of the objects `changed` that the text uses, for comparison with those in the catalog `other`. */
+function usesOf(
+  context: PlanContext,
+  other: Catalog,
+  changed: ReadonlySet<Oid>,
+  [stored, owner]: readonly [StoredExpression, SqlOwner],
+): string | undefined {
+  const used: (readonly [Oid, number])[] = [];
+  const stars: object[] = [];
+  const tracking: PlanContext = {
+    ...context,
+    onStar: (star) => void stars.push(star),
+    onColumn({ tableOid, columnNumber }) {
+      if (changed.has(tableOid)) used.push([tableOid, columnNumber]);
+    },
+  };
+  if (bindSql(tracking, stored, owner) === undefined) return undefined;
+  const fieldIn = (catalog: Catalog, [oid, number]: readonly [Oid, number]): Field | undefined =>
+    fieldsOf(catalog.objectOf(oid)).find((field) => field.number === number);
+  // A remaining `*` uses all columns, and a change in a routine those of its table's checks.
+  const isExact = stars.length === 0 && owner.body === undefined;
+  return JSON.stringify(
+    isExact
+      ? used.map((it) => [...it, fieldIn(context.catalog, it)?.type])
+      : used.filter((it) => fieldIn(other, it) !== undefined),
+  );
+}
