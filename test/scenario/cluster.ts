@@ -275,9 +275,9 @@ export class Cluster {
     return effects.outcome;
   }
 
-  propose(id: NodeId, text: string): StepOutcome {
+  propose(id: NodeId, text: string, waiting: readonly NodeId[] = []): StepOutcome {
     const body = utf8(text);
-    return this.#outcomeOf(this.input(id, { type: "propose", body, bodyCrc: crc32(body) }));
+    return this.#outcomeOf(this.input(id, { type: "propose", body, bodyCrc: crc32(body), waiting }));
   }
 
   /** Requests a read index. The context is unique in the cluster. */

@@ -7,6 +7,7 @@
  *   draw n1 0.5                       n1's random number from now on: it campaigns after (1 + 0.5) × electionMs
  *   tick n1                           one tick now; `late n1 500`: n1's clock jumps by 500 ms first, as after a pause
  *   propose n1 a b …                  proposes one entry each; `propose n1 20×64`: 20 entries of 64 bytes
+ *   forward n3 n1 a                   n1 proposes an entry for which a client of n3 waits
  *   read n1 [n1 …]                    requests a read index
  *   transfer n1 n2                    asks n1 to give its leadership to n2
  *   change n1 n2 n3 n4:learner n5:promote   n1 is asked for members n2 and n3, learners n4 and n5; n5 votes later
@@ -177,6 +178,8 @@ class ScriptRun {
       case "late":
         cluster.machine(node(words[0])).offsetMs += number(words[1]);
         return cluster.tick(node(words[0]));
+      case "forward":
+        return void cluster.propose(node(words[1]), words[2] ?? "", [node(words[0])]);
       case "propose":
         return this.#propose(cluster, node(words[0]), words.slice(1));
       case "read":

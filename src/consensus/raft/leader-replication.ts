@@ -168,6 +168,8 @@ export class LeaderReplication {
     this.advanceCommit(state);
     if (replica.state !== state) return; // we may have stepped down because a membership change was committed
     this.#replicator.replicateTo(state, from, p);
+    // A heartbeat carries the commit index only up to `match`, so a follower outside the quorum has not been told yet.
+    if (p.sentCommit < Math.min(replica.commit, p.match)) this.#announceCommit(state);
     this.#transfer.transferIfReady(state, from, p);
     this.#membership.promoteLearners(state);
   }
@@ -200,21 +202,22 @@ export class LeaderReplication {
 
   /** Called when more copies have become durable, here or on a follower. */
   advanceCommit(state: Leader): void {
-    const { id, durability, voters, commit, log, term, nowMs } = this.#replica;
+    const { id, durability, voters, commit, log, term } = this.#replica;
     const match = (voter: NodeId): number =>
       voter === id ? durability.index : (state.progress.get(voter)?.match ?? 0);
     const index = jointCommittedIndex(voters, match);
     if (index <= commit || log.termAt(logIndex(index)) !== term) return; // raft/commit-own-term
     this.#replica.commitUpTo(logIndex(index));
     assert(log.termAt(this.#replica.commit) === term, "raft/commit-own-term: only the own term is counted");
-    if (commit < state.readyIndex) {
-      this.#reads.ownTermCommitted(state);
-    } else {
-      // A follower whose clients wait for this entry should not have to wait for the next message.
-      this.#replicator.sendCommitIndex(state, (p) => p.awaitedIndex > p.sentCommit);
-      state.commitDueMs = Math.min(state.commitDueMs, nowMs + COMMIT_NOTICE_MS);
-    }
+    if (commit < state.readyIndex) this.#reads.ownTermCommitted(state);
+    else this.#announceCommit(state);
     this.#membership.committed(state);
+  }
+
+  /** Notifies the followers whose clients wait. The others learn of the commit with the next entry, or by the timer. */
+  #announceCommit(state: Leader): void {
+    this.#replicator.sendCommitIndex(state, (p) => p.awaitedIndex > p.sentCommit);
+    state.commitDueMs = Math.min(state.commitDueMs, this.#replica.nowMs + COMMIT_NOTICE_MS);
   }
 
   /** Check-quorum: true if a quorum responded within the last election timeout. */
