@@ -196,6 +196,8 @@ interface Conditions {
   readonly name: string;
   readonly datagram: NetworkOptions["datagram"];
   readonly slowDisk: boolean;
+  /** The role of the node that the writers use. A follower forwards each command, which adds a round trip. */
+  readonly through: "leader" | "follower";
 }
 
 const lossy: NetworkOptions["datagram"] = {
@@ -205,10 +207,11 @@ const lossy: NetworkOptions["datagram"] = {
   applies: (frame) => !isConnectionFrame(frame),
 };
 const allConditions: readonly Conditions[] = [
-  { name: "no faults", datagram: undefined, slowDisk: false },
-  { name: "1 % of frames lost", datagram: lossy, slowDisk: false },
-  { name: "one disk 20 × slower", datagram: undefined, slowDisk: true },
-  { name: "both", datagram: lossy, slowDisk: true },
+  { name: "no faults", datagram: undefined, slowDisk: false, through: "leader" },
+  { name: "no faults, through a follower", datagram: undefined, slowDisk: false, through: "follower" },
+  { name: "1 % of frames lost", datagram: lossy, slowDisk: false, through: "leader" },
+  { name: "one disk 20 × slower", datagram: undefined, slowDisk: true, through: "leader" },
+  { name: "both", datagram: lossy, slowDisk: true, through: "leader" },
 ];
 const WRITERS = 32;
 
@@ -231,11 +234,15 @@ async function simulate(engine: Engine, conditions: Conditions, seed: number, se
     durationMs,
     faults: slow.length === 0 ? "none" : slow,
   });
+  const leader = nodeId(conditions.through === "leader" ? 1 : 2);
+  let transfer: Promise<{ readonly type: string }> | undefined;
   let value = 1;
   await runSimulation({
     ...base,
     clients: WRITERS,
     client: async (c) => {
+      transfer ??= c.call(1, ({ group }) => group.transferLeader(leader));
+      if ((await transfer).type !== "response") throw new Error(`node ${leader} did not become the leader`);
       while (!c.stopping) {
         const startedMs = c.nowMs;
         const command = appendCommand(c.number, value++, BODY.length);
