@@ -73,10 +73,8 @@ function usesOf(
   [stored, owner]: readonly [StoredExpression, SqlOwner],
 ): string | undefined {
   const used: (readonly [Oid, number])[] = [];
-  const stars: object[] = [];
   const tracking: PlanContext = {
     ...context,
-    onStar: (star) => void stars.push(star),
     onColumn({ tableOid, columnNumber }) {
       if (changed.has(tableOid)) used.push([tableOid, columnNumber]);
     },
@@ -84,8 +82,8 @@ function usesOf(
   if (bindSql(tracking, stored, owner) === undefined) return undefined;
   const fieldIn = (catalog: Catalog, [oid, number]: readonly [Oid, number]): Field | undefined =>
     fieldsOf(catalog.objectOf(oid)).find((field) => field.number === number);
-  // A remaining `*` uses all columns, and a change in a routine those of its table's checks.
-  const isExact = stars.length === 0 && owner.body === undefined;
+  // A `*` in a policy uses all columns, and a change in a routine those of its table's checks.
+  const isExact = owner.part !== "policy" && owner.body === undefined;
   return JSON.stringify(
     isExact
       ? used.map((it) => [...it, fieldIn(context.catalog, it)?.type])

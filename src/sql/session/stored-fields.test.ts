@@ -17,6 +17,7 @@ describe("stored-sql/same-fields", () => {
     ["create view v as select a from rows_of_s()", "alter table s alter a type text"],
     ["create view v as select k from u where exists (select from rows_of_s() where k = 1)", "alter table s add k int"],
     ["create view v as select y from (s cross join t) j (w, x, y)", "alter table s add z int"],
+    ["create view v (w, x, y, z, n) as select * from s join t using (a), t o", "alter table s add z int"],
     ["create view v as select (r).a from u", "alter table t rename a to z"],
     ["create index on u (((r).a))", "alter table t rename a to z"],
     ["create function f(x s) returns int language sql return x.a", "alter table s rename a to z"],
