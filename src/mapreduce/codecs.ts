@@ -172,7 +172,8 @@ export function jsonText(value: unknown): string {
   return JSON.stringify(value, toOutput);
 }
 
-function toOutput(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
+/** A replacer for `JSON.stringify`, with the rules of `jsonText`. */
+export function toOutput(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
   return typeof value === "bigint" ? rawJSON(String(value)) : rejectLossy(value, this[name]);
 }
 

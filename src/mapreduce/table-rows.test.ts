@@ -20,6 +20,17 @@ test("tableRows() assigns fields by position, and the members of objects by name
   expect(lineOf([1, 2, 3], null)).toBe('{"a":1,"Größe":2,"c":3}');
 });
 
+test("tableRows() keeps bytes and all floats at any depth", () => {
+  expect(lineOf(-0, [[-0, 0]])).toBe('{"a":-0,"Größe":[-0,0]}');
+  const nested = { b: Uint8Array.of(0, 255), l: [{ f: Number.NaN }], ["__proto__"]: 1, at: new Date(0) };
+  expect(lineOf(null, { c: nested })).toBe(
+    '{"c":{"b":"\\\\x00ff","l":[{"f":"NaN"}],"__proto__":1,"at":"1970-01-01T00:00:00.000Z"}}',
+  );
+  const cycle: Record<string, unknown> = {};
+  cycle["self"] = cycle;
+  expect(() => lineOf(null, { c: cycle })).toThrow("circular");
+});
+
 test("tableRows() rejects a record of which a part would be lost", () => {
   expect(() => lineOf([1, 2], [3, 4])).toThrow("more than 3 fields. The columns of the table are a, Größe, c");
   expect(() => lineOf("x", { d: 1 })).toThrow("there is no column d");

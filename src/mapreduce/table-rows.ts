@@ -6,7 +6,8 @@
  *     emit("a", { total: 3 })         the first column, and the column `total`
  */
 import { hexOf } from "../base/bytes.ts";
-import { isPlainObject, jsonText } from "./codecs.ts";
+import { rawJSON } from "../formats/text/json-lines.ts";
+import { isPlainObject, jsonText, toOutput } from "./codecs.ts";
 import type { OutputFormat } from "./outputs.ts";
 import { Slice } from "./slice.ts";
 
@@ -50,7 +51,7 @@ export function tableRows(columns: readonly string[]): OutputFormat {
         }
       }
       const members = [...row].flatMap(([column, field]) =>
-        field === undefined ? [] : `${JSON.stringify(column)}:${jsonText(plain(field))}`,
+        field === undefined ? [] : `${JSON.stringify(column)}:${fieldText(field)}`,
       );
       const line = encoder.encode(`{${members.join(",")}}\n`);
       out.append(line, 0, line.length);
@@ -58,10 +59,21 @@ export function tableRows(columns: readonly string[]): OutputFormat {
   };
 }
 
+function fieldText(field: unknown): string {
+  const value = plain(field);
+  return typeof value === "object" && value !== null ? JSON.stringify(value, toField) : jsonText(value);
+}
+
+function toField(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
+  const original = this[name]; // before `toJSON`
+  const converted = plain(original);
+  return converted === original ? toOutput.call(this, name, value) : converted;
+}
+
 /** Converts what JSON lacks to the text that SQL's input functions accept. */
 function plain(field: unknown): unknown {
   if (typeof field === "number" && !Number.isFinite(field)) return String(field);
+  if (Object.is(field, -0)) return rawJSON("-0");
   if (field instanceof Slice) return field.toString();
-  if (field instanceof Uint8Array) return `\\x${hexOf(field)}`;
-  return Array.isArray(field) ? field.map(plain) : field;
+  return field instanceof Uint8Array ? `\\x${hexOf(field)}` : field;
 }
