@@ -117,6 +117,10 @@ test("a job reads SQL tables, all in one snapshot, whatever happens to them mean
     await expect(storage.list("table:shop.orders")).rejects.toMatchObject({ code: "NOT_FOUND" });
     expect(await rowsOf(await storage.list("table:seen", orders[0]))).toHaveLength(2_001);
 
+    await node.sql.exec(`create domain prices as numeric[];
+      create table lists as select '{"{0.12345678901234567890}"}'::prices[] as l`);
+    expect(await rowsOf(await storage.list("table:lists"))).toEqual([{ l: [["0.12345678901234567890"]] }]);
+
     await node.sql.exec(`create table parts (a int, b text) partition by list (a);
       create table one partition of parts for values in (1);
       create table two (b text, a int);

@@ -157,7 +157,8 @@ export function jsonLineOf(
 }
 
 function exact(json: string, type: SqlType): string {
-  const { name } = baseTypeOf(baseTypeOf(type).element ?? type);
+  const { name, element } = baseTypeOf(type);
+  if (element !== undefined) return exact(json, element);
   if (name !== "numeric" && name !== "int8") return json;
   return json.replaceAll(/-?\d[\d.]*/g, (digits) =>
     name === "int8" && Number.isSafeInteger(Number(digits)) ? digits : `"${digits}"`,
