@@ -320,6 +320,22 @@ test("the elements of a Parquet list of JSON values do not become dimensions", a
   expect(await rowsOf("select * from read_parquet('s3://lake/lists.parquet')")).toEqual(await rowsOf(lists));
 });
 
+test("COPY loads the hstore values and the arrays of array domains that it has written", async () => {
+  await sql.query(String.raw`create extension hstore; create domain amounts as numeric[];
+    create type tagged as (h hstore, a amounts[]);
+    create table nests (h hstore, l hstore[], a amounts[], t tagged); create table nests2 (like nests);
+    insert into nests values ('"ä\"\\"=>"NULL", b=>NULL', '{"a=>1",""}', '{"{1.10,2}","{3}",NULL,"{}"}', '("a=>1","{""{1}""}")'),
+      ('', '{}', '{"{1,2}","{3,4}"}', null)`);
+  for (const suffix of ["parquet", "jsonl"]) {
+    await sql.query(`truncate nests2; copy nests to 's3://lake/n.${suffix}'; copy nests2 from 's3://lake/n.${suffix}'`);
+    expect(await rowsOf("table nests2 order by 1"), suffix).toEqual(await rowsOf("table nests order by 1"));
+  }
+  await put("ambiguous.jsonl", '{"a": [[[1], [2]]]}');
+  expect((await failure("copy nests2 from 's3://lake/ambiguous.jsonl'")).code).toBe("0A000");
+  // As in PostgreSQL.
+  expect((await failure(`select * from json_to_record('{"a": [[1]]}') t (a amounts[])`)).code).toBe("22P02");
+});
+
 test("COPY FROM takes a column from a directory only if the file lacks it", async () => {
   await sql.query("create table dated (id int, day int)");
   for (const suffix of ["parquet", "jsonl"]) {

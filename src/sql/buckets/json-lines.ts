@@ -109,7 +109,7 @@ export class JsonLines {
       if (key === field.name) hasSameCase[at] = true;
       else if (hasSameCase[at] === true) continue;
       try {
-        row[at] = valueOfJson(text, field, environment, null);
+        row[at] = valueOfJson(text, field, environment, null, true);
         if (isExact === true && text !== "null")
           checkExact(text.startsWith('"') ? text.slice(1, -1) : text, field, environment);
       } catch (error) {

@@ -70,7 +70,7 @@ export function sqlConverter(
     return (value) => {
       const json = jsonOf(value, from, environment);
       const text = hasTimes ? withoutNanos(json) : json;
-      const convert = (): SqlValue => valueOfJson(text, field, environment, null);
+      const convert = (): SqlValue => valueOfJson(text, field, environment, null, true);
       const work = text.length * FORMAT_WORK;
       return work < LONG_WORK ? convert() : budget.watched(text.length, convert, work);
     };

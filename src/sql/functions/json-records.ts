@@ -4,6 +4,8 @@
  *
  * A member sets the field of the same name. null becomes NULL for every type. An array fills an array, and an object a
  * composite value. Anything else is parsed from its text, like a literal.
+ *
+ * For files, `isFile` adds what `to_json` writes but PostgreSQL does not read: hstore, and arrays of array domains.
  */
 
 import { SqlError } from "../sql-error.ts";
@@ -26,6 +28,7 @@ export function recordOfJson(
   fields: Fields,
   environment: SqlEnvironment,
   base: SqlValue = null,
+  isFile = false,
 ): SqlRecord {
   const text = textOf(json);
   const kind = kindOfJson(text);
@@ -35,7 +38,7 @@ export function recordOfJson(
   const values = fields.map((field, i) => {
     const member = members.get(field.name);
     const before = base instanceof SqlRecord ? (base.fields[i] ?? null) : null;
-    return member === undefined ? before : valueOfJson(member, field, environment, before);
+    return member === undefined ? before : valueOfJson(member, field, environment, before, isFile);
   });
   const oids = fields.map(({ type }) => type.oid);
   const names = fields.map(({ name }) => name);
@@ -68,23 +71,34 @@ export function valueOfJson(
   field: CompositeField,
   environment: SqlEnvironment,
   base: SqlValue,
+  isFile: boolean,
 ): SqlValue {
   const { type, typmod } = field;
   if (type.base !== undefined)
-    return valueOfJson(text, { ...field, type: type.base, typmod: type.baseTypmod ?? -1 }, environment, base);
+    return valueOfJson(text, { ...field, type: type.base, typmod: type.baseTypmod ?? -1 }, environment, base, isFile);
   const plain = unquoteJson(text);
   if (plain === null) return null;
-  if (kindOfJson(text) !== "string") {
-    if (type.element !== undefined) return arrayOfJson(text, { ...field, type: type.element }, environment);
-    if (isComposite(type)) return recordOfJson(text, type.fields, environment, base);
+  const kind = kindOfJson(text);
+  if (kind !== "string") {
+    if (type.element !== undefined) return arrayOfJson(text, { ...field, type: type.element }, environment, isFile);
+    if (isComposite(type)) return recordOfJson(text, type.fields, environment, base, isFile);
   }
+  if (isFile && kind === "object" && type.name === "hstore" && type.kind === "base")
+    return type.parse(hstoreText(text), -1, environment);
   const isJson = type.name === "json" || type.name === "jsonb";
   const value = type.parse(isJson ? text : plain, type.name === "interval" ? typmod : -1, environment);
   return typmod < 0 ? value : type.coerce(value, typmod, false);
 }
 
+function hstoreText(object: string): string {
+  const quoted = (text: string | null): string => (text === null ? "NULL" : `"${text.replaceAll(/["\\]/g, "\\$&")}"`);
+  const members = new Map(Array.from(jsonSlices(object), ({ key = "", text }) => [key, unquoteJson(text)]));
+  return Array.from(members, ([key, value]) => `${quoted(key)}=>${quoted(value)}`).join(",");
+}
+
 /** The first element of each level determines whether there is another dimension. */
-function arrayOfJson(text: string, item: CompositeField, environment: SqlEnvironment): SqlArray {
+function arrayOfJson(text: string, item: CompositeField, environment: SqlEnvironment, isFile: boolean): SqlArray {
+  const hasArrayItems = isFile && item.type.base?.element !== undefined;
   const lengths: number[] = [];
   let level = [text];
   do {
@@ -99,8 +113,13 @@ function arrayOfJson(text: string, item: CompositeField, environment: SqlEnviron
     }
     checkDimensions(lengths.push(length));
     level = lists.flat();
-  } while (kindOfJson(level[0] ?? "null") === "array");
-  const items = level.map((inner) => valueOfJson(inner, item, environment, null));
+  } while (!hasArrayItems && kindOfJson(level[0] ?? "null") === "array");
+  const items = level.map((inner) => valueOfJson(inner, item, environment, null, isFile));
+  // JSON does not tell whether a further dimension belongs to the array or to its items.
+  if (hasArrayItems && items.some((inner) => inner instanceof SqlArray && inner.lengths.length > 1))
+    throw new SqlError("0A000", "an array of arrays with several dimensions cannot be read from JSON", {
+      hint: "Give the value as a string, in the text format of arrays.",
+    });
   return new SqlArray(items, items.length === 0 ? [] : lengths);
 }
 
