@@ -296,6 +296,15 @@ test("read_csv() has the NULLs of a single column, and read_json() prefers the e
   expect(await rowsOf("select * from read_json('s3://lake/cases.jsonl') t(name int)")).toEqual(["(1)", "(1)", "(3)"]);
 });
 
+test("COPY FROM drops no JSON member whose name differs from another only in case", async () => {
+  await sql.query("create table cased (id int)");
+  for (const line of ['{"id":1,"ID":2}', '{"ID":2,"id":1}', '{"Id":1,"ID":2}']) {
+    await put("cased.jsonl", line);
+    expect((await failure("copy cased from 's3://lake/cased.jsonl'")).message).toBe('the table has no column for "ID"');
+  }
+  await sql.query("copy cased (id) from 's3://lake/cased.jsonl'");
+});
+
 test("a JSON member with a long name fills the column with the truncated name", async () => {
   const long = "größe".repeat(10);
   await put("long/one.jsonl", `{"${long}":1}\n{"${long}":2}\n`);

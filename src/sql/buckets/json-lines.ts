@@ -98,7 +98,8 @@ export class JsonLines {
   #rowOf(members: Iterable<JsonSlice>, where: string): SqlRow {
     const { fields, missing, isStrict, isExact, environment } = this.#options;
     const row = new Array<SqlValue>(fields.length).fill(missing);
-    const hasSameCase: boolean[] = [];
+    /** By the position of a field: the member that has filled it. */
+    const keys: (string | undefined)[] = [];
     for (const { key = "", text } of members) {
       const at = this.#positionOf(key) ?? this.#positionOfLong(key) ?? -1;
       const field = fields[at];
@@ -106,8 +107,10 @@ export class JsonLines {
         if (isStrict) throw extraColumn(key);
         continue;
       }
-      if (key === field.name) hasSameCase[at] = true;
-      else if (hasSameCase[at] === true) continue;
+      const earlier = keys[at] ?? key;
+      if (earlier !== key && isStrict) throw extraColumn(key === field.name ? earlier : key);
+      if (earlier !== key && earlier === field.name) continue;
+      keys[at] = key;
       try {
         row[at] = valueOfJson(text, field, environment, null, true);
         if (isExact === true && text !== "null")
