@@ -157,6 +157,18 @@ test("a rejected row is named with its file and line, and no row is written", { 
   expect(await select("select count(*)::int, min(id) from strict")).toEqual([12_000, 1]);
 });
 
+test("COPY of JSON lines accepts psql's end marker, and no row after it", { timeout: SLOW }, async () => {
+  await sql.query("create table marked (id int)");
+  const load = async (text: string): Promise<void> => {
+    const output = await staged([]);
+    await writeFile(join(output.folder, "part-0"), text);
+    await sinkOf("marked", "append").deliver(`marked-${count}`, output, undefined);
+  };
+  await load('{"id":1}\r\n\\.\r\n');
+  await expect(load('{"id":2}\n\\.\n{"id":3}\n')).rejects.toThrow("it follows the end marker");
+  expect(await select("table marked")).toEqual([1]);
+});
+
 test("split-query/union-of-parts query-input/one-snapshot the parts of a query are its result", {
   timeout: SLOW,
 }, async () => {

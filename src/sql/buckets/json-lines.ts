@@ -11,7 +11,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import { nameOfText } from "../values/text-types.ts";
 import { checkExact } from "./exact-text.ts";
-import { type FileBatch, type FileField, located, RecordPump } from "./record-pump.ts";
+import { type FileBatch, type FileField, located, malformed, RecordPump } from "./record-pump.ts";
 
 /** The default of DuckDB's `maximum_object_size`. */
 const LINE_BYTES_MAX = 16 * 1024 * 1024;
@@ -26,6 +26,8 @@ export interface JsonLinesOptions {
   readonly isStrict: boolean;
   /** See `exact-text.ts`. */
   readonly isExact?: boolean | undefined;
+  /** Whether a line `\.` ends the data. psql sends it after the rows of a script. */
+  readonly hasEndMarker?: boolean;
   readonly environment: SqlEnvironment;
 }
 
@@ -59,6 +61,7 @@ export class JsonLines {
   readonly #hasLongName: boolean;
   /** By the position of a field: the member whose truncated name it has. */
   readonly #longKeys = new Map<number, string>();
+  #isEnded = false;
 
   constructor(options: JsonLinesOptions) {
     this.#options = options;
@@ -74,13 +77,16 @@ export class JsonLines {
 
   /** Returns the rows that these bytes complete. Undefined: the input has ended. Blank lines are skipped. */
   push(bytes: Uint8Array | undefined): FileBatch {
-    const { label, environment } = this.#options;
+    const { label, environment, hasEndMarker = false } = this.#options;
     const first = this.#pump.count + 1;
     const rows: SqlRow[] = [];
     const numbers: number[] = [];
     for (const [i, line] of this.#pump.push(bytes).entries()) {
       if (line.trim() === "") continue;
       const where = `${label}, line ${first + i}`;
+      if (this.#isEnded) throw malformed("it follows the end marker", where, "Remove the line that has only \\.");
+      this.#isEnded = hasEndMarker && line.trim() === "\\.";
+      if (this.#isEnded) continue;
       try {
         rows.push(withMembers(line, environment, (members) => this.#rowOf(members, where)));
       } catch (error) {

@@ -154,7 +154,8 @@ async function loadFiles(load: Load, files: Files): Promise<void> {
 
 function jsonInput({ session, loader, isStrict }: Load, label: string): CopyInput {
   const { environment } = session;
-  const lines = new JsonLines({ label, fields: fieldsOf(loader), missing: DEFAULT_VALUE, isStrict, environment });
+  const fields = fieldsOf(loader);
+  const lines = new JsonLines({ label, fields, missing: DEFAULT_VALUE, isStrict, hasEndMarker: true, environment });
   const add = async (bytes: Uint8Array | undefined): Promise<void> => {
     const { rows, whereOf } = lines.push(bytes);
     await loader.add(rows, whereOf);
