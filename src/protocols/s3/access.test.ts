@@ -210,6 +210,14 @@ describe("a URL or form signed with version 2, as boto3 makes them", () => {
     expect(await codeOf({ path: `${urlOf("GET", "/photos/b")}&attributes` })).toBe("InvalidArgument");
   });
 
+  test("must sign the operations that boto3 does not sign, and the error names version 4", async () => {
+    for (const path of [`${urlOf("GET", "/photos/b")}&retention`, `${urlOf("GET", "/photos/")}&policyStatus`]) {
+      const { code, text } = await call({ path });
+      expect(code).toBe("SignatureDoesNotMatch");
+      expect(text).toContain("s3v4");
+    }
+  });
+
   test("takes no further header in its query, however that is spelled", async () => {
     const url = urlOf("PUT", "/photos/stolen", { "x-amz-acl": "private" });
     for (const more of ["x-amz-copy-source=photos/b", "X-Amz-Copy-Source=photos/b", "X-AMZ-ACL=public-read"]) {

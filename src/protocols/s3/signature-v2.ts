@@ -51,6 +51,16 @@ const signedParameters: ReadonlySet<string> = new Set([
   "website",
 ]);
 
+/** They must be signed. Otherwise the holder of a URL for an upload could add `retention`, and lock the object. */
+const OMITTED_BY_BOTO3 = [
+  "encryption",
+  "legal-hold",
+  "ownershipControls",
+  "policyStatus",
+  "publicAccessBlock",
+  "retention",
+];
+
 const isSigned = (name: string): boolean => signedParameters.has(name) || name.startsWith("response-");
 
 /** sigv2/unambiguous. Other ampersands are allowed, as in `attachment; filename="Q&A.pdf"`. */
@@ -101,7 +111,11 @@ export function verifyV2Url(
     Buffer.from(`${lines.join("\n")}\n${amz.join("")}${resource}${end}${search}`, "latin1");
   // boto3 requests `/photos`, but signs `/photos/`. Both mean the bucket.
   if (/^\/[^/%]+$/.test(resource) && isSignatureOf(textOf("/"), signature, secret)) return;
-  verifyV2Text(textOf(""), signature, secret);
+  if (isSignatureOf(textOf(""), signature, secret)) return;
+  const omitted = OMITTED_BY_BOTO3.find((name) => query.has(name));
+  if (omitted === undefined) throw new S3Error("SignatureDoesNotMatch");
+  const advice = `boto3 omits "${omitted}" from a version 2 signature; create the URL with signature_version="s3v4"`;
+  throw new S3Error("SignatureDoesNotMatch", `The request signature does not match. ${advice}`);
 }
 
 const isSignatureOf = (text: string | Uint8Array, signature: string, secret: string): boolean =>
