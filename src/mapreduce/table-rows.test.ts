@@ -33,6 +33,8 @@ test("tableRows() keeps bytes and all floats at any depth", () => {
 
 test("tableRows() rejects a record of which a part would be lost", () => {
   expect(() => lineOf([1, 2], [3, 4])).toThrow("more than 3 fields. The columns of the table are a, Größe, c");
+  for (const value of [3, [3, 4], null]) expect(() => lineOf(null, value)).toThrow("its key is null");
+  expect([lineOf([null], 3), lineOf(null, [1, 2, 3])]).toEqual(['{"a":null,"Größe":3}', '{"a":1,"Größe":2,"c":3}']);
   expect(() => lineOf("x", { d: 1 })).toThrow("there is no column d");
   expect(() => lineOf("x", { a: 1 })).toThrow("two values for the column a");
 });

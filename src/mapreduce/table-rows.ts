@@ -12,6 +12,7 @@ import type { OutputFormat } from "./outputs.ts";
 import { Slice } from "./slice.ts";
 
 const encoder = new TextEncoder();
+const NULL_KEY_ADVICE = "Use the key [null] for a NULL in the first column, or an object that names the columns";
 
 export function tableRows(columns: readonly string[]): OutputFormat {
   // As in SQL, where a name without quotes is folded to lower case.
@@ -50,6 +51,9 @@ export function tableRows(columns: readonly string[]): OutputFormat {
           set(column, field);
         }
       }
+      // A key that is only sometimes null would move the value to other columns.
+      if ((key ?? undefined) === undefined && position > 0 && position < columns.length)
+        throw unfit(`its key is null, and its value does not fill all columns. ${NULL_KEY_ADVICE}`);
       const members = [...row].flatMap(([column, field]) =>
         field === undefined ? [] : `${JSON.stringify(column)}:${fieldText(field)}`,
       );
