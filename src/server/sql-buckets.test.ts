@@ -296,6 +296,15 @@ test("read_csv() has the NULLs of a single column, and read_json() prefers the e
   expect(await rowsOf("select * from read_json('s3://lake/cases.jsonl') t(name int)")).toEqual(["(1)", "(1)", "(3)"]);
 });
 
+test("COPY FROM drops no JSON member whose name differs from another only in case", async () => {
+  await sql.query("create table cased (id int)");
+  for (const line of ['{"id":1,"ID":2}', '{"ID":2,"id":1}', '{"Id":1,"ID":2}']) {
+    await put("cased.jsonl", line);
+    expect((await failure("copy cased from 's3://lake/cased.jsonl'")).message).toBe('the table has no column for "ID"');
+  }
+  await sql.query("copy cased (id) from 's3://lake/cased.jsonl'");
+});
+
 test("a JSON member with a long name fills the column with the truncated name", async () => {
   const long = "größe".repeat(10);
   await put("long/one.jsonl", `{"${long}":1}\n{"${long}":2}\n`);
@@ -318,6 +327,22 @@ test("the elements of a Parquet list of JSON values do not become dimensions", a
   const lists = `values ('{"[1, 2]","[3, 4]"}'::jsonb[]), ('{[1],2,"null",NULL}'), ('{}')`;
   await sql.query(`copy (${lists}) to 's3://lake/lists.parquet'`);
   expect(await rowsOf("select * from read_parquet('s3://lake/lists.parquet')")).toEqual(await rowsOf(lists));
+});
+
+test("COPY loads the hstore values and the arrays of array domains that it has written", async () => {
+  await sql.query(String.raw`create extension hstore; create domain amounts as numeric[];
+    create type tagged as (h hstore, a amounts[]);
+    create table nests (h hstore, l hstore[], a amounts[], t tagged); create table nests2 (like nests);
+    insert into nests values ('"ä\"\\"=>"NULL", b=>NULL', '{"a=>1",""}', '{"{1.10,2}","{3}",NULL,"{}"}', '("a=>1","{""{1}""}")'),
+      ('', '{}', '{"{1,2}","{3,4}"}', null)`);
+  for (const suffix of ["parquet", "jsonl"]) {
+    await sql.query(`truncate nests2; copy nests to 's3://lake/n.${suffix}'; copy nests2 from 's3://lake/n.${suffix}'`);
+    expect(await rowsOf("table nests2 order by 1"), suffix).toEqual(await rowsOf("table nests order by 1"));
+  }
+  await put("ambiguous.jsonl", '{"a": [[[1], [2]]]}');
+  expect((await failure("copy nests2 from 's3://lake/ambiguous.jsonl'")).code).toBe("0A000");
+  // As in PostgreSQL.
+  expect((await failure(`select * from json_to_record('{"a": [[1]]}') t (a amounts[])`)).code).toBe("22P02");
 });
 
 test("COPY FROM takes a column from a directory only if the file lacks it", async () => {
