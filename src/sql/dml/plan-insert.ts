@@ -35,7 +35,7 @@ export function planInsert(statement: InsertStmt, change: ChangeBinding, context
   const isListed = (statement.cols ?? []).length > 0;
   const columns = isListed ? change.listedColumns(table, statement.cols ?? []) : change.allColumns(table);
   const source = statement.selectStmt === undefined ? undefined : change.insert(statement, columns, isListed);
-  change.requireWrite(table, "a", source === undefined ? [] : columns);
+  change.requireWrite(table, "a", columns.slice(0, change.suppliedCount));
   const view = change.instead;
   if (view !== undefined) {
     if (statement.onConflictClause?.infer !== undefined)

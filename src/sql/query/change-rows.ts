@@ -67,6 +67,7 @@ export class ChangeBinding {
   readonly scope: NameScope;
   /** The columns that INSERT lists. */
   #targets: readonly Node[] = [];
+  #suppliedCount = 0;
   readonly #finish: (node: QueryNode) => QueryNode;
   /** A separate one-row plan for WITH, used if the CTEs must outlive the statement's source rows. */
   readonly #withPlan: Operator | undefined;
@@ -129,7 +130,7 @@ export class ChangeBinding {
     const { schemaname, relname = "", location, relpersistence } = range;
     const relation = findRelation(this.binding, schemaname, relname, location);
     this.#isFilling = relpersistence === REFRESHED;
-    this.binding.context.onRelation?.(range, relation.oid);
+    this.binding.context.onRelation?.(range, relation.oid, this.binding.text);
     if ("materialized" in relation && relpersistence !== REFRESHED)
       throw this.binding.error("42809", `cannot change materialized view "${relname}"`);
     if (relation.kind === "table") return relation as Table;
@@ -183,7 +184,7 @@ export class ChangeBinding {
     if (this.#isFilling) return;
     const written = table.columns.filter((column) => columns.some(({ number }) => number === column.number));
     for (const { number } of this.#view === undefined ? written : [])
-      this.binding.context.onColumn?.({ tableOid: table.oid, columnNumber: number });
+      this.binding.context.onColumn?.({ tableOid: table.oid, columnNumber: number }, this.binding.text);
     if (this.#view === undefined) requireOnColumns(this.binding.authority, table, privilege, written);
     else
       requireThroughViews(
@@ -393,6 +394,11 @@ export class ChangeBinding {
     return this.planRows(node.query, node.variables);
   }
 
+  /** How many columns the source of `insert` supplies. Without a column list, the others get their defaults. */
+  get suppliedCount(): number {
+    return this.#suppliedCount;
+  }
+
   /** Plans the rows that the statement works on, within its WITH clause. */
   planRows(node: QueryNode, variables: readonly Variable[]): InsertRows {
     const operator = planNode(this.binding, this.#finish(node), variables);
@@ -400,6 +406,7 @@ export class ChangeBinding {
   }
 
   #checkWidth(count: number, columns: readonly Column[], isListed: boolean, location: number | undefined): void {
+    this.#suppliedCount = count;
     const positions = this.#view === undefined || isListed ? [] : basePositions(this.#view);
     if (this.#view !== undefined && count > columns.length && count <= positions.length) {
       const twice = this.#view.base.columns[positions[columns.length] ?? -1];

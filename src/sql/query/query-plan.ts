@@ -59,13 +59,18 @@ export interface PlanContext {
   readonly onHiddenRows?: () => void;
   /** Called with the expansion of each `*`, so that a view can be stored with the current columns of its tables. */
   readonly onStar?: (star: object, columns: readonly StarColumn[]) => void;
-  /** Called for each reference to a relation or column, so that views can follow changes to their tables. */
-  readonly onRelation?: (range: object, relation: Oid) => void;
-  readonly onColumn?: (column: { readonly tableOid: Oid; readonly columnNumber: number }) => void;
+  /**
+   * Called for each reference to a relation or column, so that views can follow changes to their tables. `text` has
+   * the reference: it is the statement, or a view, default or check that the statement uses.
+   */
+  readonly onRelation?: (range: object, relation: Oid, text: string) => void;
+  readonly onColumn?: (column: { readonly tableOid: Oid; readonly columnNumber: number }, text: string) => void;
   /** Called for each other object of the catalog that a name resolves to, such as a function or an extension. */
-  readonly onObject?: (oid: Oid) => void;
+  readonly onObject?: (oid: Oid, text: string) => void;
   /** Called for each function call, with its `ResolvedRoutine` unless it is built in. `location` refers to `text`. */
   readonly onCall?: (text: string, location: number | undefined, resolved: object | undefined) => void;
+  /** Called for each name that is a parameter of the routine, or with `isField` a field of one. */
+  readonly onParameter?: (location: number | undefined, isField: boolean) => void;
   /** Called with the resolved value of each quoted literal. */
   readonly onLiteral?: (literal: Literal) => void;
   /** The `BindTrace` of `bind/bind-trace.ts`, for printing the statement. */

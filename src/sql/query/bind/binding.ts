@@ -147,7 +147,7 @@ export class Binding {
     spend();
     this.checkGuards(column);
     if (column.type === "variable" && location !== undefined) this.onReference?.(column.variable, location);
-    if (column.type === "variable") this.context.onColumn?.(column.variable);
+    if (column.type === "variable") this.context.onColumn?.(column.variable, this.text);
     if (column.type === "variable") this.#fields?.get(column.variable.id)?.();
     return column;
   }
@@ -200,9 +200,9 @@ export class Binding {
     const { onColumn } = this.context;
     if (onColumn === undefined) return;
     for (const table of this.catalog.objects()) {
-      if (table.oid === row.oid) onColumn({ tableOid: table.oid, columnNumber: index + 1 });
+      if (table.oid === row.oid) onColumn({ tableOid: table.oid, columnNumber: index + 1 }, this.text);
       if ("rowType" in table && table.rowType === row.oid)
-        onColumn({ tableOid: table.oid, columnNumber: table.columns[index]?.number ?? 0 });
+        onColumn({ tableOid: table.oid, columnNumber: table.columns[index]?.number ?? 0 }, this.text);
     }
   }
 

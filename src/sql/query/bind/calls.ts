@@ -206,7 +206,8 @@ function findRoutine(
     if (found.type !== "missing") return found;
     const type = args.length === 1 ? findType(binding, names.length > 1 ? names.at(-2) : undefined, name) : undefined;
     const expression = type && first && coerce(binding, first, type, { context: "explicit" });
-    if (expression === undefined) throw found.error;
+    if (type === undefined || expression === undefined) throw found.error;
+    binding.context.onObject?.(type.oid, binding.text);
     return { type: "cast", expression };
   });
 }

@@ -43,7 +43,7 @@ export function collationFor(
 /** `e COLLATE name`. `e` is no untyped literal. */
 export function bindCollate(binding: Binding, e: Expression, { collname, location }: CollateClause): Expression {
   const id = collationFor(binding, namesOf(collname), e.dataType, location);
-  if (typeof id === "number") binding.context.onObject?.(id);
+  if (typeof id === "number") binding.context.onObject?.(id, binding.text);
   binding.hasCollations = true;
   const dataType = collatedType(e.dataType, { collation: collationById(binding.catalog, id), strength: "explicit" });
   return hasIcuOrder(dataType) || hasIcuOrder(e.dataType) ? relabeled(e, dataType, location) : { ...e, dataType };

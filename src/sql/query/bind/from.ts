@@ -134,7 +134,7 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar, t
   const virtual = findVirtual(binding, schemaname, relname);
   if (virtual !== undefined) return bindVirtual(binding, virtual, alias);
   const relation = findRelation(binding, schemaname, relname, location);
-  binding.context.onRelation?.(range, relation.oid);
+  binding.context.onRelation?.(range, relation.oid, binding.text);
   const schema = binding.catalog.schemaOf(relation.schema)?.name;
   const requireSelect = (): void =>
     target === undefined ? requireOnColumns(binding.authority, relation, "r") : undefined;

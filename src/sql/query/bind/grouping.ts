@@ -223,7 +223,8 @@ class GroupedScope implements Grouping {
     if (!isGrouped) throw this.#ungrouped(variable, location, isInner);
     const constraint =
       table?.kind === "table" ? table.constraints.find(({ type }) => type === "primary-key") : undefined;
-    if (constraint !== undefined) this.#binding.context.onObject?.(constraint.oid); // a view depends on it
+    // A view depends on it.
+    if (constraint !== undefined) this.#binding.context.onObject?.(constraint.oid, this.#binding.text);
     const key = { variable: this.#binding.copy(variable), expression: variableOf(variable) };
     const number = this.#keys.push(key) - 1;
     for (const set of this.#sets) set.push(number);

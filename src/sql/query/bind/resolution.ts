@@ -96,7 +96,7 @@ export function findOperator(
   const definitions = visibleDefinitions(binding, schema, name, operatorsNamed(name));
   try {
     const call = resolveOperator(name, left?.dataType, right.dataType, types, definitions);
-    if (call.oid !== undefined) binding.context.onObject?.(call.oid);
+    if (call.oid !== undefined) binding.context.onObject?.(call.oid, binding.text);
     return call;
   } catch (error) {
     const operands = left === undefined ? [right.dataType] : [left.dataType, right.dataType];
@@ -137,14 +137,15 @@ export function findFunction(
     binding.usesSession = true;
     binding.hasSideEffects ||= call.hasSideEffects === true;
     const owner = extensions.find(({ object }) => object.name === call.extension);
-    if (owner !== undefined) binding.context.onObject?.(owner.contents.named(name)[0]?.oid ?? owner.object.oid);
+    if (owner !== undefined)
+      binding.context.onObject?.(owner.contents.named(name)[0]?.oid ?? owner.object.oid, binding.text);
     return { type: "session", call };
   }
   const types = args.map(({ dataType }) => dataType);
   try {
     const definitions = visibleDefinitions(binding, schema, name, functionsNamed(name));
     const found = resolveFunction(name, types, binding.catalog.types, { ...form, schema, definitions });
-    if (found.call.oid !== undefined) binding.context.onObject?.(found.call.oid);
+    if (found.call.oid !== undefined) binding.context.onObject?.(found.call.oid, binding.text);
     return found;
   } catch (error) {
     if (!(error instanceof SqlError) || (error.sqlState !== "42883" && error.sqlState !== "0A000")) throw error;

@@ -147,7 +147,7 @@ function arranged(binding: Binding, match: Match, args: readonly Expression[]): 
   const { routine, positions, isSpread } = match;
   const { types } = binding.catalog;
   binding.context.authority?.require(routine, "X", routine.routineKind);
-  binding.context.onObject?.(routine.oid);
+  binding.context.onObject?.(routine.oid, binding.text);
   binding.resolvesNames = true; // the routine may have been replaced, also if the statement reads no table
   const declared = routine.parameters.map(({ type }) => requireType(types, type));
   const omitted = inputPositions(routine).filter((at) => !positions.includes(at));

@@ -26,6 +26,7 @@ export function columnOrVariable(
 ): Expression {
   const find = (isOptional: boolean): Expression | undefined => {
     const found = binding.at(location, () => variables.find(binding, names, isOptional));
+    if (found !== undefined) binding.context.onParameter?.(location, found.type === "field");
     return found && { ...found, location };
   };
   if (variables.conflicts === "use_variable") return find(false) ?? bindColumn();
