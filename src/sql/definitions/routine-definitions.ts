@@ -1,4 +1,5 @@
 /** The names and definitions of user-defined routines as SQL text. */
+import { builtins } from "../catalog/builtin-names.ts";
 import type { Routine } from "../catalog/routine.ts";
 import { inputTypesOf } from "../catalog/routine.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
@@ -7,8 +8,14 @@ import { fullName, type NameContext, typeName } from "./sql-names.ts";
 
 /** Whether the search path finds the routine by its name and input types. */
 function isRoutineVisible(context: NameContext, routine: Routine): boolean {
-  const key = inputTypesOf(routine).join();
-  return visibleRoutines(context, [routine.name]).find((it) => inputTypesOf(it).join() === key)?.oid === routine.oid;
+  const key = inputTypesOf(routine).join(" ");
+  if (
+    builtins("functions")
+      .byName.get(routine.name)
+      ?.some(({ detail }) => detail === key) === true
+  )
+    return false;
+  return visibleRoutines(context, [routine.name]).find((it) => inputTypesOf(it).join(" ") === key)?.oid === routine.oid;
 }
 
 /** `f(integer,text)`, as `regprocedure` prints it. */

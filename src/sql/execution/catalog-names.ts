@@ -53,6 +53,10 @@ export class SessionNames implements CatalogNames {
     return new SessionNames(this.#catalog, path, this.#users);
   }
 
+  withCatalog(catalog: Catalog): CatalogNames {
+    return new SessionNames(catalog, this.#path, this.#users);
+  }
+
   textOf(kind: NamedKind, oid: number): string | undefined {
     if (kind === "regrole") return quotedIfAny(this.#roles().find((name) => oidOfRole(name) === oid));
     const own = this.#ownText(kind, oid);
@@ -102,7 +106,9 @@ export class SessionNames implements CatalogNames {
       { catalog, searchPath: this.#path },
       schema === undefined ? [name] : [schema, name],
     );
-    return routines.map((routine) => ({ oid: routine.oid, name, detail: inputTypesOf(routine).join(" ") }));
+    const found = routines.map((routine) => ({ oid: routine.oid, name, detail: inputTypesOf(routine).join(" ") }));
+    // A routine hides those with the same argument types later in the path.
+    return found.filter(({ detail }, i) => found.findIndex((it) => it.detail === detail) === i);
   }
 
   #membersNamed(kind: BuiltinKind, name: string, schema: string | undefined): readonly Builtin[] {
@@ -163,9 +169,13 @@ export class SessionNames implements CatalogNames {
   #relationOid(name: string, schema: string | undefined): number | undefined {
     const where = schema === undefined ? withSystemSchema(this.#path) : [schema];
     const ownIn = (schemas: readonly string[]): number | undefined => {
-      const relation = this.#catalog?.relation(name, schemas) ?? this.#catalog?.index(name, schemas)?.index;
-      const type = relation === undefined ? this.#catalog?.userType(name, schemas) : undefined;
-      return type?.kind === "composite" ? type.oid : relation?.oid;
+      for (const each of schemas) {
+        const relation = this.#catalog?.relation(name, [each]) ?? this.#catalog?.index(name, [each])?.index;
+        if (relation !== undefined) return relation.oid;
+        const type = this.#catalog?.userType(name, [each]);
+        if (type?.kind === "composite") return type.oid;
+      }
+      return undefined;
     };
     const found = findSystemRelation(name, where, (each) => ownIn([each]) !== undefined)?.oid ?? ownIn(where);
     const views = found !== undefined || this.#catalog === undefined ? [] : extensionViews(this.#catalog);
@@ -230,8 +240,12 @@ export class SessionNames implements CatalogNames {
       return found && this.#withSchema(found, this.#searchOid(kind, found.name) === oid);
     }
     if (kind !== "regclass") return undefined;
-    if (object?.kind === "composite") return this.#ownText("regtype", oid);
-    if (object?.kind === "table" || object?.kind === "view" || object?.kind === "sequence")
+    if (
+      object?.kind === "composite" ||
+      object?.kind === "table" ||
+      object?.kind === "view" ||
+      object?.kind === "sequence"
+    )
       return this.#withSchema(object, this.#relationOid(object.name, undefined) === oid);
     const system = oid < FIRST_OID ? systemRelationOf(oid) : undefined;
     if (system !== undefined)

@@ -60,6 +60,8 @@ export interface CatalogNames {
   oidOf(kind: NamedKind, text: string): number | undefined;
   /** The same names with another search path. */
   withPath?(path: readonly string[]): CatalogNames;
+  /** The names in another `Catalog`, such as the one that a DDL statement has changed. */
+  withCatalog?(catalog: object): CatalogNames;
   /** The members of the partition tree of a table or index. Each precedes its partitions. */
   partitionTree?(oid: number): readonly PartitionMember[];
   /** A text search configuration or dictionary that is not built in. */
