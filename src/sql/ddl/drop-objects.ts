@@ -182,9 +182,11 @@ async function remove(ddl: DdlContext, dropped: readonly GraphObject[], altered:
   if (oids.size > 0) change.drop(...oids);
 }
 
-/** A view that is about to be dropped must not be adapted to the remaining columns (`view-columns.ts`). */
+/** A view or routine that is about to be dropped must not be adapted to the remaining columns (`view-columns.ts`). */
 function detached({ holder }: GraphObject): readonly CatalogObject[] {
   if (holder.kind === "view") return [{ ...holder, reads: [] }];
+  if (holder.kind === "routine" && holder.standardBody !== undefined)
+    return [{ ...holder, standardBody: { ...holder.standardBody, statements: [] } }];
   if (holder.kind !== "table" || holder.materialized === undefined) return [];
   return [{ ...holder, materialized: { ...holder.materialized, reads: [] } }];
 }

@@ -12,6 +12,7 @@ import { parseStatements } from "../syntax/parse-statement.ts";
 import { requireType } from "../values/sql-type.ts";
 import { type Dependency, dependsOn } from "./object-kind.ts";
 import { objectsIn } from "./stored-names.ts";
+import { referencesOf } from "./stored-references.ts";
 
 /** The relation whose columns an expression may read, also as `OLD.a` and `NEW.a`. */
 interface RowSource {
@@ -95,9 +96,8 @@ function boundDependencies(
     onRelation: (_, oid) => add(oid),
     onColumn: ({ tableOid, columnNumber }) => add(tableOid, columnNumber > 0 ? columnNumber : undefined),
     onObject: (oid) => add(oid),
-    onLiteral({ type, value }) {
-      add(type.oid);
-      if (type.name.startsWith("reg") && typeof value === "number") add(value);
+    onLiteral(literal) {
+      for (const oid of [literal.type.oid, ...referencesOf(literal)]) add(oid);
     },
   };
   const binding: Binding = new Binding(tracking, text, binders);

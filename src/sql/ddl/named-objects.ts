@@ -12,7 +12,6 @@ import { notSupported, SqlError } from "../sql-error.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { keywordsOf, type NamedKind, type NameUse, type ObjectAddress } from "./object-kind.ts";
 import { namedKinds } from "./object-kinds.ts";
-import { propagateSearchRenames } from "./stored-literals.ts";
 import { propagateRenames } from "./stored-names.ts";
 
 export const isRegistered = (objectType: ObjectType | undefined): boolean =>
@@ -56,7 +55,6 @@ export async function renameNamed(ddl: DdlContext, statement: RenameStmt): Promi
   if (found.kind.rename === undefined) throw notSupported(`${tag} … RENAME`);
   const before = ddl.change.catalog;
   await found.kind.rename(ddl, found.object, statement.newname ?? "");
-  propagateSearchRenames(ddl, before);
   propagateRenames(ddl, before);
   return tag;
 }
@@ -68,7 +66,6 @@ export async function setSchemaOfNamed(ddl: DdlContext, statement: AlterObjectSc
   if (found.kind.setSchema === undefined) throw notSupported(`${tag} … SET SCHEMA`);
   const before = ddl.change.catalog;
   await found.kind.setSchema(ddl, found.object, ddl.schemaFor(statement.newschema).oid);
-  propagateSearchRenames(ddl, before);
   propagateRenames(ddl, before);
   return tag;
 }

@@ -18,7 +18,6 @@ import { checkSchemaName, type DdlContext } from "./ddl-context.ts";
 import { rangeOf } from "./drop.ts";
 import { extensionWithType, memberError } from "./extension-members.ts";
 import { changeOwnerOfNamed, commentOnNamed, isRegistered, renameNamed, setSchemaOfNamed } from "./named-objects.ts";
-import { propagateSearchRenames } from "./stored-literals.ts";
 import { propagateRenames, rewritten } from "./stored-names.ts";
 import { mapExpressions } from "./stored-sql.ts";
 import { putWithViews } from "./view-columns.ts";
@@ -96,6 +95,7 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
         constraints: table.constraints.map((it) => (it.oid === constraint.oid ? { ...it, name } : it)),
         indexes: table.indexes.map((it) => (it.oid === index ? { ...it, name } : it)),
       });
+      if (index !== 0) propagateRenames(ddl, before);
       return tag;
     }
     case "OBJECT_ATTRIBUTE":
@@ -106,7 +106,6 @@ export async function rename(ddl: DdlContext, statement: RenameStmt): Promise<st
       if (change.catalog.schema(name) !== undefined) throw ddl.error("42P06", `schema "${name}" already exists`);
       checkSchemaName(ddl, name);
       change.put({ ...schema, name });
-      propagateSearchRenames(ddl, before);
       propagateRenames(ddl, before);
       return tag;
     }
@@ -147,11 +146,13 @@ function renameIndex(ddl: DdlContext, range: RenameStmt["relation"], name: strin
   if (found === undefined) return false;
   const { table, index } = found;
   checkFree(ddl, table.schema, name);
+  const before = ddl.change.catalog;
   ddl.change.put({
     ...table,
     indexes: table.indexes.map((it) => (it.oid === index.oid ? { ...it, name } : it)),
     constraints: table.constraints.map((it) => ("index" in it && it.index === index.oid ? { ...it, name } : it)),
   });
+  propagateRenames(ddl, before);
   return true;
 }
 

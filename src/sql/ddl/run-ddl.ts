@@ -32,6 +32,7 @@ import { createAggregate } from "./routines/create-aggregate.ts";
 import { alterRoutine, createRoutine } from "./routines/create-routine.ts";
 import { createSchemaWithElements } from "./schema-elements.ts";
 import { alterSequence, createSequence } from "./sequences.ts";
+import { checkTableNames } from "./stored-aliases.ts";
 import { checkFieldsKept } from "./stored-fields.ts";
 import { freezeTimeLiterals } from "./stored-literals.ts";
 import { qualifyShadowed } from "./stored-names.ts";
@@ -131,9 +132,10 @@ export async function preservingReferences<T>(ddl: DdlContext, work: (ddl: DdlCo
   const before = ddl.change.catalog;
   const result = await work(ddl);
   await inheritTriggers(ddl, before);
+  qualifyShadowed(ddl, before); // first, or a new view that shadows its own table would read itself
   freezeTimeLiterals(ddl, before);
-  qualifyShadowed(ddl, before);
   checkFieldsKept(ddl, before);
+  checkTableNames(ddl, before);
   await lockNewlyCaptured(ddl.change, before);
   return result;
 }

@@ -2,8 +2,8 @@
  * Stored SQL that uses the columns of a table or view as the fields of its row type, or the attributes of a composite
  * type. Unlike a relation in FROM (`view-columns.ts`), such text is not adapted when the columns change.
  *
- * stored-sql/same-fields. After a change of columns or attributes, the stored SQL of other objects still binds, and
- *     uses the same ones. Otherwise the statement fails.
+ * stored-sql/same-fields. After a change of columns or attributes, all stored SQL still binds, and that of other
+ *     objects uses the same ones. Otherwise the statement fails.
  *
  * A view has `SELECT a FROM f()`, and `f` returns `SETOF t`. Without this rule it would fail after `RENAME a TO old`,
  * and return the values of another column after `ADD a`.
@@ -14,7 +14,8 @@ import type { PlanContext } from "../query/query-plan.ts";
 import { notSupported } from "../sql-error.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { containsAny, rowTypeOf } from "./row-type-uses.ts";
-import { bindSql, type SqlOwner, storedSqlOf } from "./stored-sql.ts";
+import { withOwnNames } from "./stored-references.ts";
+import { bindSql, type SqlOwner, statementText, storedSqlOf } from "./stored-sql.ts";
 
 type Field = Pick<Column, "number" | "name" | "type">;
 
@@ -50,13 +51,19 @@ export function checkFieldsKept(ddl: DdlContext, before: Catalog): void {
   const names = [...new Set([...changed, ...sources].map(({ name }) => name.replaceAll('"', '""')))];
   for (const object of objects) {
     const old = before.objectOf(object.oid);
-    if (old === undefined || oids.has(object.oid)) continue;
+    if (old === undefined) continue;
+    const isChanged = oids.has(object.oid);
     const texts = storedSqlOf(object).filter(
-      ([{ sql }]) => sources.has(object) || names.some((it) => sql.includes(it)),
+      ([{ sql }]) => (sources.has(object) && !isChanged) || names.some((it) => sql.includes(it)),
     );
-    if (texts.length === 0) continue;
+    // The statement may have added or changed the SQL of a changed object, which only has to bind.
+    const isBound = (it: (typeof texts)[number]): boolean => bindSql(withOwnNames(ddl.plan), ...it) !== undefined;
+    if (texts.length === 0 || (isChanged && texts.every(isBound))) continue;
     const known = storedSqlOf(old).map((it) => usesOf({ ...ddl.plan, catalog: before }, after, oids, it));
-    if (texts.every((it) => known.includes(usesOf(ddl.plan, before, oids, it)))) continue;
+    const isKept = isChanged
+      ? known.includes(undefined)
+      : texts.every((it) => known.includes(usesOf(ddl.plan, before, oids, it)));
+    if (isKept) continue;
     const user = `${object.kind === "table" ? "a definition of" : `the ${object.kind}`} ${object.name}`;
     throw notSupported(`this change of the columns of ${first.name} under ${user}`).with({
       detail: "Its stored SQL would become invalid, or use another column.",
@@ -73,17 +80,18 @@ function usesOf(
   [stored, owner]: readonly [StoredExpression, SqlOwner],
 ): string | undefined {
   const used: (readonly [Oid, number])[] = [];
+  const own = statementText(context, stored, owner);
   const tracking: PlanContext = {
     ...context,
-    onColumn({ tableOid, columnNumber }) {
-      if (changed.has(tableOid)) used.push([tableOid, columnNumber]);
+    onColumn({ tableOid, columnNumber }, text) {
+      if (text === own && changed.has(tableOid)) used.push([tableOid, columnNumber]);
     },
   };
   if (bindSql(tracking, stored, owner) === undefined) return undefined;
   const fieldIn = (catalog: Catalog, [oid, number]: readonly [Oid, number]): Field | undefined =>
     fieldsOf(catalog.objectOf(oid)).find((field) => field.number === number);
-  // A `*` in a policy uses all columns, and a change in a routine those of its table's checks.
-  const isExact = owner.part !== "policy" && owner.body === undefined;
+  // A `*` in a policy uses all columns, and so does a whole row in a routine. But NATURAL must not use a new one.
+  const isExact = (owner.part !== "policy" && owner.body === undefined) || /\bnatural\b/i.test(stored.sql);
   return JSON.stringify(
     isExact
       ? used.map((it) => [...it, fieldIn(context.catalog, it)?.type])

@@ -5,7 +5,7 @@
  * would disagree on which rows a partial index contains.
  */
 import type { Catalog } from "../catalog/catalog.ts";
-import type { Oid, SearchObject, StoredExpression } from "../catalog/relation.ts";
+import type { Oid, StoredExpression } from "../catalog/relation.ts";
 import { ownSearchObjects } from "../catalog/text-search.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { Literal, PlanContext } from "../query/query-plan.ts";
@@ -15,22 +15,10 @@ import { partTypesOf } from "../values/domain-type.ts";
 import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { rewritten } from "./stored-names.ts";
-import { bindSql, putChanged, type SqlOwner, statementText, storedSqlOf } from "./stored-sql.ts";
+import { literalsOf, putChanged, type SqlOwner, storedSqlOf } from "./stored-sql.ts";
 
 /** Returns a literal's replacement text, or undefined to keep it. */
 type Replace = (literal: Literal, text: string) => string | undefined;
-
-/** Returns the typed literals by location. Empty if the expression cannot be bound with this catalog. */
-function literalsOf(context: PlanContext, stored: StoredExpression, owner: SqlOwner): ReadonlyMap<number, Literal> {
-  const literals = new Map<number, Literal>();
-  if (!stored.sql.includes("'")) return literals;
-  const text = statementText(context, stored, owner);
-  const onLiteral = (literal: Literal): void => {
-    if (literal.statement === text) literals.set(literal.location, literal); // skip the literals of views that it reads
-  };
-  if (bindSql({ ...context, onLiteral }, stored, owner) === undefined) literals.clear();
-  return literals;
-}
 
 function withLiterals(
   context: PlanContext,
@@ -55,21 +43,6 @@ function searchObjectName(catalog: Catalog, { type, value }: Pick<Literal, "type
   if (type.name !== "regconfig" && type.name !== "regdictionary") return undefined;
   const found = ownSearchObjects(catalog).find(({ oid }) => oid === value);
   return found && [catalog.schemaOf(found.schema)?.name ?? "pg_catalog", found.name].map(quoteIdentifier).join(".");
-}
-
-/** Follows text search objects to their new names. Call it before `propagateRenames`, while the old text binds. */
-export function propagateSearchRenames(ddl: DdlContext, before: Catalog): void {
-  const after = ddl.change.catalog;
-  const isMoved = ({ oid, schema, name }: SearchObject): boolean => {
-    const now = ownSearchObjects(after).find((it) => it.oid === oid);
-    return now?.name !== name || after.schemaOf(now.schema)?.name !== before.schemaOf(schema)?.name;
-  };
-  if (ownSearchObjects(before).some(isMoved)) replaceLiterals(ddl, before, (it) => searchObjectName(after, it));
-}
-
-function replaceLiterals(ddl: DdlContext, before: Catalog, replace: Replace): void {
-  const old: PlanContext = { ...ddl.plan, catalog: before };
-  putChanged(ddl, (stored, owner) => withLiterals(old, stored, owner, replace));
 }
 
 /** Rewrites date and time literals in explicit form, in the expressions added since `before`. */
@@ -122,5 +95,6 @@ export function propagateLabelRename(
     const items = /"(?:[^"\\]|\\.)*"|[^{},"]+/g;
     return type.textOf(value, environment).replace(items, (item) => (labelOf(item) === names.from ? quoted : item));
   };
-  replaceLiterals(ddl, before, replace);
+  const old: PlanContext = { ...ddl.plan, catalog: before };
+  putChanged(ddl, (stored, owner) => withLiterals(old, stored, owner, replace));
 }

@@ -1,20 +1,23 @@
 /** Names in the SQL text of stored expressions and views: a rename rewrites them, and a drop searches them. */
 
-import type { ColumnRef, Node, RangeVar } from "@pgsql/types";
+import type { ColumnRef, FuncCall, Node, RangeVar, ResTarget } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import { findCollation } from "../catalog/collations.ts";
 import type { CatalogObject, Oid, StoredExpression, Table } from "../catalog/relation.ts";
+import { functionsNamed } from "../functions/function-catalog.ts";
 import { quotedName } from "../functions/quote.ts";
+import { columnName } from "../query/bind/column-names.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
-import { as, firstTarget, nameOf, namesOf, visit } from "../syntax/node-tag.ts";
+import { as, firstTarget, nameOf, namesOf, replaceNode, visit } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
 import { asciiLower, trimSpaces } from "../values/ascii.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { extensionMoves, followMoves, pathAfterMoves } from "./extension-moves.ts";
-import { bindSql, putChanged, type SqlOwner } from "./stored-sql.ts";
+import { followingReferences } from "./stored-references.ts";
+import { bindSql, putChanged, type SqlOwner, statementText } from "./stored-sql.ts";
 
 /** Returns whether it changed the node. `ctes`: the names that WITH defines anywhere in the text. */
 type ChangeNode = (node: Node, ctes: ReadonlySet<string>) => boolean;
@@ -29,15 +32,24 @@ export function rewritten(
   const node = kind === "query" ? statement?.node : firstTarget(statement?.node);
   if (node === undefined) return stored;
   const ctes = new Set<string>();
+  const unnamed = new Map<ResTarget, string>();
   visit(node, (inner) => {
     const name = as(inner, "CommonTableExpr")?.ctename;
     if (name !== undefined) ctes.add(name);
+    const target = as(inner, "ResTarget");
+    if (target?.val !== undefined && target.name === undefined) unnamed.set(target, columnName(target.val));
   });
   let changes = 0;
   visit(node, (inner) => {
     if (change(inner, ctes)) changes++;
   });
-  return changes > 0 ? { ...stored, sql: textOfNode(node) } : stored;
+  if (changes === 0) return stored;
+  // An outer query may use the name that a column has from its function or type.
+  for (const [target, name] of unnamed) {
+    const { val = node } = target;
+    if (!("ColumnRef" in val) && columnName(val) !== name) target.name ??= name;
+  }
+  return { ...stored, sql: textOfNode(node) };
 }
 
 export interface ViewText {
@@ -117,11 +129,12 @@ export const relationText = (schema: string, name: string): string => `${quotedN
 /** Resolves a TypeName to a user-defined type or row type. */
 function typeOfName(catalog: Catalog, names: readonly string[], path: readonly string[]): CatalogObject | undefined {
   const [name = "", schema] = names.toReversed();
-  const where = schema === undefined ? path : [schema];
-  const own = catalog.userType(name, where);
-  if (own !== undefined || (schema === undefined && catalog.types.byName(name, "pg_catalog") !== undefined)) return own;
-  const relation = catalog.relation(name, where);
-  return relation?.kind === "sequence" ? undefined : relation;
+  if (schema === undefined && catalog.types.byName(name, "pg_catalog") !== undefined) return undefined;
+  for (const each of schema === undefined ? path : [schema]) {
+    const found = catalog.userType(name, [each]) ?? catalog.relation(name, [each]);
+    if (found !== undefined && found.kind !== "sequence") return found;
+  }
+  return undefined;
 }
 
 function relationOfText(catalog: Catalog, text: string, path: readonly string[]): CatalogObject | undefined {
@@ -183,6 +196,18 @@ export function propagateRenames(
   before: Catalog,
   isAffected?: (stored: StoredExpression) => boolean,
 ): void {
+  const follow = followingRenames(ddl, before);
+  putChanged(ddl, (stored, owner) => (isAffected?.(stored) === false ? stored : follow(stored, owner)));
+}
+
+/** `followColumn` replaces the treatment of column references. */
+export type FollowRenames = (
+  stored: StoredExpression,
+  owner: SqlOwner,
+  followColumn?: (reference: ColumnRef) => boolean,
+) => StoredExpression;
+
+export function followingRenames(ddl: DdlContext, before: Catalog): FollowRenames {
   const after = ddl.change.catalog;
   const moves = extensionMoves(before, after);
   const schemaNow = (name: string): string => after.schemaOf(before.schema(name)?.oid ?? 0)?.name ?? name;
@@ -220,7 +245,15 @@ export function propagateRenames(
         type.names = now.map((sval) => ({ String: { sval } }));
         return true;
       }
-      const qualifier = as(as(node, "FuncCall")?.funcname?.at(-2), "String");
+      const call = as(node, "FuncCall");
+      const cast =
+        call?.args?.length === 1 && nowOf((it, where) => typeOfName(it, namesOf(call.funcname), where), path);
+      if (typeof cast === "object" && isCast({ ...ddl.plan, catalog: before }, stored, owner, call ?? {})) {
+        const typeName = { names: cast.map((sval) => ({ String: { sval } })), typemod: -1 };
+        replaceNode(node, { TypeCast: { arg: call?.args?.[0] as Node, typeName } });
+        return true;
+      }
+      const qualifier = as(call?.funcname?.at(-2), "String");
       if (qualifier?.sval !== undefined && schemaNow(qualifier.sval) !== qualifier.sval) {
         qualifier.sval = schemaNow(qualifier.sval);
         return true;
@@ -250,14 +283,18 @@ export function propagateRenames(
       [range.schemaname, range.relname] = now;
       return true;
     };
-  const follow = (stored: StoredExpression, owner: SqlOwner): StoredExpression => {
-    if (isAffected?.(stored) === false) return stored;
+  const references = followingReferences(ddl, before);
+  return (stored, owner, followColumn) => {
     const searchPath = pathAfterMoves(moves, stored.searchPath, stored.searchPath.map(schemaNow));
     const isSame = searchPath.every((name, i) => name === stored.searchPath[i]);
     const kind = owner.table === undefined ? "query" : "expression";
-    return rewritten(isSame ? stored : { ...stored, searchPath }, kind, change(stored, owner));
+    const [followName, followLiteral] = [change(stored, owner), references(stored, owner, searchPath)];
+    const follow: ChangeNode = (node, ctes) =>
+      "ColumnRef" in node && followColumn !== undefined
+        ? followColumn(node.ColumnRef)
+        : followLiteral(node) || followName(node, ctes);
+    return rewritten(isSame ? stored : { ...stored, searchPath }, kind, follow);
   };
-  putChanged(ddl, follow);
 }
 
 /** Adapts `t.a`, and `t` or `t.*` for the whole row, in an expression of a renamed table. */
@@ -270,6 +307,18 @@ function followOwnTable(reference: ColumnRef, table: Table, oldName: string): bo
   if (isBareRow) reference.fields = isColumn(table.name) ? row : row.slice(0, 1);
   else reference.fields = as(fields.at(-1), "A_Star") === undefined ? fields.slice(-1) : row;
   return true;
+}
+
+/** Whether a call with the name of a type, as in `mood('sad')`, is a cast. */
+function isCast(context: PlanContext, stored: StoredExpression, owner: SqlOwner, call: FuncCall): boolean {
+  if (functionsNamed(nameOf(call.funcname?.at(-1))).length > 0) return false;
+  const own = statementText(context, stored, owner);
+  const others = new Set<number | undefined>();
+  const onCall: PlanContext["onCall"] = (text, location, routine) => {
+    if (text === own && routine === undefined) others.add(location);
+  };
+  bindSql({ ...context, onCall }, stored, owner);
+  return others.has(call.location);
 }
 
 /** Whether the name at this location is that of a relation, and not of a WITH query. */

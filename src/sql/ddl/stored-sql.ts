@@ -10,7 +10,7 @@ import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import { planQuery } from "../query/plan-query.ts";
-import type { PlanContext } from "../query/query-plan.ts";
+import type { Literal, PlanContext } from "../query/query-plan.ts";
 import { planTableExpression } from "../query/table-expressions.ts";
 import { viewAsTable } from "../query/view-targets.ts";
 import { SqlError } from "../sql-error.ts";
@@ -180,4 +180,20 @@ export function bindSql(given: PlanContext, stored: StoredExpression, owner: Sql
     if (!(error instanceof SqlError) || error.sqlState === "54001" || error.sqlState.startsWith("57")) throw error;
     return undefined;
   }
+}
+
+/** Returns the typed literals by location. Empty if the expression cannot be bound with this catalog. */
+export function literalsOf(
+  context: PlanContext,
+  stored: StoredExpression,
+  owner: SqlOwner,
+): ReadonlyMap<number, Literal> {
+  const literals = new Map<number, Literal>();
+  if (!stored.sql.includes("'")) return literals;
+  const text = statementText(context, stored, owner);
+  const onLiteral = (literal: Literal): void => {
+    if (literal.statement === text) literals.set(literal.location, literal); // skip the literals of views that it reads
+  };
+  if (bindSql({ ...context, onLiteral }, stored, owner) === undefined) literals.clear();
+  return literals;
 }

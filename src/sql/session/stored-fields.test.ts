@@ -18,6 +18,8 @@ describe("stored-sql/same-fields", () => {
     ["create view v as select k from u where exists (select from rows_of_s() where k = 1)", "alter table s add k int"],
     ["create view v as select y from (s cross join t) j (w, x, y)", "alter table s add z int"],
     ["create view v (w, x, y, z, n) as select * from s join t using (a), t o", "alter table s add z int"],
+    ["alter table s add check ((row(a, b)::s).b > 0)", "alter table s add z int"],
+    ["create policy p on t using (exists (select from s natural join u))", "alter table s add k int"],
     ["create view v as select (r).a from u", "alter table t rename a to z"],
     ["create index on u (((r).a))", "alter table t rename a to z"],
     ["create function f(x s) returns int language sql return x.a", "alter table s rename a to z"],
@@ -31,4 +33,13 @@ describe("stored-sql/same-fields", () => {
     for (const sql of [...schema, definition]) expect(await session.rows(sql)).toEqual([]);
     expect(await session.rows(change)).toMatch(/^0A000 (this change of the columns|changing an attribute) /);
   });
+});
+
+it("rejects a statement that would invalidate a view over two tables with the same name", async () => {
+  const session = await new MemoryServer().connect();
+  const tables = "create schema s; create table t (a int); create table s.t (b int)";
+  expect(await session.rows(`${tables}; create view v as select a, b from public.t, s.t`)).toEqual([]);
+  for (const sql of ["alter table t rename to u", "create view w as select * from public.t, s.t"])
+    expect(await session.rows(sql)).toMatch(/^0A000 .* reads two tables named t /);
+  expect(await session.rows("table v")).toEqual([]);
 });

@@ -19,11 +19,12 @@ import type { Variable } from "../../query/bound/bound-tree.ts";
 import { withinSteps } from "../../query/bound/planning-steps.ts";
 import type { PlanContext } from "../../query/query-plan.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
-import { textOfNode } from "../../syntax/deparse.ts";
 import { as, nameOf, nodesOf, visit } from "../../syntax/node-tag.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { expressionDependencies } from "../expression-dependencies.ts";
 import type { NamedKind, ObjectKind } from "../object-kind.ts";
+import { type FollowRenames, followingRenames } from "../stored-names.ts";
+import { withOwnNames } from "../stored-references.ts";
 import { tablePartKind } from "../table-parts.ts";
 
 export const policyKind: ObjectKind & NamedKind = tablePartKind<Policy>({
@@ -157,12 +158,13 @@ export function followRenames(ddl: DdlContext, before: Catalog, changed: readonl
     return old.name !== object.name || object.columns.some(differs);
   };
   if (!changed.some(isAltered)) return;
+  const followNames = followingRenames(ddl, before);
   for (const table of ddl.change.catalog.tables()) {
     const old = before.tableOf(table.oid);
     if (old?.policies === undefined || table.policies === undefined) continue;
     const policies = table.policies.map((policy) => {
       const { using, check } = old.policies?.find(({ oid }) => oid === policy.oid) ?? {};
-      const follow = (it: StoredExpression | undefined) => it && renamed(ddl, before, old, policy, it);
+      const follow = (it: StoredExpression | undefined) => it && renamed(ddl, before, old, policy, it, followNames);
       return { ...policy, using: follow(using), check: follow(check) };
     });
     if (JSON.stringify(policies) !== JSON.stringify(table.policies)) ddl.change.put({ ...table, policies });
@@ -175,30 +177,19 @@ function renamed(
   table: Table,
   policy: Policy,
   old: StoredExpression,
+  follow: FollowRenames,
 ): StoredExpression {
   const after = ddl.change.catalog;
   const { node, text } = parseStored(old.sql);
-  const { columns, relations } = resolve(
-    { ...ddl.plan, catalog: before, searchPath: old.searchPath },
-    table,
-    node,
-    text,
-  );
-  visit(node, (inner) => {
-    const range = as(inner, "RangeVar");
-    const relation = range && after.relationOf(relations.get(range) ?? 0);
-    if (range !== undefined && relation !== undefined && relation.name !== range.relname) {
-      range.alias ??= { aliasname: range.relname ?? "" };
-      [range.schemaname, range.relname] = [ddl.schemaName(relation.schema), relation.name];
-    }
-    const reference = as(inner, "ColumnRef");
-    const found = columns.get(reference?.location ?? -1);
+  const { columns } = resolve({ ...ddl.plan, catalog: before, searchPath: old.searchPath }, table, node, text);
+  const now = follow(old, { table, part: "policy" }, (reference) => {
+    const found = columns.get(reference.location ?? -1);
     const holder = after.relationOf(found?.variable.tableOid ?? 0);
-    if (reference?.fields === undefined || found === undefined || holder === undefined || holder.kind === "sequence")
-      return;
+    if (reference.fields === undefined || found === undefined || holder === undefined || holder.kind === "sequence")
+      return false;
     const { columnNumber, name, type } = found.variable;
     const column = holder.columns.find(({ number }) => number === columnNumber);
-    if (column === undefined || nameOf(reference.fields.at(-1)) !== name) return;
+    if (column === undefined || nameOf(reference.fields.at(-1)) !== name) return false;
     if (column.type !== type.oid) {
       throw new SqlError("0A000", "cannot alter type of a column used in a policy definition", {
         detail: `policy ${policy.name} on table ${table.name} depends on column "${name}"`,
@@ -206,11 +197,16 @@ function renamed(
     }
     const qualifier = reference.fields.slice(-2, -1).map((it) => (found.isOwn ? holder.name : nameOf(it)));
     reference.fields = namesToNodes(...qualifier, column.name);
+    return true;
   });
-  const now = { ...old, sql: textOfNode(node) };
   try {
     const parsed = parseStored(now.sql);
-    resolve({ ...ddl.plan, searchPath: old.searchPath }, after.tableOf(table.oid) ?? table, parsed.node, parsed.text);
+    resolve(
+      withOwnNames({ ...ddl.plan, searchPath: old.searchPath }),
+      after.tableOf(table.oid) ?? table,
+      parsed.node,
+      parsed.text,
+    );
   } catch (error) {
     if (!(error instanceof SqlError) || !error.sqlState.startsWith("42")) throw error;
     throw notSupported(`this change of a name that the policy ${policy.name} on ${table.name} uses`).with({

@@ -13,7 +13,7 @@ import { type DdlContext, isSystemSchema } from "../ddl-context.ts";
 import { expressionDependencies } from "../expression-dependencies.ts";
 import { extensionWithFunction, memberError } from "../extension-members.ts";
 import { dependsOn, keywordsOf, type NamedKind, type ObjectKind, visibleName } from "../object-kind.ts";
-import { bodyDependencies } from "./standard-bodies.ts";
+import { bodyDependencies, withOwnQualifier } from "./standard-bodies.ts";
 import { preserveCalls } from "./stored-calls.ts";
 
 export const routineKind: ObjectKind<Routine> & NamedKind<Routine> = {
@@ -75,8 +75,9 @@ function move(ddl: DdlContext, routine: Routine): void {
     throw new SqlError("42723", message);
   }
   const before = ddl.change.catalog;
-  ddl.change.put(routine);
-  preserveCalls(ddl, before, [before.objectOf(routine.oid)?.name ?? "", routine.name]);
+  const oldName = before.objectOf(routine.oid)?.name ?? "";
+  ddl.change.put(withOwnQualifier(ddl.plan, routine, oldName));
+  preserveCalls(ddl, before, [oldName, routine.name]);
 }
 
 const writtenType = ({ names, arrayBounds }: TypeName): string =>

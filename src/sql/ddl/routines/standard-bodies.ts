@@ -1,15 +1,16 @@
 /** Binds a body in the standard's syntax (BEGIN ATOMIC or RETURN), to find the objects and columns that it uses. */
 import type { Node, RangeVar } from "@pgsql/types";
 import type { Oid } from "../../catalog/relation.ts";
-import type { Routine } from "../../catalog/routine.ts";
+import { isInput, type Routine } from "../../catalog/routine.ts";
 import { signatureOf } from "../../definitions/routine-definitions.ts";
 import type { PlanContext } from "../../query/query-plan.ts";
 import { SqlError } from "../../sql-error.ts";
-import { as, visit } from "../../syntax/node-tag.ts";
+import { as, nameOf, replaceNode, visit } from "../../syntax/node-tag.ts";
 import { type ParsedStatement, parseStatements } from "../../syntax/parse-statement.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import type { Dependency } from "../object-kind.ts";
-import { objectsIn } from "../stored-names.ts";
+import { objectsIn, rewritten } from "../stored-names.ts";
+import { referencesOf } from "../stored-references.ts";
 import { planBodyStatement } from "./validation.ts";
 
 export interface BodyText {
@@ -36,22 +37,22 @@ function readStatement(context: PlanContext, routine: Routine, statement: Parsed
   const named = new Map<object, Oid>();
   const found = new Map<string, Dependency>();
   // The binder also reports what the views, defaults and checks of the named relations use.
-  const add = (oid: Oid, column?: number): void => {
-    const object = catalog.objectOf(oid);
-    const needsName = object?.kind === "routine" || (column === undefined && catalog.relationOf(oid) !== undefined);
-    if (oid === 0 || oid === routine.oid || (needsName && !text.includes(object?.name.replaceAll('"', '""') ?? "")))
-      return;
-    found.set(`${oid}.${column ?? 0}`, { oid, column });
+  const add = (source: string, oid: Oid, column?: number): void => {
+    if (source === text && oid !== 0 && oid !== routine.oid) found.set(`${oid}.${column ?? 0}`, { oid, column });
   };
   const tracking: PlanContext = {
     ...context,
     authority: undefined,
-    onRelation(range, oid) {
+    onRelation(range, oid, source) {
       named.set(range, oid);
-      add(oid);
+      add(source, oid);
     },
-    onColumn: ({ tableOid, columnNumber }) => add(tableOid, columnNumber > 0 ? columnNumber : undefined),
-    onObject: (oid) => add(oid),
+    onColumn: ({ tableOid, columnNumber }, source) =>
+      add(source, tableOid, columnNumber > 0 ? columnNumber : undefined),
+    onObject: (oid, source) => add(source, oid),
+    onLiteral(literal) {
+      for (const oid of [literal.type.oid, ...referencesOf(literal)]) add(literal.statement, oid);
+    },
   };
   let isValid = true;
   try {
@@ -61,7 +62,7 @@ function readStatement(context: PlanContext, routine: Routine, statement: Parsed
     isValid = false;
   }
   const searchPath = routine.standardBody?.searchPath ?? [];
-  if (text.includes("val(")) for (const oid of objectsIn(catalog, { sql: text, searchPath }, "query")) add(oid);
+  if (text.includes("val(")) for (const oid of objectsIn(catalog, { sql: text, searchPath }, "query")) add(text, oid);
   const ranges: (readonly [RangeVar, Oid])[] = [];
   visit(node, (inner) => {
     const range = as(inner, "RangeVar");
@@ -73,6 +74,36 @@ function readStatement(context: PlanContext, routine: Routine, statement: Parsed
 
 export const bodyDependencies = (context: PlanContext, routine: Routine): readonly Dependency[] =>
   readBody(context, routine).flatMap(({ dependencies }) => dependencies);
+
+/**
+ * A body may qualify a parameter with the name of its routine. After a rename such a reference is `$1`, which no table
+ * can capture. So is a field of a parameter that has the new name.
+ */
+export function withOwnQualifier(context: PlanContext, routine: Routine, oldName: string): Routine {
+  const body = routine.standardBody;
+  if (body === undefined || oldName === routine.name) return routine;
+  const inputs = routine.parameters.filter(isInput).map(({ name }) => name);
+  const statements = body.statements.map((sql) => {
+    const text = body.form === "return" ? `SELECT ${sql}` : sql;
+    const [statement] = parseStatements(text);
+    const fields = new Map<number | undefined, boolean>();
+    if (statement === undefined) return sql;
+    const onParameter = (location: number | undefined, isField: boolean): void => void fields.set(location, isField);
+    readStatement({ ...context, onParameter }, { ...routine, name: oldName }, statement);
+    const stored = { sql, searchPath: body.searchPath };
+    return rewritten(stored, body.form === "return" ? "expression" : "query", (node) => {
+      const { fields: parts = [], location } = as(node, "ColumnRef") ?? {};
+      const isField = fields.get(location);
+      if (isField === undefined || parts.length < 2 || ![oldName, routine.name].includes(nameOf(parts[0])))
+        return false;
+      const [name, ...indirection] = parts.slice(isField ? -2 : -1);
+      const arg: Node = { ParamRef: { number: inputs.indexOf(nameOf(name)) + 1 } };
+      replaceNode(node, isField ? { A_Indirection: { arg, indirection } } : arg);
+      return true;
+    }).sql;
+  });
+  return { ...routine, standardBody: { ...body, statements } };
+}
 
 /** The routines whose bodies may use the relation with this name. */
 export const possibleReaders = (ddl: DdlContext, name: string): readonly Routine[] =>
