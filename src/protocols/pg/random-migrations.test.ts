@@ -1,0 +1,112 @@
+/**
+ * After each of a series of random migrations, all stored SQL yields the same as on PostgreSQL 15: views, routines,
+ * defaults, checks, index expressions, policies and trigger conditions. A statement that Althing rejects with 0A000 is
+ * not run on PostgreSQL, so it must have changed nothing.
+ *
+ * `ALTHING_LONG=1` runs many seeds. `SQL_SEED=17` runs one.
+ */
+import pg from "pg";
+import { expect, test } from "vitest";
+import { Prng } from "../../base/prng.ts";
+import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
+import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
+import { MemoryServer, type TestSession } from "../../sql/session/testing/memory-server.ts";
+import { DESCRIBE, type Described, INVENTORY, MigrationGenerator, probesOf } from "./testing/random-migrations.ts";
+
+const only = process.env["SQL_SEED"];
+const seedCount = process.env["ALTHING_LONG"] === "1" ? 200 : 2;
+const seeds = only !== undefined ? [Number(only)] : Array.from({ length: seedCount }, (_, i) => 1 + i);
+const DEFINITIONS = 30;
+const MIGRATIONS = 30;
+
+/** The SQLSTATE, or the sorted rows with the values that `fixed.seen` has reported. */
+type Outcome = string | readonly string[];
+
+/** How often an expression is evaluated may differ. */
+const outcomeOf = (rows: readonly unknown[], notices: readonly (string | undefined)[]): Outcome =>
+  [...rows.map((row) => JSON.stringify(row)), ...new Set(notices.filter((it) => it?.startsWith("seen ")))]
+    .map(String)
+    .sort();
+
+async function ourOutcome(session: TestSession, sql: string): Promise<Outcome> {
+  const rows = await session.rows(sql);
+  const notices = session.received.notices.splice(0).map(({ message }) => message);
+  return typeof rows === "string" ? rows.slice(0, 5) : outcomeOf(rows, notices);
+}
+
+async function theirOutcome(client: pg.Client, text: string): Promise<Outcome> {
+  const notices: (string | undefined)[] = [];
+  client.removeAllListeners("notice").on("notice", ({ message }) => notices.push(message));
+  try {
+    const results = [await client.query<unknown[]>({ text, rowMode: "array" })].flat();
+    return outcomeOf(
+      results.flatMap(({ rows }) => rows),
+      notices,
+    );
+  } catch (error) {
+    if (!(error instanceof pg.DatabaseError)) throw error;
+    return error.code ?? "";
+  }
+}
+
+async function connect(connectionString: string): Promise<pg.Client & AsyncDisposable> {
+  const client = new pg.Client({ connectionString, types: { getTypeParser: () => (value: string) => value } });
+  await client.connect();
+  return Object.assign(client, { [Symbol.asyncDispose]: () => client.end() });
+}
+
+async function compareMigrations(seed: number, ours: TestSession, theirs: pg.Client, reader: string): Promise<void> {
+  const script: string[] = [];
+  const describe = async (): Promise<readonly Described[]> =>
+    (await theirs.query<[string]>({ name: "describe", text: DESCRIBE, rowMode: "array" })).rows.map(
+      ([json]) => JSON.parse(json) as Described,
+    );
+  const compare = (sql: string, found: Outcome, wanted: Outcome): void => {
+    expect(found, [...script, sql].join(";\n")).toEqual(wanted);
+  };
+  /** Returns false if the statement has failed on both servers. After 0A000, the probes must still agree. */
+  const run = async (sql: string): Promise<boolean> => {
+    const found = await ourOutcome(ours, sql);
+    if (found === "0A000") return true;
+    // Which of several errors is reported may differ, as may the values that are computed to validate a definition.
+    const wanted = await theirOutcome(theirs, sql);
+    compare(sql, typeof found === "string" ? "failed" : "done", typeof wanted === "string" ? "failed" : "done");
+    if (typeof found !== "string") script.push(sql);
+    return typeof found !== "string";
+  };
+  for (const sql of MigrationGenerator.setup(reader)) await run(sql);
+  const generator = new MigrationGenerator(new Prng(seed));
+  let objects = await describe();
+  for (let step = 1; step <= DEFINITIONS + MIGRATIONS; step++) {
+    if (!(await run(generator.next(objects, step > DEFINITIONS)))) continue;
+    objects = await describe();
+    if (step < DEFINITIONS) continue;
+    const isDrop = /\bdrop\b/.test(script.at(-1) ?? "");
+    for (const probe of [...(isDrop ? [INVENTORY] : []), ...probesOf(objects, reader)]) {
+      const sql = `begin; ${probe}; rollback`;
+      const [found, wanted] = [await ourOutcome(ours, sql), await theirOutcome(theirs, sql)];
+      compare(probe, found, wanted);
+      if (typeof found === "string") await Promise.all([ours.rows("rollback"), theirs.query("rollback")]);
+    }
+  }
+}
+
+whenInstalled(postgresBinDirectory !== undefined, "random migrations (PostgreSQL, Debian: postgresql)", () => {
+  test.each(seeds)(
+    "routines/stored-calls-stable, stored-sql/same-fields, stored-sql/same-references: seed %i",
+    async (seed) => {
+      const { url } = await sharedPostgres();
+      const name = `migrations_${seed}`;
+      await using owner = await connect(url);
+      await owner.query(`create database ${name} template template0 locale 'C.UTF-8'`);
+      try {
+        await using theirs = await connect(new URL(name, url).href);
+        await theirs.query("set jit = off");
+        await compareMigrations(seed, await new MemoryServer().connect(), theirs, name);
+      } finally {
+        await owner.query(`drop database ${name} with (force)`);
+        await owner.query(`drop role if exists ${name}`);
+      }
+    },
+  );
+});
