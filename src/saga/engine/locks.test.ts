@@ -55,6 +55,27 @@ describe("ctx.lock()", () => {
     });
     await rig.until(one.result());
   });
+
+  it("ends a deadlock of runs with many locks", async () => {
+    const rig = new SagaRig();
+    let ready = 0;
+    const batch = saga("batch", async (ctx, [own, other]: readonly [string, string]) => {
+      for (let index = 0; index < 101; index++) await ctx.lock(`${own} ${index}`);
+      await ctx.step("ready", () => void ready++);
+      await ctx.signal("go");
+      await ctx.lock(`${other} 0`);
+    });
+    const engine = await rig.engine([batch]);
+    const one = await rig.until(engine.start(batch, ["x", "y"], { id: "1" }));
+    const two = await rig.until(engine.start(batch, ["y", "x"], { id: "2" }));
+    await rig.when(() => ready === 2);
+    await rig.until(Promise.all([one.signal("go"), two.signal("go")]));
+    expect(await rig.failureOf(two.result())).toMatchObject({
+      details: { reason: expect.stringContaining("deadlock") },
+    });
+    await rig.until(one.result());
+  });
+
   it("can give up, and shares its locks with its children", async () => {
     const rig = new SagaRig();
     const child = saga("child", (ctx) => ctx.lock("x"));

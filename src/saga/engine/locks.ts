@@ -40,8 +40,10 @@ interface Waiting {
 const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000, factor: 1.5 };
 /** The number of runs checked for a deadlock in each poll. */
 const CHECKS = 16;
-/** Limits of the deadlock search: lock queues per run, and runs per cycle. */
+/** The number of runs that one deadlock search visits. */
 const SEARCH_MAX = 100;
+/** The number of locks of a run that are read or released together. */
+const NAMES_PAGE = 100;
 /** More children of one run than this do not wait for one lock in practice. */
 const EVICTED_MAX = 100_000;
 
@@ -116,7 +118,7 @@ export class Locks implements LockService {
   /** saga-lock/ended-run. Has no effect if the id now belongs to a run that has not ended. */
   async release(run: string): Promise<void> {
     for (;;) {
-      const names = await this.#share((rows) => scanKeys(rows, `owner/${run}/`, SEARCH_MAX));
+      const names = await this.#share((rows) => scanKeys(rows, `owner/${run}/`, NAMES_PAGE));
       if (names.length === 0) return;
       const [view] = await this.#ports.journal.views([run], true);
       if (view !== undefined && !hasEnded(view.status)) return;
@@ -251,6 +253,19 @@ async function isVictim(rows: SharedRows, owner: string): Promise<boolean> {
   return cycle !== undefined && cycle.every((other) => other <= owner);
 }
 
+/** Returns the holders of the locks that the run waits for. */
+async function blockersOf(rows: SharedRows, run: string): Promise<ReadonlySet<string>> {
+  const prefix = `owner/${run}/`;
+  const holders = new Set<string>();
+  let names: readonly string[] = [];
+  do {
+    names = (await rows.scan(prefix, NAMES_PAGE, names.at(-1))).map(([key]) => key.slice(prefix.length));
+    const heads = await Promise.all(names.map((name) => headOf(rows, waitQueueOf(name), 1)));
+    for (const holder of heads.flat()) if (holder !== run) holders.add(holder);
+  } while (names.length === NAMES_PAGE);
+  return holders;
+}
+
 /** Returns the wait-for path from `run` back to `owner`: each run waits for the next. */
 async function cycleFrom(
   rows: SharedRows,
@@ -260,9 +275,7 @@ async function cycleFrom(
 ): Promise<readonly string[] | undefined> {
   if (seen.has(run) || seen.size >= SEARCH_MAX) return undefined;
   seen.add(run);
-  for (const [key] of await rows.scan(`owner/${run}/`, SEARCH_MAX)) {
-    const [holder = run] = await headOf(rows, waitQueueOf(key.slice(`owner/${run}/`.length)), 1);
-    if (holder === run) continue; // it holds this lock
+  for (const holder of await blockersOf(rows, run)) {
     if (holder === owner) return [run];
     const rest = await cycleFrom(rows, holder, owner, seen);
     if (rest !== undefined) return [run, ...rest];
