@@ -79,7 +79,7 @@ export interface SqlPool {
 export interface SqlHandle {
   query(text: string, parameters?: readonly never[]): Promise<readonly unknown[]>;
   exec(script: string): Promise<void>;
-  transaction<T>(work: (sql: SqlHandle) => Promise<T>): Promise<T>;
+  transaction<T>(work: (sql: SqlHandle) => Promise<T>, options?: { readonly signal?: AbortSignal }): Promise<T>;
 }
 
 /** A SQL database for `ctx.tx`. */

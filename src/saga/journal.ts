@@ -248,13 +248,14 @@ export interface Journal {
   views(runs: readonly string[], isBrief?: boolean): Promise<readonly (RunView | undefined)[]>;
   /**
    * Commits the writes of `work` in the journal's own database, together with its result. A second call for the same
-   * path returns that result. Absent: the journal has no database for programs.
+   * path returns that result. `signal` rolls it back. Absent: the journal has no database for programs.
    */
   once?(
     worker: string,
     run: string,
     path: string,
     work: (tx: DatabaseTransaction<JsonCompatible>) => unknown,
+    signal?: AbortSignal,
   ): Promise<unknown>;
   /** A transaction on rows that all processes share: for locks and queues. */
   share<T>(work: (rows: SharedRows) => Promise<T>): Promise<T>;

@@ -250,9 +250,14 @@ export class Worker implements RunHost {
     if (status === "stuck") this.#settings.onEvent({ type: "run-stuck", run: run.run, saga, reason });
   }
 
-  async once(run: string, path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown> {
+  async once(
+    run: string,
+    path: string,
+    work: (tx: DatabaseTransaction<JsonCompatible>) => unknown,
+    signal: AbortSignal,
+  ): Promise<unknown> {
     const { journal } = this.#ports;
-    if (journal.once !== undefined) return await journal.once(this.id, run, path, work);
+    if (journal.once !== undefined) return await journal.once(this.id, run, path, work, signal);
     const next = "name the database: ctx.tx(name, pool, work)";
     throw new UsageError(`Cannot begin the transaction: this journal is not in an Althing cluster; ${next}`);
   }

@@ -484,16 +484,20 @@ export class DatabaseJournal implements Journal {
     run: string,
     path: string,
     work: (tx: DatabaseTransaction<JsonCompatible>) => unknown,
+    signal?: AbortSignal,
   ): Promise<unknown> {
-    return await this.#db.transaction(async (tx) => {
-      checkLive(await tx.get(key("dispatch", "worker", worker)));
-      const before = await getText(tx, key("once", run, path));
-      if (before !== undefined) return before === "" ? undefined : (parseStored(before, () => true) ?? null);
-      const result = await work(tx.withValues(jsonValues, "application"));
-      const text = result === undefined ? "" : jsonText(result as JsonCompatible); // `jsonText` checks it
-      putText(tx, key("once", run, path), text);
-      return result;
-    });
+    return await this.#db.transaction(
+      async (tx) => {
+        checkLive(await tx.get(key("dispatch", "worker", worker)));
+        const before = await getText(tx, key("once", run, path));
+        if (before !== undefined) return before === "" ? undefined : (parseStored(before, () => true) ?? null);
+        const result = await work(tx.withValues(jsonValues, "application"));
+        const text = result === undefined ? "" : jsonText(result as JsonCompatible); // `jsonText` checks it
+        putText(tx, key("once", run, path), text);
+        return result;
+      },
+      { signal },
+    );
   }
 
   async share<T>(work: (rows: SharedRows) => Promise<T>): Promise<T> {

@@ -217,17 +217,20 @@ class Harness<I, O> {
         }
         return rejected;
       },
-      once: async (id, run, path, work) =>
-        await this.#db.transaction(async (tx) => {
-          const key = ["althing saga", "once", run, path];
-          const own = tx.withValues(jsonValues, "reserved");
-          const before = await own.get<{ readonly result?: JsonCompatible }>(key);
-          if (before !== undefined) return before.result;
-          const result = await work(tx);
-          own.put(key, result === undefined ? {} : { result: result as JsonCompatible }); // `put` checks it
-          await this.#journal.write(id, []); // fails if this process has died meanwhile
-          return result;
-        }),
+      once: async (id, run, path, work, signal) =>
+        await this.#db.transaction(
+          async (tx) => {
+            const key = ["althing saga", "once", run, path];
+            const own = tx.withValues(jsonValues, "reserved");
+            const before = await own.get<{ readonly result?: JsonCompatible }>(key);
+            if (before !== undefined) return before.result;
+            const result = await work(tx);
+            own.put(key, result === undefined ? {} : { result: result as JsonCompatible }); // `put` checks it
+            await this.#journal.write(id, []); // fails if this process has died meanwhile
+            return result;
+          },
+          { signal },
+        ),
     });
   }
 

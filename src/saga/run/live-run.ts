@@ -77,7 +77,12 @@ export interface RunHost {
   append(run: LiveRun, change: RunChange): void;
   /** Resolves when this process certainly owns the run, and lets it begin an attempt. It may never resolve. */
   mayBegin(run: string): Promise<void>;
-  once(run: string, path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown>;
+  once(
+    run: string,
+    path: string,
+    work: (tx: DatabaseTransaction<JsonCompatible>) => unknown,
+    signal: AbortSignal,
+  ): Promise<unknown>;
   /** Called when an attempt starts, and when it has ended but is not recorded yet. */
   attempting(at: "begin" | "end", timeoutMs: number): void;
   /** `run` has written a checkpoint, and `next` continues from it. */
@@ -438,8 +443,12 @@ export class LiveRun implements ProgramHost {
     return this.#machine.unreplayed(path);
   }
 
-  async once(path: string, work: (tx: DatabaseTransaction<JsonCompatible>) => unknown): Promise<unknown> {
-    return await this.#host.once(this.run, path, work);
+  async once(
+    path: string,
+    work: (tx: DatabaseTransaction<JsonCompatible>) => unknown,
+    signal: AbortSignal,
+  ): Promise<unknown> {
+    return await this.#host.once(this.run, path, work, signal);
   }
 
   get sqlTarget(): SqlTarget {

@@ -1,5 +1,6 @@
 import { Pool } from "pg";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { Deferred } from "../../base/deferred.ts";
 import { postgresBinDirectory, sharedPostgres } from "../../host/postgres/testing/postgres-server.ts";
 import { whenInstalled } from "../../host/postgres/testing/when-installed.ts";
 import type { SqlClient } from "../context.ts";
@@ -47,13 +48,31 @@ whenInstalled(postgresBinDirectory !== undefined, "a step in PostgreSQL (Postgre
       expect(await doOnce(step("table"), signal, (client) => add(client, "table"))).toBe('"table"');
     });
 
+    it("saga-tx/abort-rolls-back: an aborted attempt that does not return neither blocks the next nor writes", async () => {
+      const controller = new AbortController();
+      const written = new Deferred<void>();
+      const late = new Deferred<void>();
+      const first = doOnce(step("bed"), controller.signal, async (client) => {
+        await add(client, "bed 1");
+        written.resolve();
+        await late.promise;
+        return await add(client, "bed 2");
+      });
+      await written.promise;
+      controller.abort();
+      expect(await doOnce(step("bed"), signal, (client) => add(client, "bed 3"))).toBe('"bed 3"');
+      late.resolve();
+      await expect(first).rejects.toThrow();
+      expect((await sold()).filter((what) => String(what).startsWith("bed"))).toEqual(["bed 3"]);
+    });
+
     it("saga-tx/undo-once: is undone once, with its result, and not at all if it never happened", async () => {
       const undone: (string | undefined)[] = [];
       const undo = (_: SqlClient, result: string | undefined): void => void undone.push(result);
       await doOnce(step("lamp"), signal, (client) => add(client, "lamp"));
-      await undoOnce(step("lamp"), undo);
-      await undoOnce(step("lamp"), undo);
-      await undoOnce(step("sofa"), undo);
+      await undoOnce(step("lamp"), signal, undo);
+      await undoOnce(step("lamp"), signal, undo);
+      await undoOnce(step("sofa"), signal, undo);
       expect(undone).toEqual(['"lamp"']);
       await expect(doOnce(step("sofa"), signal, (client) => add(client, "sofa"))).rejects.toMatchObject({
         code: "SESSION_EXPIRED",

@@ -44,7 +44,7 @@ export async function doOnce<Client = SqlClient>(
   work: (client: Client) => Promise<JsonValue>,
 ): Promise<JsonValue> {
   const key = [run, instance, path];
-  return await inStepTransaction(pool, async (client, userClient) => {
+  return await inStepTransaction(pool, signal, async (client, userClient) => {
     const begun =
       "insert into althing_saga.step (run, instance, path) values ($1, $2, $3) on conflict do nothing returning 1";
     const { rows } = await client.query(begun, key);
@@ -64,10 +64,11 @@ export async function doOnce<Client = SqlClient>(
 /** Calls `undo` with the result of the work, if it has happened and is not undone yet. */
 export async function undoOnce<Client = SqlClient>(
   { pool, run, instance, path }: SqlStep,
+  signal: AbortSignal,
   undo: (client: Client, result: JsonValue) => unknown,
 ): Promise<void> {
   const key = [run, instance, path];
-  await inStepTransaction(pool, async (client, userClient) => {
+  await inStepTransaction(pool, signal, async (client, userClient) => {
     const begun =
       "insert into althing_saga.step (run, instance, path, is_undone) values ($1, $2, $3, true) on conflict do nothing returning 1";
     const { rows } = await client.query(begun, key);
@@ -108,18 +109,18 @@ async function prepare(pool: SqlDatabase, client: Querier): Promise<void> {
 
 async function inStepTransaction<T>(
   pool: SqlDatabase,
+  signal: AbortSignal,
   work: (client: Querier, userClient: unknown) => Promise<T>,
 ): Promise<T> {
   try {
     if ("connect" in pool) {
-      return await inTransaction(
-        pool,
-        (client) => work(client, client),
-        (client) => prepare(pool, client),
-      );
+      return await inTransaction(pool, (client) => work(client, client), {
+        prepare: (client) => prepare(pool, client),
+        signal,
+      });
     }
     await prepare(pool, querierOf(pool));
-    return await pool.transaction((sql) => work(querierOf(sql), sql));
+    return await pool.transaction((sql) => work(querierOf(sql), sql), { signal });
   } catch (error) {
     prepared.delete(pool); // the table may be gone
     throw error;

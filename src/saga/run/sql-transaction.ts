@@ -4,31 +4,47 @@
  */
 import type { SqlClient, SqlPool } from "../context.ts";
 
-/** `prepare` runs before the transaction begins. */
+interface TransactionSettings {
+  /** Runs before the transaction begins. */
+  readonly prepare?: (client: SqlClient) => Promise<void>;
+  /** Closes the connection, unless the commit has been sent. After a ROLLBACK, `work` would continue in autocommit. */
+  readonly signal?: AbortSignal;
+}
+
 export async function inTransaction<T>(
   pool: SqlPool,
   work: (client: SqlClient) => Promise<T>,
-  prepare?: (client: SqlClient) => Promise<void>,
+  { prepare, signal }: TransactionSettings = {},
 ): Promise<T> {
   const client = await pool.connect();
   // A connection that breaks between two statements must not end the process: the next statement fails too.
   const ignore = (): void => undefined;
   client.on?.("error", ignore);
   let isBroken = true;
+  let isReleased = false;
+  const release = (): void => {
+    if (!isReleased) client.release(isBroken);
+    isReleased = true;
+  };
+  // It waits for the running statement: the server would not notice the close, and each retry would add a session.
+  const discard = (): void => void client.query("select 1").then(release, release);
   try {
     await prepare?.(client);
     await client.query("begin");
-    const result = await work(client);
+    signal?.throwIfAborted();
+    signal?.addEventListener("abort", discard, { once: true });
+    const result = await work(client).finally(() => signal?.removeEventListener("abort", discard));
+    signal?.throwIfAborted();
     const { command } = await client.query("commit");
     isBroken = false;
     if (command !== "ROLLBACK") return result;
     throw new Error("one of its statements had failed, so PostgreSQL has rolled the transaction back");
   } catch (error) {
     // The pool discards a connection whose rollback fails.
-    if (isBroken) isBroken = (await client.query("rollback").catch(() => undefined)) === undefined;
+    if (isBroken && !isReleased) isBroken = (await client.query("rollback").catch(() => undefined)) === undefined;
     throw error;
   } finally {
     client.off?.("error", ignore);
-    client.release(isBroken);
+    release();
   }
 }

@@ -5,6 +5,7 @@ import type { DatabaseTransaction } from "../../database/database-api.ts";
 import { crashEverywhere, memoryDatabase, rehearse } from "../../saga-testing.ts";
 import type { SagaContext } from "../context.ts";
 import { SagaAbort } from "../failure.ts";
+import type { Journal } from "../journal.ts";
 import { saga } from "../saga.ts";
 import { intercepted, SagaRig } from "../testing/saga-rig.ts";
 
@@ -22,6 +23,13 @@ const debit = (ctx: SagaContext, before = (): unknown => undefined) =>
     },
     { compensate: ({ tx }, { output }) => log(tx, `undo ${output}`), timeoutMs: 1_000, retry: { maxAttempts: 1 } },
   );
+
+/** As if the commit had been sent when the attempt was aborted. */
+function ignoringSignals(journal: Journal): Journal {
+  const once = journal.once?.bind(journal);
+  if (once !== undefined) journal.once = (worker, run, path, work) => once(worker, run, path, work);
+  return journal;
+}
 
 it("the work and its compensation commit once, wherever the process dies", () =>
   crashEverywhere(async (crashing) => {
@@ -65,11 +73,44 @@ it("saga-tx/claim-action: work that is still in flight when the run has been com
   const rig = new SagaRig("database");
   const late = new Deferred<void>();
   const order = saga("order", (ctx) => debit(ctx, () => late.promise));
+  const run = await rig.until((await rig.engine([order], {}, ignoringSignals)).start(order, undefined));
+  expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_ABORTED" });
+  late.resolve();
+  await rig.clock.advance(5_000);
+  expect(await rig.until(Promise.resolve(rig.cluster?.db.get("log")))).toBeUndefined();
+});
+
+it("saga-tx/abort-rolls-back: work without a compensation does not commit after its step has failed", async () => {
+  const rig = new SagaRig("database");
+  const late = new Deferred<void>();
+  const options = { timeoutMs: 1_000, retry: { maxAttempts: 1 } };
+  const order = saga("order", (ctx) => ctx.tx("debit", (tx) => late.promise.then(() => log(tx, "10 €")), options));
   const run = await rig.until((await rig.engine([order])).start(order, undefined));
   expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_ABORTED" });
   late.resolve();
   await rig.clock.advance(5_000);
   expect(await rig.until(Promise.resolve(rig.cluster?.db.get("log")))).toBeUndefined();
+});
+
+it("saga-tx/abort-rolls-back: work and compensations that never return do not keep their locks", async () => {
+  const rig = new SagaRig("database");
+  const tried = new Set<string>();
+  const hangOnce = async (tx: DatabaseTransaction, line: string): Promise<string> => {
+    await tx.get("log", { lock: "update" });
+    if (tried.has(line)) return await log(tx, line);
+    tried.add(line);
+    return await new Deferred<string>().promise;
+  };
+  const order = saga("order", async (ctx) => {
+    await ctx.tx("debit", (tx) => hangOnce(tx, "do"), {
+      compensate: ({ tx }) => hangOnce(tx, "undo"),
+      timeoutMs: 1_000,
+    });
+    throw new SagaAbort("no");
+  });
+  const run = await rig.until((await rig.engine([order])).start(order, undefined));
+  expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_ABORTED" });
+  expect(await rig.until(Promise.resolve(rig.cluster?.db.get("log")))).toEqual(["do", "undo"]);
 });
 
 it("a run under the id of a deleted one does its own work", async () => {

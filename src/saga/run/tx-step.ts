@@ -4,6 +4,8 @@
  *
  * saga-tx/claim-action. A compensation in the cluster's database first claims the record of the action. If the action
  *     has not committed, there is nothing to undo, and an attempt in flight finds the claim and writes nothing.
+ * saga-tx/abort-rolls-back. An attempt that times out or is cancelled is rolled back, even if its function never
+ *     returns. Otherwise its locks would block the next attempt, and it could commit after its step has failed.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
@@ -21,7 +23,7 @@ export interface TxHost {
   /** Differs between two runs that have the same id, one after the other. */
   readonly instance: string;
   /** Commits the writes of `work` together with its result. A second call for the path returns the first result. */
-  once(path: string, work: (tx: StepTransaction) => unknown): Promise<unknown>;
+  once(path: string, work: (tx: StepTransaction) => unknown, signal: AbortSignal): Promise<unknown>;
   /** The value as the journal stores it. Throws an error that parks the run if the journal cannot store it. */
   stored(value: unknown): JsonValue;
 }
@@ -75,7 +77,7 @@ export function clusterStep<T, I>(
 ): TxStep<T, I> {
   return recordedStep<T, I, StepTransaction>(
     host,
-    (_, path, inner) => host.once(path, inner),
+    ({ signal }, path, inner) => host.once(path, inner, signal),
     work,
     compensate && ((tx, undo, attempt) => compensate({ ...attempt, tx }, undo)),
   );
@@ -88,8 +90,8 @@ export function poolStep<T, I>(
   compensate: SqlStepOptions<T, I, unknown>["compensate"],
 ): TxStep<T, I> {
   const { run, instance } = host;
-  const undo = async (_: Attempt, known: Undo<T, I>, path: string): Promise<void> => {
-    await undoOnce<unknown>({ pool, run, instance, path }, (client, data) =>
+  const undo = async ({ signal }: Attempt, known: Undo<T, I>, path: string): Promise<void> => {
+    await undoOnce<unknown>({ pool, run, instance, path }, signal, (client, data) =>
       compensate?.(client, { ...known, output: decodePayload<T>(data) }),
     );
   };
