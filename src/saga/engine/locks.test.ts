@@ -122,6 +122,26 @@ it("saga-lock/shared-wait: a branch that gives up takes the lock from no other b
   await rig.until(next.result());
 });
 
+it.each([
+  ["in memory", Number.POSITIVE_INFINITY],
+  ["evicted", 1_000],
+])("saga-lock/withdrawn: a cancelled child that is %s leaves no request behind", async (_, evictAfterMs) => {
+  const rig = new SagaRig();
+  const hold = saga("hold", (ctx) => ctx.lock("x").then(() => ctx.signal("end")));
+  const take = saga("take", (ctx) => ctx.lock("x"));
+  const parent = saga("parent", async (ctx) => {
+    await ctx.race({ child: (c) => c.child("take", take, undefined), timeout: (c) => c.sleep(10_000) });
+    await ctx.signal("never");
+  });
+  const engine = await rig.engine([hold, take, parent], { evictAfterMs });
+  const holder = await rig.until(engine.start(hold, undefined));
+  await rig.clock.advance(1_000);
+  await rig.until(engine.start(parent, undefined));
+  await rig.clock.advance(15_000);
+  await rig.until(holder.signal("end"));
+  await rig.until((await rig.until(engine.start(take, undefined))).result());
+});
+
 describe("a queue", () => {
   it.each([
     [{ concurrency: 0 }, "concurrency must be a number of at least 1"],

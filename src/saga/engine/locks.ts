@@ -11,6 +11,8 @@
  * saga-lock/deadlock-victim. All runs in a deadlock cycle choose the same victim: the one with the greatest id.
  * saga-lock/shared-wait. A step that stops waiting leaves the queue only if no other step of its run, or of its
  *     children, requests or holds the lock.
+ * saga-lock/withdrawn. A cancelled step ends only when its request has left the queue, whichever process made it.
+ *     Otherwise a run that continues, or the parent of a cancelled child, would get a lock that no step wants.
  * saga-lock/wake-next. An evicted waiter has a row `evicted/<owner>/<name>/<run>`. The transaction that makes its owner
  *     the holder, or removes it from the queue, turns that row into a wake-up. No run in a deadlock is evicted, and
  *     its victim is woken.
@@ -20,14 +22,14 @@
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
-import type { Timer } from "../../ports/clock.ts";
+import { sleep, type Timer } from "../../ports/clock.ts";
 import { firstAndRest, wakeRow } from "../admission/due-list.ts";
 import { Cancelled, SagaAbort } from "../failure.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
 import type { LockService, LockWait } from "../run/run-services.ts";
 import { dequeue, enqueue, headOf, type Share, type SharedRows, scanKeys } from "../shared-rows.ts";
 import { arrayOf, isString, parseStored } from "../stored-data.ts";
-import { type EnginePorts, type SagaEvent, sizesOf } from "./engine-options.ts";
+import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent, sizesOf } from "./engine-options.ts";
 
 interface Waiting {
   readonly name: string;
@@ -91,11 +93,24 @@ export class Locks implements LockService {
       await waiting.acquired.promise;
     } catch (error) {
       // If another process resumes the run, it keeps its position in the queue.
-      if (error instanceof SagaAbort || error instanceof Cancelled) await this.#cancelWait(owner, name, step);
+      if (error instanceof SagaAbort) await this.#cancelWait(owner, name, step);
       throw error;
     } finally {
       this.#waiting.delete(waiting);
       signal.removeEventListener("abort", stop);
+    }
+  }
+
+  /** saga-lock/withdrawn */
+  async withdraw(name: string, run: string, step: string, isNeeded: () => boolean): Promise<void> {
+    while (isNeeded()) {
+      try {
+        return await this.#cancelWait(ownerOf(run), name, step);
+      } catch (error) {
+        if (!isNeeded()) return;
+        this.#emit({ type: "journal-failed", operation: "withdraw a lock request", error });
+        await sleep(this.#ports.clock, FAILURE_PAUSE_MS);
+      }
     }
   }
 

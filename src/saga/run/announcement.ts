@@ -39,6 +39,12 @@ export function announcementOf(path: string, call: Call, nowMs: number): Entry {
 export const patchPath = (id: string): string => `#patched/${id}`;
 export const isPatch = (path: string): boolean => path.includes("#patched/");
 
+/** The name prefix of `ctx.lock` steps. */
+export const LOCK = "lock ";
+export const isLock = (path: string): boolean => path.startsWith(LOCK, path.lastIndexOf("/") + 1);
+export const lockNameOf = (path: string): string =>
+  path.slice(path.lastIndexOf("/") + 1 + LOCK.length).replace(/#\d+$/, "");
+
 /** The outcome of an operation that may not start. A timestamp is harmless, and its caller cannot await an error. */
 export const outcomeWhenClosed = (path: string, call: Call): CallOutcome =>
   call.type === "value" ? { type: "done", data: call.data } : cancelled(path);

@@ -35,6 +35,7 @@ import { decodePayload, encodePayload } from "../payload.ts";
 import { type AnySaga, checkedInput } from "../saga.ts";
 import { type OpenSpan, RunTrace } from "../tracing.ts";
 import type { StoredUpdate } from "../updates.ts";
+import { isLock, lockNameOf } from "./announcement.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
 import type { ChildRuns } from "./child-runs.ts";
 import type { SqlTarget } from "./cluster-sql-step.ts";
@@ -42,7 +43,7 @@ import { quote } from "./divergence.ts";
 import { JobSteps } from "./job-step.ts";
 import { LazyAbort } from "./lazy-abort.ts";
 import type { CallOutcome } from "./outcome.ts";
-import { BranchScope, isLock, type ProgramHost, type StepWork } from "./program.ts";
+import { BranchScope, type ProgramHost, type StepWork } from "./program.ts";
 import { type Publication, type Published, Publisher } from "./publisher.ts";
 import { RunActivity } from "./run-activity.ts";
 import type { Call, Message, RunEffect, RunEvent, RunStatus, StatusChange } from "./run-events.ts";
@@ -532,7 +533,8 @@ export class LiveRun implements ProgramHost {
           ?.controller.abort(errorOf({ type: "cancelled", message: "Cannot continue: it was cancelled" }));
         return;
       case "withdraw":
-        void (effect.job === true ? this.#withdrawJob(effect.path) : this.#withdraw(effect.path));
+        if (effect.request === "lock") void this.#withdrawLock(effect.path);
+        else void (effect.request === "job" ? this.#withdrawJob(effect.path) : this.#withdraw(effect.path));
         return;
       case "timer": {
         const { path, timer, delayMs } = effect;
@@ -591,6 +593,13 @@ export class LiveRun implements ProgramHost {
     await this.#host.mayBegin(this.run);
     const outcome = await this.#host.children.withdraw(`${this.run}/${path}`, () => !this.#isDropped);
     this.dispatch({ type: "withdrawn", path, outcome });
+  }
+
+  async #withdrawLock(path: string): Promise<void> {
+    await this.#host.mayBegin(this.run);
+    const step = stepKey(this.#start, path);
+    await this.#host.services.locks?.withdraw(lockNameOf(path), this.run, step, () => !this.#isDropped);
+    this.dispatch({ type: "withdrawn", path, outcome: undefined });
   }
 
   async #withdrawJob(path: string): Promise<void> {

@@ -50,7 +50,7 @@ import type { ServiceRequest } from "../http/participants.ts";
 import { type JobStepResult, jobSettingNames } from "../job-settings.ts";
 import { decodePayload } from "../payload.ts";
 import { type AnySaga, checkName } from "../saga.ts";
-import { patchPath } from "./announcement.ts";
+import { LOCK, patchPath } from "./announcement.ts";
 import { approvalOf } from "./approval.ts";
 import { ATOMIC_GRACE_MS, type AtomicHost, atomicStep } from "./atomic-step.ts";
 import { clusterSqlStep, type SqlStepHost } from "./cluster-sql-step.ts";
@@ -128,10 +128,6 @@ const isSqlDatabase = (value: unknown): value is SqlDatabase =>
 interface PathOptions<T, I> extends Omit<StepOptions<T, I>, "compensate"> {
   readonly compensate?: ((attempt: Attempt, undo: Undo<T, I>, path: string) => unknown) | undefined;
 }
-
-/** The name prefix of `ctx.lock` steps. */
-const LOCK = "lock ";
-export const isLock = (path: string): boolean => path.startsWith(LOCK, path.lastIndexOf("/") + 1);
 
 type BranchWork = readonly [name: string, work: (ctx: BranchScope) => Promise<unknown>];
 type Ended =

@@ -30,6 +30,8 @@ export interface StatusChange {
 
 export type StepRole = "plain" | "pivot" | "child" | "job" | "lock" | "atomic";
 
+export type RequestType = Extract<StepRole, "child" | "job" | "lock">;
+
 export type Call =
   | { readonly type: "step"; readonly owes: boolean; readonly role: StepRole; readonly retry: RetryRule }
   | { readonly type: "sleep"; readonly forMs: number }
@@ -99,8 +101,8 @@ export type RunEffect =
     }
   /** The attempt's result is no longer needed. Its end must still be reported. */
   | { readonly type: "stop"; readonly path: string }
-  /** Cancel the child of this step, and report `withdrawn` when it has ended. */
-  | { readonly type: "withdraw"; readonly path: string; readonly job?: true }
+  /** Cancel the child, job or lock request of this step, and report `withdrawn` when it has ended. */
+  | { readonly type: "withdraw"; readonly path: string; readonly request: RequestType }
   | { readonly type: "timer"; readonly path: string; readonly timer: number; readonly delayMs: number }
   /** Report `tick` when the program can make no more progress without waiting. */
   | { readonly type: "tick" }

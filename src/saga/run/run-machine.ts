@@ -16,7 +16,7 @@
  * saga/divergence. New operations start only after the replay has requested all recorded ones. If the program does not
  *     request them, it has diverged: the run is parked, and none of the new operations is executed.
  * saga/await-child. A child that is no longer needed is cancelled, and its step ends only when the child has ended,
- *     whichever process started it.
+ *     whichever process started it. The same holds for a job and a lock request.
  *
  * An example of saga/write-ahead and saga/divergence: `reserve` is done, `charge` was announced, and the process dies.
  * Another process replays:
@@ -82,7 +82,7 @@ export class RunMachine {
     }
     this.#undoAfter = this.#ledger.recorded;
     // saga/await-child
-    for (const open of this.#record.open) if (open.child && this.#isClosed(open.path)) this.#abandon(open);
+    for (const open of this.#record.open) if (open.request && this.#isClosed(open.path)) this.#abandon(open);
   }
 
   get status(): RunStatus {
@@ -264,15 +264,15 @@ export class RunMachine {
     const ready = this.#ready;
     this.#ready = [];
     for (const operation of ready) {
-      const { work, path } = operation;
+      const { work, path, request } = operation;
       if (work.type !== "ready") continue; // it was cancelled meanwhile
       if (work.after > this.#ledger.durable) {
         this.#ready.push(operation);
         continue;
       }
       operation.work = { type: "running" };
-      if (this.#running.has(operation)) {
-        this.#ledger.emit({ type: "withdraw", path, ...(operation.job ? { job: true } : {}) }); // saga/await-child
+      if (request !== undefined && this.#running.has(operation)) {
+        this.#ledger.emit({ type: "withdraw", path, request }); // saga/await-child
         continue;
       }
       assert(
@@ -400,7 +400,7 @@ export class RunMachine {
    */
   #abandon(operation: RunOperation): void {
     operation.work = { type: "none" };
-    if (operation.child && operation.mayHaveBegun) {
+    if (operation.request && operation.mayHaveBegun) {
       this.#running.add(operation);
       this.#enqueue(operation);
     } else this.#writeCancelled(operation);
@@ -430,7 +430,7 @@ export class RunMachine {
     this.#undoAfter = this.#ledger.recorded;
     for (const operation of this.#record.open) {
       if (operation.call !== undefined) this.#stop(operation);
-      else if (operation.child && !this.#running.has(operation)) this.#abandon(operation); // saga/await-child
+      else if (operation.request && !this.#running.has(operation)) this.#abandon(operation); // saga/await-child
     }
     for (const choice of this.#choices) this.#ledger.settle(choice, cancelled(choice.path));
     this.#choices.clear();

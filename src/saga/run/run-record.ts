@@ -4,8 +4,9 @@
  */
 import type { Entry } from "../entry.ts";
 import type { Failure } from "../failure.ts";
+import { isLock } from "./announcement.ts";
 import { type CallOutcome, cancelled } from "./outcome.ts";
-import type { Call } from "./run-events.ts";
+import type { Call, RequestType } from "./run-events.ts";
 
 /** This process's current activity for an operation. It is not in the journal. */
 export type RunWork =
@@ -20,9 +21,8 @@ export interface RunOperation {
   readonly path: string;
   readonly type: Call["type"];
   readonly pivot: boolean;
-  readonly child: boolean;
-  /** The child is a MapReduce job. */
-  readonly job: boolean;
+  /** What the step has requested outside this run, and must withdraw if it is cancelled. */
+  readonly request: RequestType | undefined;
   /** A compensation is owed if the run, or its branch, is undone. */
   owes: boolean;
   failures: number;
@@ -164,15 +164,15 @@ export class RunRecord {
   #begin(
     path: string,
     type: RunOperation["type"],
-    given: Partial<Pick<RunOperation, "owes" | "pivot" | "child" | "job" | "dueMs">> = {},
+    given: Partial<Pick<RunOperation, "owes" | "pivot" | "dueMs"> & Record<"child" | "job", boolean>> = {},
   ): RunOperation {
     const { owes = false, pivot = false, child = false, job = false, dueMs } = given;
+    const lock = type === "step" && isLock(path) ? "lock" : undefined;
     const operation: RunOperation = {
       path,
       type,
       pivot,
-      child,
-      job,
+      request: child ? (job ? "job" : "child") : lock,
       owes,
       failures: 0,
       dueMs,

@@ -32,6 +32,8 @@ export interface LockWait {
 export interface LockService {
   /** Resolves when the run has the lock. Fails with `SagaAbort` after `untilMs`, or to end a deadlock. */
   acquire(name: string, run: string, wait: LockWait): Promise<void>;
+  /** Removes the request of a cancelled step, if it has made one. Retries while `isNeeded`, and never fails. */
+  withdraw(name: string, run: string, step: string, isNeeded: () => boolean): Promise<void>;
   /** Resolves with true if the run waits for the lock, and is woken when that changes. */
   watch(name: string, run: string): Promise<boolean>;
 }
