@@ -226,6 +226,20 @@ describe("althing.start", () => {
   });
 });
 
+test("a worker on a client wakes runs that have left memory when a child ends or a lock is free", async () => {
+  const parent = saga("parent", (ctx) => ctx.lock("x").then(() => ctx.child("child", waits, undefined)));
+  const next = saga("next", (ctx) => ctx.lock("x"));
+  const evicting = await engineWith({ namespace: "wakes", sagas: [parent, next, waits], evictAfterMs: 1 });
+  const untilEvicted = (id: string): Promise<void> =>
+    expect.poll(async () => (await evicting.list()).find((run) => run.id === id)?.wakeMs).toBeDefined();
+  const first = await evicting.start(parent, undefined, { id: "first" });
+  await untilEvicted("first/child");
+  const second = await evicting.start(next, undefined, { id: "second" });
+  await Promise.all(["first", "second"].map(untilEvicted));
+  for (const data of [1, 2]) await evicting.run("first/child").signal("go", data);
+  expect(await Promise.all([first.result(), second.result()])).toEqual([[1, 2], undefined]);
+});
+
 describe("althing.signal and althing.cancel", () => {
   test("signals arrive in call order, also for a run of the same transaction, and not after a rollback", async () => {
     await db.query("begin; select althing.start('waits', id => 'j'), althing.signal('j', 'go', '1'); commit");

@@ -55,7 +55,10 @@ export class NodeJournal extends DatabaseJournal {
     return (await this.#call("start", header, v.object({ isNew: v.boolean() }), { idempotent: true })).isNew;
   }
 
-  override async send(run: string, { id, type, name, data, sentMs }: InboxMessage): Promise<void> {
+  override async send(run: string, message: InboxMessage): Promise<void> {
+    const { id, type, name, data, sentMs } = message;
+    // Only a worker sends a wake-up. It is no command of a user, and the node's call does not accept it.
+    if (type === "wake") return await super.send(run, message);
     await this.#call("send", { run, id, type, name, data, sentMs }, nothing, { idempotent: true });
   }
 
