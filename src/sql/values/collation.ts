@@ -8,7 +8,7 @@
  * collation/keys-are-bytewise. No stored key depends on ICU, whose rules change with the version of Node.js. So an
  *     index provides neither the order nor a range of an ICU collation.
  */
-import { notSupported } from "../sql-error.ts";
+import { notSupported, SqlError } from "../sql-error.ts";
 import { compareArrays } from "./array-type.ts";
 import { withoutPadding } from "./comparison.ts";
 import type { Collation, CollationUse, SqlType } from "./sql-type.ts";
@@ -73,16 +73,39 @@ function collatorOf(locale: string): Intl.Collator {
   });
 }
 
+// A call of ICU cannot be interrupted. Its time is quadratic in the variants of a locale, and in the combining marks in a
+// row, of which Unicode's stream-safe format allows 30.
+const LOCALE_LENGTH_MAX = 255;
+const COMPARED_LENGTH_MAX = 100_000;
+const EXCESS_MARKS = /(?<!\p{M})(\p{M}{30})\p{M}+/gu;
+/** Matches at a multiple of `PROBE_STRIDE` within every run of more than 30 marks. */
+const MARKS_PROBE = /\p{M}{8}/uy;
+const PROBE_STRIDE = 16;
+
+/** The part of a string that ICU compares. It depends only on that string, so the order stays total. */
+function comparedPart(whole: string): string {
+  if (whole.length <= 30) return whole;
+  const text = whole.length > COMPARED_LENGTH_MAX ? whole.slice(0, COMPARED_LENGTH_MAX) : whole;
+  for (let at = 0; at < text.length; at += PROBE_STRIDE) {
+    if (text.charCodeAt(at) < 0x300) continue; // the first mark
+    MARKS_PROBE.lastIndex = at;
+    if (MARKS_PROBE.test(text)) return text.replace(EXCESS_MARKS, "$1");
+  }
+  return text;
+}
+
 const COLLATORS_MAX = 100;
 const collators = new Map<string, Intl.Collator>();
 
 /** Fails with 0A000 for an option that `Intl.Collator` does not have. */
 export function icuCollation(id: Collation["id"], name: string, locale: string): Collation {
+  if (locale.length > LOCALE_LENGTH_MAX)
+    throw new SqlError("22023", `a locale has at most ${LOCALE_LENGTH_MAX} characters`);
   const collator = collators.get(locale) ?? collatorOf(locale);
   if (collators.size >= COLLATORS_MAX) collators.clear();
   collators.set(locale, collator);
   const compare = (a: string, b: string): number => {
-    const order = collator.compare(a, b);
+    const order = collator.compare(comparedPart(a), comparedPart(b));
     return order === 0 ? compareText(a, b) : order; // collation/deterministic
   };
   // these have their own case mappings
