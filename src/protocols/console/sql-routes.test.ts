@@ -133,3 +133,7 @@ test("the outline lists defaults and indexes, with identifiers quoted as SQL req
     ],
   });
 });
+
+test("a long run of spaces before a second statement does not block the node", async () => {
+  expect((await run(`select 1${" ".repeat(900_000)}; select 2`)).results).toHaveLength(2);
+});

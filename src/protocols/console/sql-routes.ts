@@ -168,7 +168,7 @@ async function run(
  * True if the text is a single query, whose result can be abandoned early. Abandoning other statements would roll back
  * their writes. A semicolon inside a string literal gives a false negative, which only costs time.
  */
-const isOneQuery = (text: string): boolean => /^\s*(select|table|values)\b[^;]*;?\s*$/i.test(text);
+const isOneQuery = (text: string): boolean => /^\s*(select|table|values)\b[^;]*(;\s*)?$/i.test(text);
 
 interface ReadOptions {
   /** The remaining capacity of the response. Reading decrements it. */

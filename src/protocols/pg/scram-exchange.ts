@@ -71,7 +71,7 @@ export class ScramExchange {
     const data = this.#channelBinding;
     if (mechanism !== PLAIN && (mechanism !== PLUS || data === undefined))
       throw new SqlError("08P01", "client selected an invalid SASL authentication mechanism");
-    const match = /^(([ny]|p=[^,]*),(?:a=[^,]*)?,)((?:m=[^,]*,)?n=[^,]*,r=([^,]+).*)$/.exec(textOfBytes(bytes));
+    const match = /^(([ny]|p=[^,]*),(?:a=[^,]*)?,)((?:m=[^,]*,)?n=[^,]*,r=([^,]+)(?:,.*)?)$/.exec(textOfBytes(bytes));
     if (match === null) throw malformed();
     const [, header = "", flag = "", bare = "", nonce = ""] = match;
     // scram/channel-bound

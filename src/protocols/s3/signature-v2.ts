@@ -90,7 +90,7 @@ export function verifyV2Url(
   const hidesHeader = (name: string): boolean => /[:\n]/.test(name) || headers[name]?.includes("\n") === true;
   // sigv2/unambiguous
   if (names.some(hidesHeader) || signed.some(hidesParameter)) throw new S3Error("SignatureDoesNotMatch");
-  const amz = names.sort().map((name) => `${name}:${(headers[name] ?? "").replaceAll(/^ +| +$/g, "")}\n`);
+  const amz = names.sort().map((name) => `${name}:${(headers[name] ?? "").replaceAll(/^ +|(?<! ) +$/g, "")}\n`);
   const parameters = signed
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, value]) => (value === "" ? name : `${name}=${value}`));

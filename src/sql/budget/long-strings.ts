@@ -130,7 +130,7 @@ export function mapChunks(text: string, map: (chunk: string) => string): string 
 /** Letters of common scripts, and ASCII. Normalization never moves one, or combines it with what precedes it. */
 const normalizationBoundary = /[ -~À-ɏЀ-ѿぁ-ゖ一-鿿가-힣]/g;
 /** Sorting combining marks is quadratic. Unicode's stream-safe format allows 30 in a row. */
-const manyMarks = /[\p{M}\uff9e\uff9f]{1000}/u;
+const manyMarks = /(?<![\p{M}\uff9e\uff9f])[\p{M}\uff9e\uff9f]{1000}/u;
 
 /** As `text.normalize(form)`. */
 export function normalizeInChunks(text: string, form: string): string {

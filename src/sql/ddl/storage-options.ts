@@ -134,7 +134,7 @@ function checkValue(name: string, value: string, rule: Rule): void {
     throw invalid("enum").with({ detail: 'Valid values are "local" and "cascaded".' });
   }
   const isReal = rule.isReal === true;
-  if (!(isReal ? /^-?(\d+\.?\d*|\.\d+)(e-?\d)?$/ : /^-?(0|[1-9]\d*)$/).test(value))
+  if (!(isReal ? /^-?(\d+(\.\d*)?|\.\d+)(e-?\d)?$/ : /^-?(0|[1-9]\d*)$/).test(value))
     throw invalid(isReal ? "floating point" : "integer");
   if (Number(value) >= rule.min && Number(value) <= rule.max) return;
   throw new SqlError("22023", `value ${value} out of bounds for option "${name}"`, {
