@@ -92,6 +92,7 @@ function boundDependencies(
   const tracking: PlanContext = {
     ...context,
     searchPath,
+    skipsViews: true,
     onRelation: (_, oid) => add(oid),
     onColumn: ({ tableOid, columnNumber }) => add(tableOid, columnNumber > 0 ? columnNumber : undefined),
     onObject: (oid) => add(oid),

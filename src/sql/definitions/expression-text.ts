@@ -5,6 +5,7 @@ import { coerce, resolveUnknown } from "../query/bind/coercion.ts";
 import { NameScope, type ScopeTable } from "../query/bind/scope.ts";
 import { parseStored } from "../query/bind/stored-expressions.ts";
 import { variableOf } from "../query/bound/expression.ts";
+import { withinSteps } from "../query/bound/planning-steps.ts";
 import { requireType } from "../values/sql-type.ts";
 import { type DefinitionOptions, Printer } from "./printer.ts";
 import { printers } from "./query-text.ts";
@@ -40,9 +41,11 @@ export function expressionText(options: DefinitionOptions, stored: StoredExpress
   });
   if (value !== undefined)
     names.tables = [{ name: undefined, columns: [column("value", value, -1)], hasPlainColumns: true }];
-  const e = binding.binders.expression(binding, names, node);
-  if (type === undefined) resolveUnknown(binding, e);
-  else coerce(binding, e, requireType(types, type), { context: "assignment" });
+  withinSteps(() => {
+    const e = binding.binders.expression(binding, names, node);
+    if (type === undefined) resolveUnknown(binding, e);
+    else coerce(binding, e, requireType(types, type), { context: "assignment" });
+  });
   p.expression(node, false);
   return p.text;
 }

@@ -66,6 +66,7 @@ export class Printer {
       ...plan,
       searchPath: stored.searchPath,
       parameterTypes: [],
+      skipsViews: true,
       onRelation,
       onObject,
       trace: this.trace,

@@ -9,6 +9,7 @@ import { columnName } from "../query/bind/column-names.ts";
 import { NameScope, type ScopeTable } from "../query/bind/scope.ts";
 import { bareName } from "../query/bind/select-positions.ts";
 import { typeOf } from "../query/bind/type-names.ts";
+import { withinSteps } from "../query/bound/planning-steps.ts";
 import { SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
@@ -28,7 +29,7 @@ export function viewText(
   const select = as(parseStatements(query.sql)[0]?.node, "SelectStmt");
   if (select === undefined) throw new SqlError("XX000", `the catalog has no query in "${query.sql}"`);
   const p = new Printer(options, query, query.sql, printers);
-  p.binding.binders.query(p.binding, new NameScope(undefined), select);
+  withinSteps(() => p.binding.binders.query(p.binding, new NameScope(undefined), select));
   writeQuery(p, select, { isNamed: true, names: columns.map(({ name }) => name) });
   return `${p.text};`;
 }

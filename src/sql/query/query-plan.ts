@@ -55,6 +55,8 @@ export interface PlanContext {
   readonly changes?: ChangePlanner;
   /** The text comes from the catalog, and its names were checked when it was stored. */
   readonly isStored?: boolean;
+  /** Binds only the columns of views, whose queries can expand exponentially. The result cannot be planned. */
+  readonly skipsViews?: boolean;
   /** Called when a policy or a security barrier hides rows from the current user. */
   readonly onHiddenRows?: () => void;
   /** Called with the expansion of each `*`, so that a view can be stored with the current columns of its tables. */

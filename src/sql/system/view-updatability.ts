@@ -6,6 +6,7 @@ import type { RowOperation } from "../catalog/trigger.ts";
 import type { SessionExecution } from "../execution/session-context.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
+import { withinSteps } from "../query/bound/planning-steps.ts";
 import { basePositions, bindTarget } from "../query/view-targets.ts";
 import { hasState } from "../sql-error.ts";
 import { planContextOf } from "./plan-context.ts";
@@ -30,7 +31,8 @@ export function accepts(
   const range = { schemaname: catalog.schemaOf(relation.schema)?.name ?? "", relname: relation.name };
   try {
     return operations.every((operation) => {
-      const target = bindTarget(new Binding(planContextOf(execution), "", binders), range, operation, usesTriggers);
+      const binding = new Binding({ ...planContextOf(execution), skipsViews: true }, "", binders);
+      const target = withinSteps(() => bindTarget(binding, range, operation, usesTriggers));
       const positions = basePositions(target).filter((_, i) => column === undefined || i + 1 === column);
       return operation === "DELETE" || positions.some((at) => at >= 0);
     });

@@ -10,6 +10,7 @@ import { withSystemSchema } from "../../catalog/system-relations.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { as, nameOf, namesOf } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
+import { requireType } from "../../values/sql-type.ts";
 import type { Expression, JoinKind, QueryNode, SetFunction, Variable } from "../bound/bound-tree.ts";
 import { constantOf, locationOfVariable, passThrough, readsAny, variableOf } from "../bound/expression.ts";
 import { idsOf, someExpression, variablesOf, visitExpressions } from "../bound/query-node.ts";
@@ -140,6 +141,8 @@ export function bindTable(binding: Binding, scope: NameScope, range: RangeVar, t
     target === undefined ? requireOnColumns(binding.authority, relation, "r") : undefined;
   if (relation.kind !== "table") requireSelect();
   if (relation.kind === "sequence") return bindView(binding, sequenceView(relation.oid, relname), alias, schema);
+  if (relation.kind === "view" && binding.context.skipsViews === true)
+    return viewColumns(binding, relation as View, alias, schema);
   if (relation.kind === "view") {
     const item = withViewOwner(binding, relation as View, () => bindView(binding, relation as View, alias, schema));
     guardReads(binding, relation, idsInOrder(variablesOf(item.node)), target);
@@ -267,6 +270,23 @@ function bindView(binding: Binding, view: BoundView, alias: Alias | undefined, s
   };
   const input = isOn(view, "security_barrier") ? barrier(binding, query.node) : query.node;
   const node: QueryNode = { type: "project", input, outputs };
+  return withPresence(binding, node, [alias === undefined ? { ...table, schema } : table]);
+}
+
+/** A view without its rows. */
+function viewColumns(binding: Binding, view: View, alias: Alias | undefined, schema: string | undefined): FromItem {
+  const { catalog } = binding;
+  const variables = view.columns.map(({ name, number, type, typmod, collation }) => {
+    const origin = { tableName: alias?.aliasname ?? view.name, tableOid: view.oid, columnNumber: number };
+    return binding.variable(
+      name,
+      withDeclaredCollation(catalog, requireType(catalog.types, type), collation),
+      typmod,
+      origin,
+    );
+  });
+  const table = { ...tableOf(binding, alias, view.name, variables), view };
+  const node: QueryNode = { type: "values", rows: [], variables };
   return withPresence(binding, node, [alias === undefined ? { ...table, schema } : table]);
 }
 
