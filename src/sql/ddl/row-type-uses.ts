@@ -1,16 +1,13 @@
 /** Stored values of composite types and row types, which limit how those types can change. */
 import type { CatalogObject, Oid } from "../catalog/relation.ts";
-import { partTypesOf } from "../values/domain-type.ts";
+import { hasPart } from "../values/domain-type.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
 const rowTypeOf = (holder: CatalogObject): Oid => ("rowType" in holder ? holder.rowType : holder.oid);
 
-function contains(type: SqlType | undefined, row: Oid): boolean {
-  if (type === undefined) return false;
-  if (type.oid === row) return true;
-  return type.base?.oid === row || partTypesOf(type).some((part) => contains(part, row));
-}
+const contains = (type: SqlType | undefined, row: Oid): boolean =>
+  type !== undefined && hasPart(type, ({ oid, base }) => oid === row || base?.oid === row);
 
 /** Whether values of a type contain the row type of a table, or a composite type. */
 export const containsRow = (ddl: DdlContext, type: Oid, holder: CatalogObject): boolean =>

@@ -16,7 +16,7 @@ import { planTableExpression } from "../query/table-expressions.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import { as, firstTarget } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
-import { partTypesOf } from "../values/domain-type.ts";
+import { hasPart } from "../values/domain-type.ts";
 import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { valueUse } from "./stored-expression.ts";
@@ -159,8 +159,7 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
 
 function isInsideComposite(type: SqlType, oid: Oid): boolean {
   const inner = type.element ?? type;
-  const has = (part: SqlType): boolean => baseTypeOf(part).oid === oid || partTypesOf(part).some(has);
-  return inner.oid !== oid && has(inner);
+  return inner.oid !== oid && hasPart(inner, (part) => baseTypeOf(part).oid === oid);
 }
 
 /**

@@ -38,6 +38,16 @@ export function partTypesOf(type: SqlType): readonly SqlType[] {
   return isComposite(base) ? base.fields.map((field) => field.type) : [];
 }
 
+/** Tests the type and its parts at any depth. Each is visited once: 30 composite types can form 2^30 paths. */
+export function hasPart(type: SqlType, test: (part: SqlType) => boolean): boolean {
+  const parts = new Set([type]);
+  for (const part of parts) {
+    if (test(part)) return true;
+    for (const inner of partTypesOf(part)) parts.add(inner);
+  }
+  return false;
+}
+
 const domainHolders = new WeakMap<SqlType, boolean>();
 
 /** Whether the type is a domain, or has one as a part at any depth. */

@@ -16,6 +16,7 @@ import type { Evaluate, ResolvedAggregate, ResolvedCall } from "../../functions/
 import { notSupported, SqlError } from "../../sql-error.ts";
 import { namesOf } from "../../syntax/node-tag.ts";
 import { collatedType, hasIcuOrder, isCollatable } from "../../values/collation.ts";
+import { hasPart } from "../../values/domain-type.ts";
 import type { CompositeType } from "../../values/record-type.ts";
 import type { Collation, CollationUse, SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -93,10 +94,8 @@ export function withCollation(e: Expression, use: CollationUse | undefined): Exp
     : { ...e, dataType };
 }
 
-function hasIcuField(type: SqlType): boolean {
-  const { fields = [] } = (type.element ?? type) as Partial<CompositeType>;
-  return fields.some((field) => hasIcuOrder(field.type) || hasIcuField(field.type));
-}
+const hasIcuField = (type: SqlType): boolean =>
+  hasPart(type, (part) => (part as Partial<CompositeType>).fields?.some((it) => hasIcuOrder(it.type)) === true);
 
 /** collation/never-ignored: a row value knows only the OIDs of its fields' types. */
 function checkFields(binding: Binding, e: Expression): void {
