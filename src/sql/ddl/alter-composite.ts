@@ -16,9 +16,16 @@ function compositeOf(ddl: DdlContext, range: RangeVar | undefined): UserType {
   throw relation === undefined ? ddl.missing(range) : ddl.error("42809", `"${relation.name}" is not a composite type`);
 }
 
-export function alterComposite(ddl: DdlContext, statement: AlterTableStmt): void {
+/** sql-budget/time-slice: each command searches and copies the attributes. */
+const FIELD_WORK = 200;
+
+export async function alterComposite(ddl: DdlContext, statement: AlterTableStmt): Promise<void> {
   let type = compositeOf(ddl, statement.relation);
-  for (const command of nodesOf(statement.cmds, "AlterTableCmd")) type = { ...type, fields: alter(ddl, type, command) };
+  for (const command of nodesOf(statement.cmds, "AlterTableCmd")) {
+    const fields = alter(ddl, type, command);
+    type = { ...type, fields };
+    await ddl.pace(fields.length * FIELD_WORK);
+  }
   putChecked(ddl, type);
 }
 

@@ -52,7 +52,7 @@ export async function alterTable(
 ): Promise<{ readonly tag: string; readonly announced?: number }> {
   const tag = alterTag(statement.objtype);
   if (statement.objtype === "OBJECT_TYPE") {
-    alterComposite(ddl, statement);
+    await alterComposite(ddl, statement);
     return { tag };
   }
   const found = ddl.find(statement.relation);
@@ -92,6 +92,9 @@ export async function alterTable(
   return { tag, announced: announced.id };
 }
 
+/** sql-budget/time-slice */
+const COMMAND_WORK = 50_000;
+
 async function applyCommands(
   ddl: DdlContext,
   before: Table,
@@ -101,6 +104,7 @@ async function applyCommands(
   let table = before;
   for (const command of commands.toSorted((a, b) => passOf(a) - passOf(b))) {
     table = await alter(ddl, table, command, work);
+    await ddl.pace(COMMAND_WORK);
   }
   return work.newTypes.size > 0 ? withNewTypes(ddl, table, work) : table;
 }

@@ -23,7 +23,7 @@ import { requireOnColumns } from "../query/bind/privileges.ts";
 import { notSupported } from "../sql-error.ts";
 import { namesOf } from "../syntax/node-tag.ts";
 import type { DdlContext } from "./ddl-context.ts";
-import { columnNames, uniqueName } from "./object-names.ts";
+import { columnNames, namingWork, uniqueName } from "./object-names.ts";
 import { checkTablespace, withParameters } from "./storage-options.ts";
 import { conditionExpression } from "./stored-expression.ts";
 import { integers } from "./wider-types.ts";
@@ -37,6 +37,7 @@ export interface ConstraintResult {
 
 /** Adds a constraint other than EXCLUDE to a table descriptor. The caller handles the existing rows. */
 export async function addConstraint(ddl: DdlContext, table: Table, node: ConstraintNode): Promise<ConstraintResult> {
+  await ddl.pace(namingWork(table.constraints));
   const given = node.conname;
   if (given !== undefined && table.constraints.some(({ name }) => name === given)) {
     throw ddl.error("42710", `constraint "${given}" for relation "${table.name}" already exists`);
@@ -74,10 +75,10 @@ export function columnOf(ddl: DdlContext, table: Table, name: string, message?: 
   throw ddl.error("42703", message ?? `column "${name}" of relation "${table.name}" does not exist`);
 }
 
-const isConstraintTaken =
-  (ddl: DdlContext, table: Table) =>
-  (name: string): boolean =>
-    table.constraints.some((constraint) => constraint.name === name) || isNameTaken(ddl, table, name);
+function isConstraintTaken(ddl: DdlContext, table: Table): (name: string) => boolean {
+  const names = new Set(table.constraints.map(({ name }) => name));
+  return (name) => names.has(name) || isNameTaken(ddl, table, name);
+}
 
 /** Counts the names that the statement has added to the table, but not those that it has dropped. */
 export function isNameTaken(ddl: DdlContext, table: Table, name: string): boolean {

@@ -15,6 +15,7 @@ import { addConstraint, isNameTaken } from "./constraints.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { addExclusion } from "./exclusion-constraints.ts";
 import { LikeTable } from "./like-table.ts";
+import { namingWork } from "./object-names.ts";
 import { inheritedColumn, inheritParts } from "./partitions/inherited-parts.ts";
 import { asPartition, checkDefaultPartition } from "./partitions/partition-bound.ts";
 import { checkPartitioned, partitioningOf } from "./partitions/partition-key.ts";
@@ -108,6 +109,7 @@ async function readElements(ddl: DdlContext, empty: Table, elements: readonly No
     else if ("ColumnDef" in element) {
       const defined = await defineColumn(ddl, table, table.columnNumberNext, element.ColumnDef, isTaken);
       add(defined);
+      await ddl.pace(namingWork(sequences));
       constraints.push(...defined.constraints);
     } else if ("TableLikeClause" in element) {
       const model = new LikeTable(ddl, element.TableLikeClause);
@@ -151,9 +153,10 @@ function distinctKeys(constraints: readonly ConstraintNode[]): readonly Constrai
   const shapeOf = (key: ConstraintNode): string =>
     JSON.stringify([key.keys, key.including, key.nulls_not_distinct, key.deferrable, key.initdeferred]);
   const keys = constraints.filter(isPrimary);
+  const positions = new Map(keys.map((key, at) => [shapeOf(key), at]));
   for (const key of constraints.filter(({ contype }) => contype === "CONSTR_UNIQUE")) {
-    const at = keys.findIndex((other) => shapeOf(other) === shapeOf(key));
-    if (at < 0) keys.push(key);
+    const at = positions.get(shapeOf(key));
+    if (at === undefined) positions.set(shapeOf(key), keys.push(key) - 1);
     else if (key.conname !== undefined) keys[at] = { conname: key.conname, ...keys[at] };
   }
   return keys;

@@ -11,11 +11,11 @@ import type { Column, DomainCheck, StoredExpression, Table } from "../catalog/re
 import { planTableExpression } from "../query/table-expressions.ts";
 import { hasState, SqlError } from "../sql-error.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
-import { partTypesOf } from "../values/domain-type.ts";
+import { hasPart, partTypesOf } from "../values/domain-type.ts";
 import { requireType, type SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { findDomain, putDomain } from "./domain-kinds.ts";
-import { uniqueName } from "./object-names.ts";
+import { namingWork, uniqueName } from "./object-names.ts";
 import { collationOf } from "./storage-options.ts";
 import { valueUse } from "./stored-expression.ts";
 import { rewritten } from "./stored-names.ts";
@@ -48,7 +48,8 @@ function checkFrom(ddl: DdlContext, type: Domain, constraint: Constraint): Domai
   if (node === undefined) throw rejected(constraint);
   if (constraint.is_no_inherit === true)
     throw new SqlError("42P17", "check constraints for domains cannot be marked NO INHERIT");
-  const isTaken = (name: string): boolean => type.domain.checks.some((it) => it.name === name);
+  const names = new Set(type.domain.checks.map((it) => it.name));
+  const isTaken = (name: string): boolean => names.has(name);
   if (conname !== undefined && isTaken(conname))
     throw new SqlError("42710", `constraint "${conname}" for domain "${type.name}" already exists`);
   const source = { node, text: ddl.text };
@@ -59,7 +60,7 @@ function checkFrom(ddl: DdlContext, type: Domain, constraint: Constraint): Domai
   return { oid: ddl.change.newOid(), name, expression: ddl.stored(node), isValidated: isUnchecked !== true };
 }
 
-export function createDomain(ddl: DdlContext, statement: CreateDomainStmt): string {
+export async function createDomain(ddl: DdlContext, statement: CreateDomainStmt): Promise<string> {
   const identity = newType(ddl, namesOf(statement.domainname));
   const { type: base, typmod } = ddl.type(statement.typeName);
   if ((base.element ?? base).kind === "pseudo")
@@ -83,6 +84,7 @@ export function createDomain(ddl: DdlContext, statement: CreateDomainStmt): stri
       type = putDomain(ddl, type, { checks: [...type.domain.checks, checkFrom(ddl, type, constraint)] });
     else throw rejected(constraint);
     seen.add(contype);
+    await ddl.pace(namingWork(type.domain.checks));
   }
   return "CREATE DOMAIN";
 }
@@ -91,7 +93,7 @@ export function createDomain(ddl: DdlContext, statement: CreateDomainStmt): stri
 function columnsOf(ddl: DdlContext, domain: Domain): readonly (readonly [Table, Column])[] {
   const { catalog } = ddl.change;
   const isBased = ({ oid }: SqlType): boolean => domainChain(catalog, oid).some((it) => it.oid === domain.oid);
-  const isInside = (type: SqlType): boolean => partTypesOf(type).some((part) => isBased(part) || isInside(part));
+  const isInside = (type: SqlType): boolean => partTypesOf(type).some((part) => hasPart(part, isBased));
   return catalog.tables().flatMap((table) =>
     table.columns.flatMap((column) => {
       const type = requireType(catalog.types, column.type);

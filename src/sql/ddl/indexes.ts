@@ -14,7 +14,7 @@ import { requireType } from "../values/sql-type.ts";
 import { columnOf, isNameTaken } from "./constraints.ts";
 import type { DdlContext, OnlineStart } from "./ddl-context.ts";
 import { checkFeatures, classOfElement, methodOf, noticeIfUnused } from "./index-methods.ts";
-import { columnNameOf, columnNames, distinctNames, uniqueName } from "./object-names.ts";
+import { columnNameOf, columnNames, distinctNames, namingWork, uniqueName } from "./object-names.ts";
 import { indexPartitions } from "./partitions/inherited-parts.ts";
 import { checkTablespace, collationOf, withParameters } from "./storage-options.ts";
 import { conditionExpression } from "./stored-expression.ts";
@@ -85,6 +85,7 @@ export async function defineIndex(
   state: Index["state"],
   exclusionOperators?: readonly string[],
 ): Promise<Index> {
+  await ddl.pace(namingWork(table.indexes));
   const named = statement.idxname;
   if (named !== undefined && isNameTaken(ddl, table, named))
     throw ddl.error("42P07", `relation "${named}" already exists`);

@@ -25,6 +25,9 @@ export function uniqueName(first: string, second: string, label: string, isTaken
   }
 }
 
+/** sql-budget/time-slice: the estimated work to add one more to these objects. `uniqueName` may try all their names. */
+export const namingWork = (objects: readonly unknown[]): number => (objects.length + 1) * 5_000;
+
 /** Joins column names for an index name (`a_b_c`), truncated to the maximum name length. */
 export function columnNames(names: readonly string[]): string {
   let text = "";
@@ -52,9 +55,11 @@ export function columnNameOf(node: Node | undefined): string {
 /** `a, a` becomes `a, a1`. */
 export function distinctNames(names: readonly string[]): readonly string[] {
   const seen = new Set<string>();
+  const suffixes = new Map<string, number>();
   return names.map((name) => {
-    let unique = name;
-    for (let i = 1; seen.has(unique); i++) unique = `${name}${i}`;
+    let [unique, suffix] = [name, suffixes.get(name) ?? 0];
+    while (seen.has(unique)) unique = `${name}${++suffix}`;
+    suffixes.set(name, suffix);
     seen.add(unique);
     return unique;
   });

@@ -12,6 +12,7 @@ import { quoteIdentifier } from "../../functions/quote.ts";
 import { statementsOf } from "../../query/bind/routine-variables.ts";
 import type { StarColumn } from "../../query/query-plan.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
+import { SETTINGS_MAX } from "../../state/settings.ts";
 import { textOfNode } from "../../syntax/deparse.ts";
 import { as, nameOf, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import { requireType } from "../../values/sql-type.ts";
@@ -164,7 +165,10 @@ function atomicText(node: Node): string {
   throw new SqlError("0A000", `${words} is not yet supported in unquoted SQL function body`);
 }
 
+const tooManySettings = (): SqlError => new SqlError("54000", `a routine can have at most ${SETTINGS_MAX} SET clauses`);
+
 function withOptions(ddl: DdlContext, routine: Routine, options: readonly DefElem[]): Routine {
+  if (options.filter(({ defname }) => defname === "set").length > SETTINGS_MAX) throw tooManySettings();
   return options.reduce((before, option) => ({ ...before, ...changeOf(ddl, before, option) }), routine);
 }
 
@@ -220,8 +224,10 @@ function settingsAfter(
       ? ddl.settings.get(name)
       : items.map((it) => (name === "search_path" ? quoteIdentifier(it) : it)).join(", ");
   ddl.settings.set(name, value, true); // only checks the value
-  if (!settings.some(([other]) => other === name)) return [...settings, [name, value]];
-  return settings.map((entry) => (entry[0] === name ? [name, value] : entry));
+  if (settings.some(([other]) => other === name))
+    return settings.map((entry) => (entry[0] === name ? [name, value] : entry));
+  if (settings.length >= SETTINGS_MAX) throw tooManySettings();
+  return [...settings, [name, value]];
 }
 
 export function alterRoutine(
