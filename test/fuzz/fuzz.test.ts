@@ -60,7 +60,17 @@ test.for<[RegExp, RegExp, boolean]>([
   expect([result.failures === 0, result.outcomes.has("an assertion")]).toEqual([isPermitted, isPermitted]);
 });
 
-test.for(Object.entries(targets))("%s has no failures, and accepts and rejects inputs", async ([, source]) => {
+// The seed does not fix the frames that a member sends, so only the long tests include them.
+const included = Object.entries(targets).filter(([name]) => name !== "peers" || process.env["ALTHING_LONG"] === "1");
+
+test("frames without the certificate of a member cause no failures", async () => {
+  const failures: Failure[] = [];
+  const source = { module: import.meta.resolve("./targets/peers.ts"), name: "strangers" };
+  const result = await engine.run(source, { seed: 1, inputs: 120, onFailure: (failure) => failures.push(failure) });
+  expect([failures, result.inputs]).toEqual([[], 120]);
+});
+
+test.for(included)("%s has no failures, and accepts and rejects inputs", async ([, source]) => {
   const failures: Failure[] = [];
   const result = await engine.run(source, { seed: 1, inputs: 120, onFailure: (failure) => failures.push(failure) });
   expect(failures).toEqual([]);

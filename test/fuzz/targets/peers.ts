@@ -3,7 +3,7 @@
  * node stops, and the fuzzer sends mutations of them in its name.
  *
  * Nodes trust each other: a well-formed frame that lies may violate an invariant of consensus. See `mayStop` in
- * `../targets.ts`.
+ * `../targets.ts`. The recorded frames depend on the real clock, so a seed does not fix the inputs of `peers`.
  */
 import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
 import { AlthingError } from "../../../src/base/errors.ts";
@@ -16,7 +16,7 @@ import type { SecuredNode } from "../../../src/server/testing/secured-node.ts";
 import { openNode } from "../lib/fuzzed-node.ts";
 import { mutateBytes } from "../lib/mutate.ts";
 import { PgClient } from "../lib/pg-client.ts";
-import type { Target } from "../lib/target.ts";
+import type { Episode, Probe, Target } from "../lib/target.ts";
 
 class Pipe implements Connection {
   readonly certified: NodeIdentity | undefined;
@@ -112,7 +112,12 @@ function kindOfFrame(bytes: Uint8Array): string {
   return frame.type === "consensus" ? `consensus ${frame.frame[0]}` : frame.type;
 }
 
-export const peers: Target = async (probe) => {
+export const peers: Target = (probe) => fuzzedCluster(probe, 0.1);
+
+/** Only connections without a member's certificate, which must be harmless whichever frames were recorded. */
+export const strangers: Target = (probe) => fuzzedCluster(probe, 1);
+
+async function fuzzedCluster(probe: Probe, strangerShare: number): Promise<Episode> {
   const network = new PipeNetwork();
   const dev = { around: () => network, states: {}, request: () => undefined };
   const nodes = await Promise.all(
@@ -161,7 +166,7 @@ export const peers: Target = async (probe) => {
     run: async (random) => {
       const [address, handshake] = random.pick([...handshakes]);
       const [kind, frames] = random.pick(byKind);
-      if (random.chance(0.1)) {
+      if (random.chance(strangerShare)) {
         const stranger = network.connect(address, random.pick([undefined, { ...identity, nodeId: 9 }]));
         await send(stranger, mutate(random, random.pick(random.chance(0.7) ? handshake : frames), "stranger:"));
         stranger?.close();
@@ -180,7 +185,7 @@ export const peers: Target = async (probe) => {
     check: () => checkPeers(first),
     close: async () => void (await Promise.all(nodes.slice(0, 2).map((node) => node.close()))),
   };
-};
+}
 
 /** A frame may rightly have caused an election. */
 async function checkPeers(node: SecuredNode): Promise<void> {
