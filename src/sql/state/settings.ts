@@ -65,7 +65,7 @@ const CUSTOM_NAME = /^[a-z_\u0080-\uffff][\w$\u0080-\uffff]*(\.[a-z_\u0080-\ufff
 const empty: ReadonlyMap<string, string> = new Map();
 /** Bounds the lookup cache, because clients can send names in any spelling. */
 const CACHE_MAX = 100;
-export const SETTINGS_MAX = 1_000;
+const SETTINGS_MAX = 1_000;
 const SETTINGS_LENGTH_MAX = 4 * 1024 * 1024;
 /** The lookup of each name in a statement walks the path. */
 const PATH_SCHEMAS_MAX = 256;

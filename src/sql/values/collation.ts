@@ -73,8 +73,8 @@ function collatorOf(locale: string): Intl.Collator {
   });
 }
 
-// A call of ICU cannot be interrupted. Its time is quadratic in the variants of a locale, and in the combining marks in a
-// row, of which Unicode's stream-safe format allows 30.
+// A call of ICU cannot be interrupted. Its time is quadratic in the variants of a locale, and in the combining marks
+// in a row, of which Unicode's stream-safe format allows 30.
 const LOCALE_LENGTH_MAX = 255;
 const COMPARED_LENGTH_MAX = 100_000;
 const EXCESS_MARKS = /(?<!\p{M})(\p{M}{30})\p{M}+/gu;

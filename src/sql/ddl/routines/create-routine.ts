@@ -12,7 +12,6 @@ import { quoteIdentifier } from "../../functions/quote.ts";
 import { statementsOf } from "../../query/bind/routine-variables.ts";
 import type { StarColumn } from "../../query/query-plan.ts";
 import { notSupported, SqlError } from "../../sql-error.ts";
-import { SETTINGS_MAX } from "../../state/settings.ts";
 import { textOfNode } from "../../syntax/deparse.ts";
 import { as, nameOf, namesOf, nodesOf } from "../../syntax/node-tag.ts";
 import { requireType } from "../../values/sql-type.ts";
@@ -164,6 +163,9 @@ function atomicText(node: Node): string {
   const words = /^\w+( (TABLE|INDEX|VIEW))?/.exec(textOfNode(node))?.[0];
   throw new SqlError("0A000", `${words} is not yet supported in unquoted SQL function body`);
 }
+
+/** A session cannot hold more. */
+const SETTINGS_MAX = 1_000;
 
 const tooManySettings = (): SqlError => new SqlError("54000", `a routine can have at most ${SETTINGS_MAX} SET clauses`);
 
