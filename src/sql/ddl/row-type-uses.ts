@@ -4,14 +4,15 @@ import { hasPart } from "../values/domain-type.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
-const rowTypeOf = (holder: CatalogObject): Oid => ("rowType" in holder ? holder.rowType : holder.oid);
+export const rowTypeOf = (holder: CatalogObject): Oid => ("rowType" in holder ? holder.rowType : holder.oid);
 
-const contains = (type: SqlType | undefined, row: Oid): boolean =>
-  type !== undefined && hasPart(type, ({ oid, base }) => oid === row || base?.oid === row);
+/** Whether values of a type contain one of these row types. */
+export const containsAny = (type: SqlType | undefined, rows: ReadonlySet<Oid>): boolean =>
+  type !== undefined && hasPart(type, ({ oid, base }) => rows.has(oid) || rows.has(base?.oid ?? 0));
 
 /** Whether values of a type contain the row type of a table, or a composite type. */
 export const containsRow = (ddl: DdlContext, type: Oid, holder: CatalogObject): boolean =>
-  contains(ddl.change.catalog.types.byOid(type), rowTypeOf(holder));
+  containsAny(ddl.change.catalog.types.byOid(type), new Set([rowTypeOf(holder)]));
 
 /**
  * Stored values of a row type are not rewritten when its columns change. A new null column is the exception
