@@ -2,7 +2,8 @@
  * The replication report for operators: whether all files are fully replicated, and whether a node may leave.
  *
  * blob-upkeep/safe-removal. A node may leave only if it has no blobs, or if it owns no slot and every owner has audited
- *     its disk under the current slot table and lacks nothing. This includes the owners of shards.
+ *     its disk under the current slot table and lacks nothing. This includes the owners of shards. While a backup
+ *     holds the blobs, a node that responds must also have handed over its own copies (blob-upkeep/held-handover).
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -15,6 +16,8 @@ export interface FilesReporterOptions {
   readonly placement: BlobPlacement & { readonly version: number };
   /** 0: there are no files with blobs. */
   readonly sessionCount: () => Promise<number>;
+  /** The backups that hold the blobs. */
+  readonly holds: () => Promise<readonly string[]>;
   readonly erasure?: Pick<ErasurePolicies, "report" | "shardNodes" | "whyNeeded">;
 }
 
@@ -38,7 +41,7 @@ export class FilesReporter {
 
   /** blob-upkeep/safe-removal. Fails with MEMBERSHIP_REJECTED. */
   async checkRemovable(leaving: NodeId): Promise<void> {
-    const { placement, sessionCount, erasure } = this.#options;
+    const { placement, sessionCount, holds, erasure } = this.#options;
     if (placement.version === 0 || (await sessionCount()) === 0) return;
     const rejection = (why: string): AlthingError =>
       new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove node ${leaving}: ${why}`);
@@ -59,6 +62,9 @@ export class FilesReporter {
         throw rejection(`node ${node} is still getting copies of files that it has; try again in a few minutes`);
       }
     }
+    if (own?.state === undefined || owners.size < placement.copiesNeeded) return; // its copies cannot move
+    if ((own.state.auditedVersion !== placement.version || own.state.surplus > 0) && (await holds()).length > 0)
+      throw rejection("it is still moving contents that the next backup may need; try again in a few minutes");
   }
 
   #statesOf(nodes: readonly NodeId[]): Promise<readonly NodeCopies[]> {

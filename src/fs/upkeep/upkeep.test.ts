@@ -202,7 +202,12 @@ describe("FilesReporter", () => {
       if (silent.has(node)) throw new AlthingError("UNREACHABLE", "Cannot ask: no answer");
       return await site(node).upkeep.state();
     };
-    return new FilesReporter({ nodes: { state }, placement, sessionCount: async () => sessions });
+    return new FilesReporter({
+      nodes: { state },
+      placement,
+      sessionCount: async () => sessions,
+      holds: async () => holds,
+    });
   };
   const rejection = (node: number): Promise<string> =>
     reporter()
@@ -224,6 +229,30 @@ describe("FilesReporter", () => {
     await untilAudited();
     expect(await rejection(1)).toBe("removable");
     expect(placesOf(blob(1))).toEqual(expect.arrayContaining([2, 3, 4]));
+  });
+
+  it("blob-upkeep/held-handover: the contents of a deleted file follow a drain while a backup holds them", async () => {
+    await put(1, blob(1));
+    holds = ["backup"];
+    await untilAudited();
+    expect(placesOf(blob(1))).toEqual([1]);
+    [owners, version] = [[2, 3, 4], 2];
+    lagging.add(1);
+    await untilAudited();
+    expect(await rejection(1)).toMatch(/contents that the next backup may need/);
+    lagging.clear();
+    for (let i = 0; i < 2; i++) await untilAudited();
+    expect(placesOf(blob(1))).toEqual([2, 3, 4]);
+    expect(await rejection(1)).toBe("removable");
+    holds = [];
+    for (let i = 0; i < 2; i++) await untilAudited();
+    expect(placesOf(blob(1))).toEqual([]);
+  });
+
+  it("blob-upkeep/held-handover: garbage that no backup holds is not moved", async () => {
+    await put(4, blob(1));
+    await untilAudited();
+    expect([placesOf(blob(1)), site(1).fetched]).toEqual([[], []]);
   });
 
   it("says what is wrong, and nothing of clusters without files", async () => {

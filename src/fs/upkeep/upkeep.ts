@@ -15,6 +15,8 @@
  *     needs replicas, as in a cluster that has just got its second node, no node deletes one.
  * blob-upkeep/not-while-held. No garbage is deleted while a backup holds the blobs (`holds.ts`). Another audit follows
  *     then.
+ * blob-upkeep/held-handover. While a backup holds the blobs, a node that owns no slot treats its unreferenced copies as
+ *     surplus. They may be the contents of deleted files, which the next increment needs after the node has left.
  * blob-upkeep/end-old-sessions. A node ends its old sessions even if no client writes through it any more. Otherwise
  *     the blobs that its last process left would stay forever. An audit does not wait for that, because a full disk
  *     rejects the new session.
@@ -330,6 +332,7 @@ export class Upkeep {
       signal,
       shards,
     });
+    const held = slots.includes(true) ? [] : await this.#heldCopies(result.orphans);
     if (changes !== this.#diskChanges.count) return true; // blob-upkeep/disk-change
     const { missing, named, isTruncated, orphans, orphanBytes } = result;
     this.#missing.clear();
@@ -340,11 +343,17 @@ export class Upkeep {
     const counts = { named, missing: missing.length, lost: this.#lost, orphans: orphans.length, orphanBytes };
     const level = this.#lost > 0 ? "warn" : missing.length + orphans.length > 0 ? "info" : "debug";
     ports.observer.observe({ type: "files-audited", level, ...counts, surplus: result.surplus.length, situation });
-    this.#surplus = result;
+    this.#surplus = { surplus: [...result.surplus, ...held], version: result.version };
     this.#hasMore = result.hasMore;
     this.#undecided = new Map([...live].filter(([session]) => result.undecided.has(session)));
     await this.#deleteOrphans(result);
     return isTruncated;
+  }
+
+  /** blob-upkeep/held-handover. */
+  async #heldCopies(orphans: readonly BlobId[]): Promise<readonly BlobId[]> {
+    const copies = orphans.filter((id) => slotOfPiece(id) < BLOB_SLOTS);
+    return copies.length > 0 && (await this.#options.holds()).length > 0 ? copies : [];
   }
 
   /** Fetches the progress of these sessions from their nodes. */

@@ -139,11 +139,17 @@ export class NodeFiles implements BlobExport {
     const erasure = nodeErasure({ ...tuning.erasure, ...parts, contents: (): ReplicatedContents => contents });
     this.#erasure = erasure;
     const countSessions = (): Promise<number> => sessionCount(database);
-    const reporter = new FilesReporter({ nodes, placement, sessionCount: countSessions, erasure: erasure.policies });
-    this.#reporter = reporter;
-    const blobIds = new BlobIds({ db: database, clock: ports.clock, random: ports.random, node: self });
     const holds = new Holds(database, ports);
     const holdIds = (): Promise<readonly string[]> => holds.ids();
+    const reporter = new FilesReporter({
+      nodes,
+      placement,
+      sessionCount: countSessions,
+      holds: holdIds,
+      erasure: erasure.policies,
+    });
+    this.#reporter = reporter;
+    const blobIds = new BlobIds({ db: database, clock: ports.clock, random: ports.random, node: self });
     const contents = new ReplicatedContents({
       ports,
       nodes,
