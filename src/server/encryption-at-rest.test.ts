@@ -193,7 +193,10 @@ test("the master key is rotated without a restart, and the old one is retired", 
   expect(await cli(node, "encryption", "status")).toMatch(new RegExp(`^exit 3: [^]*lacks ${second}`));
   const limits = { timeoutMs: 120_000, signal: new AbortController().signal, credentials: {} };
   expect(await masterKeyAdvice(`http://${node.address}`, limits)).toMatchObject([
-    { problem: expect.stringContaining(`node 1 lacks the master key ${second}`) },
+    {
+      problem: expect.stringContaining(`node 1 lacks the master key ${second}`),
+      next: expect.stringContaining("archived"),
+    },
   ]);
   await node.close();
   node = await openNode("data", "old", "keys");

@@ -23,7 +23,10 @@ export async function masterKeyAdvice(endpoint: string, options: QueryOptions): 
     );
     return lacking.map(({ node }) => ({
       problem: `node ${node} lacks the master key ${masterKey}, so it cannot read or write encrypted objects`,
-      next: "give it the same --master-key-file as the other nodes",
+      next:
+        lacking.length < nodes.length
+          ? "give it the same --master-key-file as the other nodes"
+          : "give it a --master-key-file that contains this key; after a restore, it may be in an archived file",
     }));
   } catch (error) {
     if (options.signal.aborted || !(error instanceof AlthingError)) throw error;
