@@ -68,6 +68,8 @@ export interface ProtocolServerOptions {
   readonly version: VersionInfo;
   /** Whether this node knows the leader of the meta group. Default: it always does. */
   readonly hasLeader?: () => boolean;
+  /** Whether this node was removed from the cluster. Default: it never is. */
+  readonly isRemoved?: () => boolean;
   /** Changes the status of failed calls. Default: it stays the same. */
   readonly mapStatus?: StatusMapper;
   /**

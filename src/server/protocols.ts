@@ -189,6 +189,7 @@ export function keyspaceApi(port: Port, services: Pick<DataServices, "keyspace">
   const api = new JsonApi({
     ...{ keyspace, files, jobSlots, tasks, ...shared },
     join: port.join,
+    isRemoved: port.isRemoved,
     sessions: querySqlNodes && new ClusterSessions(querySqlNodes),
     extraRoutes: [
       ...[...jobRoutes(jobs, files?.guard), ...jobPageRoutes(jobs)],

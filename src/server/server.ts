@@ -302,6 +302,7 @@ export async function openServer(given: ServerOptions): Promise<Server> {
         metrics: () => metrics.collect(),
         health: { livez: () => [], readyz: () => node.unreadiness(), dataChecks: () => node.readiness?.checks() ?? [] },
         hasLeader: () => node.group.leader !== undefined && !isRemoved(),
+        isRemoved,
         mapStatus: explainedStatus(removedNodeStatus(isRemoved), () => problemsOf(node)),
         version: { etcdServer: ETCD_VERSION, etcdCluster: "3.4.0", althing: node.version },
       },

@@ -7,9 +7,11 @@ import { DEFAULT_DIRECTORY } from "../../client/client-profile.ts";
 import { cluster, maintenance } from "../../client/etcd/api.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { GrpcError } from "../../client/grpc/status.ts";
+import { isRemoved } from "../../client/health/member-report.ts";
 import { nodeDefaults } from "../../config/node-config.ts";
 import { formatQuorums, parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import { etcdErrors } from "../../coordination/etcd-error.ts";
+import type { MemberListResponse } from "../../coordination/messages.ts";
 import { formatAddress } from "../../host/network/address.ts";
 import { showTime } from "../../host/tls/certificate.ts";
 import { isLoopback, parseAddress } from "../../protocols/address.ts";
@@ -49,9 +51,16 @@ interface MemberUpdateOptions extends ClientOptions {
   readonly peer: string;
 }
 
-export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
+/** Needs no quorum. But the list of a removed node is outdated, so a linearizable call then tries the other nodes. */
+async function listMembers(context: CommandContext, options: ClientOptions): Promise<MemberListResponse> {
   const client = await context.client(options);
-  const response = await client.unary(cluster.memberList, {}, { signal: context.signal });
+  const call = { signal: context.signal };
+  const linearizable = isRemoved(await client.unary(maintenance.status, {}, call));
+  return await client.unary(cluster.memberList, { linearizable }, call);
+}
+
+export async function list(context: CommandContext, options: ClientOptions): Promise<void> {
+  const response = await listMembers(context, options);
   const quorums = response.quorums === "" ? {} : { quorums: response.quorums };
   context.output.record({ members: response.members.map(memberJson), ...quorums });
   context.output.table(memberColumns, response.members.map(memberRow));
@@ -137,8 +146,7 @@ async function sharedSettings(context: CommandContext, options: ClientOptions): 
 
 export async function token(context: CommandContext, id: bigint, options: TokenOptions): Promise<void> {
   const directory = authorityOf(context, options, true);
-  const client = await context.client(options);
-  const { members } = await client.unary(cluster.memberList, {}, { signal: context.signal });
+  const { members } = await listMembers(context, options);
   const peer = members.find((member) => member.id === id)?.peerUrls[0];
   if (directory === undefined || peer === undefined)
     throw new CliFailure("notFound", `Cannot create a token: there is no member ${formatMemberId(id)}`, {

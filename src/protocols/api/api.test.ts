@@ -279,6 +279,17 @@ describe("JsonApi", () => {
     );
   });
 
+  it("http-api/removed-node: a removed node does not report on the cluster, so that clients try another", async () => {
+    await server.close({ graceMs: 0 });
+    server = await openTestServer({ coordination: memoryEtcd(), keyspace, isRemoved: () => true });
+    for (const path of ["tablets", "nodes", "transactions"])
+      expect(await get(path)).toMatchObject({
+        status: 503,
+        json: { error: { code: "GROUP_NO_LEADER", message: expect.stringContaining("removed from the cluster") } },
+      });
+    expect(await get("limits")).toMatchObject({ status: 200 });
+  });
+
   it("does not exist on a node without a keyspace", async () => {
     await server.close({ graceMs: 0 });
     server = await openTestServer({

@@ -8,6 +8,8 @@
  *     has the field `error`.
  * http-api/body-digest. If a request has a `Content-MD5`, or a digest in `x-amz-content-sha256`, its body is verified
  *     against it. This binds signed requests to their bodies.
+ * http-api/removed-node. A node that was removed from the cluster reports only on itself. Its view of the cluster is
+ *     outdated, so it rejects the other monitoring requests with an error on which clients try the next node.
  */
 
 import { createHash } from "node:crypto";
@@ -22,6 +24,7 @@ import type { TransactionCalls } from "../../database/transaction-calls.ts";
 import { TransactionRunner } from "../../database/transaction-runner.ts";
 import { DEPTH_MAX } from "../../database/value-codec.ts";
 import type { FileService } from "../../fs/files/file-service.ts";
+import { removedError } from "../../group/group-errors.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import type { KeyspaceAdmin } from "../../node/tablets/keyspace-admin.ts";
@@ -29,7 +32,7 @@ import type { Observer } from "../../ports/observer.ts";
 import type { TaskRegistry } from "../../ports/task-registry.ts";
 import type { TransactionService } from "../../txn/transaction-service.ts";
 import { apiFailure, respondFailure } from "../http/api-error.ts";
-import { type HttpAccess, OPERATE } from "../http/http-access.ts";
+import { AUDIT, type HttpAccess, MONITOR, OPERATE } from "../http/http-access.ts";
 import { longPolls, respondJson } from "../http/respond.ts";
 import { adminRoutes } from "./admin-routes.ts";
 import { receiveApiBody } from "./api-body.ts";
@@ -75,6 +78,8 @@ export interface ApiOptions {
   readonly extraRoutes?: readonly ApiRoute[];
   /** The number of job tasks that this node runs concurrently. Default: none. */
   readonly jobSlots?: number | undefined;
+  /** Default: the node is a member. */
+  readonly isRemoved?: (() => boolean) | undefined;
 }
 
 /** For requests without values: they contain a key or a list of nodes. */
@@ -213,6 +218,7 @@ export class JsonApi {
     let result: object;
     try {
       this.#options.http.require(principal, route.rule, operationAt(path)); // http-access/rule-first
+      if (reportsOnCluster(route) && this.#options.isRemoved?.() === true) throw removedError(operationAt(path));
       const handle = (): Promise<object> =>
         route.handle({ names, principal, input: read(), request: response.req, signal: closed.signal });
       const isAudited = route.method === "POST" && route.rule === OPERATE;
@@ -236,6 +242,10 @@ export class JsonApi {
 }
 
 const operationAt = (path: string): string => `use ${path.slice(0, 256)}`;
+
+/** http-api/removed-node */
+const reportsOnCluster = ({ rule, isAboutNode }: ApiRoute): boolean =>
+  (rule === MONITOR || rule === AUDIT) && isAboutNode !== true;
 
 const RUN_MS = 30_000;
 

@@ -1,12 +1,11 @@
 /** `GET audit` and `GET audit/verify` of the JSON API: the audit logs of all nodes. */
 import * as v from "valibot";
 import { auditCategories, auditOutcomes } from "../../access/audit/audit-log.ts";
-import { CLUSTER } from "../../access/principal.ts";
 import type { ClusterAudit } from "../../node/cluster-audit.ts";
+import { AUDIT } from "../http/http-access.ts";
 import { fields, integerText, oneOf, parseRequest, text } from "./fields.ts";
 import type { ApiRoute } from "./route.ts";
 
-const AUDIT = ["audit", CLUSTER] as const;
 const LIMIT_MAX = 1_000;
 
 const listFields = fields({

@@ -27,6 +27,8 @@ export interface ApiRoute {
   readonly carriesData?: boolean;
   /** The request may wait for a change, so its latency is not recorded. */
   readonly isLongPoll?: boolean;
+  /** The response describes only the node that serves it (http-api/removed-node). */
+  readonly isAboutNode?: boolean;
   /** Checked first (http-access/rule-first). A POST that requires `OPERATE` is recorded in the audit log. */
   readonly rule: AccessRule;
   /** The result is serialized as JSON, unless it is an `EventStream`. */

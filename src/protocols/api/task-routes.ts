@@ -10,6 +10,7 @@ export function tasksRoute(tasks: TaskRegistry): ApiRoute {
     method: "GET",
     path: "tasks",
     rule: MONITOR,
+    isAboutNode: true,
     handle: ({ input }) => {
       parseRequest(none, input, "list the background tasks");
       return Promise.resolve({ nowMs: Date.now(), tasks: tasks.list() });

@@ -31,6 +31,7 @@ export type AccessRule =
 export const MONITOR: Requirement = ["monitor", CLUSTER];
 export const OPERATE: Requirement = ["operate", CLUSTER];
 export const BACKUP: Requirement = ["backup", CLUSTER];
+export const AUDIT: Requirement = ["audit", CLUSTER];
 
 /** A token in this query parameter authorizes the download of a file, for links in a browser. */
 const TOKEN_PARAMETER = /[?&]access_token=([\w-]+)/;

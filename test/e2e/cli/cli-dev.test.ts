@@ -171,6 +171,7 @@ describe.each(makes)("dev with nodes of $make", ({ make, script }) => {
     const calls = [
       ["kv", "get", "a"],
       ["kv", "put", "a", "b"],
+      ["member", "list"],
       ["member", "add", "x", "--peer", "127.0.0.1:9"],
     ];
     for (const call of calls) {
