@@ -1,7 +1,7 @@
 /**
  * A real cluster with acceptors, which keep a log but no copy of the data. It is created with one, survives the end of
  * a full member, shows the acceptor in the command line's output, gets another one, and takes it back after its disk
- * was emptied. The test also measures how much less such a node stores.
+ * was emptied. The test also checks that such a node has no storage engine.
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -29,8 +29,7 @@ function withAcceptor(): ClusterSpec {
   };
 }
 
-const residentBytes = (pid: number): number =>
-  Number(/VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) * 1024;
+const mapsEngine = (pid: number): boolean => readFileSync(`/proc/${pid}/maps`, "utf8").includes("/meta/engine");
 
 interface Shown {
   readonly id: string;
@@ -66,8 +65,7 @@ describe("a cluster of two full members and one acceptor", () => {
     }
     expect(existsSync(join(first.plan.folder, "data", "meta", "engine"))).toBe(true);
     expect(existsSync(join(third.plan.folder, "data", "meta"))).toBe(false);
-    const [full, lean] = [residentBytes(first.process.pid), residentBytes(third.process.pid)];
-    expect(lean, `resident: ${full} with the data, ${lean} without`).toBeLessThan(full);
+    expect([mapsEngine(first.process.pid), mapsEngine(third.process.pid)]).toEqual([true, false]);
 
     await second.process.kill(); // one of the two full members: the acceptor is needed for a majority
     await until("a leader without node 2", LIMIT_MS, async () =>
