@@ -11,7 +11,7 @@ import { quoteIdentifier } from "../functions/quote.ts";
 import type { Literal, PlanContext } from "../query/query-plan.ts";
 import { notSupported } from "../sql-error.ts";
 import { as } from "../syntax/node-tag.ts";
-import { partTypesOf } from "../values/domain-type.ts";
+import { hasPart } from "../values/domain-type.ts";
 import { baseTypeOf, type SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { rewritten } from "./stored-names.ts";
@@ -96,8 +96,7 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
 
 function isInsideComposite(type: SqlType, oid: Oid): boolean {
   const inner = type.element ?? type;
-  const has = (part: SqlType): boolean => baseTypeOf(part).oid === oid || partTypesOf(part).some(has);
-  return inner.oid !== oid && has(inner);
+  return inner.oid !== oid && hasPart(inner, (part) => baseTypeOf(part).oid === oid);
 }
 
 /**

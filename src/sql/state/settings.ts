@@ -21,9 +21,9 @@ import {
   onlyValues,
   PREPARED_MAX,
   restrictedKeys,
+  SLOW_LOG,
   settingDefinitions,
   settingsByName,
-  SLOW_LOG,
 } from "./setting-definitions.ts";
 import { dateStyleOf, encodingOf, numberWithUnit, schemasOf, withUnit } from "./setting-values.ts";
 import { zoneSetting } from "./zone-setting.ts";

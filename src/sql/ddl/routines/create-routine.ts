@@ -164,7 +164,13 @@ function atomicText(node: Node): string {
   throw new SqlError("0A000", `${words} is not yet supported in unquoted SQL function body`);
 }
 
+/** A session cannot hold more. */
+const SETTINGS_MAX = 1_000;
+
+const tooManySettings = (): SqlError => new SqlError("54000", `a routine can have at most ${SETTINGS_MAX} SET clauses`);
+
 function withOptions(ddl: DdlContext, routine: Routine, options: readonly DefElem[]): Routine {
+  if (options.filter(({ defname }) => defname === "set").length > SETTINGS_MAX) throw tooManySettings();
   return options.reduce((before, option) => ({ ...before, ...changeOf(ddl, before, option) }), routine);
 }
 
@@ -220,8 +226,10 @@ function settingsAfter(
       ? ddl.settings.get(name)
       : items.map((it) => (name === "search_path" ? quoteIdentifier(it) : it)).join(", ");
   ddl.settings.set(name, value, true); // only checks the value
-  if (!settings.some(([other]) => other === name)) return [...settings, [name, value]];
-  return settings.map((entry) => (entry[0] === name ? [name, value] : entry));
+  if (settings.some(([other]) => other === name))
+    return settings.map((entry) => (entry[0] === name ? [name, value] : entry));
+  if (settings.length >= SETTINGS_MAX) throw tooManySettings();
+  return [...settings, [name, value]];
 }
 
 export function alterRoutine(
