@@ -82,7 +82,8 @@ export class RunMachine {
     }
     this.#undoAfter = this.#ledger.recorded;
     // saga/await-child
-    for (const open of this.#record.open) if (open.request && this.#isClosed(open.path)) this.#abandon(open);
+    for (const open of this.#record.open)
+      if (open.request !== undefined && this.#isClosed(open.path)) this.#abandon(open);
   }
 
   get status(): RunStatus {
@@ -400,7 +401,7 @@ export class RunMachine {
    */
   #abandon(operation: RunOperation): void {
     operation.work = { type: "none" };
-    if (operation.request && operation.mayHaveBegun) {
+    if (operation.request !== undefined && operation.mayHaveBegun) {
       this.#running.add(operation);
       this.#enqueue(operation);
     } else this.#writeCancelled(operation);
@@ -430,7 +431,8 @@ export class RunMachine {
     this.#undoAfter = this.#ledger.recorded;
     for (const operation of this.#record.open) {
       if (operation.call !== undefined) this.#stop(operation);
-      else if (operation.request && !this.#running.has(operation)) this.#abandon(operation); // saga/await-child
+      // saga/await-child
+      else if (operation.request !== undefined && !this.#running.has(operation)) this.#abandon(operation);
     }
     for (const choice of this.#choices) this.#ledger.settle(choice, cancelled(choice.path));
     this.#choices.clear();
