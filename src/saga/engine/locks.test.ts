@@ -55,6 +55,27 @@ describe("ctx.lock()", () => {
     });
     await rig.until(one.result());
   });
+
+  it("ends a deadlock of runs with many locks", async () => {
+    const rig = new SagaRig();
+    let ready = 0;
+    const batch = saga("batch", async (ctx, [own, other]: readonly [string, string]) => {
+      for (let index = 0; index < 101; index++) await ctx.lock(`${own} ${index}`);
+      await ctx.step("ready", () => void ready++);
+      await ctx.signal("go");
+      await ctx.lock(`${other} 0`);
+    });
+    const engine = await rig.engine([batch]);
+    const one = await rig.until(engine.start(batch, ["x", "y"], { id: "1" }));
+    const two = await rig.until(engine.start(batch, ["y", "x"], { id: "2" }));
+    await rig.when(() => ready === 2);
+    await rig.until(Promise.all([one.signal("go"), two.signal("go")]));
+    expect(await rig.failureOf(two.result())).toMatchObject({
+      details: { reason: expect.stringContaining("deadlock") },
+    });
+    await rig.until(one.result());
+  });
+
   it("can give up, and shares its locks with its children", async () => {
     const rig = new SagaRig();
     const child = saga("child", (ctx) => ctx.lock("x"));
@@ -99,6 +120,26 @@ it("saga-lock/shared-wait: a branch that gives up takes the lock from no other b
   expect(await rig.until(next.timeline())).toMatchObject([{ path: "lock x" }]); // it waits
   expect(await rig.until(run.result())).toBe("patient");
   await rig.until(next.result());
+});
+
+it.each([
+  ["in memory", Number.POSITIVE_INFINITY],
+  ["evicted", 1_000],
+])("saga-lock/withdrawn: a cancelled child that is %s leaves no request behind", async (_, evictAfterMs) => {
+  const rig = new SagaRig();
+  const hold = saga("hold", (ctx) => ctx.lock("x").then(() => ctx.signal("end")));
+  const take = saga("take", (ctx) => ctx.lock("x"));
+  const parent = saga("parent", async (ctx) => {
+    await ctx.race({ child: (c) => c.child("take", take, undefined), timeout: (c) => c.sleep(10_000) });
+    await ctx.signal("never");
+  });
+  const engine = await rig.engine([hold, take, parent], { evictAfterMs });
+  const holder = await rig.until(engine.start(hold, undefined));
+  await rig.clock.advance(1_000);
+  await rig.until(engine.start(parent, undefined));
+  await rig.clock.advance(15_000);
+  await rig.until(holder.signal("end"));
+  await rig.until((await rig.until(engine.start(take, undefined))).result());
 });
 
 describe("a queue", () => {

@@ -11,6 +11,8 @@
  * saga-lock/deadlock-victim. All runs in a deadlock cycle choose the same victim: the one with the greatest id.
  * saga-lock/shared-wait. A step that stops waiting leaves the queue only if no other step of its run, or of its
  *     children, requests or holds the lock.
+ * saga-lock/withdrawn. A cancelled step ends only when its request has left the queue, whichever process made it.
+ *     Otherwise a run that continues, or the parent of a cancelled child, would get a lock that no step wants.
  * saga-lock/wake-next. An evicted waiter has a row `evicted/<owner>/<name>/<run>`. The transaction that makes its owner
  *     the holder, or removes it from the queue, turns that row into a wake-up. No run in a deadlock is evicted, and
  *     its victim is woken.
@@ -20,14 +22,14 @@
 import { type Backoff, backoffMs } from "../../base/backoff.ts";
 import { hexOf } from "../../base/bytes.ts";
 import { Deferred } from "../../base/deferred.ts";
-import type { Timer } from "../../ports/clock.ts";
+import { sleep, type Timer } from "../../ports/clock.ts";
 import { firstAndRest, wakeRow } from "../admission/due-list.ts";
 import { Cancelled, SagaAbort } from "../failure.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
 import type { LockService, LockWait } from "../run/run-services.ts";
 import { dequeue, enqueue, headOf, type Share, type SharedRows, scanKeys } from "../shared-rows.ts";
 import { arrayOf, isString, parseStored } from "../stored-data.ts";
-import { type EnginePorts, type SagaEvent, sizesOf } from "./engine-options.ts";
+import { type EnginePorts, FAILURE_PAUSE_MS, type SagaEvent, sizesOf } from "./engine-options.ts";
 
 interface Waiting {
   readonly name: string;
@@ -40,8 +42,10 @@ interface Waiting {
 const POLL_BACKOFF: Backoff = { initialDelayMs: 50, maxDelayMs: 1_000, factor: 1.5 };
 /** The number of runs checked for a deadlock in each poll. */
 const CHECKS = 16;
-/** Limits of the deadlock search: lock queues per run, and runs per cycle. */
+/** The number of runs that one deadlock search visits. */
 const SEARCH_MAX = 100;
+/** The number of locks of a run that are read or released together. */
+const NAMES_PAGE = 100;
 /** More children of one run than this do not wait for one lock in practice. */
 const EVICTED_MAX = 100_000;
 
@@ -89,11 +93,24 @@ export class Locks implements LockService {
       await waiting.acquired.promise;
     } catch (error) {
       // If another process resumes the run, it keeps its position in the queue.
-      if (error instanceof SagaAbort || error instanceof Cancelled) await this.#cancelWait(owner, name, step);
+      if (error instanceof SagaAbort) await this.#cancelWait(owner, name, step);
       throw error;
     } finally {
       this.#waiting.delete(waiting);
       signal.removeEventListener("abort", stop);
+    }
+  }
+
+  /** saga-lock/withdrawn */
+  async withdraw(name: string, run: string, step: string, isNeeded: () => boolean): Promise<void> {
+    while (isNeeded()) {
+      try {
+        return await this.#cancelWait(ownerOf(run), name, step);
+      } catch (error) {
+        if (!isNeeded()) return;
+        this.#emit({ type: "journal-failed", operation: "withdraw a lock request", error });
+        await sleep(this.#ports.clock, FAILURE_PAUSE_MS);
+      }
     }
   }
 
@@ -116,7 +133,7 @@ export class Locks implements LockService {
   /** saga-lock/ended-run. Has no effect if the id now belongs to a run that has not ended. */
   async release(run: string): Promise<void> {
     for (;;) {
-      const names = await this.#share((rows) => scanKeys(rows, `owner/${run}/`, SEARCH_MAX));
+      const names = await this.#share((rows) => scanKeys(rows, `owner/${run}/`, NAMES_PAGE));
       if (names.length === 0) return;
       const [view] = await this.#ports.journal.views([run], true);
       if (view !== undefined && !hasEnded(view.status)) return;
@@ -251,6 +268,19 @@ async function isVictim(rows: SharedRows, owner: string): Promise<boolean> {
   return cycle !== undefined && cycle.every((other) => other <= owner);
 }
 
+/** Returns the holders of the locks that the run waits for. */
+async function blockersOf(rows: SharedRows, run: string): Promise<ReadonlySet<string>> {
+  const prefix = `owner/${run}/`;
+  const holders = new Set<string>();
+  let names: readonly string[] = [];
+  do {
+    names = (await rows.scan(prefix, NAMES_PAGE, names.at(-1))).map(([key]) => key.slice(prefix.length));
+    const heads = await Promise.all(names.map((name) => headOf(rows, waitQueueOf(name), 1)));
+    for (const holder of heads.flat()) if (holder !== run) holders.add(holder);
+  } while (names.length === NAMES_PAGE);
+  return holders;
+}
+
 /** Returns the wait-for path from `run` back to `owner`: each run waits for the next. */
 async function cycleFrom(
   rows: SharedRows,
@@ -260,9 +290,7 @@ async function cycleFrom(
 ): Promise<readonly string[] | undefined> {
   if (seen.has(run) || seen.size >= SEARCH_MAX) return undefined;
   seen.add(run);
-  for (const [key] of await rows.scan(`owner/${run}/`, SEARCH_MAX)) {
-    const [holder = run] = await headOf(rows, waitQueueOf(key.slice(`owner/${run}/`.length)), 1);
-    if (holder === run) continue; // it holds this lock
+  for (const holder of await blockersOf(rows, run)) {
     if (holder === owner) return [run];
     const rest = await cycleFrom(rows, holder, owner, seen);
     if (rest !== undefined) return [run, ...rest];

@@ -1,17 +1,14 @@
 /** Stored values of composite types and row types, which limit how those types can change. */
 import type { CatalogObject, Oid } from "../catalog/relation.ts";
-import { partTypesOf } from "../values/domain-type.ts";
+import { hasPart } from "../values/domain-type.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 
 export const rowTypeOf = (holder: CatalogObject): Oid => ("rowType" in holder ? holder.rowType : holder.oid);
 
 /** Whether values of a type contain one of these row types. */
-export function containsAny(type: SqlType | undefined, rows: ReadonlySet<Oid>): boolean {
-  if (type === undefined) return false;
-  if (rows.has(type.oid) || rows.has(type.base?.oid ?? 0)) return true;
-  return partTypesOf(type).some((part) => containsAny(part, rows));
-}
+export const containsAny = (type: SqlType | undefined, rows: ReadonlySet<Oid>): boolean =>
+  type !== undefined && hasPart(type, ({ oid, base }) => rows.has(oid) || rows.has(base?.oid ?? 0));
 
 /** Whether values of a type contain the row type of a table, or a composite type. */
 export const containsRow = (ddl: DdlContext, type: Oid, holder: CatalogObject): boolean =>
