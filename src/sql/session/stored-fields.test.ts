@@ -43,3 +43,18 @@ it("rejects a statement that would invalidate a view over two tables with the sa
     expect(await session.rows(sql)).toMatch(/^0A000 .* reads two tables named t /);
   expect(await session.rows("table v")).toEqual([]);
 });
+
+it("rejects a new name of a table that an alias in its policy would capture", async () => {
+  const session = await new MemoryServer().connect();
+  const policy = "create policy p on t using (exists (select from s x where x.a = t.a))";
+  expect(await session.rows([...schema, policy].join(";"))).toEqual([]);
+  expect(await session.rows("alter table t rename to x")).toMatch(/^0A000 this change of a name that the policy p /);
+});
+
+it("stored-sql/same-references: rejects an overload of a function in a literal of regproc[]", async () => {
+  const session = await new MemoryServer().connect();
+  const view = "create view v as select '{rows_of_s}'::regproc[]";
+  expect(await session.rows([...schema, view].join(";"))).toEqual([]);
+  const overload = "create function rows_of_s(int) returns int return 1";
+  expect(await session.rows(overload)).toMatch(/^0A000 making the literal /);
+});

@@ -201,17 +201,19 @@ function renamed(
   });
   try {
     const parsed = parseStored(now.sql);
-    resolve(
-      withOwnNames({ ...ddl.plan, searchPath: old.searchPath }),
-      after.tableOf(table.oid) ?? table,
-      parsed.node,
-      parsed.text,
-    );
+    const context = withOwnNames({ ...ddl.plan, searchPath: old.searchPath });
+    const resolved = resolve(context, after.tableOf(table.oid) ?? table, parsed.node, parsed.text);
+    // An alias in a subquery may capture the references to the renamed table.
+    if (meaningOf(resolved.columns) === meaningOf(columns)) return now;
   } catch (error) {
     if (!(error instanceof SqlError) || !error.sqlState.startsWith("42")) throw error;
-    throw notSupported(`this change of a name that the policy ${policy.name} on ${table.name} uses`).with({
-      hint: "Nothing was changed. Drop the policy, and create it again afterwards.",
-    });
   }
-  return now;
+  throw notSupported(`this change of a name that the policy ${policy.name} on ${table.name} uses`).with({
+    hint: "Nothing was changed. Drop the policy, and create it again afterwards.",
+  });
 }
+
+const meaningOf = (columns: Resolved["columns"]): string =>
+  JSON.stringify(
+    Array.from(columns.values(), ({ variable, isOwn }) => [variable.tableOid, variable.columnNumber, isOwn]),
+  );
