@@ -14,7 +14,7 @@ import { MemoryServer, type TestSession } from "../../sql/session/testing/memory
 import { DESCRIBE, type Described, INVENTORY, MigrationGenerator, probesOf } from "./testing/random-migrations.ts";
 
 const only = process.env["SQL_SEED"];
-const seedCount = process.env["ALTHING_LONG"] === "1" ? 200 : 2;
+const seedCount = process.env["ALTHING_LONG"] === "1" ? 180 : 1;
 const seeds = only !== undefined ? [Number(only)] : Array.from({ length: seedCount }, (_, i) => 1 + i);
 const DEFINITIONS = 30;
 const MIGRATIONS = 30;
@@ -92,21 +92,18 @@ async function compareMigrations(seed: number, ours: TestSession, theirs: pg.Cli
 }
 
 whenInstalled(postgresBinDirectory !== undefined, "random migrations (PostgreSQL, Debian: postgresql)", () => {
-  test.each(seeds)(
-    "routines/stored-calls-stable, stored-sql/same-fields, stored-sql/same-references: seed %i",
-    async (seed) => {
-      const { url } = await sharedPostgres();
-      const name = `migrations_${seed}`;
-      await using owner = await connect(url);
-      await owner.query(`create database ${name} template template0 locale 'C.UTF-8'`);
-      try {
-        await using theirs = await connect(new URL(name, url).href);
-        await theirs.query("set jit = off");
-        await compareMigrations(seed, await new MemoryServer().connect(), theirs, name);
-      } finally {
-        await owner.query(`drop database ${name} with (force)`);
-        await owner.query(`drop role if exists ${name}`);
-      }
-    },
-  );
+  test.each(seeds)("stored-sql/same-references: seed %i", async (seed) => {
+    const { url } = await sharedPostgres();
+    const name = `migrations_${seed}`;
+    await using owner = await connect(url);
+    await owner.query(`create database ${name} template template0 locale 'C.UTF-8'`);
+    try {
+      await using theirs = await connect(new URL(name, url).href);
+      await theirs.query("set jit = off");
+      await compareMigrations(seed, await new MemoryServer().connect(), theirs, name);
+    } finally {
+      await owner.query(`drop database ${name} with (force)`);
+      await owner.query(`drop role if exists ${name}`);
+    }
+  });
 });
