@@ -86,7 +86,7 @@ export function putRoutine(ddl: DdlContext, described: Routine, mayReplace: bool
   // With a new default, name or VARIADIC, the routine matches calls that it did not match before.
   const matchesSameCalls = JSON.stringify(old?.parameters) === JSON.stringify(routine.parameters);
   if (!matchesSameCalls) preserveCalls(ddl, before, [routine.name]);
-  return routine;
+  return ddl.change.catalog.objectOf(routine.oid) as Routine; // its own calls may have been qualified
 }
 
 function checkReplacement(ddl: DdlContext, old: Routine, next: Routine): void {
