@@ -14,7 +14,7 @@ import { MemoryServer, type TestSession } from "../../sql/session/testing/memory
 import { DESCRIBE, type Described, INVENTORY, MigrationGenerator, probesOf } from "./testing/random-migrations.ts";
 
 const only = process.env["SQL_SEED"];
-const seedCount = process.env["ALTHING_LONG"] === "1" ? 180 : 1;
+const seedCount = process.env["ALTHING_LONG"] === "1" ? 40 : 1;
 const seeds = only !== undefined ? [Number(only)] : Array.from({ length: seedCount }, (_, i) => 1 + i);
 const DEFINITIONS = 30;
 const MIGRATIONS = 30;

@@ -327,8 +327,13 @@ export class MigrationGenerator {
       () => this.#table(),
       () => `create type ${this.#newName()} as enum ('${this.#some(LABELS).join("', '")}')`,
       () => `create type ${this.#newName()} as (${this.#some(COLUMNS).join(" int, ")} text)`,
-      () => `create domain ${this.#newName()} as text
-        check (case value when 'probe' then fixed.seen(${k}, value || ${this.#text([])}) <> '' end)`,
+      () => {
+        // Only in Althing does a new domain hide another type in its own check.
+        const [domain, text] = [this.#newName(), this.#text([])];
+        const value = text.includes(`::${domain.replace(/.*\./, "")}`) ? "''" : text;
+        return `create domain ${domain} as text
+        check (case value when 'probe' then fixed.seen(${k}, value || ${value}) <> '' end)`;
+      },
       ...Array.from({ length: 4 }, () => () => this.#routine()),
       ...Array.from({ length: 4 }, () => () => `create view ${this.#newName()} as ${this.#query()}`),
       () => `create materialized view ${this.#newName()} as ${this.#query()}`,
