@@ -240,7 +240,7 @@ export interface Journal {
   readonly start?: (header: RunHeader) => Promise<boolean>;
   /** Starts a run if `tx` commits. Resolves with the run that has its id, if any. Absent: it is not in a keyspace. */
   startIn?(tx: DatabaseTransaction<unknown>, header: RunHeader, isNewId: boolean): Promise<RunHeader | undefined>;
-  /** Fails with AlthingError NOT_FOUND, or CONFLICT when the run has ended. */
+  /** Keeps a pending message with the same id. Fails with AlthingError NOT_FOUND, or CONFLICT if the run has ended. */
   send(run: string, message: InboxMessage): Promise<void>;
   /** New messages of a run that the worker owns. */
   inbox(worker: string, run: string): Promise<readonly InboxMessage[]>;

@@ -231,6 +231,19 @@ it.runIf(journalKinds.includes("postgres"))(
   },
 );
 
+it.each(journalKinds)("the %s journal keeps a pending message in its place if its id is sent again", async (kind) => {
+  const rig = new SagaRig(kind);
+  const journal = rig.openJournal();
+  await rig.until(journal.join("one"));
+  await rig.until(journal.write("one", [started("r")]));
+  for (const [sentMs, id] of ["a", "b", "a"].entries())
+    await rig.until(journal.send("r", { id, type: "signal", name: "go", data: String(sentMs), sentMs }));
+  expect(await rig.until(journal.inbox("one", "r"))).toMatchObject([
+    { id: "a", data: "0", sentMs: 0 },
+    { id: "b", data: "1", sentMs: 1 },
+  ]);
+});
+
 describe.each(journalKinds)("the %s journal", (kind) => {
   const open = async (...workers: readonly string[]): Promise<{ readonly rig: SagaRig; readonly journal: Journal }> => {
     const rig = new SagaRig(kind);

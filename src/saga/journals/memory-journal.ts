@@ -194,7 +194,7 @@ export class MemoryJournal implements Journal {
     await Promise.resolve();
     const found = this.#run(run);
     if (hasEnded(found.state.status)) throw runEndedError(run, found.state.status);
-    found.inbox.set(message.id, message);
+    if (!found.inbox.has(message.id)) found.inbox.set(message.id, message);
     found.isSignaled = true;
     const { wakeMs } = found.state;
     if (wakeMs === undefined) return;

@@ -97,7 +97,9 @@ export async function sendIn(tx: JournalTransaction, run: string, message: Inbox
   if (header === undefined || state === undefined) throw unknownRunError(run);
   if (hasEnded(state.status)) throw runEndedError(run, state.status);
   const stored: Stored<Omit<InboxMessage, "user">> = { ...message, data: message.data ?? null };
-  putText(tx, key("history", run, "inbox", message.id), JSON.stringify(stored));
+  const at = key("history", run, "inbox", message.id);
+  const [pending] = await tx.getMany([at]);
+  if (pending === undefined) putText(tx, at, JSON.stringify(stored));
   tx.put(key("history", run, "signaled", 0), "");
   if (state.wakeMs !== undefined) {
     // saga-journal/wake
