@@ -63,17 +63,17 @@ async function killAtEach(
 /** Runs a story on four nodes with 2+2. Returns as `run` of `killAtEach`: the last fault is the kill. */
 async function shardsBeforeDeath(
   {
-    durationMs,
-    faults,
     node,
-  }: { readonly durationMs: number; readonly faults: readonly Fault[]; readonly node: number },
+    ...run
+  }: Pick<ErasureRun, "seed" | "durationMs"> & { readonly faults: readonly Fault[]; readonly node: number },
   story: (cluster: ErasureCluster) => Promise<void>,
 ): Promise<number | undefined> {
+  const { faults } = run;
   let [stored, restarts] = [0, (): number => 0];
   const observe: ErasureRun["observe"] = (at, { type }) => {
     if (at === node && type === "shard-stored" && restarts() === faults.length - 1) stored++;
   };
-  await ErasureCluster.run({ seed: 1, nodes: 4, durationMs, faults, layouts: [wide], observe }, (cluster) => {
+  await ErasureCluster.run({ ...run, nodes: 4, layouts: [wide], observe }, (cluster) => {
     restarts = cluster.restarts;
     return story(cluster);
   });
@@ -94,7 +94,7 @@ async function prepare(cluster: ErasureCluster, layout: typeof small | null): Pr
 test("erasure/delete-after-complete: a node that dies at any write of an encoding costs no redundancy", async () => {
   const atMs = 700;
   const stored = await killAtEach([1, 2, 3, 4], { atMs, steps: [5, 12] }, (kill) =>
-    shardsBeforeDeath({ durationMs: atMs + 1_500, faults: [kill], node: kill.node }, async (cluster) => {
+    shardsBeforeDeath({ seed: 1, durationMs: atMs + 1_500, faults: [kill], node: kill.node }, async (cluster) => {
       const { client } = cluster;
       const beginMs = client.nowMs + atMs;
       await cluster.createBucket();
@@ -114,9 +114,9 @@ test("erasure/delete-after-complete: a node that dies at any write of an encodin
 
 test("erasure/honest-gaps: a node that dies at any write of a repair completes it, and no report is green before", async () => {
   const loss: Fault = { type: "lost-directory", atMs: BEGIN_MS + 100, node: 4, directory: "blobs", downMs: 200 };
-  // The earlier steps create the store again.
+  // The earlier steps create the store again. With some seeds, one sync stores all shards, and no death separates them.
   const stored = await killAtEach([4], { atMs: BEGIN_MS + 301, steps: [21, 25] }, (kill) =>
-    shardsBeforeDeath({ durationMs: BEGIN_MS + 2_500, faults: [loss, kill], node: 4 }, async (cluster) => {
+    shardsBeforeDeath({ seed: 2, durationMs: BEGIN_MS + 2_500, faults: [loss, kill], node: 4 }, async (cluster) => {
       const { client } = cluster;
       await prepare(cluster, wide);
       cluster.promised = 1;
