@@ -17,7 +17,7 @@ function tableNamesIn(item: Node | undefined): readonly string[] {
   return range === undefined ? [] : [range.alias?.aliasname ?? range.relname ?? ""];
 }
 
-/** Fails with 0A000 if such a text has been stored or rewritten since `before`, and is invalid. */
+/** Fails with 0A000 if SQL that was stored or rewritten since `before` has such a FROM clause and is invalid. */
 export function checkTableNames(ddl: DdlContext, before: Catalog): void {
   const { plan } = ddl;
   for (const object of plan.catalog.objects()) {
