@@ -8,7 +8,7 @@
  */
 import { utf8 } from "../base/bytes.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
-import type { Key } from "./key-hash.ts";
+import { bytesOfKey, type Key } from "./key-hash.ts";
 import { md5Words } from "./md5.ts";
 import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
 import { checkInteger, PlacementError } from "./placement-error.ts";
@@ -56,7 +56,7 @@ export class Ketama implements Placement {
   }
 
   hash(key: Key): number {
-    return md5Words(typeof key === "string" ? utf8(key) : key)[0];
+    return md5Words(typeof key === "string" ? utf8(key) : bytesOfKey(key))[0];
   }
 
   locate(hash: number): number {

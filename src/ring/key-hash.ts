@@ -10,6 +10,7 @@
  * key-hash/string-equals-utf8. A string and its UTF-8 bytes have the same hash. (A lone surrogate counts as U+FFFD, as
  *     in any encoder.)
  */
+import { PlacementError } from "./placement-error.ts";
 
 /** The version of the key hash and of `mix`. It is part of every snapshot. */
 export const HASH_VERSION = 1;
@@ -24,9 +25,16 @@ const PRIME_5 = 0x165667b1;
 
 const encoder = new TextEncoder();
 
+/** Fails with `bad-setting` for other values. Without a length they would all have the hash of the empty key. */
+export function bytesOfKey(key: Uint8Array): Uint8Array {
+  if (key instanceof Uint8Array) return key;
+  const reason = `it must be a string or a Uint8Array, but has the type ${typeof key}; convert numbers with String()`;
+  throw new PlacementError("bad-setting", `Cannot hash the key: ${reason}`);
+}
+
 /** XXH32 of a key, in [0, 2^32). */
 export function hashKey(key: Key, seed = 0): number {
-  return typeof key === "string" ? hashString(key, seed) : hashBytes(key, seed);
+  return typeof key === "string" ? hashString(key, seed) : hashBytes(bytesOfKey(key), seed);
 }
 
 /** XXH32 of bytes, in [0, 2^32). */

@@ -37,6 +37,15 @@ describe.each(kinds)("$name", ({ make, hasWeights, isMonotone, ignoresOrder, pea
     }
   });
 
+  it("rejects a key or a change of another type, instead of ignoring it", () => {
+    const placement = make(someNodes(10));
+    for (const key of [7, 7n, { id: 7 }, new ArrayBuffer(4), undefined]) {
+      refuses("bad-setting", () => placement.get(key as never)); // as JavaScript would pass it
+      refuses("bad-setting", () => placement.getN(key as never, 2));
+    }
+    refuses("bad-setting", () => placement.with({ type: "delete", id: "node-9" } as never));
+  });
+
   it("ring/deterministic: accepts nodes in any order", () => {
     const nodes = someNodes(10);
     const turned = make(nodes.toReversed());

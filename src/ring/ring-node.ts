@@ -4,7 +4,7 @@
  */
 import { PlacementError } from "./placement-error.ts";
 
-/** A node as the caller gives it. */
+/** A node as the caller gives it. Other properties, such as an address, are not part of the placement. */
 export interface NodeSpec {
   readonly id: string;
   /** The node's share of the keys compared with other nodes. Above 0; default 1. */
@@ -93,6 +93,8 @@ export function applyChanges(nodes: readonly NodeSpec[], changes: readonly NodeC
         result[index] = { ...(result[index] as NodeSpec), weight: change.weight }; // `find` has checked the index
         break;
       }
+      default:
+        throw new PlacementError("bad-setting", 'Cannot change the nodes: type must be "add", "remove" or "reweight"');
     }
   }
   return result;
