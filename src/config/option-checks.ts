@@ -31,6 +31,16 @@ export function checkOptions(options: unknown, action: string, check: Check): vo
   }
 }
 
+/** Checks one argument of a call. Fails with REQUEST_INVALID. */
+export function checkArgument(action: string, name: string, value: unknown, check: Check): void {
+  try {
+    check(value, name);
+  } catch (error) {
+    if (!(error instanceof OptionError)) throw error;
+    throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: ${error.message}`);
+  }
+}
+
 export const isString: Check = (value, at) => {
   if (typeof value !== "string" || value === "") throw mustBe(at, "a non-empty string", value);
 };

@@ -9,12 +9,12 @@
  */
 import { AlthingError } from "../base/errors.ts";
 import { checkKnownOptions, withKnownOptions } from "../base/known-options.ts";
+import { notify } from "../base/notify.ts";
 import type { FieldInfo, Message } from "../base/protobuf.ts";
 import { NESTING_MAX } from "../base/protobuf-wire.ts";
 import * as m from "../coordination/messages.ts";
 import type { WatchListener, WatchStream } from "../coordination/watch/watch-stream.ts";
 import { callOptionNames } from "../group/handle.ts";
-import { notify } from "./notify.ts";
 import type { CoordinationServices } from "./services.ts";
 
 type Schema = Pick<Message<unknown, never>, "fields" | "make">;

@@ -6,10 +6,10 @@
  *     are dropped, and an `events-skipped` event in their place reports how many.
  */
 import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
+import { notify } from "../base/notify.ts";
 import type { ObservedEvent, Observer } from "../ports/observer.ts";
 import type { PortCaller, ServedCall } from "./call-port.ts";
 import { decodeData, encodeData, toSerializable } from "./error-wire.ts";
-import { notify } from "./notify.ts";
 
 /** An application that blocks its event loop for a few seconds still receives all events. */
 const EVENT_BYTES_MAX = 4 * 1024 * 1024;

@@ -13,11 +13,11 @@
 import { assert } from "../base/assert.ts";
 import { ByteReader, ByteWriter, EMPTY_BYTES } from "../base/bytes.ts";
 import { hasCode } from "../base/errors.ts";
+import { notify } from "../base/notify.ts";
 import type { Coordination } from "../coordination/coordination.ts";
 import { WatchRequest, WatchResponse } from "../coordination/messages.ts";
 import type { WatchListener, WatchStream } from "../coordination/watch/watch-stream.ts";
 import type { CallHandlers, PortCaller, ServedCall } from "./call-port.ts";
-import { notify } from "./notify.ts";
 
 export const watchCallNames = ["watch", "watchRequest", "watchClose"] as const;
 export type WatchCallName = (typeof watchCallNames)[number];

@@ -16,6 +16,7 @@ import type { LogIndex } from "../base/ids.ts";
 import { SliceMeter, type Steps } from "../base/slices.ts";
 import type { LogRecord } from "../consensus/contract/record.ts";
 import { type Clock, named } from "../ports/clock.ts";
+import { MachineError } from "./state-machine.ts";
 
 const APPLY_BUDGET_MS = 20;
 
@@ -29,8 +30,8 @@ export interface ApplierPort {
   applied(entry: LogRecord): void;
   /** Some entries were applied. More may be queued for the next event-loop iteration. */
   advanced(): void;
-  /** The machine has read corrupt data in the middle of an entry. Applying is paused, so no checkpoint saves that. */
-  corrupted(error: unknown): void;
+  /** The machine has failed in the middle of an entry. Applying is paused, so no checkpoint saves that state. */
+  failed(error: unknown): void;
   /** True once applying has stopped. */
   isClosed(): boolean;
 }
@@ -157,10 +158,10 @@ export class Applier {
       this.#steps = hasEnded ? undefined : steps;
       return hasEnded;
     } catch (error) {
-      if (hasCode(error, "DATA_CORRUPT")) {
+      if (hasCode(error, "DATA_CORRUPT") || error instanceof MachineError) {
         this.#steps = undefined;
         this.pause();
-        this.#port.corrupted(error);
+        this.#port.failed(error);
         return false;
       }
       if (!(error instanceof BytesError)) throw error;

@@ -75,7 +75,7 @@ export class Group<Result, Query, QueryResult> implements GroupHandle<Result, Qu
       replica,
       applied: (entry) => this.#checkpoints.entryApplied(entry),
       advanced: () => this.#advanced(),
-      corrupted: (error) => this.#driver.failed(error),
+      failed: (error) => this.#driver.failed(error),
       isClosed: () => this.#driver.closed,
     });
     this.#leaderTracker = new LeaderTracker(this.#driver, {

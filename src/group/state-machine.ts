@@ -14,6 +14,11 @@ export interface ApplyPoint {
   readonly sequence: number;
 }
 
+/** An exception of an application's machine during `apply`. It stops the node, but not the application's process. */
+export class MachineError extends Error {
+  override readonly name = "MachineError";
+}
+
 /** Encodes and decodes values: `decode(encode(v))` equals `v`. */
 export interface Codec<T> {
   encode(value: T): Uint8Array;
@@ -24,7 +29,10 @@ export interface Codec<T> {
 
 /** A frozen copy of the state. It is read chunk by chunk while the machine continues. */
 export interface MachineSnapshot {
-  /** Chunks of at most 256 KiB. Two snapshots of equal states give equal bytes. */
+  /**
+   * Chunks should have at most 256 KiB, and must have at most 32 MiB. `restore` receives the same chunks. Two
+   * snapshots of equal states give equal bytes.
+   */
   chunks(): AsyncIterable<Uint8Array>;
   close(): void;
 }

@@ -1,8 +1,10 @@
 /** A node that replicates one state machine of an application, for `althing/raft` and `althing/paxos`. */
+import { AlthingError } from "../base/errors.ts";
 import { groupId } from "../base/ids.ts";
-import { checkKnownOptions, withKnownOptions } from "../base/known-options.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "../config/limits.ts";
 import { type ConsensusEngine, type InitialMember, type NodeConfig, nodeDefaults } from "../config/node-config.ts";
+import { checkArgument, isAddress, isBoolean, isIntegerFrom, optional } from "../config/option-checks.ts";
 import type { Member } from "../consensus/contract/configuration.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
 import type { QuorumSpec } from "../consensus/quorum/quorum-spec.ts";
@@ -11,6 +13,8 @@ import type { StateMachine } from "../group/state-machine.ts";
 import type { Observer } from "../ports/observer.ts";
 import type { Ports } from "../ports/ports.ts";
 import { bootstrapMember } from "./bootstrap.ts";
+import { checkedGroup } from "./checked-group.ts";
+import { checkedMachine } from "./checked-machine.ts";
 import { NodeRuntime } from "./node-runtime.ts";
 
 export interface PeerOptions {
@@ -58,7 +62,10 @@ export interface EngineChoice {
 /** A node of a cluster that replicates one state machine. */
 export class ReplicatedNode<Result, Query, QueryResult> {
   readonly group: ReplicatedGroup<Result, Query, QueryResult>;
-  /** Resolves with the cause if the node cannot continue, for example after a disk error. */
+  /**
+   * Resolves with the cause if the node cannot continue: after a disk error, or an exception of the state machine. The
+   * node then closes itself, and further calls fail with CLOSED.
+   */
   readonly failed: Promise<unknown>;
   readonly #close: () => Promise<void>;
 
@@ -67,19 +74,15 @@ export class ReplicatedNode<Result, Query, QueryResult> {
     failed: Promise<unknown>,
     close: () => Promise<void>,
   ) {
-    const known = callOptionNames;
-    this.group = withKnownOptions(group, {
-      propose: { at: 1, known },
-      submit: { at: 2, known, throws: true },
-      read: { at: 1, known: [...known, "level"] },
-      whenReadable: { at: 2, known, throws: true },
-      changeMembers: { at: 1, known: [...known, "quorums", "repeatable"] },
-      transferLeader: { at: 1, known },
-      callLeader: { at: 1, known },
-      call: { at: 2, known },
+    let failure: { readonly cause: unknown } | undefined;
+    let closing: Promise<void> | undefined;
+    this.group = checkedGroup(group, () => failure);
+    this.#close = () => (closing ??= close());
+    this.failed = failed.then((cause) => {
+      failure = { cause };
+      this.#close().catch(() => undefined); // `close()` reports the error to a caller that wants it
+      return cause;
     });
-    this.failed = failed;
-    this.#close = close;
   }
 
   /**
@@ -105,9 +108,18 @@ export class ReplicatedNode<Result, Query, QueryResult> {
     return this.group.changeMembers((members) => members, { quorums });
   }
 
-  /** `quorums`: the quorums after the removal. Default: the current ones, without the removed member. */
-  removeMember(id: number, options: { readonly quorums?: QuorumSpec } = {}): Promise<void> {
-    return this.group.changeMembers((members) => members.filter((m) => m.id !== id), options);
+  /**
+   * `quorums`: the quorums after the removal. Default: the current ones, without the removed member. Fails with
+   * MEMBERSHIP_REJECTED if there is no such member.
+   */
+  async removeMember(id: number, options: { readonly quorums?: QuorumSpec } = {}): Promise<void> {
+    checkKnownOptions("remove a member", options, [...callOptionNames, "quorums"]);
+    checkArgument("remove a member", "the id", id, isIntegerFrom(1));
+    const isKnown = (): boolean => this.group.members.some((m) => m.id === id);
+    // This node may not have learned of the member yet. An empty change succeeds only with the leader's members.
+    if (!isKnown()) await this.group.changeMembers((members) => members, { repeatable: true });
+    if (!isKnown()) throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove a member: there is no member ${id}`);
+    await this.group.changeMembers((members) => members.filter((m) => m.id !== id), options);
   }
 
   close(): Promise<void> {
@@ -150,10 +162,13 @@ export async function openReplicatedNode<Result, Query, QueryResult>(
   const runtime = await NodeRuntime.open(ports, config, "program-group");
   try {
     const { core } = engine;
-    const { machine } = options;
     const group = acceptor
       ? runtime.openAcceptor<Result, Query, QueryResult>(groupId(1), { directory: "group" })
-      : await runtime.openGroup(groupId(1), { directory: "group", machine, ...(core === undefined ? {} : { core }) });
+      : await runtime.openGroup(groupId(1), {
+          directory: "group",
+          machine: checkedMachine(options.machine),
+          ...(core === undefined ? {} : { core }),
+        });
     return new ReplicatedNode(group, runtime.failed, async () => {
       await group.close();
       await runtime.close();
@@ -171,5 +186,8 @@ function toInitial(peer: PeerOptions): InitialMember {
 
 function newMember(peer: PeerOptions, promote: boolean): Member {
   checkKnownOptions("add a member", peer, ["id", "address", "acceptor"]);
+  checkArgument("add a member", "id", peer?.id, isIntegerFrom(1));
+  checkArgument("add a member", "address", peer.address, isAddress);
+  checkArgument("add a member", "acceptor", peer.acceptor, optional(isBoolean));
   return { ...bootstrapMember(toInitial(peer)), role: "learner", promote };
 }

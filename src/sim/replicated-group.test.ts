@@ -87,6 +87,15 @@ describe("replicatedGroup()", () => {
     );
   });
 
+  it("reports an exception of the machine", async () => {
+    const apply = (): never => {
+      throw new Error("boom");
+    };
+    const plan = replicatedGroup({ machine: () => Object.assign(new Sum(false), { apply }) });
+    const run = simulate(() => sums(false, { ...plan, faults: "none" }), { seed: 1, shrink: false });
+    await expect(run).rejects.toThrow(/Cannot apply log entry \d+: boom/);
+  });
+
   it("describes the messages between nodes, without heartbeats", async () => {
     const { trace } = await simulate(
       () => sums(false, { traceMessages: true, faults: "none", maxTraceEntries: 100_000 }),

@@ -18,6 +18,7 @@ import { type NodeConfig, nodeDefaults } from "../config/node-config.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
 import type { GroupHandle } from "../group/handle.ts";
 import type { StateMachine } from "../group/state-machine.ts";
+import { checkedMachine } from "../node/checked-machine.ts";
 import { NodeRuntime } from "../node/node-runtime.ts";
 import type { Ports } from "../ports/ports.ts";
 import { currentVoters } from "./faults/current-voters.ts";
@@ -75,7 +76,10 @@ export function replicatedGroup<Result, Query, QueryResult>(
     nodes,
     factory: {
       start: (ports, node) =>
-        startNode(ports, configOf(node, nodes, options), { machine: options.machine(), core: options.core?.(node) }),
+        startNode(ports, configOf(node, nodes, options), {
+          machine: checkedMachine(options.machine()),
+          core: options.core?.(node),
+        }),
     },
     isReady(running) {
       if (!running.some(({ group }) => group.isReadyLeader)) return false;

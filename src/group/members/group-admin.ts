@@ -160,7 +160,10 @@ export class GroupAdmin {
     if (to === this.#driver.nodeId && this.#driver.isLeader) return EMPTY_BYTES;
     const outcome = this.#driver.step({ type: "transfer", to });
     assert(outcome !== undefined, "a transfer has an outcome");
-    if (outcome.type === "rejected") throw rejectionError(outcome, "move the leadership");
+    if (outcome.type === "rejected") {
+      const why = outcome.reason === "invalid-members" ? `node ${to} is not a voter that may lead` : outcome.why;
+      throw rejectionError({ ...outcome, ...(why !== undefined && { why }) }, "move the leadership");
+    }
     const { ports, settings } = this.#driver;
     const deadlineMs = ports.clock.monotonicMs() + 2 * settings.timings.electionMs;
     while (ports.clock.monotonicMs() < deadlineMs && !this.#driver.closed) {

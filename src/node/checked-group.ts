@@ -1,0 +1,117 @@
+/**
+ * The group that `replicate()` gives to an application. It validates and copies the arguments, and keeps the exceptions
+ * of callbacks out of the group, which calls them in the middle of its own work.
+ */
+import { AlthingError, messageOf } from "../base/errors.ts";
+import { checkKnownOptions } from "../base/known-options.ts";
+import { notify } from "../base/notify.ts";
+import { checkArgument, isDuration, isIntegerFrom, isOneOf, optional } from "../config/option-checks.ts";
+import { type CallOptions, callOptionNames, type ReplicatedGroup } from "../group/handle.ts";
+import type { ReadLevel } from "../group/outcome.ts";
+import { copyOfBytes, copyOfMessage, originalChunks } from "./checked-machine.ts";
+
+const isLevel = isOneOf(["linearizable", "lease", "session", "stale"] satisfies ReadLevel[]);
+const isTimeout = optional(isDuration);
+const isId = isIntegerFrom(1);
+
+/** `failure` returns the cause once the node has failed. From then on, the state may be incomplete, so calls fail. */
+export function checkedGroup<Result, Query, QueryResult>(
+  group: ReplicatedGroup<Result, Query, QueryResult>,
+  failure: () => { readonly cause: unknown } | undefined,
+): ReplicatedGroup<Result, Query, QueryResult> {
+  function check(action: string, options?: CallOptions, otherOptions: readonly string[] = []): void {
+    checkKnownOptions(action, options, [...callOptionNames, ...otherOptions]);
+    checkArgument(action, "timeoutMs", options?.timeoutMs, isTimeout);
+    const failed = failure();
+    if (failed === undefined) return;
+    throw new AlthingError("CLOSED", `Cannot ${action}: the node has failed (${messageOf(failed.cause)})`, failed);
+  }
+  return {
+    async propose(command, options) {
+      check("propose", options);
+      return await group.propose(copyOfBytes("propose", "the command", command), options);
+    },
+    submit(command, done, options) {
+      check("propose", options);
+      checkCallback("propose", "done", done);
+      group.submit(copyOfBytes("propose", "the command", command), (outcome) => notify(() => done(outcome)), options);
+    },
+    read: (query, options) =>
+      new Promise((resolve, reject) => {
+        check("read", options, ["level"]);
+        checkArgument("read", "level", options?.level, isLevel);
+        // The query runs inside the callback, while the level holds. Its exception becomes a rejection.
+        const run = async (): Promise<QueryResult> => group.query(query);
+        group.whenReadable(options.level, (error) => (error === undefined ? resolve(run()) : reject(error)), options);
+      }),
+    whenReadable(level, ready, options) {
+      check("read", options);
+      checkArgument("read", "level", level, isLevel);
+      checkCallback("read", "ready", ready);
+      group.whenReadable(level, (error) => notify(() => ready(error)), options);
+    },
+    query(query) {
+      check("read");
+      return group.query(query);
+    },
+
+    nodeId: group.nodeId,
+    get leader() {
+      return group.leader;
+    },
+    get isLeader() {
+      return group.isLeader;
+    },
+    get term() {
+      return group.term;
+    },
+    get applied() {
+      return group.applied;
+    },
+    get members() {
+      return group.members;
+    },
+    status: () => group.status(),
+    onChange(listener) {
+      checkCallback("add a listener", "listener", listener);
+      return group.onChange(() => notify(listener));
+    },
+
+    async changeMembers(change, options) {
+      check("change the members", options, ["quorums", "repeatable"]);
+      await group.changeMembers(change, options);
+    },
+    async transferLeader(to, options) {
+      check("move the leadership", options);
+      checkArgument("move the leadership", "the node id", to, isId);
+      await group.transferLeader(to, options);
+    },
+    async callLeader(request, options) {
+      check("call the leader", options);
+      return await group.callLeader(copyOfMessage("call the leader", "the request", request), options);
+    },
+    async call(node, request, options) {
+      check("call a node", options);
+      checkArgument("call a node", "the node id", node, isId);
+      return await group.call(node, copyOfMessage("call a node", "the request", request), options);
+    },
+    onCall(handler) {
+      checkCallback("set the handler", "handler", handler);
+      group.onCall(async (...call) => copyOfMessage("respond to a call", "the response", await handler(...call)));
+    },
+    exportSnapshot() {
+      check("export the state");
+      const snapshot = group.exportSnapshot();
+      return { ...snapshot, chunks: originalChunks(snapshot.chunks) };
+    },
+    async checkpoint() {
+      check("write a checkpoint");
+      await group.checkpoint();
+    },
+  };
+}
+
+function checkCallback(action: string, name: string, value: unknown): void {
+  if (typeof value !== "function")
+    throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: ${name} must be a function`);
+}
