@@ -35,8 +35,9 @@ export class History<Input, Output> {
     return id;
   }
 
-  /** Records the response to a call. */
+  /** Records the response to a call. `output` must not be undefined, which models take for an unknown outcome. */
   end(id: number, output: Output): void {
+    if (output === undefined) throw new RangeError("Cannot record undefined as a response: use null, or unknown(id)");
     this.#done.push({ ...this.#removeOpen(id), end: this.#order++, output });
   }
 

@@ -16,7 +16,7 @@
  */
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { type EdgeKind, EdgeList, RW, WR, WW } from "./dependency-graph.ts";
-import type { AppendOp, Transaction, TxnValue } from "./transaction.ts";
+import { type AppendOp, checkTransactions, type Transaction, type TxnValue } from "./transaction.ts";
 import { buildVerdict, DirectAnomalies, type TxnCheckOptions, type TxnVerdict } from "./txn-verdict.ts";
 import { findTookEffect, NO_WRITER, Versions } from "./versions.ts";
 
@@ -39,6 +39,7 @@ export function checkListAppend(
   options: TxnCheckOptions = {},
 ): TxnVerdict {
   checkKnownOptions("check the history", options, ["level", "maxWork"]);
+  checkTransactions(transactions, "append");
   return new ListAppendCheck(transactions).run(options);
 }
 

@@ -12,7 +12,7 @@
 import { checkKnownOptions } from "../../base/known-options.ts";
 import { EdgeList, RW, strongComponents, WR, WW } from "./dependency-graph.ts";
 import { eachRealTimePair } from "./time-order.ts";
-import type { RegisterOp, Transaction, TxnValue } from "./transaction.ts";
+import { checkTransactions, type RegisterOp, type Transaction, type TxnValue } from "./transaction.ts";
 import { buildVerdict, DirectAnomalies, type TxnCheckOptions, type TxnVerdict } from "./txn-verdict.ts";
 import { findTookEffect, NO_WRITER, Versions } from "./versions.ts";
 
@@ -51,6 +51,8 @@ export function checkRwRegister(
   options: TxnCheckOptions & { readonly sources?: VersionSources } = {},
 ): TxnVerdict {
   checkKnownOptions("check the history", options, ["level", "maxWork", "sources"]);
+  checkKnownOptions("check the history", options.sources, ["writesFollowReads", "sequentialKeys", "linearizableKeys"]);
+  checkTransactions(transactions, "write");
   return new RwRegisterCheck(transactions, options.sources ?? {}).run(options);
 }
 

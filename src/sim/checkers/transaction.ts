@@ -64,6 +64,21 @@ export class TransactionHistory<Op> {
   }
 }
 
+const outcomes: readonly unknown[] = ["committed", "aborted", "unknown"] satisfies Transaction<never>["outcome"][];
+
+/** Throws `RangeError` for an outcome or an operation that a checker would skip, and so accept. */
+export function checkTransactions(
+  transactions: readonly Transaction<AppendOp | RegisterOp>[],
+  writeType: "append" | "write",
+): void {
+  for (const [i, { outcome, operations }] of transactions.entries()) {
+    const invalid = (why: string): RangeError => new RangeError(`Cannot check the history: T${i} ${why}`);
+    if (!outcomes.includes(outcome)) throw invalid(`has the outcome ${outcome}, and not one of ${outcomes.join(", ")}`);
+    const other = operations.find(({ type }) => type !== "read" && type !== writeType);
+    if (other !== undefined) throw invalid(`has an operation of type ${other.type}, and not read or ${writeType}`);
+  }
+}
+
 /** One operation as text: `append x 3`, `write x 3`, `read x [1, 2]`, `read x nothing`. */
 function operationText(operation: AppendOp | RegisterOp): string {
   if (operation.type !== "read") return `${operation.type} ${operation.key} ${operation.value}`;

@@ -2,12 +2,14 @@
  * Builds a readable verdict from the edges and the direct findings: the names of the anomalies, the levels that remain
  * possible, and for each anomaly a short example with the reason for every step.
  */
+import { checkChoice } from "../../base/known-options.ts";
 import {
   type AnomalyName,
   anomalyNames,
+  anomalyText,
   forbids,
   type Level,
-  anomalyText,
+  levels,
   strongestPossibleLevel,
 } from "./anomalies.ts";
 import { type Cycle, type CycleEdge, findCycles } from "./cycles.ts";
@@ -122,6 +124,7 @@ export interface VerdictInput {
 
 export function buildVerdict(input: VerdictInput, options: TxnCheckOptions): TxnVerdict {
   const { transactions, edges, isIn, direct } = input;
+  checkChoice("check the history", "level", options.level, levels);
   const level = options.level ?? "strict-serializable";
   if (level === "strict-serializable") {
     eachSessionPair(transactions, isIn, (before, after) => edges.add(before, after, PROCESS));
