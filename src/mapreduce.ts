@@ -17,7 +17,7 @@
  */
 import { fileURLToPath } from "node:url";
 import { AlthingError } from "./base/errors.ts";
-import { checkKnownOptions } from "./base/known-options.ts";
+import { checkChoice, checkKnownOptions } from "./base/known-options.ts";
 import type { JobResult, RunJobOptions } from "./jobs/job-options.ts";
 import { runAwaiting } from "./mapreduce/engine/task-steps.ts";
 import { type InlineOptions, type InlineResult, inlineSteps } from "./mapreduce/inline.ts";
@@ -137,6 +137,7 @@ export async function run<R, K, V, S>(
 ): Promise<InlineResult | JobResult> {
   if (typeof what === "string" || what instanceof URL) {
     checkKnownOptions("run the job", options, runOptions);
+    checkChoice("run the job", "where", Reflect.get(options, "where"), ["auto", "here", "nodes"]);
     // Loaded late, because the file of every job imports this module.
     const { runJobFile } = await import("./jobs/run-job.ts");
     return await runJobFile(what instanceof URL ? fileURLToPath(what) : what, options as RunJobOptions);

@@ -33,9 +33,16 @@ const synonyms = new Map<string, string>([
   ["zonesMin", "minZones"],
 ]);
 
+/** Options that are booleans in every function. Otherwise `createNew: 1` would overwrite, and `force: "false"` force. */
+const flags = new Set([
+  ...["readOnly", "reverse", "autoAcknowledge", "recursive", "createNew", "replace", "force", "urgent", "repeatable"],
+  ...["header", "hive", "quotedNewlines", "compress", "detach", "fresh", "sendKey", "clusterOptional"],
+  ...["twice", "mayExpire", "writesFollowReads", "sequentialKeys", "linearizableKeys"],
+]);
+
 /**
- * Throws `AlthingError` REQUEST_INVALID if `options` is not an object, or has a property that is not in `known`.
- * `undefined` counts as no options. `action` completes the message "Cannot …", as in "scan a range".
+ * Throws `AlthingError` REQUEST_INVALID if `options` is not an object, has a property that is not in `known`, or has a
+ * flag that is not a boolean. `undefined` counts as no options. `action` completes the message "Cannot …", as in "scan a range".
  */
 export function checkKnownOptions(action: string, options: unknown, known: readonly string[]): void {
   if (options === undefined) return;
@@ -43,13 +50,25 @@ export function checkKnownOptions(action: string, options: unknown, known: reado
     throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: the options must be an object`);
   }
   for (const name in options) {
-    if (known.includes(name)) continue;
+    if (known.includes(name)) {
+      if (flags.has(name)) checkChoice(action, name, Reflect.get(options, name), [true, false]);
+      continue;
+    }
     const suggestion = suggest(synonyms.get(name) ?? name, known);
     const hint = suggestion === undefined ? `. The options are: ${known.join(", ")}` : ` (did you mean ${suggestion}?)`;
     throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: there is no option ${name}${hint}`, {
       details: { option: name },
     });
   }
+}
+
+/** Throws `AlthingError` REQUEST_INVALID unless `value` is undefined or one of `choices`. */
+export function checkChoice(action: string, name: string, value: unknown, choices: readonly unknown[]): void {
+  if (value === undefined || choices.includes(value)) return;
+  const expected = choices.map((choice) => JSON.stringify(choice)).join(" or ");
+  throw new AlthingError("REQUEST_INVALID", `Cannot ${action}: ${name} must be ${expected}`, {
+    details: { option: name },
+  });
 }
 
 /**

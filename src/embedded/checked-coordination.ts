@@ -15,6 +15,7 @@ import { NESTING_MAX } from "../base/protobuf-wire.ts";
 import * as m from "../coordination/messages.ts";
 import type { WatchListener, WatchStream } from "../coordination/watch/watch-stream.ts";
 import { callOptionNames } from "../group/handle.ts";
+import { checkWaitOptions } from "../ports/deadline.ts";
 import type { CoordinationServices } from "./services.ts";
 
 type Schema = Pick<Message<unknown, never>, "fields" | "make">;
@@ -85,6 +86,7 @@ function withRequests<T extends object>(service: T, schemas: { readonly [Name in
     const action = `call ${name}()`;
     const call = (request: unknown, options: unknown): unknown => {
       checkKnownOptions(action, options, callOptionNames);
+      checkWaitOptions(action, options ?? {});
       checkMessage({ action, path: "request", depth: 0 }, schema, request);
       const method = Reflect.get(service, name) as (...args: readonly unknown[]) => unknown; // a key of `schemas`
       return method.call(service, schema.make(copyOf(request) as never), options); // just checked

@@ -5,13 +5,13 @@
 import { AlthingError, messageOf } from "../base/errors.ts";
 import { checkKnownOptions } from "../base/known-options.ts";
 import { notify } from "../base/notify.ts";
-import { checkArgument, isDuration, isIntegerFrom, isOneOf, optional } from "../config/option-checks.ts";
+import { checkArgument, isIntegerFrom, isOneOf } from "../config/option-checks.ts";
 import { type CallOptions, callOptionNames, type ReplicatedGroup } from "../group/handle.ts";
 import type { ReadLevel } from "../group/outcome.ts";
+import { checkWaitOptions } from "../ports/deadline.ts";
 import { copyOfBytes, copyOfMessage, originalChunks } from "./checked-machine.ts";
 
 const isLevel = isOneOf(["linearizable", "lease", "session", "stale"] satisfies ReadLevel[]);
-const isTimeout = optional(isDuration);
 const isId = isIntegerFrom(1);
 
 /** `failure` returns the cause once the node has failed. From then on, the state may be incomplete, so calls fail. */
@@ -21,7 +21,7 @@ export function checkedGroup<Result, Query, QueryResult>(
 ): ReplicatedGroup<Result, Query, QueryResult> {
   function check(action: string, options?: CallOptions, otherOptions: readonly string[] = []): void {
     checkKnownOptions(action, options, [...callOptionNames, ...otherOptions]);
-    checkArgument(action, "timeoutMs", options?.timeoutMs, isTimeout);
+    checkWaitOptions(action, options ?? {});
     const failed = failure();
     if (failed === undefined) return;
     throw new AlthingError("CLOSED", `Cannot ${action}: the node has failed (${messageOf(failed.cause)})`, failed);

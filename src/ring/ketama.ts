@@ -7,7 +7,7 @@
  * of other nodes. Equal points belong to the node that comes first in the list.
  */
 import { utf8 } from "../base/bytes.ts";
-import { checkKnownOptions } from "../base/known-options.ts";
+import { checkChoice, checkKnownOptions } from "../base/known-options.ts";
 import { bytesOfKey, type Key } from "./key-hash.ts";
 import { md5Words } from "./md5.ts";
 import { chooseN, type Placement, type SpreadOptions } from "./placement.ts";
@@ -38,6 +38,7 @@ export class Ketama implements Placement {
   /** Fails with `bad-node`, `bad-weight` or `bad-setting`. */
   constructor(options: KetamaOptions, circle?: TokenCircle) {
     checkKnownOptions("create the placement", options, ["nodes", "compatibility", "virtualNodes", "defaultPort"]);
+    checkChoice("create the placement", "compatibility", options.compatibility, ["ketama", "hash_ring"]);
     this.nodes = checkNodesInOrder(options.nodes);
     this.compatibility = options.compatibility ?? "ketama";
     this.virtualNodes = checkInteger("virtualNodes", options.virtualNodes ?? 40, 1, 100_000);

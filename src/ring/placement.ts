@@ -7,10 +7,10 @@
  * ring/deterministic. Results depend only on the nodes and the settings, not on a clock, a random source or the order
  *     in which nodes were added. (Jump and Anchor depend on the order of nodes and of changes, as in their papers.)
  */
-import { checkKnownOptions } from "../base/known-options.ts";
+import { checkChoice, checkKnownOptions } from "../base/known-options.ts";
 import type { Key } from "./key-hash.ts";
-import { PlacementError } from "./placement-error.ts";
-import type { NodeChange, RingNode } from "./ring-node.ts";
+import { checkInteger, PlacementError } from "./placement-error.ts";
+import { NODES_MAX, type NodeChange, type RingNode } from "./ring-node.ts";
 
 export type PlacementType =
   | "ring"
@@ -33,6 +33,7 @@ export interface SpreadOptions {
   readonly minZones?: number;
 }
 
+const spreads: readonly SpreadOptions["spread"][] = ["zone", "none"];
 const spreadOptions: readonly (keyof SpreadOptions)[] = ["spread", "minZones"];
 
 export interface Placement {
@@ -67,6 +68,8 @@ export function chooseN(placement: Placement, key: Key, n: number, options: Spre
 export function chooseIndexes(placement: Placement, hash: number, n: number, options: SpreadOptions = {}): number[] {
   const { nodes } = placement;
   const { spread = "zone", minZones = 1 } = options;
+  checkChoice("choose nodes", "spread", spread, spreads);
+  checkInteger("minZones", minZones, 0, NODES_MAX);
   if (!Number.isSafeInteger(n) || n < 1) {
     throw new PlacementError("bad-setting", `Cannot choose ${n} nodes: it must be an integer of at least 1`, { n });
   }

@@ -12,9 +12,9 @@
  * ```
  */
 import { groupId } from "../base/ids.ts";
-import { checkKnownOptions } from "../base/known-options.ts";
+import { checkChoice, checkKnownOptions } from "../base/known-options.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "../config/limits.ts";
-import { type NodeConfig, nodeDefaults } from "../config/node-config.ts";
+import { consensusEngines, type NodeConfig, nodeDefaults } from "../config/node-config.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
 import type { GroupHandle } from "../group/handle.ts";
 import type { StateMachine } from "../group/state-machine.ts";
@@ -70,6 +70,7 @@ export function replicatedGroup<Result, Query, QueryResult>(
   options: ReplicatedGroupOptions<Result, Query, QueryResult>,
 ): GroupPlan<GroupSimNode<Result, Query, QueryResult>> {
   checkKnownOptions("plan the group", options, ["nodes", "machine", "consensus", "limits", "timings", "core"]);
+  checkChoice("plan the group", "consensus", options.consensus, consensusEngines);
   const { nodes = 3 } = options;
   const timings = { ...defaultTimings, ...options.timings };
   return {

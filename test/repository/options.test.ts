@@ -334,6 +334,31 @@ test("a scenario, an inline run and a savepoint reject unknown options", async (
   await expect(inner).rejects.toThrow("has no option readOnly");
 });
 
+const committed = (operations: readonly object[]) => [
+  { process: 1, outcome: "committed", begin: 0, end: 1, operations },
+];
+
+test.each<[name: string, target: object, args: readonly unknown[], text: string]>([
+  ["write", node.files, ["handles/b", "", { createNew: 1 }], "createNew must be true or false"],
+  ["write", node.files, ["handles/b", "", { metadata: { size: 5 } }], "metadata must be an object of strings"],
+  ["write", node.files, ["handles/b", "", { metadata: new Map() }], "metadata must be an object of strings"],
+  ["remove", node.files, ["handles/", { recursive: "false" }], "recursive must be true or false"],
+  ["transaction", node.db, [nothing, { readOnly: "true" }], "readOnly must be true or false"],
+  ["grant", coordination.leases, [{}, { timeoutMs: "1s" }], "timeoutMs must be a non-negative number"],
+  ["csv", mapreduce, ["file", { header: "false" }], "header must be true or false"],
+  ["run", mapreduce, ["file", { where: "local" }], 'where must be "auto" or "here" or "nodes"'],
+  ["getN", placement, ["key", 1, { spread: "zones" }], 'spread must be "zone" or "none"'],
+  ["Ketama", ring, [{ nodes, compatibility: "hashring" }], "compatibility must be"],
+  ["replicatedGroup", sim, [{ consensus: "Paxos" }], "consensus must be"],
+  ["checkListAppend", sim, [[], { level: "repeatable-read" }], 'level must be "read-uncommitted" or'],
+  ["checkListAppend", sim, [committed([{ type: "write" }])], "T0 has an operation of type write"],
+  ["checkRwRegister", sim, [[{ ...committed([])[0], outcome: "ok" }]], "T0 has the outcome ok"],
+  ["checkRwRegister", sim, [[], { sources: { linearisableKeys: true } }], "did you mean linearizableKeys"],
+  ["end", new sim.History(), [0, undefined], "Cannot record undefined as a response"],
+])("%s rejects a value that it would misread (%#)", async (name, target, args, text) => {
+  await expect(call(target, name, args)).rejects.toThrow(text);
+});
+
 test.each(Object.entries(withoutOptions))("%s rejects all options", async (_, probe) => {
   await expect(async () => await probe()).rejects.toThrow("this call takes no options");
 });

@@ -260,8 +260,11 @@ export class Files {
     const attributeNames = ["contentType", "metadata", "ifMatch", "createNew", "tx"] as const;
     checkKnownOptions(`write ${path}`, options, [...waitOptionNames, ...attributeNames]);
     const { signal, timeoutMs, tx, ...attributes } = options;
-    if (/[^\t -~]/.test(attributes.contentType ?? ""))
+    const { contentType = "", metadata = {} } = attributes;
+    if (typeof contentType !== "string" || /[^\t -~]/.test(contentType))
       throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: contentType must be printable ASCII`);
+    if (!isRecordOfStrings(metadata))
+      throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: metadata must be an object of strings`);
     if ("tx" in options) {
       const checked = checkedTransaction(`write ${path}`, tx);
       const write = (call: FileCallOptions): Promise<string> =>
@@ -511,4 +514,10 @@ function* inOrder(files: readonly FileInfo[], folders: readonly string[]): Gener
     yield { type: "file", ...file };
   }
   for (const path of folders.slice(at)) yield { type: "folder", path };
+}
+
+/** As in JSON, a property that is undefined counts as absent. */
+function isRecordOfStrings(value: unknown): boolean {
+  if (typeof value !== "object" || value === null || Symbol.iterator in value) return false;
+  return Object.values(value).every((item) => typeof item === "string" || item === undefined);
 }

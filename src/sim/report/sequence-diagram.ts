@@ -3,7 +3,7 @@
  * (mermaid.js.org, "Sequence diagrams"), or plain text for terminals. Messages appear only if the run traced them
  * (`traceMessages`). A long trace is cut at its beginning, because a failure is at the end.
  */
-import { checkKnownOptions } from "../../base/known-options.ts";
+import { checkChoice, checkKnownOptions } from "../../base/known-options.ts";
 import type { Trace, TraceEntry } from "./trace.ts";
 
 export interface DiagramOptions {
@@ -33,6 +33,7 @@ const EVENTS_MAX = 200;
 /** Renders the trace; the result ends in a line break. */
 export function sequenceDiagram(trace: Trace, options: DiagramOptions = {}): string {
   checkKnownOptions("draw the diagram", options, ["format", "maxEvents", "fromMs", "toMs"]);
+  checkChoice("draw the diagram", "format", options.format, ["mermaid", "text"]);
   const { format = "mermaid", maxEvents = EVENTS_MAX } = options;
   const { fromMs = 0, toMs = Number.POSITIVE_INFINITY } = options;
   const chosen = trace.entries().filter(({ timeMs }) => timeMs >= fromMs && timeMs <= toMs);
