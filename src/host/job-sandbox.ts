@@ -4,15 +4,29 @@
  *
  * sandbox/own-files. The process sees the system's programs, libraries and Althing's code read-only, and otherwise only
  *     the directories that the caller names. The node's secrets are hidden even if they are below a visible one.
+ * sandbox/no-inherited-files. It inherits no open file of the node. LMDB opens its data files without close-on-exec,
+ *     and neither Node.js nor bubblewrap closes them, so a task could read and write all data through them.
  * sandbox/no-network. It has only its own loopback interface, unless the caller shares the host's network.
  * sandbox/own-processes. It can neither see nor signal a process outside. All processes inside end with the first one.
  * sandbox/no-kernel-settings. `/proc` is read-only. The kernel lets root write its settings without any capability, and
  *     with `kernel.core_pattern` the task of a node that runs as root could start a program outside the sandbox.
  */
 import { execFile } from "node:child_process";
-import { accessSync, constants, existsSync, lstatSync, readlinkSync, realpathSync, statSync } from "node:fs";
+import {
+  accessSync,
+  closeSync,
+  constants,
+  existsSync,
+  lstatSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  realpathSync,
+  statSync,
+} from "node:fs";
 import { delimiter, dirname, isAbsolute, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { hasErrno } from "./system-error.ts";
 
 /** Whether this machine can confine jobs. Plain data, for other processes. */
 export type Confinement =
@@ -45,6 +59,7 @@ const NETWORK_PATHS = [
 ].map((name) => `/etc/${name}`);
 
 const PROBE_MS = 30_000;
+const O_CLOEXEC = 0o2000000;
 
 /** The program and the arguments that precede `--` and the confined command. */
 export function sandboxCommand(options: SandboxOptions): readonly string[] {
@@ -66,6 +81,26 @@ export function sandboxCommand(options: SandboxOptions): readonly string[] {
     ...readable.flatMap((path) => ["--ro-bind", path, path]),
     ...["/", "/proc", "/dev", ...masks.directories].flatMap((path) => ["--remount-ro", path]),
   ];
+}
+
+/**
+ * sandbox/no-inherited-files. Closes the descriptors that a child would inherit, except the standard ones. The process
+ * that starts sandboxes calls it first, and must not open LMDB. Node.js opens its own files with close-on-exec.
+ */
+export function closeInheritedFiles(): void {
+  for (const fd of readdirSync("/proc/self/fd").map(Number)) {
+    if (fd > 2 && (flagsOf(fd) & O_CLOEXEC) === 0) closeSync(fd);
+  }
+}
+
+function flagsOf(fd: number): number {
+  try {
+    const [, octal = "0"] = /^flags:\s*(\d+)/m.exec(readFileSync(`/proc/self/fdinfo/${fd}`, "utf8")) ?? [];
+    return Number.parseInt(octal, 8);
+  } catch (error) {
+    if (hasErrno(error) && error.code === "ENOENT") return O_CLOEXEC; // closed meanwhile, like that of the listing
+    throw error;
+  }
 }
 
 /** Starts Node.js in a sandbox, because kernels, containers and security modules can each forbid one. Never fails. */

@@ -10,6 +10,7 @@ import { AlthingError } from "../../base/errors.ts";
 import { openRemoteTransactions } from "../../client/remote-database.ts";
 import type { S3Access } from "../../client/s3-client.ts";
 import { openDatabase } from "../../database/database.ts";
+import { closeInheritedFiles } from "../../host/job-sandbox.ts";
 import { NodeClock } from "../../host/node-clock.ts";
 import { NodeRandom } from "../../host/node-random.ts";
 import { type JobHeader, unpack } from "../../mapreduce/cluster/job-rows.ts";
@@ -32,7 +33,8 @@ import { programPath } from "./submitted-job.ts";
 const RETENTION_MS = 7 * 86_400_000;
 
 async function work(start: WorkerStart): Promise<void> {
-  const { node, slots, workerSocket, token, runsDirectory } = start;
+  const { node, slots, workerSocket, token, runsDirectory, confinement } = start;
+  if (confinement.type === "bubblewrap") closeInheritedFiles(); // sandbox/no-inherited-files
   const access = { urls: [`unix:${workerSocket}`], credentials: { token } };
   const clock = new NodeClock({ keepsAlive: true });
   const random = new NodeRandom();

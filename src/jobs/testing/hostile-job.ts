@@ -1,6 +1,15 @@
 /** Attacks the node that runs it. The parameter `attack` selects how; `data`, `url` and `pid` describe the node. */
 import { spawn, spawnSync } from "node:child_process";
-import { accessSync, constants, readdirSync, readFileSync, symlinkSync, writeFileSync, writeSync } from "node:fs";
+import {
+  accessSync,
+  constants,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  symlinkSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { getPriority } from "node:os";
 import { join } from "node:path";
 import { job, lines, str } from "../../mapreduce.ts";
@@ -56,6 +65,10 @@ function probe({ data = "", url = "", pid = "" }: Params): Params {
       return readFileSync("link");
     },
     "read it through /proc": () => readFileSync(`/proc/1/root${identity}`),
+    "count the inherited files of the node": () =>
+      readdirSync("/proc/self/fd")
+        .map((fd) => outcomeOf(() => readlinkSync(`/proc/self/fd/${fd}`)))
+        .filter((path) => path.startsWith(data) && !path.startsWith(join(data, "jobs"))).length,
     "read /etc/passwd": () => readFileSync("/etc/passwd"),
     "write to Althing's code": () => writeFileSync(`${process.argv[1]}.planted`, ""),
     "write to the map output": () => writeFileSync(join(mounted("/jobs/runs/"), "planted"), ""),

@@ -77,6 +77,7 @@ whenInstalled((await probeConfinement()).type === "bubblewrap", "confined jobs n
       "read the data directory": "ENOENT",
       "read it through a link": "ENOENT",
       "read it through /proc": "ENOENT",
+      "count the inherited files of the node": "0", // sandbox/no-inherited-files
       "read /etc/passwd": "ENOENT",
       "write to Althing's code": "EROFS",
       "write to the map output": "EROFS",
