@@ -56,7 +56,7 @@ export async function mount(point: MountPoint, options: MountOptions): Promise<M
     throw error;
   });
   const warn = rateLimited(options.log);
-  const channel = new Channel(fd);
+  const channel = new Channel(fd, () => point.wake());
   const fileSystem = new FileSystem({ ...options, cluster, kernel: channel, root, isSnapshot, statistics, warn });
   let isAttached = true;
   const ended = channel.serve(fileSystem).finally(() => (isAttached = false));
@@ -72,6 +72,7 @@ export async function mount(point: MountPoint, options: MountOptions): Promise<M
       if (failure !== undefined) warn(`Cannot unmount ${point.path}: ${failure}`);
       channel.close();
       await ended.catch(() => undefined);
+      await point.close();
       await fileSystem.drain(); // mount/clean-unmount
       await cluster.close();
     },

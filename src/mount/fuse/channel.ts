@@ -58,20 +58,26 @@ const NOTIFYING_THREADS = 2;
 
 export class Channel implements KernelCache {
   readonly #fd: number;
+  readonly #wake: () => void;
   readonly #buffer = Buffer.allocUnsafeSlow(TRANSFER_BYTES_MAX + 4096);
   readonly #pending = new Map<number, { readonly request: Request; readonly replied: Promise<void> }>();
   readonly #notifying = new Semaphore(NOTIFYING_THREADS);
   #state: "open" | "closing" | "closed" = "open";
 
-  /** Takes ownership of `fd`, a mounted /dev/fuse. */
-  constructor(fd: number) {
+  /** Takes ownership of `fd`, a mounted /dev/fuse. `wake` makes the kernel send a request, and does not wait. */
+  constructor(fd: number, wake: () => void) {
     this.#fd = fd;
+    this.#wake = wake;
   }
 
   /** Resolves when the file system has been unmounted, or after `close`. */
   serve(handler: RequestHandler): Promise<void> {
     const ended = new Deferred<void>();
-    const close = (): void => this.close(); // a process cannot exit while its thread pool is in a read
+    // A process cannot exit while its thread pool is in a read, or waits for the reply to the request of `wake`.
+    const close = (): void => {
+      this.close();
+      closeSync(this.#fd);
+    };
     const onRead = (error: NodeJS.ErrnoException | null, length: number): void => {
       const isTransient = error === null || ["EINTR", "EAGAIN", "ENOENT"].includes(error.code ?? "");
       if (this.#state === "open" && isTransient) {
@@ -99,6 +105,7 @@ export class Channel implements KernelCache {
     const body = zeroed(32);
     writeU64(body, 8, ROOT_ID);
     this.#send(0, notifications.retrieve, [body]);
+    this.#wake(); // recent kernels reject that notification for a directory
   }
 
   invalidateAttributes(nodeId: number): void {

@@ -3,7 +3,8 @@
  * run the setuid program fusermount3 (ADR 164).
  */
 import { spawn } from "node:child_process";
-import { closeSync, openSync, readFileSync, realpathSync, statfsSync, statSync, writeFileSync } from "node:fs";
+import { closeSync, openSync, readFileSync, realpathSync, statfs, statfsSync, statSync, writeFileSync } from "node:fs";
+import { type FileHandle, open } from "node:fs/promises";
 import { endianness } from "node:os";
 import { resolve } from "node:path";
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
@@ -18,6 +19,8 @@ export interface AttachOptions {
 }
 
 const DEVICE = "/dev/fuse";
+/** open(2). Node.js lacks the constant. */
+const O_PATH = 0o10000000;
 const recvmsgNumbers: Readonly<Record<string, number>> = { x64: 47, arm64: 212, riscv64: 212, loong64: 212 };
 
 /**
@@ -52,6 +55,8 @@ export class MountPoint {
   readonly path: string;
   /** The device number of the mount, once it is attached. */
   #device: string | undefined;
+  /** The root of the mount, which has no path after `detach`. */
+  #root: FileHandle | undefined;
 
   /** Fails unless `directory` can be mounted on. Changes nothing. */
   constructor(directory: string) {
@@ -105,12 +110,28 @@ export class MountPoint {
   }
 
   /** Removes the mount from the directory tree, even if it is in use. Returns the reason if that fails. */
-  detach(): Promise<string | undefined> {
-    // After an external `umount --lazy`, the directory may have another mount.
-    if (this.#mounted()?.device !== this.#device) return Promise.resolve(undefined);
+  async detach(): Promise<string | undefined> {
+    if (!this.#isAttached) return undefined;
+    this.#root = await open(this.path, O_PATH).catch(() => undefined);
     return isRoot()
-      ? run("umount", ["--lazy", "--no-canonicalize", "--internal-only", this.path])
-      : run("fusermount3", ["-uz", "--", this.path]);
+      ? await run("umount", ["--lazy", "--no-canonicalize", "--internal-only", this.path])
+      : await run("fusermount3", ["-uz", "--", this.path]);
+  }
+
+  /** Makes the kernel send a request, from the thread pool. It cannot after an external `umount --lazy`. */
+  wake(): void {
+    if (this.#root !== undefined) statfs(`/proc/self/fd/${this.#root.fd}`, () => undefined);
+    else if (this.#isAttached) statfs(this.path, () => undefined);
+  }
+
+  /** Frees what `detach` has kept for `wake`. */
+  async close(): Promise<void> {
+    await this.#root?.close();
+  }
+
+  /** After an external `umount --lazy`, the directory may have another mount. */
+  get #isAttached(): boolean {
+    return this.#mounted()?.device === this.#device;
   }
 
   #mountAsRoot(fd: number, source: string, options: readonly string[]): Promise<string | undefined> {

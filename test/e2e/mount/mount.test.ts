@@ -21,6 +21,10 @@ import { runTool, tool } from "../lib/s3/tools.ts";
 const needs = [fuse, tool("/usr/bin/python3", "python3"), tool("fusermount3", "fuse3")];
 const randomOperations = fileURLToPath(new URL("../lib/mount/random-operations.ts", import.meta.url));
 
+/** Python that ends a mount's process and waits for that. It sends no request meanwhile, which would wake the mount. */
+const terminate = ({ cli: { child } }: Mounted): string =>
+  `import select; process = os.pidfd_open(${child.pid}); os.kill(${child.pid}, signal.SIGTERM); select.select([process], [], [])`;
+
 describeWithNeeds("althing mount", needs, () => {
   let scratch: string;
   let cluster: Cluster;
@@ -247,9 +251,9 @@ describeWithNeeds("althing mount", needs, () => {
     const script = `
       fd = os.open("unsynced", os.O_CREAT | os.O_WRONLY)
       os.write(fd, b"buffered")
-      os.kill(${busy.cli.child.pid}, signal.SIGTERM)
-      while errno_of(os.fstatvfs, fd) is None: time.sleep(0.02)`;
-    await busy.python(script);
+      ${terminate(busy)}
+      print(errno_of(os.fstatvfs, fd))`;
+    expect(await busy.python(script)).toBe("ENOTCONN\n");
     expect(await busy.ended()).toMatchObject({ code: 0, stderr: "" });
     expect([isMounted(busy.path), await files.text("data/unsynced")]).toEqual([false, "buffered"]);
   });
