@@ -115,6 +115,10 @@ export class FileSystem implements RequestHandler {
     return this.#files.drainAll();
   }
 
+  get unreportedFiles(): number {
+    return this.#files.unreportedFiles;
+  }
+
   gauges(): Readonly<Record<string, number>> {
     return {
       inodes: this.#cache.size,

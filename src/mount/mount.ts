@@ -32,8 +32,8 @@ export interface Mount {
   readonly ended: Promise<void>;
   /** In the Prometheus text format. */
   metrics(): string;
-  /** Unmounts, even if the mount is in use. */
-  close(): Promise<void>;
+  /** Unmounts, even if the mount is in use. Counts the open files that have lost writes without reporting that. */
+  close(): Promise<{ readonly unreportedFiles: number }>;
 }
 
 /** The most messages that are logged in a minute. */
@@ -74,7 +74,9 @@ export async function mount(point: MountPoint, options: MountOptions): Promise<M
       await ended.catch(() => undefined);
       await point.close();
       await fileSystem.drain(); // mount/clean-unmount
+      const { unreportedFiles } = fileSystem;
       await cluster.close();
+      return { unreportedFiles };
     },
   };
 }

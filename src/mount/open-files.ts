@@ -116,6 +116,11 @@ export class OpenFiles {
     return this.#handles.size;
   }
 
+  /** The number of files with a failed write-back that no application has been informed of. */
+  get unreportedFiles(): number {
+    return [...this.#files.values()].filter((file) => file.unreportedError !== undefined).length;
+  }
+
   fileOf(inode: Inode): OpenFile | undefined {
     return this.#files.get(inode);
   }

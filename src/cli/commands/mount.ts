@@ -73,15 +73,20 @@ export async function mountCommand(
     const { readOnly, statistics } = mounted;
     output.record({ event: "mounted", source, directory: point.path, readOnly });
     output.line(`Mounted ${source} on ${point.path}${readOnly ? ", read-only" : ""}. Press Ctrl-C to unmount.`);
+    let unreportedFiles = 0;
     try {
       await Promise.race([mounted.ended, untilAborted(context.signal), once(process, "SIGHUP")]);
     } finally {
-      await mounted.close();
+      ({ unreportedFiles } = await mounted.close());
     }
     const { readBytes, writtenBytes, failedWriteBacks } = statistics;
     output.record({ event: "unmounted", readBytes, writtenBytes, failedWriteBacks });
     output.line(`Unmounted ${point.path}: read ${showBytes(readBytes)}, wrote ${showBytes(writtenBytes)}.`);
     if (failedWriteBacks > 0) output.note(`${plural(failedWriteBacks, "write-back")} failed; see the messages above.`);
+    if (unreportedFiles > 0) {
+      const message = `Cannot store the buffered writes to ${plural(unreportedFiles, "open file")}`;
+      throw new CliFailure("failure", message, { next: "write the data since the last fsync again" });
+    }
   } finally {
     service.close();
     metrics?.close().closeAllConnections();

@@ -258,6 +258,19 @@ describeWithNeeds("althing mount", needs, () => {
     expect([isMounted(busy.path), await files.text("data/unsynced")]).toEqual([false, "buffered"]);
   });
 
+  it("exits with 1 if writes are lost at SIGTERM that no program has been informed of", async () => {
+    await a.sh("mkdir full");
+    await files.setQuota("data/full/", { bytes: 1 });
+    using full = await Mounted.start("data/full", join(scratch, "full"), endpoint);
+    await full.python(`
+      os.write(os.open("file", os.O_CREAT | os.O_WRONLY), b"buffered")
+      ${terminate(full)}`);
+    expect(await full.ended()).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("Cannot store the buffered writes to 1 open file"),
+    });
+  });
+
   it("loses nothing synced when it is killed, and names a stale or busy mount point", async () => {
     using killed = await Mounted.start("data", join(scratch, "killed"), endpoint);
     const script = `
