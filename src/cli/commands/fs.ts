@@ -231,7 +231,9 @@ export async function doctor(context: CommandContext, options: ClientOptions): P
     for (const policy of report.erasure) output.line(describeLayout(policy.bucket, policy));
     for (const problem of report.problems) output.line(problem);
     const healthy = hasShards ? "Every file has all its copies or shards" : "Every file is fully replicated";
-    output.line(report.healthy ? healthy : "The nodes repair missing replicas automatically");
+    const hasLost = report.nodes.some(({ state }) => (state?.lost ?? 0) > 0);
+    const repair = `The nodes repair missing replicas automatically${hasLost ? ", but not the lost parts" : ""}`;
+    output.line(report.healthy ? healthy : repair);
     return report.healthy ? "success" : "unhealthy";
   });
 }

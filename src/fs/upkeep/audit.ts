@@ -67,6 +67,8 @@ export interface AuditResult {
   readonly named: number;
   /** Blobs that this node should have but lacks. */
   readonly missing: readonly BlobId[];
+  /** Referenced copies and shards that are damaged on this node. */
+  readonly damaged: readonly BlobId[];
   /** There are more than `LIST_MAX` missing ones: another audit has to follow. */
   readonly isTruncated: boolean;
   readonly orphans: readonly BlobId[];
@@ -157,6 +159,7 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
     version,
     named,
     missing,
+    damaged: store?.damagedBlobs.filter((piece) => filter.has(blobOfPiece(piece))) ?? [],
     isTruncated: missingCount > listMax,
     orphans,
     orphanBytes,

@@ -58,6 +58,10 @@ export class FilesReporter {
     }
     for (const { node, state } of await this.#statesOf(placement.allNodes.filter((id) => owners.has(id)))) {
       if (state === undefined) throw rejection(`node ${node} does not say whether it has copies of all its files`);
+      if (state.lost > 0 && state.missing + state.damaged > 0) {
+        const next = "`althing fs doctor` counts them; first delete or replace these files";
+        throw rejection(`node ${node} cannot repair parts of files that have no intact copy; ${next}`);
+      }
       if (state.auditedVersion !== placement.version || state.missing + state.damaged > 0) {
         throw rejection(`node ${node} is still getting copies of files that it has; try again in a few minutes`);
       }
@@ -84,7 +88,7 @@ function problemsOf({ node, state }: NodeCopies, version: number): readonly stri
   if (state === undefined) return [`node ${node} is unreachable; its files are read from other nodes`];
   const problems: string[] = [];
   if (state.lost > 0)
-    problems.push(`node ${node}: parts of files that no node has: ${state.lost}; restore from a backup`);
+    problems.push(`node ${node}: parts of files without an intact copy: ${state.lost}; restore from a backup`);
   if (state.damaged > 0) problems.push(`node ${node}: damaged copies awaiting repair: ${state.damaged}`);
   if (state.missing > 0) problems.push(`node ${node}: missing copies that are being fetched: ${state.missing}`);
   if (state.surplus > 0) problems.push(`node ${node}: copies that move to other nodes: ${state.surplus}`);

@@ -24,7 +24,7 @@ export interface UpkeepState {
   readonly damaged: number;
   /** Blobs that this node should have but still lacks. Other nodes have them. */
   readonly missing: number;
-  /** Blobs that files need and no node has. */
+  /** Blobs that files need and no node has intact. */
   readonly lost: number;
   /**
    * Bytes that no file needs and that are not deleted yet, usually because of a reader or a backup: contents that this

@@ -84,6 +84,8 @@ function start(self: NodeId, one: Site): void {
     placement: { owners: () => owners.map(nodeId) },
     readPart: async ({ id, from, to }) => {
       const source = ids.find((node) => node !== self && !silent.has(node) && site(node).world.store.isIntact(id));
+      if (source === undefined && ids.some((node) => node !== self && site(node).world.store.find(id) !== undefined))
+        throw new AlthingError(silent.size > 0 ? "UNREACHABLE" : "DATA_CORRUPT", "Cannot read: no intact copy");
       if (source === undefined) throw new AlthingError("NOT_FOUND", "Cannot read: no node has it");
       return await site(source).world.store.read(id, from, to);
     },
@@ -135,6 +137,14 @@ function start(self: NodeId, one: Site): void {
 }
 
 const untilAudited = (): Promise<void> => clock.advance(2_500);
+
+/** Stores a damaged copy, and lets the node notice that. */
+async function putDamaged(node: number, id: BlobId): Promise<void> {
+  await put(node, id);
+  const { disk, store } = site(node).world;
+  disk.rot("blobs/000000000001.blobs", 1_500, 1);
+  await expect(store.read(id)).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+}
 
 it("counts no orphan that another task deletes during the sweep", async () => {
   await put(1, blob(5));
@@ -255,13 +265,21 @@ describe("FilesReporter", () => {
     expect([placesOf(blob(1)), site(1).fetched]).toEqual([[], []]);
   });
 
+  it("names an irreparable blob as the reason that a node stays", async () => {
+    for (const node of [1, 2, 3]) await putDamaged(node, blob(1));
+    name(blob(1));
+    for (let i = 0; i < 2; i++) await untilAudited();
+    await put(4, blob(2, 99));
+    expect(await rejection(4)).toMatch(/node 1 cannot repair parts of files/);
+  });
+
   it("says what is wrong, and nothing of clusters without files", async () => {
     name(blob(1));
     silent.add(4);
     for (let i = 0; i < 3; i++) await untilAudited();
     const { healthy, problems } = await reporter().report();
     expect(healthy).toBe(false);
-    expect(problems.join()).toMatch(/node 1: parts of files that no node has: 1;.*node 4 is unreachable/);
+    expect(problems.join()).toMatch(/node 1: parts of files without an intact copy: 1;.*node 4 is unreachable/);
     sessions = 0;
     expect((await reporter().report()).healthy).toBe(true);
     expect(await rejection(1)).toBe("removable");
@@ -560,5 +578,30 @@ describe("Upkeep", () => {
     await untilAudited();
     expect((await site(1).upkeep.state()).lost).toBe(1);
     expect(observer.of("files-audited").some(({ level }) => level === "warn")).toBe(true);
+  });
+
+  it.each([{ damaged: [1, 2, 3] }, { damaged: [1] }, { damaged: [2] }, { damaged: [] }])(
+    "blob-upkeep/lost: a blob with only the damaged copies $damaged is lost until its file is deleted",
+    async ({ damaged }) => {
+      const lost = (): Promise<number[]> =>
+        Promise.all(owners.map(async (node) => (await site(node).upkeep.state()).lost));
+      holds = ["backup"];
+      for (const node of damaged) await putDamaged(node, blob(1));
+      name(blob(1));
+      for (let i = 0; i < 2; i++) await untilAudited();
+      expect(await lost()).toEqual([1, 1, 1]);
+      named = [];
+      await untilAudited();
+      expect(await lost()).toEqual([0, 0, 0]);
+    },
+  );
+
+  it("blob-upkeep/lost: a damaged blob is not lost while a node with a copy does not respond", async () => {
+    await putDamaged(1, blob(1));
+    await put(2, blob(1));
+    name(blob(1));
+    silent.add(2);
+    for (let i = 0; i < 2; i++) await untilAudited();
+    expect(await site(1).upkeep.state()).toMatchObject({ damaged: 1, lost: 0 });
   });
 });

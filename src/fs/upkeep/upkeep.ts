@@ -29,6 +29,8 @@
  *     second for the files that were being written.
  * blob-upkeep/undecided-session. If a node does not report which blobs of its session are settled, and this disk has
  *     unreferenced ones, the audit is repeated as soon as that node reports.
+ * blob-upkeep/lost. A blob is lost if all nodes respond, none can deliver it intact, and the next audit still finds a
+ *     reference to it. Audits are repeated meanwhile, so the count falls when the file is deleted or replaced.
  *
  * Example for blob-upkeep/surplus: blob b moves from A, B, C to B, C, D. A finds that b is surplus, and queries B, C
  * and D.
@@ -116,7 +118,7 @@ export class Upkeep {
   /** blob-upkeep/surplus: replicas that are about to be deleted. */
   readonly #leaving: Set<string>;
   readonly #missing = new Map<string, BlobId>();
-  /** Blobs of which no node had a replica. If the next audit still finds references to them, they are lost. */
+  /** blob-upkeep/lost: blobs of which no node had an intact replica. */
   #notFound = new Set<string>();
   #lost = 0;
   #orphanBytes = 0;
@@ -297,7 +299,7 @@ export class Upkeep {
     if (this.#audited === undefined) return true;
     const sinceMs = nowMs - this.#audited.atMs;
     if (sinceMs > AUDIT_EVERY_MS) return true;
-    const isUnfinished = this.#notFound.size > this.#lost || this.#hasLeftOrphans || this.#hasMore;
+    const isUnfinished = this.#notFound.size + this.#lost > 0 || this.#hasLeftOrphans || this.#hasMore;
     const checkMs = this.#options.tuning?.checkMs ?? CHECK_MS;
     const isSecond = this.#needsSecondAudit && sinceMs >= checkMs; // blob-upkeep/second-audit
     const lastMs = this.#settled.atMs + checkMs;
@@ -334,10 +336,10 @@ export class Upkeep {
     });
     const held = slots.includes(true) ? [] : await this.#heldCopies(result.orphans);
     if (changes !== this.#diskChanges.count) return true; // blob-upkeep/disk-change
-    const { missing, named, isTruncated, orphans, orphanBytes } = result;
+    const { missing, damaged, named, isTruncated, orphans, orphanBytes } = result;
     this.#missing.clear();
     for (const id of missing) this.#missing.set(blobIdText(id), id);
-    this.#lost = missing.filter((id) => this.#notFound.has(blobIdText(id))).length;
+    this.#lost = [...missing, ...damaged].filter((id) => this.#notFound.has(blobIdText(id))).length;
     this.#notFound.clear();
     this.#orphanBytes = orphanBytes;
     const counts = { named, missing: missing.length, lost: this.#lost, orphans: orphans.length, orphanBytes };
@@ -377,7 +379,7 @@ export class Upkeep {
         const result = await (this.#options.shards?.build(id) ?? fetcher.fetch(id));
         const text = blobIdText(id);
         if (result === "fetched" || result === "not-found") this.#missing.delete(text);
-        if (result === "not-found") this.#notFound.add(text);
+        if (result === "not-found" || result === "damaged") this.#notFound.add(text);
       }
     };
     await Promise.all(Array.from({ length: FETCHES }, work));

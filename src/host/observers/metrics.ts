@@ -215,7 +215,7 @@ export const gauges = {
   },
   filesLost: {
     name: "althing_files_lost_parts",
-    help: "Parts of files that no node has. 0 unless more disks were lost than the cluster survives.",
+    help: "Parts of files without an intact copy. 0 unless more disks were lost than the cluster survives.",
     labels: [],
   },
   filesDamaged: {
