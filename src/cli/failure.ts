@@ -88,8 +88,6 @@ const nextOfCode = (): Partial<Readonly<Record<ErrorCode, string>>> => ({
   DATA_OLDER: "choose another --dir, or move the directory away",
   DATA_NEWER: "run the newer version of althing that wrote the data",
   DATA_FOREIGN: "check --id, --dir and --consensus: each node needs its own data directory",
-  DATA_CORRUPT:
-    "if other nodes are running, start this one with an empty data directory and the same id; otherwise restore a backup",
   DISK_FULL: "free space on that disk, then retry",
   UNREACHABLE: unreachableAdvice(),
   DISK_FAILED: "check the disk of the data directory, and whether it is mounted read-only",

@@ -18,7 +18,7 @@ import type { CommandContext, GlobalOptions } from "../context.ts";
 import type { NodeAction, NodeEvent } from "../dev/node-events.ts";
 import { SupervisorLink } from "../dev/supervisor-link.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { type CliFailure, toFailure } from "../failure.ts";
+import { CliFailure, toFailure } from "../failure.ts";
 import { StopRequests } from "../stop-signal.ts";
 import { scheduleHeapFlags } from "../v8-flags.ts";
 import { VERSION } from "../version.ts";
@@ -68,7 +68,7 @@ export async function node(context: CommandContext, flags: NodeFlags): Promise<E
     if (settings.joinToken !== undefined) await (await import("../certs/join.ts")).fetchCertificates(context, settings);
     return await serve(context, settings, flags, emit);
   } catch (error) {
-    const failure: CliFailure = toFailure(error);
+    const failure = nodeFailure(error);
     emit({
       event: "failed",
       message: failure.message,
@@ -77,6 +77,16 @@ export async function node(context: CommandContext, flags: NodeFlags): Promise<E
     });
     throw failure;
   }
+}
+
+/** Only a node's own damage is remedied by emptying its directory. After a client's error that would destroy data. */
+function nodeFailure(error: unknown): CliFailure {
+  const failure = toFailure(error);
+  const { exit, message, code, cause } = failure;
+  if (code !== "DATA_CORRUPT" || failure.next !== undefined) return failure;
+  const next =
+    "if other nodes are running, start this one with an empty data directory and the same id; otherwise restore a backup";
+  return new CliFailure(exit, message, { code, next, cause });
 }
 
 /** The defaults of a node that `althing dev` runs: a user is waiting for it to stop. */
