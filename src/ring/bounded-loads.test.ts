@@ -11,6 +11,13 @@ const weighted = fc
   .map((weights) => weights.map((weight, i) => ({ id: `n${i}`, weight })));
 
 describe("BoundedLoads", () => {
+  it("rejects a key in place of its hash", () => {
+    const ring = new Ring({ nodes: someNodes(3) });
+    const key = "popular" as never; // as JavaScript would pass it
+    expect(() => new BoundedLoads(ring).acquire(key)).toThrow("Cannot place with hash popular");
+    expect(() => assignBounded(ring, [key])).toThrow("Cannot place with hash popular");
+  });
+
   it("bounded-loads/capacity: acquire() never brings a node above its bound, whatever is acquired and released", () => {
     const steps = fc.array(fc.integer({ min: 0, max: 2 ** 32 - 1 }), { minLength: 1, maxLength: 300, size: "max" });
     fc.assert(

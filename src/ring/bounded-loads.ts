@@ -91,7 +91,7 @@ export class BoundedLoads implements Placement {
 
   /** Places a key and counts it. Pass the returned index to `release` when the key is removed. */
   acquire(hash: number): number {
-    const node = this.locate(hash);
+    const node = this.locate(checkHash(hash));
     this.#loads[node] = (this.#loads[node] as number) + 1; // `locate` returns an index of this list
     this.#total++;
     return node;
@@ -158,7 +158,7 @@ export function assignBounded(
   const totalWeight = inner.nodes.reduce((sum, { weight }) => sum + weight, 0);
   const spare = inner.nodes.map(({ weight }) => Math.ceil((1 + epsilon) * hashes.length * (weight / totalWeight)));
   return Uint16Array.from(hashes, (hash) => {
-    let found = inner.locate(hash);
+    let found = inner.locate(checkHash(hash));
     if ((spare[found] as number) === 0) {
       inner.walk(hash, (node) => {
         if ((spare[node] as number) > 0) found = node;
@@ -168,6 +168,11 @@ export function assignBounded(
     spare[found] = (spare[found] as number) - 1; // a node of the inner placement
     return found;
   });
+}
+
+/** A key in place of its hash would always select the same node. */
+function checkHash(hash: number): number {
+  return checkInteger("hash", hash, 0, 2 ** 32 - 1);
 }
 
 function checkEpsilon(epsilon: number): number {
