@@ -175,3 +175,10 @@ describe("three acceptors, several proposers, any order", () => {
     expect(broken).toBeGreaterThan(0);
   });
 });
+
+test("a learner accepts copies of an object, as they arrive from a network", () => {
+  const learner = new Learner<{ readonly x: number }>(two);
+  for (const round of [1, 2])
+    for (const from of THREE) learner.accepted(from, { type: "accepted", ballot: ballot(round), value: { x: 1 } });
+  expect(learner.chosen).toEqual({ value: { x: 1 } });
+});

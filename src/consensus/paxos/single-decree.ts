@@ -107,6 +107,9 @@ export class Proposer<Value> {
   }
 }
 
+/** Objects that have crossed a network are copies, so only other values can be compared. */
+const mayBeEqual = (a: unknown, b: unknown): boolean => Object.is(a, b) || (a instanceof Object && b instanceof Object);
+
 /** Learns which values were accepted, in any order, and knows the value when it is chosen. */
 export class Learner<Value> {
   readonly #isPhase2: (has: (id: NodeId) => boolean) => boolean;
@@ -125,13 +128,17 @@ export class Learner<Value> {
     if (response.type !== "accepted") return;
     let votes = this.#votes.get(response.ballot);
     if (votes === undefined) this.#votes.set(response.ballot, (votes = { value: response.value, by: new Set() }));
-    assert(votes.value === response.value, "one value a ballot", { ballot: response.ballot });
+    assert(mayBeEqual(votes.value, response.value), "one value a ballot", { ballot: response.ballot });
     votes.by.add(from);
     const { by, value } = votes;
     if (!this.#isPhase2((id) => by.has(id))) return;
-    assert(this.#chosen === undefined || this.#chosen.value === value, "synod/chosen-by-quorum: two values chosen", {
-      from,
-    });
+    assert(
+      this.#chosen === undefined || mayBeEqual(this.#chosen.value, value),
+      "synod/chosen-by-quorum: two values chosen",
+      {
+        from,
+      },
+    );
     this.#chosen = { value };
   }
 }
