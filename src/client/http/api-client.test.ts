@@ -83,6 +83,18 @@ describe("ApiClient", () => {
     });
   });
 
+  test("api-client/hung-node: an idempotent call leaves an endpoint that has stopped responding", async () => {
+    let isHung = false;
+    const hangs = await serve((request, response) => isHung || answer({})(request, response));
+    const good = await serve(answer({}));
+    const options = { timeoutMs: 600_000, signal: new AbortController().signal, probeAfterMs: 20, probeTimeoutMs: 200 };
+    const client = new ApiClient([hangs, good], options);
+    await client.post("x", {}, anyResponse);
+    isHung = true;
+    expect(await client.post("x", {}, anyResponse, { idempotent: true })).toEqual({});
+    expect(client.here().endpoints).toEqual([good]);
+  });
+
   test("failover/at-most-once: a call marked as repeatable is sent to the next endpoint too", async () => {
     const breaks = await serve((request) => request.socket.destroy());
     const good = await serve(answer({}));

@@ -5,6 +5,7 @@
  * api-client/one-deadline. All attempts of a request share one deadline.
  * api-client/probe-first. With several endpoints, the client first finds one that responds to a trivial request. A hung
  *     process still accepts connections, and a write sent to it would end with an unknown outcome.
+ * api-client/hung-node. With several endpoints, an idempotent request moves to the next one if its node hangs later on.
  */
 
 import * as v from "valibot";
@@ -13,12 +14,13 @@ import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { clock } from "../clock.ts";
 import type { Credentials } from "../credentials.ts";
 import { Failover } from "./failover.ts";
+import { type HangProbe, PROBE_AFTER_MS, PROBE_TIMEOUT_MS, type ProbeTimings, unlessHung } from "./hang-probe.ts";
 import { jsonOf } from "./response-error.ts";
-import { type HttpRequest, HttpTransport } from "./transport.ts";
+import { type HttpRequest, type HttpResponse, HttpTransport } from "./transport.ts";
 
 export type ResponseSchema<T> = v.GenericSchema<unknown, T>;
 
-export interface ApiClientOptions {
+export interface ApiClientOptions extends ProbeTimings {
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
   readonly credentials?: Credentials | undefined;
@@ -33,6 +35,8 @@ interface PostOptions {
 
 /** No retry starts this close to the deadline: its timeout would turn a rejection into an unknown outcome. */
 const LAST_ATTEMPT_MS = 1_200;
+/** An attempt that times out can end slightly before the deadline, because timers are rounded. */
+const TIMER_SLACK_MS = 5;
 const JSON_HEADERS = { "content-type": "application/json" };
 
 export class ApiClient {
@@ -42,6 +46,7 @@ export class ApiClient {
   readonly #credentials: Credentials | undefined;
   readonly #transport: HttpTransport;
   readonly #failover: Failover;
+  readonly #hangProbe: HangProbe;
   #probed = false;
 
   constructor(endpoints: readonly string[], options: ApiClientOptions) {
@@ -51,6 +56,8 @@ export class ApiClient {
     this.#credentials = options.credentials;
     this.#transport = new HttpTransport({ credentials: options.credentials });
     this.#failover = new Failover(endpoints, clock);
+    const { probeAfterMs = PROBE_AFTER_MS, probeTimeoutMs = PROBE_TIMEOUT_MS } = options;
+    this.#hangProbe = { clock, afterMs: probeAfterMs, send: (endpoint) => this.#livez(endpoint, probeTimeoutMs) };
   }
 
   /** Returns a client pinned to the endpoint that responded last, because an open transaction lives on one node. */
@@ -85,11 +92,16 @@ export class ApiClient {
     if (!this.#probed && this.endpoints.length > 1) await this.#probe(remainingMs);
     const retryForMs = remainingMs() - Math.min(LAST_ATTEMPT_MS, this.timeoutMs * 0.6);
     const { readOnly = request.method === "GET" } = request;
-    return await this.#failover.run({ idempotent, readOnly, retryForMs, signal }, async (endpoint, remaining) => {
+    const isExpired = (): boolean => remainingMs() <= TIMER_SLACK_MS;
+    const options = { idempotent, readOnly, retryForMs, isExpired, signal };
+    return await this.#failover.run(options, async (endpoint, remaining) => {
       const timeoutMs = remainingMs();
       // An endpoint that never accepts the connection leaves time for the others.
-      const limits = { timeoutMs, connectTimeoutMs: timeoutMs / remaining, signal };
-      const body = await this.#transport.send(endpoint, { ...request, path: `${pathname}${search}`, ...limits });
+      const limits = { timeoutMs, connectTimeoutMs: timeoutMs / remaining };
+      const send = (ended: AbortSignal): Promise<Uint8Array> =>
+        this.#transport.send(endpoint, { ...request, path: `${pathname}${search}`, ...limits, signal: ended });
+      const canMove = idempotent && this.endpoints.length > 1; // api-client/hung-node
+      const body = await (canMove ? unlessHung(this.#hangProbe, endpoint, signal, send) : send(signal));
       return parseResponse(body, schema, endpoint);
     });
   }
@@ -98,17 +110,21 @@ export class ApiClient {
   async #probe(remainingMs: () => number): Promise<void> {
     this.#probed = true;
     for (let remaining = this.endpoints.length; remaining > 0; remaining--) {
-      const timeoutMs = remainingMs() / (remaining + 1);
-      // It needs no credentials, so a client that has none yet leaves no denial in the audit log. With an access
-      // key, "/livez" would name a bucket.
-      const request = { method: "GET", path: "/_althing/livez", timeoutMs, signal: this.#signal };
       try {
-        return (await this.#transport.open(this.#failover.endpoint, request)).close();
+        return (await this.#livez(this.#failover.endpoint, remainingMs() / (remaining + 1))).close();
       } catch (error) {
         if (!(error instanceof AlthingError)) throw error;
         this.#failover.advance();
       }
     }
+  }
+
+  /**
+   * It needs no credentials, so a client that has none yet leaves no denial in the audit log. With an access key,
+   * "/livez" would name a bucket.
+   */
+  #livez(endpoint: string, timeoutMs: number): Promise<HttpResponse> {
+    return this.#transport.open(endpoint, { method: "GET", path: "/_althing/livez", timeoutMs, signal: this.#signal });
   }
 }
 

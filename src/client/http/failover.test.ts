@@ -14,3 +14,11 @@ test.each([
   const options = { idempotent: true, readOnly: true, retryForMs: 0 };
   await expect(new Failover(endpoints, new ManualClock()).run(options, attempt)).rejects.toThrow("has expired");
 });
+
+test("Failover.run() tries no further endpoint when a hung one has used up the time, and avoids that one", async () => {
+  const failover = new Failover(["a", "b", "c"], new ManualClock());
+  const attempt = (endpoint: string): Promise<never> => Promise.reject(new AlthingError("TIMEOUT", endpoint));
+  const options = { idempotent: true, readOnly: false, retryForMs: 0, isExpired: () => true };
+  await expect(failover.run(options, attempt)).rejects.toMatchObject({ code: "TIMEOUT", message: "a" });
+  expect(failover.endpoint).toBe("b");
+});

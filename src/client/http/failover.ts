@@ -27,6 +27,8 @@ export interface FailoverOptions {
   readonly readOnly: boolean;
   /** No round starts later than this after the first one. 0 allows a single round. */
   readonly retryForMs: number;
+  /** True if no time is left for another attempt. It would time out too, and move the next request past a good node. */
+  readonly isExpired?: () => boolean;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -76,7 +78,7 @@ export class Failover {
   }
 
   async #runRounds<T>(
-    { idempotent, retryForMs, signal }: FailoverOptions,
+    { idempotent, retryForMs, isExpired, signal }: FailoverOptions,
     attempt: (endpoint: string, remaining: number) => Promise<T>,
   ): Promise<T> {
     const { endpoints } = this;
@@ -106,6 +108,7 @@ export class Failover {
           if ((kind === "unknown" || kind === "foreign") && !idempotent) throw error; // failover/at-most-once
           if (kind === "unreachable") unreachable = isAboutTls(whyOf(unreachable)) ? unreachable : error;
           else if (kind !== "foreign" || reported === undefined) reported = error;
+          if (isExpired?.() === true) throw reported ?? this.#noneReachable(unreachable);
           transient ||= kind === "busy" || kind === "unknown";
         } finally {
           signal?.removeEventListener("abort", leave);

@@ -5,7 +5,9 @@
  * Leaves  the node's side to `protocols/api/saga-routes.ts`.
  */
 import * as v from "valibot";
+import { hasCode } from "../../base/errors.ts";
 import type { Database } from "../../database/database.ts";
+import { PermanentConflict } from "../../saga/failure.ts";
 import type { InboxMessage, Resumption, RunHeader, RunView, Served } from "../../saga/journal.ts";
 import { DatabaseJournal } from "../../saga/journals/database-journal.ts";
 import type { StoredUpdate, UpdatesQuery } from "../../saga/updates.ts";
@@ -59,7 +61,14 @@ export class NodeJournal extends DatabaseJournal {
     const { id, type, name, data, sentMs } = message;
     // Only a worker sends a wake-up. It is no command of a user, and the node's call does not accept it.
     if (type === "wake") return await super.send(run, message);
-    await this.#call("send", { run, id, type, name, data, sentMs }, nothing, { idempotent: true });
+    // A run does not remember the id of a pause, so a second copy would stop it again after it was resumed.
+    const options = { idempotent: type !== "pause" };
+    try {
+      await this.#call("send", { run, id, type, name, data, sentMs }, nothing, options);
+    } catch (error) {
+      if (!hasCode(error, "CONFLICT")) throw error;
+      throw new PermanentConflict(error.message, { details: { run } }); // the run has ended
+    }
   }
 
   override async resume(run: string, decide?: Resumption): Promise<void> {
