@@ -336,3 +336,15 @@ test("concurrent first calls share one connection, so close() closes all of them
   await Promise.all([1, 2, 3].map(() => client.unary(read, "x", { timeoutMs: 10_000 })));
   expect(sessions.size).toBe(1);
 });
+
+test("receives a response while more than 10 MB of requests wait to be sent", async () => {
+  const arrived = Promise.withResolvers<void>();
+  const endpoint = await serve((stream, headers) =>
+    headers[":path"] === write.path ? arrived.resolve() : answer(["hello"])(stream, headers),
+  );
+  const client = connect(endpoint);
+  const options = { timeoutMs: Number.POSITIVE_INFINITY };
+  client.unary(write, "x".repeat(12_000_000), options).catch(() => undefined); // the server never reads it
+  await arrived.promise;
+  expect(await client.unary(read, "", options)).toBe("hello");
+});

@@ -45,6 +45,11 @@ export interface GrpcStream<Request, Response> extends AsyncIterable<Response> {
 
 const CONNECT_MS = 3_000;
 const WINDOW_BYTES = 4 * 1024 * 1024;
+/**
+ * In effect no limit. Node.js counts unsent requests against it, and beyond its default of 10 MB resets the streams of
+ * other calls when their responses arrive. Flow control bounds what the server sends.
+ */
+const SESSION_MB_MAX = 1_000_000;
 const KEEPALIVE_MS = 5_000;
 const KEEPALIVE_TIMEOUT_MS = 5_000;
 
@@ -69,7 +74,7 @@ export class GrpcConnection {
   /** Fails with a `GrpcError` UNAVAILABLE, `not-sent`. */
   static async open(endpoint: string, options: CallOptions = {}, credentials?: Credentials): Promise<GrpcConnection> {
     const settings = { initialWindowSize: WINDOW_BYTES, enablePush: false };
-    const session = http2.connect(endpoint, { settings, ...tlsOptionsOf(credentials) });
+    const session = http2.connect(endpoint, { settings, maxSessionMemory: SESSION_MB_MAX, ...tlsOptionsOf(credentials) });
     const budgetMs = Math.max(1, Math.min(CONNECT_MS, options.timeoutMs ?? CONNECT_MS));
     try {
       await new Promise<void>((resolve, reject) => {
