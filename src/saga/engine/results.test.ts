@@ -2,11 +2,12 @@
 import { expect, it } from "vitest";
 import { WATCHED_KEYS_MAX } from "../../database/key-watch.ts";
 import { MemoryCluster } from "../../database/testing/memory-database.ts";
+import { sleep } from "../../ports/clock.ts";
 import { fakeRandom } from "../../sim/testing/fake-ports.ts";
 import type { JournalChange, JournalNotification } from "../journal.ts";
 import { DatabaseJournal } from "../journals/database-journal.ts";
 import { saga } from "../saga.ts";
-import { SagaRig } from "../testing/saga-rig.ts";
+import { intercepted, SagaRig } from "../testing/saga-rig.ts";
 import { SagaEngine } from "./saga-engine.ts";
 
 it("the result of a run in another process comes immediately, and it is not polled each second", async () => {
@@ -37,6 +38,29 @@ it("the result of a run in another process comes immediately, and it is not poll
   expect(looks).toBeLessThan(22); // each second they would be over 30
   await rig.until(client.close());
   await rig.until(worker.close());
+});
+
+it("a run that has just woken up is not reported as waiting for capacity", async () => {
+  const rig = new SagaRig("database");
+  const slow = saga("slow", (ctx, ms: number) => ctx.sleep(ms));
+  const claimsSlowly = intercepted((name, call) => (name === "claim" ? sleep(rig.clock, 200).then(call) : call()));
+  const worker = await rig.engine([slow], { evictAfterMs: 1_000 }, claimsSlowly);
+  const client = await rig.engine([]);
+  await rig.until(Promise.all([10_000, 14_000, 18_000].map(async (ms) => (await client.start(slow, ms)).result())));
+  expect(rig.events.filter(({ type }) => type === "run-unserved")).toEqual([]);
+  await rig.until(client.close());
+  await rig.until(worker.close());
+});
+
+it.each([
+  ["is too long", "x".repeat(5_000)],
+  ["has a lone surrogate", "\ud800"],
+])("the result of a run whose id %s fails with NOT_FOUND, and does not hold up others", async (_, id) => {
+  const rig = new SagaRig("database");
+  const client = await rig.engine([]);
+  const failures = [id, "valid"].map((run) => client.run(run).result().catch((error: unknown) => error));
+  expect(await rig.until(Promise.all(failures))).toMatchObject([{ code: "NOT_FOUND" }, { code: "NOT_FOUND" }]);
+  await rig.until(client.close());
 });
 
 const none = { from: 0, entries: "", received: [], endedMs: undefined, releases: false };

@@ -39,6 +39,8 @@ interface Awaited {
   isNotified: boolean;
   /** When the run was first seen without an owner. */
   freeSinceMs: number | undefined;
+  /** It was evicted at that time, so it may have needed a worker for a much shorter time. */
+  wasEvicted?: boolean;
   /** When its version was first seen unregistered. */
   unservedSinceMs: number | undefined;
 }
@@ -234,6 +236,7 @@ export class Results {
 
   #isUnclaimed(awaited: Awaited, view: RunView): boolean {
     const nowMs = this.#ports.clock.monotonicMs();
+    if (awaited.freeSinceMs === undefined) awaited.wasEvicted = view.wakeMs !== undefined;
     awaited.freeSinceMs = isFree(view) ? (awaited.freeSinceMs ?? nowMs) : undefined;
     if (nowMs - (awaited.freeSinceMs ?? nowMs) >= UNSERVED_MS) return true;
     awaited.unservedSinceMs = undefined;
@@ -243,8 +246,8 @@ export class Results {
   /** Reports an unowned run, whose caller would otherwise wait without a reason. `note`: no process has its version. */
   #reportUnclaimed(awaited: Awaited, view: RunView, note: string | undefined): void {
     const { id: run, saga } = view;
-    if (note === undefined && view.wakeMs !== undefined) {
-      awaited.freeSinceMs = undefined; // it is evicted, and needs no worker yet
+    if (note === undefined && (view.wakeMs !== undefined || awaited.wasEvicted === true)) {
+      awaited.freeSinceMs = undefined; // an evicted run needs no worker yet
       return;
     }
     const name = nameOf(view);

@@ -269,7 +269,9 @@ export class Run<O = unknown> {
     work: (signal: AbortSignal | undefined) => Promise<T>,
     known?: readonly string[],
   ): Promise<T> {
-    return publicCall(this.#access.clock, `${verb} the run ${this.id}`, options, work, known);
+    // The journal would reject such an id, also in a read that it shares with the results of other runs.
+    const checked: typeof work = (signal) => (isId(this.id) ? work(signal) : Promise.reject(unknownRunError(this.id)));
+    return publicCall(this.#access.clock, `${verb} the run ${this.id}`, options, checked, known);
   }
 
   async #send(type: InboxMessage["type"], name: string, data?: JsonValue, id?: string): Promise<void> {
