@@ -61,7 +61,7 @@ export const scanOptions: readonly (keyof ScanOptions | keyof LockOptions)[] = [
 
 /** The default size of a scan's first page. Later pages are larger, as long as they stay under `PAGE_BYTES`. */
 export const PAGE_ROWS = 32;
-const PAGE_ROWS_MAX = 1_024;
+export const PAGE_ROWS_MAX = 1_024;
 const PAGE_BYTES = 512 * 1024;
 
 /** Implements the interface of the same name in `database-api.ts`, which documents the public members. */

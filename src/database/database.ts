@@ -12,7 +12,14 @@ import { CallerDeadline } from "./caller-deadline.ts";
 import type * as api from "./database-api.ts";
 import { invalid, kindOf } from "./database-errors.ts";
 import { encodeSpan, type Key } from "./database-key.ts";
-import { DatabaseTransaction, type Entry, type Reader, type ScanOptions, scanOptions } from "./database-transaction.ts";
+import {
+  DatabaseTransaction,
+  type Entry,
+  PAGE_ROWS_MAX,
+  type Reader,
+  type ScanOptions,
+  scanOptions,
+} from "./database-transaction.ts";
 import { type Guard, GuardedWrites } from "./guarded-writes.ts";
 import { KeyUpdates } from "./key-updates.ts";
 import { type KeyChange, KeyWatch } from "./key-watch.ts";
@@ -224,7 +231,7 @@ class RunnerDatabase<V> implements Database<V> {
 }
 
 /** All rows that the caller requests fit into the first page. */
-const isOnePage = ({ limit, pageRows }: ScanOptions = {}, pageRowsMax = Number.POSITIVE_INFINITY): boolean =>
+const isOnePage = ({ limit, pageRows }: ScanOptions = {}, pageRowsMax = PAGE_ROWS_MAX): boolean =>
   limit !== undefined && pageRows !== undefined && limit <= Math.min(pageRows, pageRowsMax);
 
 async function* after<T>(starting: Promise<void>, items: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {

@@ -47,6 +47,16 @@ function siteOf({
 
 const open = ({ tables }: Site): number => tables.reduce((sum, { size }) => sum + size, 0);
 
+it("a scan whose limit and pageRows exceed the largest page reads several pages", async () => {
+  const { cluster, db } = siteOf();
+  await cluster.until(
+    db.transaction((tx) => {
+      for (let i = 0; i < 1_100; i++) tx.put(["row", i], i);
+    }),
+  );
+  expect(await cluster.collect(db.scan({ prefix: ["row"], limit: 2_000, pageRows: 2_000 }))).toHaveLength(1_100);
+});
+
 describe("RemoteTransactions", () => {
   it("reads, writes, scans and rolls back to savepoints as a local gateway does; a single write is one call", async () => {
     const site = siteOf();
