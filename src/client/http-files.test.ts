@@ -146,6 +146,11 @@ describe("the routes of files", () => {
 });
 
 describe("HttpFiles", () => {
+  it("rejects metadata that does not fit into a header with the error of a node", async () => {
+    const written = files.write("box/a", "a", { metadata: { name: "三".repeat(3_000) } });
+    await expect(written).rejects.toMatchObject({ code: "REQUEST_TOO_LARGE" });
+  });
+
   it("carries text, streams and strange names, and the errors of the node", async () => {
     for (const name of ["..", "a/../b", "//", "ü?#%2F&", "a b\n"]) {
       await files.write(`box/${name}`, name, { metadata: { name } });

@@ -41,6 +41,11 @@ describe("Files", () => {
     });
   });
 
+  it("rejects metadata whose values are not strings", async () => {
+    const metadata = { width: 640 } as unknown as Record<string, string>; // as from JavaScript
+    await expect(files.write("notes/a", "a", { metadata })).rejects.toMatchObject({ code: "REQUEST_INVALID" });
+  });
+
   it("takes bytes, Blobs, web streams and async iterables", async () => {
     const bytes = new TextEncoder().encode("data");
     const blob = new Blob(["da", "ta"]);

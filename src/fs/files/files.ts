@@ -13,6 +13,7 @@ import type { Random } from "../../ports/random.ts";
 import type { ErasureLayout } from "../erasure/shard-layout.ts";
 import { comparePaths } from "../namespace/name-order.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
+import { checkAttributes } from "./attribute-checks.ts";
 import { type FileData, partsOf } from "./file-data.ts";
 import type { FileHandle } from "./file-handle.ts";
 import { FileOpener, type HandlePorts, type OpenFlags } from "./file-opener.ts";
@@ -262,6 +263,7 @@ export class Files {
     const { signal, timeoutMs, tx, ...attributes } = options;
     if (/[^\t -~]/.test(attributes.contentType ?? ""))
       throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: contentType must be printable ASCII`);
+    checkAttributes({ path, ...attributes });
     if ("tx" in options) {
       const checked = checkedTransaction(`write ${path}`, tx);
       const write = (call: FileCallOptions): Promise<string> =>

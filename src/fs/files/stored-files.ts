@@ -5,7 +5,7 @@
  * files/visible-when-complete. A file becomes visible when all its bytes have arrived, are durable, and match the
  *     digest that the writer declared. A write that fails before that leaves nothing behind.
  */
-import { EMPTY_BYTES, equalBytes, hexOf, utf8 } from "../../base/bytes.ts";
+import { EMPTY_BYTES, equalBytes, hexOf } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
 import type { Kernels } from "../../ports/kernels.ts";
 import type { Content } from "../contents/content-store.ts";
@@ -21,6 +21,7 @@ import {
   type QuotaLimits,
   type ReadConditions,
 } from "../objects/object-store.ts";
+import { checkAttributes } from "./attribute-checks.ts";
 import { erasureOf } from "./bucket-erasure.ts";
 import { bucketAndPrefix, fileName } from "./file-path.ts";
 import type {
@@ -412,18 +413,6 @@ function infoOf(bucket: string, info: ObjectInfo): FileInfo {
     metadata: info.metadata,
     ...(info.partSizes === undefined ? {} : { partSizes: info.partSizes }),
   };
-}
-
-/** As in S3. A listing has the attributes of a thousand files. */
-const METADATA_BYTES_MAX = 2_048;
-const CONTENT_TYPE_MAX = 1_024;
-
-/** Fails with REQUEST_TOO_LARGE. */
-function checkAttributes({ path, contentType = "", metadata = {} }: FileAttributes & { readonly path: string }): void {
-  const bytes = utf8(Object.entries(metadata).flat().join("")).length;
-  if (bytes <= METADATA_BYTES_MAX && contentType.length <= CONTENT_TYPE_MAX) return;
-  const why = `its metadata can have ${METADATA_BYTES_MAX} bytes, and its content type ${CONTENT_TYPE_MAX} characters`;
-  throw new AlthingError("REQUEST_TOO_LARGE", `Cannot write ${path}: ${why}; nothing was written`);
 }
 
 export function attributesOf(attributes: FileAttributes): ObjectAttributes {
