@@ -3,7 +3,7 @@
  * is bound to one node and its calls are deduplicated there.
  *
  * A call has no timeout, because it may wait for a lock. To detect a hung node, the link probes the node while a call
- * is pending: it requests the node's limits, which takes no lock. If the probe fails, the call fails with TIMEOUT.
+ * is pending: it requests the node's limits, which takes no lock. If the node hangs, the call fails with TIMEOUT.
  */
 import { AlthingError } from "../base/errors.ts";
 import { API_PREFIX, CALLS_PATH, LIMITS_NAME } from "../database/remote/api-path.ts";
@@ -11,7 +11,7 @@ import type { CallLink } from "../database/remote/remote-transactions.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { TransactionService } from "../txn/transaction-service.ts";
 import type { Credentials } from "./credentials.ts";
-import { type HangProbe, PROBE_AFTER_MS, PROBE_TIMEOUT_MS, type ProbeTimings, unlessHung } from "./http/hang-probe.ts";
+import { HangProbe, PROBE_AFTER_MS, PROBE_TIMEOUT_MS, type ProbeTimings } from "./http/hang-probe.ts";
 import { fieldOf, jsonOf } from "./http/response-error.ts";
 import { type HttpResponse, HttpTransport } from "./http/transport.ts";
 
@@ -37,7 +37,7 @@ export class HttpLink implements CallLink {
     this.#urls = urls;
     // The node's configured limits bound the size of a response.
     this.#transport = new HttpTransport({ credentials, maxResponseBytes: Number.POSITIVE_INFINITY });
-    this.#probe = { clock, afterMs: probeAfterMs, send: (url) => this.#requestLimits(url) };
+    this.#probe = new HangProbe(clock, probeAfterMs, (url) => this.#requestLimits(url));
     this.#probeTimeoutMs = probeTimeoutMs;
   }
 
@@ -51,7 +51,7 @@ export class HttpLink implements CallLink {
     { signal: given }: { readonly signal?: AbortSignal | undefined } = {},
   ): Promise<Uint8Array> {
     const url = this.#urls[node] ?? "";
-    return await unlessHung(this.#probe, url, given, async (signal) => {
+    return await this.#probe.unlessHung(url, given, async (signal) => {
       const request = { method: "POST", path: CALLS_PATH, headers: CALL_HEADERS, body, signal };
       return await (await this.#transport.open(url, request)).bytes();
     });

@@ -74,7 +74,11 @@ export class GrpcConnection {
   /** Fails with a `GrpcError` UNAVAILABLE, `not-sent`. */
   static async open(endpoint: string, options: CallOptions = {}, credentials?: Credentials): Promise<GrpcConnection> {
     const settings = { initialWindowSize: WINDOW_BYTES, enablePush: false };
-    const session = http2.connect(endpoint, { settings, maxSessionMemory: SESSION_MB_MAX, ...tlsOptionsOf(credentials) });
+    const session = http2.connect(endpoint, {
+      settings,
+      maxSessionMemory: SESSION_MB_MAX,
+      ...tlsOptionsOf(credentials),
+    });
     const budgetMs = Math.max(1, Math.min(CONNECT_MS, options.timeoutMs ?? CONNECT_MS));
     try {
       await new Promise<void>((resolve, reject) => {

@@ -14,7 +14,7 @@ import { API_PREFIX } from "../../database/remote/api-path.ts";
 import { clock } from "../clock.ts";
 import type { Credentials } from "../credentials.ts";
 import { Failover } from "./failover.ts";
-import { type HangProbe, PROBE_AFTER_MS, PROBE_TIMEOUT_MS, type ProbeTimings, unlessHung } from "./hang-probe.ts";
+import { HangProbe, PROBE_AFTER_MS, PROBE_TIMEOUT_MS, type ProbeTimings } from "./hang-probe.ts";
 import { jsonOf } from "./response-error.ts";
 import { type HttpRequest, type HttpResponse, HttpTransport } from "./transport.ts";
 
@@ -57,7 +57,7 @@ export class ApiClient {
     this.#transport = new HttpTransport({ credentials: options.credentials });
     this.#failover = new Failover(endpoints, clock);
     const { probeAfterMs = PROBE_AFTER_MS, probeTimeoutMs = PROBE_TIMEOUT_MS } = options;
-    this.#hangProbe = { clock, afterMs: probeAfterMs, send: (endpoint) => this.#livez(endpoint, probeTimeoutMs) };
+    this.#hangProbe = new HangProbe(clock, probeAfterMs, (endpoint) => this.#livez(endpoint, probeTimeoutMs));
   }
 
   /** Returns a client pinned to the endpoint that responded last, because an open transaction lives on one node. */
@@ -101,7 +101,7 @@ export class ApiClient {
       const send = (ended: AbortSignal): Promise<Uint8Array> =>
         this.#transport.send(endpoint, { ...request, path: `${pathname}${search}`, ...limits, signal: ended });
       const canMove = idempotent && this.endpoints.length > 1; // api-client/hung-node
-      const body = await (canMove ? unlessHung(this.#hangProbe, endpoint, signal, send) : send(signal));
+      const body = await (canMove ? this.#hangProbe.unlessHung(endpoint, signal, send) : send(signal));
       return parseResponse(body, schema, endpoint);
     });
   }

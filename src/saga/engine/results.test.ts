@@ -58,7 +58,12 @@ it.each([
 ])("the result of a run whose id %s fails with NOT_FOUND, and does not hold up others", async (_, id) => {
   const rig = new SagaRig("database");
   const client = await rig.engine([]);
-  const failures = [id, "valid"].map((run) => client.run(run).result().catch((error: unknown) => error));
+  const failures = [id, "valid"].map((run) =>
+    client
+      .run(run)
+      .result()
+      .catch((error: unknown) => error),
+  );
   expect(await rig.until(Promise.all(failures))).toMatchObject([{ code: "NOT_FOUND" }, { code: "NOT_FOUND" }]);
   await rig.until(client.close());
 });
