@@ -105,7 +105,7 @@ const STRING_OPTIONS = ["profile", "ca", "cert", "key", "token"] as const;
 /**
  * Connects to a cluster. `endpoints` names some of its nodes, as an array or separated by commas; the default is those
  * of the profile, else `127.0.0.1:7400`. The client uses the first node that responds, and fails over to the next one.
- * Fails with AlthingError CONFIG_INVALID, UNREACHABLE, or REQUEST_INVALID if another kind of server responds.
+ * Fails with AlthingError CONFIG_INVALID, UNREACHABLE, UNAUTHENTICATED, or REQUEST_INVALID for another kind of server.
  */
 export async function connect(endpoints?: string | readonly string[], options: ConnectOptions = {}): Promise<Client> {
   const listed = endpoints === undefined ? undefined : endpointList(endpoints);

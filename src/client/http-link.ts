@@ -5,7 +5,7 @@
  * A call has no timeout, because it may wait for a lock. To detect a hung node, the link probes the node while a call
  * is pending: it requests the node's limits, which takes no lock. If the node hangs, the call fails with TIMEOUT.
  */
-import { AlthingError } from "../base/errors.ts";
+import { AlthingError, hasCode } from "../base/errors.ts";
 import { API_PREFIX, CALLS_PATH, LIMITS_NAME } from "../database/remote/api-path.ts";
 import type { CallLink } from "../database/remote/remote-transactions.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -57,10 +57,14 @@ export class HttpLink implements CallLink {
     });
   }
 
-  /** Fails like `HttpTransport.open`, or with REQUEST_INVALID if another kind of server responds. */
+  /** Fails like `HttpTransport.open`, with UNAUTHENTICATED, or with REQUEST_INVALID for another kind of server. */
   async limits(node: number): Promise<Limits> {
     const url = this.#urls[node] ?? "";
     const response = await this.#requestLimits(url);
+    if (response.status === 401) {
+      const error = await response.bytes().catch((failure: unknown) => failure);
+      if (hasCode(error, "UNAUTHENTICATED")) throw error;
+    }
     const limits = response.status === 200 ? limitsOf(jsonOf(await response.bytes())) : undefined;
     if (limits !== undefined) return limits;
     response.close();

@@ -8,7 +8,7 @@ import { clock } from "./clock.ts";
 import type { Credentials } from "./credentials.ts";
 import { HttpLink } from "./http-link.ts";
 
-/** Fails with UNREACHABLE, or with REQUEST_INVALID if another kind of server responds. */
+/** Fails with UNREACHABLE, UNAUTHENTICATED, or with REQUEST_INVALID if another kind of server responds. */
 export async function openRemoteTransactions(
   urls: readonly string[],
   credentials?: Credentials,
@@ -30,7 +30,8 @@ async function limitsOf(link: HttpLink): Promise<TransactionService["limits"]> {
     try {
       return await link.limits(node);
     } catch (error) {
-      if (!(error instanceof AlthingError) || error.code === "REQUEST_INVALID") throw error;
+      if (!(error instanceof AlthingError) || error.code === "REQUEST_INVALID" || error.code === "UNAUTHENTICATED")
+        throw error;
       failures.push(`${String(error.details["endpoint"])}: ${String(error.details["why"])}`);
     }
   }

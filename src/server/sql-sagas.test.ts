@@ -226,6 +226,10 @@ describe("althing.start", () => {
   });
 });
 
+test("connect() with a token that the cluster has not issued fails with the node's error", async () => {
+  await expect(connect(node.endpoint, { token: "unknown" })).rejects.toMatchObject({ code: "UNAUTHENTICATED" });
+});
+
 test("a worker on a client wakes runs that have left memory when a child ends or a lock is free", async () => {
   const parent = saga("parent", (ctx) => ctx.lock("x").then(() => ctx.child("child", waits, undefined)));
   const next = saga("next", (ctx) => ctx.lock("x"));
