@@ -2,8 +2,8 @@
  * Detects a hung node while a request to it is pending. A suspended process keeps its connections open, and a request
  * may be slow for a good reason, such as a lock. So the client sends a trivial request beside it, the probe.
  *
- * hang-probe/busy-is-not-hung. A node that responds to any request during the probe is not hung, and concurrent requests
- *     share a probe. A busy node accepts new connections slowly, and a probe usually needs one.
+ * hang-probe/busy-is-not-hung. A node that responds to any request during the probe is not hung, and concurrent
+ *     requests share a probe. A busy node accepts new connections slowly, and a probe usually needs one.
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";

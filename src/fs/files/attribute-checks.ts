@@ -7,11 +7,9 @@ import type { FileAttributes } from "./file-service.ts";
 const METADATA_BYTES_MAX = 2_048;
 const CONTENT_TYPE_MAX = 1_024;
 
-/** Fails with REQUEST_INVALID or REQUEST_TOO_LARGE. */
+/** Fails with REQUEST_TOO_LARGE. */
 export function checkAttributes(attributes: FileAttributes & { readonly path: string }): void {
   const { path, contentType = "", metadata = {} } = attributes;
-  if (Object.values<unknown>(metadata).some((value) => value !== undefined && typeof value !== "string"))
-    throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: the values of metadata must be strings`);
   const bytes = utf8(Object.entries(metadata).flat().join("")).length;
   if (bytes <= METADATA_BYTES_MAX && contentType.length <= CONTENT_TYPE_MAX) return;
   const why = `its metadata can have ${METADATA_BYTES_MAX} bytes, and its content type ${CONTENT_TYPE_MAX} characters`;
