@@ -10,7 +10,6 @@ import { defaultOf, domainChain } from "../catalog/domains.ts";
 import type { Column, Constraint, Index, IndexPart, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { definitionOf } from "../catalog/relation.ts";
 import { quotedName } from "../functions/quote.ts";
-import { planStoredExpression } from "../query/table-expressions.ts";
 import { notSupported, type SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, nodesOf, optionNamed } from "../syntax/node-tag.ts";
@@ -32,7 +31,7 @@ import { checkNoBodyUses } from "./routines/standard-bodies.ts";
 import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
-import { columnExpression } from "./stored-expression.ts";
+import { checkIndexPredicate, columnExpression, conditionExpression, indexExpression } from "./stored-expression.ts";
 import { changeRows, noWork, readsColumn, type TableWork } from "./table-changes.ts";
 import { checkNoTriggerUses, enableTriggers, isTriggerCommand } from "./trigger-kind.ts";
 import { needsColumn } from "./view-columns.ts";
@@ -384,24 +383,31 @@ function isCastOf(ddl: DdlContext, using: Node, column: Pick<Column, "name" | "t
   return type.oid === column.type && typmod === column.typmod;
 }
 
-/** After all type changes: retypes index columns, and schedules checks and foreign keys for revalidation. */
+/**
+ * After all type changes: retypes index columns, and schedules checks and foreign keys for revalidation. An expression
+ * that reads such a column is validated like a new one: `at::date` is immutable for a timestamp, but not with a zone.
+ */
 function withNewTypes(ddl: DdlContext, table: Table, work: TableWork): Table {
+  const isAffected = (expression: StoredExpression): boolean =>
+    [...work.newTypes.keys()].some((number) => readsColumn(ddl, table, expression, number));
   for (const constraint of table.constraints) {
-    if (constraint.type !== "check" || !constraint.isValidated || work.newConstraints.includes(constraint)) continue;
-    const isAffected = (number: number): boolean => readsColumn(ddl, table, constraint.expression, number);
-    if ([...work.newTypes.keys()].some(isAffected)) work.newConstraints.push(constraint);
+    if (constraint.type !== "check" || !isAffected(constraint.expression)) continue;
+    conditionExpression(ddl.plan, table, constraint.expression, "check constraints");
+    if (constraint.isValidated && !work.newConstraints.includes(constraint)) work.newConstraints.push(constraint);
   }
   for (const [number, isSameValue] of work.newTypes) checkReferencesOf(ddl, table, number, isSameValue, work);
   // The type of an expression such as `a + 1` changes too.
   const retyped = (part: IndexPart): IndexPart => {
     const column = table.columns.find(({ number }) => number === part.column);
     if (column !== undefined) return { ...part, type: column.type };
-    if (part.expression === undefined) return part;
-    const { type } = planStoredExpression(ddl.plan, table, part.expression, { clause: "index expressions" });
-    return { ...part, type: type.oid };
+    if (part.expression === undefined || !isAffected(part.expression)) return part;
+    return { ...part, type: indexExpression(ddl.plan, table, part.expression).type.oid };
   };
   const indexes = table.indexes.map((index) => ({ ...index, key: index.key.map(retyped) }));
-  for (const index of indexes) checkRetyped(ddl, index);
+  for (const index of indexes) {
+    checkRetyped(ddl, index);
+    if (index.where !== undefined && isAffected(index.where)) checkIndexPredicate(ddl.plan, table, index.where);
+  }
   return { ...table, indexes };
 }
 

@@ -18,6 +18,7 @@ import { type AccessMethod, accessMethodOf, type Index, type IndexPart, isOrdere
 import { resolveOperator } from "../functions/function-resolution.ts";
 import { SqlError } from "../sql-error.ts";
 import { namesOf } from "../syntax/node-tag.ts";
+import { isCollatable } from "../values/collation.ts";
 import { baseTypeOf, requireType, type SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { classParameters } from "./storage-options.ts";
@@ -104,11 +105,13 @@ export function classOfElement(
   return named === defaultClassOf(method, type) ? {} : { operatorClass: named.name };
 }
 
-/** After ALTER COLUMN TYPE, the classes have to accept the new types. */
+/** After ALTER COLUMN TYPE, the collations and classes have to accept the new types. */
 export function checkRetyped(ddl: DdlContext, index: Index): void {
   const method = accessMethodOf(index);
   for (const part of index.key) {
     const type = requireType(ddl.change.catalog.types, part.type);
+    if (part.collation !== undefined && !isCollatable(type))
+      throw new SqlError("42804", `collations are not supported by type ${type.sqlName}`);
     const named = part.operatorClass === undefined ? undefined : classOfPart(method, part, type);
     if (named !== undefined) checkAccepts(named, type);
     else if (!isOrderedIndex(index) || !type.isComparable) defaultClass(ddl, method, type);

@@ -7,7 +7,6 @@ import type { IndexElem, IndexStmt } from "@pgsql/types";
 import { withoutLog } from "../catalog/announced-checks.ts";
 import type { TableIndex } from "../catalog/catalog.ts";
 import type { AccessMethod, Index, IndexPart, Oid, Table } from "../catalog/relation.ts";
-import { planStoredExpression } from "../query/table-expressions.ts";
 import { notSupported } from "../sql-error.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { requireType } from "../values/sql-type.ts";
@@ -17,7 +16,7 @@ import { checkFeatures, classOfElement, methodOf, noticeIfUnused } from "./index
 import { columnNameOf, columnNames, distinctNames, namingWork, uniqueName } from "./object-names.ts";
 import { indexPartitions } from "./partitions/inherited-parts.ts";
 import { checkTablespace, collationOf, withParameters } from "./storage-options.ts";
-import { conditionExpression } from "./stored-expression.ts";
+import { checkIndexPredicate, indexExpression } from "./stored-expression.ts";
 
 export async function createIndex(ddl: DdlContext, statement: IndexStmt, startOnline?: OnlineStart): Promise<string> {
   const created = await newIndex(ddl, statement, "public");
@@ -148,15 +147,12 @@ function valueOfPart(
   }
   if (expr === undefined) throw notSupported("an empty index column");
   const expression = ddl.stored(expr);
-  const bound = planStoredExpression(ddl.plan, table, expression, { clause: "index expressions" });
-  if (!bound.isImmutable) throw ddl.error("42P17", "functions in index expression must be marked IMMUTABLE");
-  return { expression, type: bound.type.oid };
+  return { expression, type: indexExpression(ddl.plan, table, expression).type.oid };
 }
 
 function whereOf(ddl: DdlContext, table: Table, { whereClause }: IndexStmt): Pick<Index, "where"> {
   if (whereClause === undefined) return {};
   const where = ddl.stored(whereClause);
-  const bound = conditionExpression(ddl.plan, table, where, "index predicates");
-  if (!bound.isImmutable) throw ddl.error("42P17", "functions in index predicate must be marked IMMUTABLE");
+  checkIndexPredicate(ddl.plan, table, where);
   return { where };
 }

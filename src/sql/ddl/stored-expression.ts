@@ -39,3 +39,15 @@ export function conditionExpression(
   const name = clause === "check constraints" ? "CHECK" : "WHERE";
   throw new SqlError("42804", `argument of ${name} must be type boolean, not type ${bound.type.sqlName}`);
 }
+
+/** An expression in the key of an index. */
+export function indexExpression(context: PlanContext, table: Table, expression: StoredExpression): TableExpression {
+  const bound = planStoredExpression(context, table, expression, { clause: "index expressions" });
+  if (!bound.isImmutable) throw new SqlError("42P17", "functions in index expression must be marked IMMUTABLE");
+  return bound;
+}
+
+export function checkIndexPredicate(context: PlanContext, table: Table, where: StoredExpression): void {
+  if (!conditionExpression(context, table, where, "index predicates").isImmutable)
+    throw new SqlError("42P17", "functions in index predicate must be marked IMMUTABLE");
+}
