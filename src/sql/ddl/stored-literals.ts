@@ -5,7 +5,7 @@
  * would disagree on which rows a partial index contains.
  */
 import type { Catalog } from "../catalog/catalog.ts";
-import type { Oid, StoredExpression } from "../catalog/relation.ts";
+import type { CatalogObject, Oid, StoredExpression } from "../catalog/relation.ts";
 import { ownSearchObjects } from "../catalog/text-search.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { Literal, PlanContext } from "../query/query-plan.ts";
@@ -45,7 +45,14 @@ function searchObjectName(catalog: Catalog, { type, value }: Pick<Literal, "type
   return found && [catalog.schemaOf(found.schema)?.name ?? "pg_catalog", found.name].map(quoteIdentifier).join(".");
 }
 
-/** Rewrites date and time literals in explicit form, in the expressions added since `before`. */
+/** A literal that is compared with a column gets the column's new type. */
+function hasRetypedColumn(old: CatalogObject, object: CatalogObject): boolean {
+  if (old.kind !== "table" || object.kind !== "table") return false;
+  const types = new Map(old.columns.map(({ number, type }) => [number, type]));
+  return object.columns.some(({ number, type }) => (types.get(number) ?? type) !== type);
+}
+
+/** Rewrites date and time literals in explicit form, in the expressions added or retyped since `before`. */
 export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   const context = ddl.plan;
   const { environment } = context;
@@ -60,7 +67,8 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   for (const object of [...context.catalog.objects()]) {
     const old = before.objectOf(object.oid);
     if (old === object) continue;
-    const known = new Set(old && storedSqlOf(old).map(([stored]) => stored));
+    const kept = old === undefined || hasRetypedColumn(old, object) ? [] : storedSqlOf(old);
+    const known = new Set(kept.map(([stored]) => stored));
     const freeze = (stored: StoredExpression, owner: SqlOwner): StoredExpression =>
       known.has(stored) ? stored : withLiterals(context, stored, owner, replace);
     putChanged(ddl, freeze, [object]);

@@ -58,3 +58,18 @@ it("stored-sql/same-references: rejects an overload of a function in a literal o
   const overload = "create function rows_of_s(int) returns int return 1";
   expect(await session.rows(overload)).toMatch(/^0A000 making the literal /);
 });
+
+it("fixes the time zone of a literal that a type change makes a timestamptz", async () => {
+  const session = await new MemoryServer().connect();
+  const steps = [
+    "set timezone = 'UTC'",
+    "create table t (id int, at timestamp check (at >= '2020-01-01'))",
+    "create unique index on t (id) where at >= '2020-06-01'",
+    "insert into t values (1, '2020-05-31 23:00')",
+    "alter table t alter at type timestamptz",
+    "set timezone = 'Asia/Tokyo'",
+  ];
+  for (const sql of steps) expect(await session.rows(sql)).toEqual([]);
+  expect(await session.rows("select 'found' from t where id = 1 and at >= '2020-06-01'")).toEqual([["found"]]);
+  expect(await session.rows("insert into t values (2, '2019-12-31 23:00Z')")).toMatch(/^23514 /);
+});
