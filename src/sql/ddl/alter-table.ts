@@ -28,7 +28,7 @@ import { attachOrDetach } from "./partitions/attach.ts";
 import { alterRowSecurity } from "./privileges/policies.ts";
 import { alterTag } from "./rename.ts";
 import { checkNoBodyUses } from "./routines/standard-bodies.ts";
-import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
+import { checkOwnRowUnused, checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
 import { checkIndexPredicate, columnExpression, conditionExpression, indexExpression } from "./stored-expression.ts";
@@ -271,6 +271,7 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
   if (sequence !== undefined) ddl.change.put(sequence); // the column's default refers to it
   const filled = await withInitialValue(ddl, table, column, work);
   checkRowTypeUnused(ddl, table, { isNullAdded: filled.missing === undefined && !work.values.has(number) });
+  if (work.values.has(number)) checkOwnRowUnused(ddl, table);
   let changed: Table = { ...table, columns: [...table.columns, filled], columnNumberNext: number + 1 };
   if (column.isNotNull && filled.missing === undefined) work.newNotNull.push(number);
   for (const constraint of constraints) changed = await addConstraintTo(ddl, changed, constraint, work);
@@ -361,6 +362,7 @@ function changeType(
     });
   }
   const isPlain = using === undefined || isCastOf(ddl, using, target);
+  if (!isPlain || !isWider(column, target)) checkOwnRowUnused(ddl, table);
   const isComputedFrom = ({ key, where }: Index): boolean =>
     [where, ...key.map((part) => part.expression)].some((it) => it !== undefined && usesIt(it));
   const keepsRows =

@@ -1,5 +1,7 @@
 /** Stored values of composite types and row types, which limit how those types can change. */
-import type { CatalogObject, Oid } from "../catalog/relation.ts";
+import type { CatalogObject, Oid, StoredExpression, Table } from "../catalog/relation.ts";
+import { planStoredExpression } from "../query/table-expressions.ts";
+import { hasState } from "../sql-error.ts";
 import { hasPart } from "../values/domain-type.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -25,7 +27,8 @@ export function checkRowTypeUnused(
 ): void {
   for (const other of ddl.change.catalog.tables()) {
     if (ignored?.has(other.oid) === true) continue;
-    const stored = isNullAdded ? [other.rows, ...other.indexes].flatMap(({ key }) => key) : other.columns;
+    const keys = [other.rows, ...other.indexes].flatMap(({ key }) => key);
+    const stored = isNullAdded ? keys : [...other.columns, ...keys];
     const found = stored.find(({ type }) => containsRow(ddl, type, holder));
     if (found === undefined) continue;
     const user = "name" in found ? `column "${other.name}.${found.name}"` : `table "${other.name}"`;
@@ -33,3 +36,34 @@ export function checkRowTypeUnused(
     throw ddl.error("0A000", `cannot alter ${noun} "${holder.name}" because ${user} uses ${what}`);
   }
 }
+
+/**
+ * While a table is rewritten, its row type still has the old columns. So an index on `f(t)` would be built from rows
+ * that were converted back to the old types. `table`: with the earlier commands of the statement.
+ */
+export function checkOwnRowUnused(ddl: DdlContext, table: Table): void {
+  const old = ddl.change.catalog.tableOf(table.oid) ?? table;
+  const remaining = new Set(checksAndIndexesOf(table));
+  if (!checksAndIndexesOf(old).some((it) => remaining.has(it) && convertsRow(ddl, old, it))) return;
+  throw ddl.error("0A000", `cannot alter table "${table.name}" because a check or an index uses its row type`).with({
+    hint: "Nothing was changed. Drop that definition, and recreate it afterwards.",
+  });
+}
+
+/** Inlining can remove the conversion from the bound tree. But the conversion fails if the row has one more column. */
+function convertsRow({ plan }: DdlContext, table: Table, expression: StoredExpression): boolean {
+  const added = table.columns.slice(0, 1).map((column) => ({ ...column, name: "", number: table.columnNumberNext }));
+  try {
+    planStoredExpression(plan, { ...table, columns: [...table.columns, ...added] }, expression, { clause: "UPDATE" });
+    return false;
+  } catch (error) {
+    if (hasState(error, "42846")) return true;
+    throw error;
+  }
+}
+
+const checksAndIndexesOf = ({ constraints, indexes }: Table): readonly StoredExpression[] =>
+  [
+    ...constraints.map((it) => (it.type === "check" ? it.expression : undefined)),
+    ...indexes.flatMap(({ key, where }) => [where, ...key.map(({ expression }) => expression)]),
+  ].filter((it) => it !== undefined);

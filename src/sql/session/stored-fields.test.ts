@@ -73,3 +73,22 @@ it("fixes the time zone of a literal that a type change makes a timestamptz", as
   expect(await session.rows("select 'found' from t where id = 1 and at >= '2020-06-01'")).toEqual([["found"]]);
   expect(await session.rows("insert into t values (2, '2019-12-31 23:00Z')")).toMatch(/^23514 /);
 });
+
+describe("a stored value of a row type", () => {
+  const functions = [
+    "create function text_of(s) returns text immutable language sql as 'select $1.a::text'",
+    "create function pair_of(int) returns c immutable language sql as 'select $1, $1'",
+  ];
+
+  it.each([
+    ["create index on s (text_of(s))", "alter table s alter a type numeric(5, 2)"],
+    ["create index on s (a) where text_of(s) > ''", "alter table s add n serial"],
+    ["alter table s add check (text_of(s) > '')", "alter table s alter a type text"],
+    ["create index on t (pair_of(a))", "alter type c alter attribute a type text"],
+    ["create index on t (pair_of(a))", "alter type c drop attribute a"],
+  ])("after %s, rejects %s", async (definition, change) => {
+    const session = await new MemoryServer().connect();
+    expect(await session.rows([...schema, ...functions, definition].join(";"))).toEqual([]);
+    expect(await session.rows(change)).toMatch(/^0A000 cannot alter (table "s"|type "c") because /);
+  });
+});
