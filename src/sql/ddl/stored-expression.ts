@@ -3,7 +3,7 @@ import type { Column, StoredExpression, Table } from "../catalog/relation.ts";
 import type { PlanContext, TableExpression } from "../query/query-plan.ts";
 import { planStoredExpression, type TableExpressionUse } from "../query/table-expressions.ts";
 import { SqlError } from "../sql-error.ts";
-import { requireType } from "../values/sql-type.ts";
+import { baseTypeOf, requireType } from "../values/sql-type.ts";
 
 /** An expression that becomes the value of a column. */
 export function columnExpression(
@@ -35,7 +35,7 @@ export function conditionExpression(
   clause: "check constraints" | "index predicates",
 ): TableExpression {
   const bound = planStoredExpression(context, table, expression, { clause });
-  if (bound.type.oid === BOOL) return bound;
+  if (baseTypeOf(bound.type).oid === BOOL) return bound;
   const name = clause === "check constraints" ? "CHECK" : "WHERE";
   throw new SqlError("42804", `argument of ${name} must be type boolean, not type ${bound.type.sqlName}`);
 }
