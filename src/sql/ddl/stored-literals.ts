@@ -45,6 +45,8 @@ function searchObjectName(catalog: Catalog, { type, value }: Pick<Literal, "type
   return found && [catalog.schemaOf(found.schema)?.name ?? "pg_catalog", found.name].map(quoteIdentifier).join(".");
 }
 
+const dependsOnSettings = (type: SqlType): boolean => type.category === "D" || baseTypeOf(type).hasStableText === true;
+
 /** A literal that is compared with a column gets the column's new type. */
 function hasRetypedColumn(old: CatalogObject, object: CatalogObject): boolean {
   if (old.kind !== "table" || object.kind !== "table") return false;
@@ -56,13 +58,13 @@ function hasRetypedColumn(old: CatalogObject, object: CatalogObject): boolean {
 export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   const context = ddl.plan;
   const { environment } = context;
-  const iso = { ...environment, settings: { ...environment.settings, dateStyle: "ISO" as const } };
+  const exact = { dateStyle: "ISO", intervalStyle: "postgres", extraFloatDigits: 1 } as const;
+  const iso = { ...environment, settings: { ...environment.settings, ...exact } };
   const replace: Replace = ({ type, value }) => {
     // The names of text search objects are looked up with the search path of the session.
     const name = searchObjectName(context.catalog, { type, value });
     if (name !== undefined) return name;
-    const { category, hasStableText } = type.element ?? type;
-    return category === "D" || hasStableText === true ? type.textOf(value, iso) : undefined;
+    return hasPart(type, dependsOnSettings) ? type.textOf(value, iso) : undefined;
   };
   for (const object of [...context.catalog.objects()]) {
     const old = before.objectOf(object.oid);

@@ -5,7 +5,7 @@
 
 import type { FuncCall, GroupingFunc, Node } from "@pgsql/types";
 import type { CallForm } from "../../functions/function-resolution.ts";
-import type { ResolvedAggregate } from "../../functions/resolved-call.ts";
+import type { ResolvedAggregate, ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as, namesOf, startOfNode } from "../../syntax/node-tag.ts";
 import { collatedType, isCollatable } from "../../values/collation.ts";
@@ -191,6 +191,10 @@ type CalledRoutine =
   | Exclude<FoundRoutine, { readonly type: "missing" }>
   | { readonly type: "cast"; readonly expression: Expression };
 
+/** Whether the call converts an untyped value to the built-in type `name`. */
+const isInputOf = ({ argumentTypes, resultType }: ResolvedCall, name: string): boolean =>
+  resultType.name === name && argumentTypes.length === 1 && argumentTypes[0]?.name === "unknown";
+
 /** date(x) is x::date if there is no function of this name. */
 function findRoutine(
   binding: Binding,
@@ -203,6 +207,11 @@ function findRoutine(
   return binding.at(node.location, () => {
     const found = findFunction(binding, names, args, formOf(node));
     if (found.type === "aggregate") return { ...found, call: collatedAggregate(binding, found.call, args) };
+    if (found.type === "scalar" && first?.type === "constant" && isInputOf(found.call, name)) {
+      // `date('2020-01-01')` is a literal, so stored SQL keeps its value in other sessions.
+      const expression = coerce(binding, first, found.call.resultType, { context: "explicit" });
+      if (expression !== undefined) return { type: "cast", expression };
+    }
     if (found.type !== "missing") return found;
     const type = args.length === 1 ? findType(binding, names.length > 1 ? names.at(-2) : undefined, name) : undefined;
     const expression = type && first && coerce(binding, first, type, { context: "explicit" });
