@@ -1,12 +1,13 @@
 /**
  * Equi-joins: builds a hash table on the right input and probes it with the left. If the table does not fit in memory,
- * both inputs are partitioned into files by key, and the files are joined in pairs. The rows of a single key cannot be
- * partitioned, so their file is read again for each matching left row. If the order of the left input is required, its
- * rows are numbered before they are spilled, and the result is sorted by that number.
+ * both inputs are partitioned into files by key, and the files are joined in pairs. Rows with the same hash cannot be
+ * partitioned, so their file is read again for each matching left row. If the order of the left input is required,
+ * its rows are numbered before they are spilled, and the result is sorted by that number.
  * Source  DeWitt et al. 1984, "Implementation Techniques for Main Memory Database Systems", section 3.4 (the GRACE
  *         join)
  */
 import { isVariableSize } from "../../functions/metered-calls.ts";
+import { hashOf } from "../../values/comparison.ts";
 import type { SqlRow } from "../../values/sql-row.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import type { SqlValue } from "../../values/sql-value.ts";
@@ -29,6 +30,9 @@ export interface HashKeys {
 type Source = AsyncIterable<Batch>;
 
 const noRow = -1;
+
+const hashOfKey = (key: RowKey | undefined): number | undefined =>
+  key === undefined || key === null ? undefined : hashOf(key);
 
 /** The rows of one key form a chain of positions: `table` has the first, and `next` the successor of each. */
 interface HashTable {
@@ -74,6 +78,8 @@ class HashJoin {
     let files: Partitions | undefined;
     /** Up to two distinct keys of the spilled rows, enough to detect whether there are several. */
     const sampleKeys = new Set<RowKey | undefined>();
+    /** The same for their hashes. */
+    const sampleHashes = new Set<number | undefined>();
     let reserved = 0;
     try {
       for await (const batch of rights) {
@@ -92,6 +98,7 @@ class HashJoin {
         await files.addAll(rows, (row) => {
           const key = rightKey(row);
           if (sampleKeys.size < 2) sampleKeys.add(key);
+          if (sampleHashes.size < 2) sampleHashes.add(hashOfKey(key));
           // Nulls must not share their file with the same key at each level.
           return key ?? level;
         });
@@ -101,16 +108,34 @@ class HashJoin {
       }
       const output = new Output(runtime, this.#keys.isOrderNeeded && level > 0);
       if (files === undefined) return yield* output.flushedOnError(this.#probe(lefts, rows, output, runtime));
-      if (sampleKeys.size > 1) return yield* this.#joinPartitions(lefts, files, level, runtime);
+      if (sampleHashes.size > 1) return yield* this.#joinPartitions(lefts, files, level, runtime);
       const [key] = sampleKeys;
       const file = files.files.find(({ count }) => count > 0) as RowFile; // there are rows
-      const mayMatch = (row: SqlRow): boolean =>
-        key !== undefined && isSameKey(this.#keyOf(this.#keys.left, row, runtime), key);
-      yield* allPairs(this.#spec, lefts, { count: file.count, batches: () => file.rows(), mayMatch }, output, runtime);
+      const hasCollision = sampleKeys.size > 1;
+      const mayMatch = (row: SqlRow): boolean => {
+        if (key === undefined) return false;
+        const own = this.#keyOf(this.#keys.left, row, runtime);
+        return hasCollision ? sampleHashes.has(hashOfKey(own)) : isSameKey(own, key);
+      };
+      const spec = hasCollision ? this.#withKeysCompared() : this.#spec;
+      yield* allPairs(spec, lefts, { count: file.count, batches: () => file.rows(), mayMatch }, output, runtime);
     } finally {
       runtime.release(reserved);
       await files?.remove();
     }
+  }
+
+  /** The join with the equality of its keys as a part of the condition. Neither key may be null. */
+  #withKeysCompared(): JoinSpec {
+    const { left, condition } = this.#spec;
+    return {
+      ...this.#spec,
+      condition: (joined, runtime) => {
+        const key = this.#keyOf(this.#keys.left, joined, runtime);
+        const other = this.#keyOf(this.#keys.right, joined.slice(left.variables.length), runtime);
+        return isSameKey(key, other) && (condition === undefined || condition(joined, runtime));
+      },
+    };
   }
 
   async *#joinPartitions(

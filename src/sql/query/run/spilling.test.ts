@@ -94,6 +94,9 @@ const queries: readonly string[] = [
     // Half of the rows have one key, and the others none.
     `SELECT x.a, y.c FROM (SELECT a FROM t, generate_series(1, 1 + 0 * random()::int)) x ${kind} (SELECT nullif(g % 2, 0) AS k, c FROM ${many}) y ON x.a = y.k`,
   ]),
+  // 0 and -1 have the same hash.
+  `SELECT x.a, y.n FROM (SELECT a - 1 AS a FROM t, generate_series(1, 1 + 0 * random()::int)) x FULL JOIN (SELECT -(g % 2) AS k, n FROM ${many}) y ON x.a = y.k AND nullif(y.n % 3, 0) > 1`,
+  `SELECT k.id, n FROM k LEFT JOIN ${many} ON k.id - 1 = -(g % 2) ORDER BY k.id`,
   // The rows of a correlated subquery for all keys: groups, and many rows of one key.
   "SELECT a, (SELECT max(c) FROM t y WHERE y.a = x.a * 7), (SELECT count(*) FROM t y WHERE y.c = x.c) FROM t x WHERE a < 200",
   "SELECT id, (SELECT min(y.c || y.id) FROM pairs y WHERE y.k + 0 = k.id AND y.id > k.id) FROM k WHERE id < 5",
