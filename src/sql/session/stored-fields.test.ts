@@ -59,6 +59,12 @@ it("stored-sql/same-references: rejects an overload of a function in a literal o
   expect(await session.rows(overload)).toMatch(/^0A000 making the literal /);
 });
 
+it("rejects a type change that leaves an index predicate without a boolean", async () => {
+  const session = await new MemoryServer().connect();
+  expect(await session.rows("create table t (a bool); create index on t (a) where a")).toEqual([]);
+  expect(await session.rows("alter table t alter a type int using a::int")).toMatch(/^42804 argument of WHERE /);
+});
+
 it("fixes the time zone of a literal that a type change makes a timestamptz", async () => {
   const session = await new MemoryServer().connect();
   const steps = [
