@@ -10,6 +10,7 @@ import { defaultOf, domainChain } from "../catalog/domains.ts";
 import type { Column, Constraint, Index, IndexPart, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { definitionOf } from "../catalog/relation.ts";
 import { quotedName } from "../functions/quote.ts";
+import { planStoredExpression } from "../query/table-expressions.ts";
 import { notSupported, type SqlError } from "../sql-error.ts";
 import { textOfNode } from "../syntax/deparse.ts";
 import { as, nodesOf, optionNamed } from "../syntax/node-tag.ts";
@@ -402,8 +403,11 @@ function withNewTypes(ddl: DdlContext, table: Table, work: TableWork): Table {
   const retyped = (part: IndexPart): IndexPart => {
     const column = table.columns.find(({ number }) => number === part.column);
     if (column !== undefined) return { ...part, type: column.type };
-    if (part.expression === undefined || !isAffected(part.expression)) return part;
-    return { ...part, type: indexExpression(ddl.plan, table, part.expression).type.oid };
+    if (part.expression === undefined) return part;
+    const { type } = isAffected(part.expression)
+      ? indexExpression(ddl.plan, table, part.expression)
+      : planStoredExpression(ddl.plan, table, part.expression, { clause: "index expressions" });
+    return { ...part, type: type.oid };
   };
   const indexes = table.indexes.map((index) => ({ ...index, key: index.key.map(retyped) }));
   for (const index of indexes) {
