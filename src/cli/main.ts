@@ -23,9 +23,9 @@ if (major < 22 || (major === 22 && minor < 18)) {
   process
     .getBuiltinModule("node:v8")
     .setFlagsFromString("--max-semi-space-size=0 --initial-old-space-size=0 --heap-growing-percent=0");
-  void import("node:module")
-    .then(function (module) {
-      module.enableCompileCache(); // halves the start-up time; Node.js keeps this cache in the temporary directory
+  void import("../host/compile-cache.ts")
+    .then(function (cache) {
+      cache.enablePrivateCompileCache();
       return import("./program.ts");
     })
     .then(function (program) {

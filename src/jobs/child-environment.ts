@@ -1,10 +1,9 @@
 /** The environment of processes with user code. It excludes the node's variables, which may contain secrets. */
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { privateCompileCache } from "../host/compile-cache.ts";
 
 const PASSED_ON = ["PATH", "TZ", "LANG", "LC_ALL", "LC_CTYPE"];
 
-export function childEnvironment(compileCache: string = join(tmpdir(), "node-compile-cache")): NodeJS.ProcessEnv {
+export function childEnvironment(compileCache: string | undefined = privateCompileCache()): NodeJS.ProcessEnv {
   const own: NodeJS.ProcessEnv = {};
   for (const name of PASSED_ON) own[name] = process.env[name]; // Node.js omits undefined values
   return { ...own, NODE_COMPILE_CACHE: compileCache };
