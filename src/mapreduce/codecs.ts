@@ -8,6 +8,7 @@
  * Example: `tuple(str, desc(u32))` sorts ["ann", 9], ["ann", 7], ["bob", 8].
  */
 import { fromBase64, toBase64 } from "../base/base64.ts";
+import { hexOf } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
 import { hasLongInteger, rawJSON, withExponent } from "../formats/text/json-lines.ts";
 import { type Arena, ArenaCursor } from "./engine/arena.ts";
@@ -174,16 +175,21 @@ export function jsonText(value: unknown): string {
 
 /** A replacer for `JSON.stringify`, with the rules of `jsonText`. */
 export function toOutput(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
-  return typeof value === "bigint" ? rawJSON(String(value)) : rejectLossy(value, this[name]);
+  const original = this[name]; // before `toJSON`
+  if (original instanceof Uint8Array) return bytesText(original);
+  return typeof value === "bigint" ? rawJSON(String(value)) : rejectLossy(value, original);
 }
+
+/** The text of a `bytea` in SQL. */
+export const bytesText = (value: Uint8Array): string => `\\x${hexOf(value)}`;
 
 /** As `jsonText`, for the `jsonl()` of a later stage: a large number remains a number. */
 export function jsonLine(value: unknown): string {
   const text = jsonText(value);
   if (!hasLongInteger(text)) return text;
-  return JSON.stringify(value, (_, one: unknown) =>
-    typeof one === "bigint" ? rawJSON(String(one)) : withExponent(one),
-  );
+  return JSON.stringify(value, function (this: Readonly<Record<string, unknown>>, name, one: unknown) {
+    return typeof one === "number" ? withExponent(one) : toOutput.call(this, name, one);
+  });
 }
 
 /** `original` is the value before its `toJSON`. */

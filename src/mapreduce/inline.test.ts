@@ -485,6 +485,16 @@ test.each([
   expect(() => run(new Date("31.12.2026"))).toThrow("Cannot write an invalid Date");
 });
 
+test.each([
+  ["text", text(), 'é\t\\x00ff\t\\x\t{"raw":"\\\\x01","n":100000000000000000}\n'],
+  ["CSV", csvOutput(), 'é,\\x00ff,\\x,"{""raw"":""\\\\x01"",""n"":100000000000000000}"\n'],
+  ["JSON", jsonlOutput(), '{"key":"é","value":["\\\\x00ff","\\\\x",{"raw":"\\\\x01","n":100000000000000000}]}\n'],
+])("%s output writes bytes in hexadecimal, as SQL does", (_, output, expected) => {
+  const value = [Uint8Array.of(0, 255), new Uint8Array(), { raw: Uint8Array.of(1), n: 10n ** 17n }];
+  const one = job({ input: lines(), value: json(), map: (line, emit) => emit(line, value), output });
+  expect(runInline(one, { input: ["é"] }).text).toBe(expected);
+});
+
 test.each(["NaN", "Infinity", "-Infinity"])("a sum or mean with %s is not a finite number", (odd) => {
   for (const reduce of [sum(), mean()]) {
     const one = job({ input: lines(), map: (line, emit) => emit("é", Number(line)), reduce });

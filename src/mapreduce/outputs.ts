@@ -1,6 +1,6 @@
 /** How the records of a result are written. */
 import { csvLine } from "../formats/text/csv-line.ts";
-import { jsonLine, jsonText } from "./codecs.ts";
+import { bytesText, jsonLine, jsonText } from "./codecs.ts";
 import type { Arena } from "./engine/arena.ts";
 import { putText } from "./engine/put-text.ts";
 import { outputPath } from "./paths.ts";
@@ -108,6 +108,7 @@ function textOf(field: unknown): string {
   if (typeof field === "string") return field;
   if (typeof field === "number" || typeof field === "bigint" || typeof field === "boolean") return String(field);
   if (field instanceof Slice) return field.toString();
+  if (field instanceof Uint8Array) return bytesText(field);
   if (field === undefined) return "";
   const json = jsonText(field);
   return json.startsWith('"') ? (JSON.parse(json) as string) : json; // from `toJSON`, as for a Date

@@ -5,9 +5,8 @@
  *     emit(["a", 2026], [3, 0.5])     the first four columns
  *     emit("a", { total: 3 })         the first column, and the column `total`
  */
-import { hexOf } from "../base/bytes.ts";
 import { rawJSON } from "../formats/text/json-lines.ts";
-import { isPlainObject, jsonText, toOutput } from "./codecs.ts";
+import { bytesText, isPlainObject, jsonText, toOutput } from "./codecs.ts";
 import type { OutputFormat } from "./outputs.ts";
 import { Slice } from "./slice.ts";
 
@@ -79,5 +78,5 @@ function plain(field: unknown): unknown {
   if (typeof field === "number" && !Number.isFinite(field)) return String(field);
   if (Object.is(field, -0)) return rawJSON("-0");
   if (field instanceof Slice) return field.toString();
-  return field instanceof Uint8Array ? `\\x${hexOf(field)}` : field;
+  return field instanceof Uint8Array ? bytesText(field) : field;
 }
