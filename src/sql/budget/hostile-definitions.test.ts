@@ -73,6 +73,14 @@ test.for<readonly [string, string]>([
   expect(state).toBe("57014");
 });
 
+test.for(["lock", "analyze"])("the timeout interrupts a list of thousands of tables: %s", async (command) => {
+  const client = await server.connect();
+  await client.run("begin; create table t (i int primary key); set local statement_timeout = 20");
+  const { state } = await server.measure(client, `${command} ${list(30_000, () => "t")}`);
+  await client.run("rollback");
+  expect(state).toBe("57014");
+});
+
 test("long options are rejected at once", async () => {
   const states = await statesAfter(
     "select",

@@ -255,6 +255,8 @@ export interface StatementServices {
       parameters: readonly SqlValue[],
       snapshotOf?: SqlStatement,
     ): SessionExecution;
+    /** Returns a function to await before each table that a statement names. Fails with 57014. */
+    tablePace(): () => Promise<void> | undefined;
     /** Returns the context for planning with this catalog. */
     context(block: TransactionBlock, catalog: CatalogVersion, parameterTypes: readonly number[]): PlanContext;
     /** Starts a transaction separate from the session's, with the session's timeouts. `at`: it reads the past. */

@@ -47,6 +47,8 @@ interface FixedEnvironment extends Pick<SqlEnvironment, "clock" | "types" | "nam
 /** The maximum number of attempts of a statement, not counting those that `Attempts` exempts. */
 export const ATTEMPTS_MAX = 50;
 const PLANNED_ROWS_BYTES = 1_024;
+/** sql-budget/time-slice */
+const TABLE_WORK = 50_000;
 
 /**
  * Counts the attempts of a statement. A retry is exempt if another transaction committed a change to a row or to the
@@ -297,6 +299,18 @@ export class StatementSetup {
       checked,
       sagaWritesBefore: block.state.sagaWrites,
       filesBefore: block.state.files,
+    };
+  }
+
+  /** sql-budget/time-slice */
+  tablePace(): () => Promise<void> | undefined {
+    const { budget } = this.#session;
+    const check = this.watch();
+    return () => {
+      budget.spend(TABLE_WORK);
+      if (!budget.isDue) return undefined;
+      check();
+      return budget.pause();
     };
   }
 

@@ -55,6 +55,7 @@ async function updateStatistics(session: SessionContext, ranges: readonly (Range
   const { services, database } = session;
   const { setup } = session.runner;
   const block = session.begin();
+  const pace = setup.tablePace();
   await setup.withCurrent(block, async (catalog) => {
     const requested = ranges
       .map((range) => {
@@ -65,6 +66,7 @@ async function updateStatistics(session: SessionContext, ranges: readonly (Range
       .flatMap((it) => (it.kind === "table" ? leavesOf(catalog, it) : []));
     for (const table of ranges.length === 0 ? [...catalog.objects()] : requested) {
       if (table.kind !== "table") continue;
+      await pace();
       if (!mayAnalyze(session, table)) {
         warn(session, "01000", `skipping "${table.name}" --- only table or database owner can analyze it`);
         continue;

@@ -46,7 +46,9 @@ export async function lockTables(
   const block = session.block;
   if (block === undefined || !session.isInBlock)
     throw new SqlError("25P01", "LOCK TABLE can only be used in transaction blocks");
+  const pace = session.runner.setup.tablePace();
   for (const node of relations) {
+    await pace();
     const range = as(node, "RangeVar");
     await lockTable(session, block, range, mode, nowait === true);
   }
