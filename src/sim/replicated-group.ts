@@ -12,12 +12,13 @@
  * ```
  */
 import { groupId } from "../base/ids.ts";
-import { checkKnownOptions } from "../base/known-options.ts";
+import { checkChoice, checkKnownOptions } from "../base/known-options.ts";
 import { defaultLimits, defaultTimings, type Limits, type Timings } from "../config/limits.ts";
-import { type NodeConfig, nodeDefaults } from "../config/node-config.ts";
+import { consensusEngines, type NodeConfig, nodeDefaults } from "../config/node-config.ts";
 import type { CoreFactory } from "../consensus/contract/core.ts";
 import type { GroupHandle } from "../group/handle.ts";
 import type { StateMachine } from "../group/state-machine.ts";
+import { checkedMachine } from "../node/checked-machine.ts";
 import { NodeRuntime } from "../node/node-runtime.ts";
 import type { Ports } from "../ports/ports.ts";
 import { currentVoters } from "./faults/current-voters.ts";
@@ -69,13 +70,17 @@ export function replicatedGroup<Result, Query, QueryResult>(
   options: ReplicatedGroupOptions<Result, Query, QueryResult>,
 ): GroupPlan<GroupSimNode<Result, Query, QueryResult>> {
   checkKnownOptions("plan the group", options, ["nodes", "machine", "consensus", "limits", "timings", "core"]);
+  checkChoice("plan the group", "consensus", options.consensus, consensusEngines);
   const { nodes = 3 } = options;
   const timings = { ...defaultTimings, ...options.timings };
   return {
     nodes,
     factory: {
       start: (ports, node) =>
-        startNode(ports, configOf(node, nodes, options), { machine: options.machine(), core: options.core?.(node) }),
+        startNode(ports, configOf(node, nodes, options), {
+          machine: checkedMachine(options.machine()),
+          core: options.core?.(node),
+        }),
     },
     isReady(running) {
       if (!running.some(({ group }) => group.isReadyLeader)) return false;
