@@ -84,7 +84,7 @@ export function sandboxCommand(options: SandboxOptions): readonly string[] {
 }
 
 /**
- * sandbox/no-inherited-files. Closes the descriptors that a child would inherit, except the standard ones. The process
+ * Closes the descriptors that a child would inherit, except the standard ones (sandbox/no-inherited-files). The process
  * that starts sandboxes calls it first, and must not open LMDB. Node.js opens its own files with close-on-exec.
  */
 export function closeInheritedFiles(): void {
