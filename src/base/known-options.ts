@@ -33,7 +33,7 @@ const synonyms = new Map<string, string>([
   ["zonesMin", "minZones"],
 ]);
 
-/** Options that are booleans in every function. Otherwise `createNew: 1` would overwrite, and `force: "false"` force. */
+/** Options that are booleans in every function. Unchecked, `createNew: 1` would overwrite a file. */
 const flags = new Set([
   ...["readOnly", "reverse", "autoAcknowledge", "recursive", "createNew", "replace", "force", "urgent", "repeatable"],
   ...["header", "hive", "quotedNewlines", "compress", "detach", "fresh", "sendKey", "clusterOptional"],
@@ -42,7 +42,8 @@ const flags = new Set([
 
 /**
  * Throws `AlthingError` REQUEST_INVALID if `options` is not an object, has a property that is not in `known`, or has a
- * flag that is not a boolean. `undefined` counts as no options. `action` completes the message "Cannot …", as in "scan a range".
+ * flag that is not a boolean. `undefined` counts as no options. `action` completes the message "Cannot …", as in
+ * "scan a range".
  */
 export function checkKnownOptions(action: string, options: unknown, known: readonly string[]): void {
   if (options === undefined) return;

@@ -1,7 +1,7 @@
 /**
  * The boundary between a group and an application's state machine. Althing's own machines keep the contract of
- * `group/state-machine.ts`, but JavaScript can return anything and reuse any buffer. Without these checks, such a mistake
- * would be written to a checkpoint or sent to another replica, and found only when that is read.
+ * `group/state-machine.ts`, but JavaScript can return anything and reuse any buffer. Without these checks, such a
+ * mistake would be written to a checkpoint or sent to another replica, and found only when that is read.
  */
 import { ByteWriter, utf8 } from "../base/bytes.ts";
 import { AlthingError, messageOf } from "../base/errors.ts";
