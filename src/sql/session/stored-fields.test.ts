@@ -58,3 +58,43 @@ it("stored-sql/same-references: rejects an overload of a function in a literal o
   const overload = "create function rows_of_s(int) returns int return 1";
   expect(await session.rows(overload)).toMatch(/^0A000 making the literal /);
 });
+
+it("rejects a type change that leaves an index predicate without a boolean", async () => {
+  const session = await new MemoryServer().connect();
+  expect(await session.rows("create table t (a bool); create index on t (a) where a")).toEqual([]);
+  expect(await session.rows("alter table t alter a type int using a::int")).toMatch(/^42804 argument of WHERE /);
+});
+
+it("fixes the time zone of a literal that a type change makes a timestamptz", async () => {
+  const session = await new MemoryServer().connect();
+  const steps = [
+    "set timezone = 'UTC'",
+    "create table t (id int, at timestamp check (at >= '2020-01-01'))",
+    "create unique index on t (id) where at >= '2020-06-01'",
+    "insert into t values (1, '2020-05-31 23:00')",
+    "alter table t alter at type timestamptz",
+    "set timezone = 'Asia/Tokyo'",
+  ];
+  for (const sql of steps) expect(await session.rows(sql)).toEqual([]);
+  expect(await session.rows("select 'found' from t where id = 1 and at >= '2020-06-01'")).toEqual([["found"]]);
+  expect(await session.rows("insert into t values (2, '2019-12-31 23:00Z')")).toMatch(/^23514 /);
+});
+
+describe("a stored value of a row type", () => {
+  const functions = [
+    "create function text_of(s) returns text immutable language sql as 'select $1.a::text'",
+    "create function pair_of(int) returns c immutable language sql as 'select $1, $1'",
+  ];
+
+  it.each([
+    ["create index on s (text_of(s))", "alter table s alter a type numeric(5, 2)"],
+    ["create index on s (a) where text_of(s) > ''", "alter table s add n serial"],
+    ["alter table s add check (text_of(s) > '')", "alter table s alter a type text"],
+    ["create index on t (pair_of(a))", "alter type c alter attribute a type text"],
+    ["create index on t (pair_of(a))", "alter type c drop attribute a"],
+  ])("after %s, rejects %s", async (definition, change) => {
+    const session = await new MemoryServer().connect();
+    expect(await session.rows([...schema, ...functions, definition].join(";"))).toEqual([]);
+    expect(await session.rows(change)).toMatch(/^0A000 cannot alter (table "s"|type "c") because /);
+  });
+});
