@@ -15,3 +15,19 @@ export function checkAttributes(attributes: FileAttributes & { readonly path: st
   const why = `its metadata can have ${METADATA_BYTES_MAX} bytes, and its content type ${CONTENT_TYPE_MAX} characters`;
   throw new AlthingError("REQUEST_TOO_LARGE", `Cannot write ${path}: ${why}; nothing was written`);
 }
+
+/** As `checkAttributes`, for the options of an application. Also fails with REQUEST_INVALID. */
+export function checkGivenAttributes(attributes: FileAttributes & { readonly path: string }): void {
+  const { path, contentType = "", metadata = {} } = attributes;
+  const invalid = (why: string): AlthingError => new AlthingError("REQUEST_INVALID", `Cannot write ${path}: ${why}`);
+  if (typeof contentType !== "string" || /[^\t -~]/.test(contentType))
+    throw invalid("contentType must be printable ASCII");
+  if (!isRecordOfStrings(metadata)) throw invalid("metadata must be an object of strings");
+  checkAttributes(attributes);
+}
+
+/** As in JSON, a property that is undefined counts as absent. */
+function isRecordOfStrings(value: unknown): boolean {
+  if (typeof value !== "object" || value === null || Symbol.iterator in value) return false;
+  return Object.values(value).every((item) => typeof item === "string" || item === undefined);
+}

@@ -13,7 +13,7 @@ import type { Random } from "../../ports/random.ts";
 import type { ErasureLayout } from "../erasure/shard-layout.ts";
 import { comparePaths } from "../namespace/name-order.ts";
 import type { FilesReport } from "../upkeep/upkeep-nodes.ts";
-import { checkAttributes } from "./attribute-checks.ts";
+import { checkGivenAttributes } from "./attribute-checks.ts";
 import { type FileData, partsOf } from "./file-data.ts";
 import type { FileHandle } from "./file-handle.ts";
 import { FileOpener, type HandlePorts, type OpenFlags } from "./file-opener.ts";
@@ -261,12 +261,7 @@ export class Files {
     const attributeNames = ["contentType", "metadata", "ifMatch", "createNew", "tx"] as const;
     checkKnownOptions(`write ${path}`, options, [...waitOptionNames, ...attributeNames]);
     const { signal, timeoutMs, tx, ...attributes } = options;
-    const { contentType = "", metadata = {} } = attributes;
-    if (typeof contentType !== "string" || /[^\t -~]/.test(contentType))
-      throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: contentType must be printable ASCII`);
-    if (!isRecordOfStrings(metadata))
-      throw new AlthingError("REQUEST_INVALID", `Cannot write ${path}: metadata must be an object of strings`);
-    checkAttributes({ path, ...attributes });
+    checkGivenAttributes({ path, ...attributes });
     if ("tx" in options) {
       const checked = checkedTransaction(`write ${path}`, tx);
       const write = (call: FileCallOptions): Promise<string> =>
@@ -516,10 +511,4 @@ function* inOrder(files: readonly FileInfo[], folders: readonly string[]): Gener
     yield { type: "file", ...file };
   }
   for (const path of folders.slice(at)) yield { type: "folder", path };
-}
-
-/** As in JSON, a property that is undefined counts as absent. */
-function isRecordOfStrings(value: unknown): boolean {
-  if (typeof value !== "object" || value === null || Symbol.iterator in value) return false;
-  return Object.values(value).every((item) => typeof item === "string" || item === undefined);
 }
