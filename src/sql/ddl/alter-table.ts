@@ -29,10 +29,10 @@ import { attachOrDetach } from "./partitions/attach.ts";
 import { alterRowSecurity } from "./privileges/policies.ts";
 import { alterTag } from "./rename.ts";
 import { checkNoBodyUses } from "./routines/standard-bodies.ts";
-import { checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
+import { checkOwnRowUnused, checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
-import { columnExpression } from "./stored-expression.ts";
+import { checkIndexPredicate, columnExpression, conditionExpression, indexExpression } from "./stored-expression.ts";
 import { changeRows, noWork, readsColumn, type TableWork } from "./table-changes.ts";
 import { checkNoTriggerUses, enableTriggers, isTriggerCommand } from "./trigger-kind.ts";
 import { needsColumn } from "./view-columns.ts";
@@ -272,6 +272,7 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
   if (sequence !== undefined) ddl.change.put(sequence); // the column's default refers to it
   const filled = await withInitialValue(ddl, table, column, work);
   checkRowTypeUnused(ddl, table, { isNullAdded: filled.missing === undefined && !work.values.has(number) });
+  if (work.values.has(number)) checkOwnRowUnused(ddl, table);
   let changed: Table = { ...table, columns: [...table.columns, filled], columnNumberNext: number + 1 };
   if (column.isNotNull && filled.missing === undefined) work.newNotNull.push(number);
   for (const constraint of constraints) changed = await addConstraintTo(ddl, changed, constraint, work);
@@ -362,6 +363,7 @@ function changeType(
     });
   }
   const isPlain = using === undefined || isCastOf(ddl, using, target);
+  if (!isPlain || !isWider(column, target)) checkOwnRowUnused(ddl, table);
   const isComputedFrom = ({ key, where }: Index): boolean =>
     [where, ...key.map((part) => part.expression)].some((it) => it !== undefined && usesIt(it));
   const keepsRows =
@@ -384,12 +386,17 @@ function isCastOf(ddl: DdlContext, using: Node, column: Pick<Column, "name" | "t
   return type.oid === column.type && typmod === column.typmod;
 }
 
-/** After all type changes: retypes index columns, and schedules checks and foreign keys for revalidation. */
+/**
+ * After all type changes: retypes index columns, and schedules checks and foreign keys for revalidation. An expression
+ * that reads such a column is validated like a new one: `at::date` is immutable for a timestamp, but not with a zone.
+ */
 function withNewTypes(ddl: DdlContext, table: Table, work: TableWork): Table {
+  const isAffected = (expression: StoredExpression): boolean =>
+    [...work.newTypes.keys()].some((number) => readsColumn(ddl, table, expression, number));
   for (const constraint of table.constraints) {
-    if (constraint.type !== "check" || !constraint.isValidated || work.newConstraints.includes(constraint)) continue;
-    const isAffected = (number: number): boolean => readsColumn(ddl, table, constraint.expression, number);
-    if ([...work.newTypes.keys()].some(isAffected)) work.newConstraints.push(constraint);
+    if (constraint.type !== "check" || !isAffected(constraint.expression)) continue;
+    conditionExpression(ddl.plan, table, constraint.expression, "check constraints");
+    if (constraint.isValidated && !work.newConstraints.includes(constraint)) work.newConstraints.push(constraint);
   }
   for (const [number, isSameValue] of work.newTypes) checkReferencesOf(ddl, table, number, isSameValue, work);
   // The type of an expression such as `a + 1` changes too.
@@ -397,11 +404,16 @@ function withNewTypes(ddl: DdlContext, table: Table, work: TableWork): Table {
     const column = table.columns.find(({ number }) => number === part.column);
     if (column !== undefined) return { ...part, type: column.type };
     if (part.expression === undefined) return part;
-    const { type } = planStoredExpression(ddl.plan, table, part.expression, { clause: "index expressions" });
+    const { type } = isAffected(part.expression)
+      ? indexExpression(ddl.plan, table, part.expression)
+      : planStoredExpression(ddl.plan, table, part.expression, { clause: "index expressions" });
     return { ...part, type: type.oid };
   };
   const indexes = table.indexes.map((index) => ({ ...index, key: index.key.map(retyped) }));
-  for (const index of indexes) checkRetyped(ddl, index);
+  for (const index of indexes) {
+    checkRetyped(ddl, index);
+    if (index.where !== undefined && isAffected(index.where)) checkIndexPredicate(ddl.plan, table, index.where);
+  }
   return { ...table, indexes };
 }
 

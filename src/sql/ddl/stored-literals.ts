@@ -5,7 +5,7 @@
  * would disagree on which rows a partial index contains.
  */
 import type { Catalog } from "../catalog/catalog.ts";
-import type { Oid, StoredExpression } from "../catalog/relation.ts";
+import type { CatalogObject, Oid, StoredExpression } from "../catalog/relation.ts";
 import { ownSearchObjects } from "../catalog/text-search.ts";
 import { quoteIdentifier } from "../functions/quote.ts";
 import type { Literal, PlanContext } from "../query/query-plan.ts";
@@ -45,22 +45,32 @@ function searchObjectName(catalog: Catalog, { type, value }: Pick<Literal, "type
   return found && [catalog.schemaOf(found.schema)?.name ?? "pg_catalog", found.name].map(quoteIdentifier).join(".");
 }
 
-/** Rewrites date and time literals in explicit form, in the expressions added since `before`. */
+const dependsOnSettings = (type: SqlType): boolean => type.category === "D" || baseTypeOf(type).hasStableText === true;
+
+/** A literal that is compared with a column gets the column's new type. */
+function hasRetypedColumn(old: CatalogObject, object: CatalogObject): boolean {
+  if (old.kind !== "table" || object.kind !== "table") return false;
+  const types = new Map(old.columns.map(({ number, type }) => [number, type]));
+  return object.columns.some(({ number, type }) => (types.get(number) ?? type) !== type);
+}
+
+/** Rewrites date and time literals in explicit form, in the expressions added or retyped since `before`. */
 export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   const context = ddl.plan;
   const { environment } = context;
-  const iso = { ...environment, settings: { ...environment.settings, dateStyle: "ISO" as const } };
+  const exact = { dateStyle: "ISO", intervalStyle: "postgres", extraFloatDigits: 1 } as const;
+  const iso = { ...environment, settings: { ...environment.settings, ...exact } };
   const replace: Replace = ({ type, value }) => {
     // The names of text search objects are looked up with the search path of the session.
     const name = searchObjectName(context.catalog, { type, value });
     if (name !== undefined) return name;
-    const { category, hasStableText } = type.element ?? type;
-    return category === "D" || hasStableText === true ? type.textOf(value, iso) : undefined;
+    return hasPart(type, dependsOnSettings) ? type.textOf(value, iso) : undefined;
   };
   for (const object of [...context.catalog.objects()]) {
     const old = before.objectOf(object.oid);
     if (old === object) continue;
-    const known = new Set(old && storedSqlOf(old).map(([stored]) => stored));
+    const kept = old === undefined || hasRetypedColumn(old, object) ? [] : storedSqlOf(old);
+    const known = new Set(kept.map(([stored]) => stored));
     const freeze = (stored: StoredExpression, owner: SqlOwner): StoredExpression =>
       known.has(stored) ? stored : withLiterals(context, stored, owner, replace);
     putChanged(ddl, freeze, [object]);
