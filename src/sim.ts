@@ -11,7 +11,7 @@
  */
 import { relative } from "node:path";
 import { crc32 } from "node:zlib";
-import { checkKnownOptions } from "./base/known-options.ts";
+import { checkChoice, checkKnownOptions } from "./base/known-options.ts";
 import {
   type KillPointOptions,
   type KillPointsResult,
@@ -160,6 +160,7 @@ export async function simulate<TNode extends SimNode>(
   options: SimulateOptions,
 ): Promise<SimulationResult> {
   checkKnownOptions("simulate", options, ["seed", "keepFaults", "twice", "shrink", "replay"]);
+  checkChoice("simulate", "twice", options?.twice, [true, false]); // a count in `simulationTests`
   return await runScenario(nodeHost, checkedScenario(scenario), options);
 }
 

@@ -37,7 +37,7 @@ const synonyms = new Map<string, string>([
 const flags = new Set([
   ...["readOnly", "reverse", "autoAcknowledge", "recursive", "createNew", "replace", "force", "urgent", "repeatable"],
   ...["header", "hive", "quotedNewlines", "compress", "detach", "fresh", "sendKey", "clusterOptional"],
-  ...["twice", "mayExpire", "writesFollowReads", "sequentialKeys", "linearizableKeys"],
+  ...["mayExpire", "writesFollowReads", "sequentialKeys", "linearizableKeys"],
 ]);
 
 /**

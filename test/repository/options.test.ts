@@ -349,6 +349,7 @@ test.each<[name: string, target: object, args: readonly unknown[], text: string]
   ["run", mapreduce, ["file", { where: "local" }], 'where must be "auto" or "here" or "nodes"'],
   ["getN", placement, ["key", 1, { spread: "zones" }], 'spread must be "zone" or "none"'],
   ["Ketama", ring, [{ nodes, compatibility: "hashring" }], "compatibility must be"],
+  ["simulate", sim, [nothing, { seed: 1, twice: 1 }], "twice must be true or false"],
   ["replicatedGroup", sim, [{ consensus: "Paxos" }], "consensus must be"],
   ["checkListAppend", sim, [[], { level: "repeatable-read" }], 'level must be "read-uncommitted" or'],
   ["checkListAppend", sim, [committed([{ type: "write" }])], "T0 has an operation of type write"],
@@ -357,6 +358,12 @@ test.each<[name: string, target: object, args: readonly unknown[], text: string]
   ["end", new sim.History(), [0, undefined], "Cannot record undefined as a response"],
 ])("%s rejects a value that it would misread (%#)", async (name, target, args, text) => {
   await expect(call(target, name, args)).rejects.toThrow(text);
+});
+
+test("the option twice of a simulation test is a count", () => {
+  const names: string[] = [];
+  sim.simulationTests((name) => names.push(name))("counts", nothing as never, { seeds: 5, twice: 3 }); // never run
+  expect(names).toEqual(["counts"]);
 });
 
 test.each(Object.entries(withoutOptions))("%s rejects all options", async (_, probe) => {
