@@ -34,8 +34,9 @@ export const noWork = (): TableWork => ({
 /** Used only to find the columns that an expression reads. */
 const anyUse = { clause: "UPDATE" } as const;
 
+/** `onObject` prevents inlining, which would hide an unused argument. Its type still selects the overload. */
 export const readsColumn = (ddl: DdlContext, table: Table, expression: StoredExpression, column: number): boolean =>
-  planStoredExpression(ddl.plan, table, expression, anyUse).columns.includes(column);
+  planStoredExpression({ ...ddl.plan, onObject: () => undefined }, table, expression, anyUse).columns.includes(column);
 
 /**
  * Stores the new descriptor. Rewrites the table if keys or values change; otherwise only backfills new indexes and
