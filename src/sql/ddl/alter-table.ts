@@ -29,7 +29,7 @@ import { attachOrDetach } from "./partitions/attach.ts";
 import { alterRowSecurity } from "./privileges/policies.ts";
 import { alterTag } from "./rename.ts";
 import { checkNoBodyUses } from "./routines/standard-bodies.ts";
-import { checkOwnRowUnused, checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
+import { checkOwnRowUnindexed, checkOwnRowUnused, checkRowTypeUnused, containsRow } from "./row-type-uses.ts";
 import { alteredSequence, columnSequence, retypeIdentitySequence } from "./sequences.ts";
 import { alterColumnStorage, alterTableStorage, collationOf } from "./storage-options.ts";
 import { checkIndexPredicate, columnExpression, conditionExpression, indexExpression } from "./stored-expression.ts";
@@ -273,6 +273,7 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
   const filled = await withInitialValue(ddl, table, column, work);
   checkRowTypeUnused(ddl, table, { isNullAdded: filled.missing === undefined && !work.values.has(number) });
   if (work.values.has(number)) checkOwnRowUnused(ddl, table);
+  else checkOwnRowUnindexed(ddl, ddl.change.catalog.tableOf(table.oid) ?? table, table);
   let changed: Table = { ...table, columns: [...table.columns, filled], columnNumberNext: number + 1 };
   if (column.isNotNull && filled.missing === undefined) work.newNotNull.push(number);
   for (const constraint of constraints) changed = await addConstraintTo(ddl, changed, constraint, work);
@@ -307,12 +308,11 @@ async function dropNamedColumn(ddl: DdlContext, table: Table, command: AlterTabl
     return table;
   }
   checkRowTypeUnused(ddl, table);
-  return await dropPart(
-    ddl,
-    table,
-    { oid: table.oid, column: column.number },
-    { isCascade: behavior === "DROP_CASCADE" },
-  );
+  const old = ddl.change.catalog.tableOf(table.oid) ?? table;
+  const part = { oid: table.oid, column: column.number };
+  const changed = await dropPart(ddl, table, part, { isCascade: behavior === "DROP_CASCADE" });
+  checkOwnRowUnindexed(ddl, old, changed);
+  return changed;
 }
 
 function changeType(

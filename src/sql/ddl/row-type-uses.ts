@@ -1,7 +1,7 @@
 /** Stored values of composite types and row types, which limit how those types can change. */
-import type { CatalogObject, Oid, StoredExpression, Table } from "../catalog/relation.ts";
+import type { CatalogObject, Index, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { planStoredExpression } from "../query/table-expressions.ts";
-import { hasState } from "../sql-error.ts";
+import { hasState, type SqlError } from "../sql-error.ts";
 import { hasPart } from "../values/domain-type.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
@@ -44,26 +44,45 @@ export function checkRowTypeUnused(
 export function checkOwnRowUnused(ddl: DdlContext, table: Table): void {
   const old = ddl.change.catalog.tableOf(table.oid) ?? table;
   const remaining = new Set(checksAndIndexesOf(table));
-  if (!checksAndIndexesOf(old).some((it) => remaining.has(it) && convertsRow(ddl, old, it))) return;
-  throw ddl.error("0A000", `cannot alter table "${table.name}" because a check or an index uses its row type`).with({
-    hint: "Nothing was changed. Drop that definition, and recreate it afterwards.",
-  });
+  if (checksAndIndexesOf(old).some((it) => remaining.has(it) && rowUse(ddl, old, it) === "converts"))
+    throw rowUsed(ddl, table, "a check or an index");
 }
 
-/** Inlining can remove the conversion from the bound tree. But the conversion fails if the row has one more column. */
-function convertsRow({ plan }: DdlContext, table: Table, expression: StoredExpression): boolean {
-  const added = table.columns.slice(0, 1).map((column) => ({ ...column, name: "", number: table.columnNumberNext }));
+/**
+ * An added or a dropped column changes the value of `f(t)` in every row, so an index on it would keep stale entries.
+ * `old`: the table as the catalog has it before the command.
+ */
+export function checkOwnRowUnindexed(ddl: DdlContext, old: Table, table: Table): void {
+  const remaining = old.indexes.filter(({ oid }) => table.indexes.some((index) => index.oid === oid));
+  if (remaining.flatMap(expressionsOf).some((it) => rowUse(ddl, old, it) !== undefined))
+    throw rowUsed(ddl, table, "an index");
+}
+
+const rowUsed = (ddl: DdlContext, table: Table, user: string): SqlError =>
+  ddl.error("0A000", `cannot alter table "${table.name}" because ${user} uses its row type`).with({
+    hint: "Nothing was changed. Drop that definition, and recreate it afterwards.",
+  });
+
+/**
+ * How an expression uses the whole row: `f(t)` converts it to the row type, and `t IS NULL` expands it. Inlining can
+ * remove the conversion from the bound tree. But the conversion fails if the row has one more column.
+ */
+function rowUse({ plan }: DdlContext, table: Table, expression: StoredExpression): "converts" | "expands" | undefined {
+  const number = table.columnNumberNext;
+  const columns = [...table.columns, ...table.columns.slice(0, 1).map((column) => ({ ...column, name: "", number }))];
   try {
-    planStoredExpression(plan, { ...table, columns: [...table.columns, ...added] }, expression, { clause: "UPDATE" });
-    return false;
+    const bound = planStoredExpression(plan, { ...table, columns }, expression, { clause: "UPDATE" });
+    return bound.columns.includes(number) ? "expands" : undefined;
   } catch (error) {
-    if (hasState(error, "42846")) return true;
+    if (hasState(error, "42846")) return "converts";
     throw error;
   }
 }
 
-const checksAndIndexesOf = ({ constraints, indexes }: Table): readonly StoredExpression[] =>
-  [
-    ...constraints.map((it) => (it.type === "check" ? it.expression : undefined)),
-    ...indexes.flatMap(({ key, where }) => [where, ...key.map(({ expression }) => expression)]),
-  ].filter((it) => it !== undefined);
+const expressionsOf = ({ key, where }: Index): readonly StoredExpression[] =>
+  [where, ...key.map(({ expression }) => expression)].filter((it) => it !== undefined);
+
+const checksAndIndexesOf = ({ constraints, indexes }: Table): readonly StoredExpression[] => [
+  ...constraints.flatMap((it) => (it.type === "check" ? it.expression : [])),
+  ...indexes.flatMap(expressionsOf),
+];

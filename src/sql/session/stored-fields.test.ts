@@ -89,6 +89,9 @@ describe("a stored value of a row type", () => {
   it.each([
     ["create index on s (text_of(s))", "alter table s alter a type numeric(5, 2)"],
     ["create index on s (a) where text_of(s) > ''", "alter table s add n serial"],
+    ["create index on s (text_of(s))", "alter table s add n int"],
+    ["create index on s (a) where s is not null", "alter table s add n int default 1"],
+    ["create index on s (text_of(s))", "alter table s drop b"],
     ["alter table s add check (text_of(s) > '')", "alter table s alter a type text"],
     ["create index on t (pair_of(a))", "alter type c alter attribute a type text"],
     ["create index on t (pair_of(a))", "alter type c drop attribute a"],
@@ -96,5 +99,14 @@ describe("a stored value of a row type", () => {
     const session = await new MemoryServer().connect();
     expect(await session.rows([...schema, ...functions, definition].join(";"))).toEqual([]);
     expect(await session.rows(change)).toMatch(/^0A000 cannot alter (table "s"|type "c") because /);
+  });
+
+  it.each([
+    ["alter table s add check (text_of(s) > '')", "alter table s add n int"],
+    ["create index on s ((s.a + 1))", "alter table s add n int"],
+    ["create index on s (b, text_of(s))", "alter table s drop b"],
+  ])("after %s, accepts %s", async (definition, change) => {
+    const session = await new MemoryServer().connect();
+    expect(await session.rows([...schema, ...functions, definition, change].join(";"))).toEqual([]);
   });
 });
