@@ -3,7 +3,7 @@
  *
  * s3-http/backpressure. A response is read from the store no faster than the client reads it.
  * s3-http/abort-on-failure. If reading fails partway, the connection is aborted. The client sees fewer bytes than were
- *     declared, never a complete response with a gap.
+ *     declared, never a complete response with a gap. If nothing has been sent yet, it receives an error response.
  */
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -137,9 +137,18 @@ export class S3Http {
       const message = messageOf(error);
       const path = pathOf(url).slice(0, 256); // the query may have a customer's key or a session token
       this.#options.observer.observe({ type: "response-aborted", level: "warn", path, message });
-      response.destroy(); // s3-http/abort-on-failure
+      if (response.headersSent) return void response.destroy(); // s3-http/abort-on-failure
+      for (const name of Object.keys(result.headers ?? {})) response.removeHeader(name);
+      await send(response, unsentFailure(result, error, url), { isHead: method === "HEAD", idleMs });
     }
   }
+}
+
+/** s3-http/abort-on-failure. A missing blob must not become NoSuchKey, so errors of the store are not translated. */
+export function unsentFailure({ id, headers = {} }: S3HttpResponse, error: unknown, url: string): S3HttpResponse {
+  const failure = errorResponse(error instanceof S3Error ? error : new S3Error("InternalError"), pathOf(url), id);
+  const cors = Object.entries(headers).filter(([name]) => name === "vary" || name.startsWith("access-control-"));
+  return { ...failure, headers: { ...failure.headers, ...Object.fromEntries(cors) }, id, isTimedOut: false };
 }
 
 function pathOf(url: string): string {

@@ -23,7 +23,7 @@ import { http } from "../../host/node-http.ts";
 import type { Observer } from "../../ports/observer.ts";
 import { type ConnectionSecurity, securityOf } from "../connection-security.ts";
 import { httpDate } from "./http-date.ts";
-import { type S3HttpRequest, type S3HttpResponse, SERVER } from "./s3-http.ts";
+import { type S3HttpRequest, type S3HttpResponse, SERVER, unsentFailure } from "./s3-http.ts";
 import type { ByteSource, S3ResponseBody } from "./s3-request.ts";
 import { readShortRequest, SHORT_REQUEST_BYTES_MAX, type ShortRequest } from "./short-request.ts";
 
@@ -107,6 +107,8 @@ class Connection {
   #hasEnded = false;
   /** The node shuts down. */
   #isClosing = false;
+  /** Of the current response. */
+  #isHeadSent = false;
   #requestTimer: NodeJS.Timeout | undefined;
 
   constructor(socket: Socket, options: ShortRequestsOptions) {
@@ -199,6 +201,7 @@ class Connection {
     const socket = this.#socket;
     if (socket.destroyed) return;
     this.#state = "sending";
+    this.#isHeadSent = false;
     this.#isClosing ||= !this.keepsAlive;
     try {
       const sending = this.#send(result, method === "HEAD");
@@ -207,7 +210,9 @@ class Connection {
       if (error instanceof AssertionError) throw error;
       const path = url.replace(/\?.*/, "").slice(0, 256); // the query may have a key or a token
       this.#options.observer.observe({ type: "response-aborted", level: "warn", path, message: messageOf(error) });
-      socket.destroy(); // s3-http/abort-on-failure
+      // s3-http/abort-on-failure
+      if (this.#isHeadSent) socket.destroy();
+      else if (!socket.destroyed) await this.#send(unsentFailure(result, error, url), method === "HEAD");
     }
     if (socket.destroyed) return;
     this.#state = "idle";
@@ -250,6 +255,7 @@ class Connection {
 
   /** short-request/backpressure. Undefined: more may be written immediately. */
   #write(parts: readonly Uint8Array[]): Promise<void> | undefined {
+    this.#isHeadSent = true;
     let bytes = 0;
     for (const part of parts) bytes += part.length;
     let mayContinue = true;

@@ -1,6 +1,7 @@
 /** Bodies on their way: what is read when, and what the other side sees when something breaks. */
 import { connect } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { AlthingError } from "../../base/errors.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { rawCall, S3Rig } from "../testing/s3-rig.ts";
 import { receiveBody } from "./body.ts";
@@ -67,6 +68,16 @@ describe("a large response", () => {
     expect(rig.events).toContainEqual(
       expect.objectContaining({ type: "response-aborted", message: "no copy is intact" }),
     );
+  });
+
+  test.each([
+    ["a short request", {}],
+    ["node:http", { "transfer-encoding": "chunked" }],
+  ])("s3-http/abort-on-failure: whose first bytes cannot be read is an error response, for %s", async (_, headers) => {
+    const next = (): Promise<never> => Promise.reject(new AlthingError("NOT_FOUND", "no node has the blob"));
+    readWith(() => ({ [Symbol.asyncIterator]: () => ({ next }) }));
+    const response = await rawCall(rig.endpoint, { path: "/photos/large", headers });
+    expect([response.status, response.code, response.headers.etag]).toEqual([500, "InternalError", undefined]);
   });
 });
 
