@@ -126,6 +126,17 @@ describe("the routes of files", () => {
     expect(await call("PUT", "box/a", { "if-none-match": "*" }, "x")).toMatchObject({ status: 412 });
   });
 
+  it("check ifMatch for an empty range, and if it is not ASCII", async () => {
+    const { etag } = await files.write("box/a", "x");
+    const failed = { code: "CHECK_FAILED" };
+    for (const from of [0, 5]) {
+      expect(await files.text("box/a", { from, to: from, ifMatch: etag })).toBe("");
+      await expect(files.text("box/a", { from, to: from, ifMatch: "other" })).rejects.toMatchObject(failed);
+    }
+    await expect(files.text("box/a", { ifMatch: "日本\n" })).rejects.toMatchObject(failed);
+    await expect(files.write("box/a", "y", { ifMatch: "日本\n" })).rejects.toMatchObject(failed);
+  });
+
   it("write nothing when the digest is wrong, the body breaks off, or the request makes no sense", async () => {
     const md5 = Buffer.alloc(16).toString("base64");
     expect(await call("PUT", "box/a", { "content-md5": md5 }, "x")).toMatchObject({ status: 400 });

@@ -146,14 +146,15 @@ export class HttpFiles implements FileService {
 
   async open(request: ReadRequest, { signal }: FileCallOptions = {}): Promise<OpenedFile> {
     const { path, from = 0, to } = request;
-    if (to !== undefined && to <= from) {
+    const isEmpty = to !== undefined && to <= from;
+    if (isEmpty && request.ifMatch === undefined) {
       const file = await this.call("stat", { path }, signal === undefined ? {} : { signal });
       return { file, bytes: emptyBody };
     }
-    const first = await this.#get(request, signal);
+    const first = await this.#get(isEmpty ? { ...request, to: from + 1 } : request, signal); // HTTP has no empty range
     const file = fileOf(first);
     const end = Math.min(to ?? file.size, file.size);
-    if (first.status === 416) {
+    if (isEmpty || first.status === 416) {
       first.close();
       return { file, bytes: emptyBody };
     }
@@ -190,7 +191,7 @@ export class HttpFiles implements FileService {
 
   #get({ path, from = 0, to, ifMatch }: ReadRequest, signal: AbortSignal | undefined): Promise<HttpResponse> {
     const range = from === 0 && to === undefined ? {} : { range: `bytes=${from}-${to === undefined ? "" : to - 1}` };
-    const headers = { ...range, ...(ifMatch === undefined ? {} : { "if-match": `"${ifMatch}"` }) };
+    const headers = { ...range, ...matchHeader(ifMatch) };
     const options = { idempotent: true, readOnly: true, retryForMs: this.#retryForMs, signal };
     return this.#failover.run(options, async (url) => {
       const response = await this.#transport.open(url, { method: "GET", path: pathOf(path), headers, signal });
@@ -215,6 +216,10 @@ function pathOf(path: string): string {
   return `${API_PREFIX}files/${path.split("/").map(encodeURIComponent).join("/")}`;
 }
 
+/** No etag contains a character that a header cannot carry, or its replacement. So the node rejects the request. */
+const matchHeader = (etag: string | undefined): Readonly<Record<string, string>> =>
+  etag === undefined ? {} : { "if-match": `"${etag}"`.replaceAll(/[^ -~]/g, "?") };
+
 function queryAndHeadersOf(target: WriteTarget): {
   readonly query: string;
   readonly headers: Readonly<Record<string, string>>;
@@ -234,7 +239,7 @@ function queryAndHeadersOf(target: WriteTarget): {
         headers: {
           ...(contentType === undefined ? {} : { "content-type": contentType }),
           ...(metadata === undefined ? {} : { "x-althing-metadata": encodeURIComponent(JSON.stringify(metadata)) }),
-          ...(ifMatch === undefined ? {} : { "if-match": `"${ifMatch}"` }),
+          ...matchHeader(ifMatch),
           ...(createNew === true ? { "if-none-match": "*" } : {}),
         },
       };
