@@ -339,7 +339,8 @@ export class Upkeep {
     const { missing, damaged, named, isTruncated, orphans, orphanBytes } = result;
     this.#missing.clear();
     for (const id of missing) this.#missing.set(blobIdText(id), id);
-    this.#lost = [...missing, ...damaged].filter((id) => this.#notFound.has(blobIdText(id))).length;
+    const lacking = new Set([...missing, ...damaged].map(blobIdText)); // a damaged shard is in both lists
+    this.#lost = [...lacking].filter((id) => this.#notFound.has(id)).length;
     this.#notFound.clear();
     this.#orphanBytes = orphanBytes;
     const counts = { named, missing: missing.length, lost: this.#lost, orphans: orphans.length, orphanBytes };

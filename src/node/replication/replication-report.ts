@@ -106,10 +106,14 @@ function blobCounts(survey: Survey): ReplicationCounts {
     if (stripes.absent > stripes.layout.parityShards) unavailable += stripes.blobs;
     else lacking += Math.max(...shardGaps(stripes, () => true));
   }
+  const degraded = Math.round(lacking) + survey.damagedBlobs;
+  // A lost blob of which a shard or a damaged copy remains has been counted above, as unavailable or as degraded.
+  const otherLost = Math.max(0, survey.lostBlobs - Math.ceil(unavailable));
+  const degradedLost = Math.min(otherLost, degraded);
   return {
-    total: Math.ceil(total) + survey.lostBlobs,
-    underReplicated: Math.min(Math.ceil(total), Math.round(lacking) + survey.damagedBlobs),
-    unavailable: Math.ceil(unavailable) + survey.lostBlobs,
+    total: Math.ceil(total) + otherLost - degradedLost,
+    underReplicated: Math.max(0, Math.min(Math.ceil(total), degraded) - degradedLost),
+    unavailable: Math.ceil(unavailable) + otherLost,
   };
 }
 

@@ -24,6 +24,10 @@ const blobs = (held: number, missing = 0, auditedVersion = TABLE_VERSION): Pick<
   blobs: { auditedVersion, damaged: 0, lost: 0, slots: new Map(held + missing === 0 ? [] : [[5, { held, missing }]]) },
 });
 
+const withLost = (report: Partial<NodeReport>, damaged = 0): Partial<NodeReport> => ({
+  blobs: { ...(report.blobs ?? blobs(0).blobs), damaged, lost: 1 },
+});
+
 /** Nodes 1 to 3 have the tablet and ten blobs, and node 1 leads. `changes`: by node; null: it does not respond. */
 function judge(changes: Readonly<Record<number, Partial<NodeReport> | null>>) {
   const reports = members.flatMap(({ id }) => {
@@ -148,4 +152,18 @@ describe("erasure-coded blobs", () => {
       unavailable: 8,
     });
   });
+
+  test.each([0, 1])("a lost blob of which one shard remains counts once (%i awaiting repair)", (missing) => {
+    const lacking = (node: number) => withLost(shard(node, 0, missing));
+    const { blobs: counts } = judge({ ...whole, 3: shard(3, 1), 4: lacking(4), 5: lacking(5) });
+    expect(counts).toEqual({ total: 1, underReplicated: 0, unavailable: 1 });
+  });
+});
+
+test.each([
+  ["no copy", 10, 0],
+  ["three damaged copies", 11, 1],
+])("a lost blob with %s counts once", (_, held, damaged) => {
+  const report = withLost(blobs(held), damaged);
+  expect(judge({ 1: report, 2: report, 3: report }).blobs).toMatchObject({ total: 11, unavailable: 1 });
 });
