@@ -1,9 +1,9 @@
 /** Exports that fail. Those that succeed: `examples/jobs.test.ts`. */
-import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { registerHooks } from "node:module";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { dirname, join } from "node:path";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { exportJob } from "./export-job.ts";
 
 test("an export of a broken job, or onto one of its modules, names the cause and writes nothing", async () => {
@@ -44,6 +44,34 @@ test("an export does not contain the runtime behind run(), even if the job's fil
     await exportJob(file, output);
     expect((await readFile(output, "utf8")).includes("ExecutorPool")).toBe(false);
   } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+});
+
+test("an export uses nothing that another user has put into the temporary directory", async () => {
+  const directory = await mkdtemp(join(tmpdir(), "althing-export-test-"));
+  const at = (name: string): string => join(directory, name);
+  const files = {
+    "own/job.mjs": "export default { word: import.meta.env.VITE_WORD };",
+    "own/missing.mjs": 'export { default } from "planted";',
+    "shared/package.json": "{}",
+    "shared/postcss.config.js": `require("node:fs").writeFileSync(${JSON.stringify(at("executed"))}, "");`,
+    "shared/tsconfig.json": "planted",
+    "shared/.env": "VITE_WORD=planted-word",
+    "shared/node_modules/planted/index.js": "module.exports = {};",
+  };
+  try {
+    for (const [name, source] of Object.entries(files)) {
+      await mkdir(dirname(at(name)), { recursive: true });
+      await writeFile(at(name), source);
+    }
+    vi.stubEnv("TMPDIR", at("shared"));
+    await exportJob(at("own/job.mjs"), at("own/out.mjs"));
+    expect((await readFile(at("own/out.mjs"), "utf8")).includes("planted-word")).toBe(false);
+    await expect(exportJob(at("own/missing.mjs"), at("own/out.mjs"))).rejects.toThrow(/"planted"/);
+    expect((await readdir(directory)).sort()).toEqual(["own", "shared"]);
+  } finally {
+    vi.unstubAllEnvs();
     await rm(directory, { recursive: true, force: true });
   }
 });

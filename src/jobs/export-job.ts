@@ -42,6 +42,7 @@ export async function exportJob(file: string, output: string): Promise<void> {
     const built = vite.build({
       root: directory,
       configFile: false,
+      css: { postcss: {} }, // vite would search above `root`, and run a configuration that any user can put there
       publicDir: false,
       logLevel: "silent",
       plugins: [keepSources],
