@@ -3,11 +3,13 @@
  *
  * job-directory/owner-exited. A directory is removed only if its process ran on this machine and has exited. Process
  *     ids of other machines that share the disk, or of containers with the same hostname, mean something else.
+ * job-directory/own-user. Links, and the directories of other users, are ignored. In a shared location such as `/tmp`,
+ *     their owner could replace a subdirectory by a link during the removal, or block the job with a FIFO as marker.
  * job-directory/resumable. A directory from which a job can resume is retained for a day after its last use, but not
  *     across a reboot. No job takes it over in its last hour, so it is never removed during a takeover.
  */
 
-import { existsSync, utimesSync, writeFileSync } from "node:fs";
+import { existsSync, type Stats, utimesSync, writeFileSync } from "node:fs";
 import { lstat, mkdir, readdir, readFile, readlink, rm, writeFile } from "node:fs/promises";
 import { hostname, uptime } from "node:os";
 import { basename, dirname, join } from "node:path";
@@ -42,7 +44,7 @@ export function markResumable(directory: string, output: string): void {
 /** job-directory/resumable. Whether a job may resume from the directory. Ignores the markers of other users. */
 export async function isResumable(directory: string, forMs: number = TAKEOVER_MS): Promise<boolean> {
   const found = await lstat(join(directory, RESUMABLE)).catch(() => undefined);
-  if (found?.isFile() !== true || found.uid !== (process.getuid?.() ?? found.uid)) return false;
+  if (found?.isFile() !== true || !isOwn(found)) return false;
   return Date.now() - found.mtimeMs < Math.min(forMs, uptime() * 1_000);
 }
 
@@ -65,12 +67,16 @@ export async function machine(): Promise<string> {
 /** job-directory/owner-exited */
 async function isAbandoned(directory: string): Promise<boolean> {
   try {
+    const found = await lstat(directory);
+    if (!found.isDirectory() || !isOwn(found)) return false; // job-directory/own-user
     const [, pid, host] = /^(\d+) (.*)$/.exec(await readFile(join(directory, MARK), "utf8")) ?? [];
     return host === (await machine()) && !isRunning(Number(pid));
   } catch {
     return false; // it has no marker yet, or is being removed
   }
 }
+
+const isOwn = ({ uid }: Stats): boolean => uid === (process.getuid?.() ?? uid);
 
 function isRunning(pid: number): boolean {
   try {

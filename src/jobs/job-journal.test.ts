@@ -143,3 +143,15 @@ test("job-directory/resumable a link to a mark of ours, which any user can make,
   await symlink(path("own/.kept"), path("job-foreign/.kept"));
   expect(await resumableDirectories(directory, "job-", "output")).toEqual([]);
 });
+
+test("job-directory/own-user a folder of another user, or a link to one of ours, is neither resumed nor removed", async () => {
+  await leave("own");
+  await symlink(path("own"), path("job-link"));
+  expect(await resumableDirectories(directory, "job-", "output")).toEqual([]);
+  await mkdir(path("job-foreign"));
+  await writeFile(path("job-foreign/.process"), `${DEAD} ${await machine()}`);
+  const uid = vi.spyOn(process, "getuid").mockReturnValue(54_321);
+  await claimDirectory(path("job-new"), "job-").finally(() => uid.mockRestore());
+  const left = (await readdir(directory)).filter((name) => name.startsWith("job-"));
+  expect(left.sort()).toEqual(["job-foreign", "job-link", "job-new"]);
+});
