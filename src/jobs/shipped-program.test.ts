@@ -1,6 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { mkdir, mkdtemp, readFile, realpath, rm, writeFile } from "node:fs/promises";
+import { chmod, mkdir, mkdtemp, readFile, realpath, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
@@ -32,6 +32,7 @@ test("a program runs without its sources, however its CommonJS modules require e
     "job.mjs": 'import run from "pä"; export default run;',
     "node_modules/pä/index.js": `const early = [require("./a"), require("./b"), require("./c"), require("./sub/a")];
       module.exports = () => [...early, require("./late")(), require('./données.json').word].join();
+      module.exports.optional = () => { try { return require("planted"); } catch (error) { return error.code; } };
       exports.unused = () => [require("./native.node"), require("not-installed"), require("node:os")];`,
     "node_modules/pä/a.js": 'module.exports = "a" + require("./shared");',
     "node_modules/pä/b.js": 'module.exports = "b" + require("./shared");',
@@ -63,6 +64,14 @@ test("a program runs without its sources, however its CommonJS modules require e
     const output = inProcess(`const main = shipped.useShipped(${JSON.stringify(program)}, "own");
       process.stdout.write((await import(pathToFileURL(main).href)).default());`);
     expect(output).toBe("a1,b1,c1,d2,e31,é");
+
+    // job-program/no-shared-packages
+    await mkdir(join(root, "node_modules"));
+    await writeFile(join(root, "node_modules", "planted.js"), 'module.exports = "planted";');
+    await chmod(root, 0o1777);
+    const optional = inProcess(`const main = shipped.useShipped(${JSON.stringify(program)}, "own");
+      process.stdout.write((await import(pathToFileURL(main).href)).default.optional());`);
+    expect(optional).toBe("MODULE_NOT_FOUND");
   } finally {
     await rm(root, { recursive: true, force: true });
   }

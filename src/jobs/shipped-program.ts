@@ -8,9 +8,11 @@
  *     holds it, but must not be able to run code on the nodes.
  * job-program/own-directory. Unpacking writes only below the job's directory. The worker does it outside the sandbox,
  *     and the submitter chooses the file names.
+ * job-program/no-shared-packages. Below a directory that all users can write, such as `/tmp`, a package that was not
+ *     sent is missing. Node.js would search `/tmp/node_modules` for an optional dependency, and run what it finds.
  */
 import { createHash } from "node:crypto";
-import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { constants, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { createRequire, findPackageJSON, isBuiltin, registerHooks } from "node:module";
 import { basename, dirname, extname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -175,12 +177,25 @@ export function useShipped({ unpackedIn }: ShippedProgram, own: string): string 
     readonly imports: Readonly<Record<string, Readonly<Record<string, string | null>>>>;
   }; // written by `unpackProgram`
   const byUrl = new Map(Object.entries(imports).map(([file, targets]) => [pathToFileURL(file).href, targets]));
+  const isExposed = isBelowShared(unpackedIn);
   registerHooks({
     resolve: (specifier, context, next) => {
-      const target = byUrl.get(context.parentURL ?? "")?.[specifier];
-      if (target === undefined) return next(specifier, context);
-      return { url: target === null ? own : pathToFileURL(target).href, shortCircuit: true };
+      const targets = byUrl.get(context.parentURL ?? "");
+      const target = targets?.[specifier];
+      if (target !== undefined) return { url: target === null ? own : pathToFileURL(target).href, shortCircuit: true };
+      if (!isExposed || targets === undefined || !isOtherPackage(specifier)) return next(specifier, context);
+      // job-program/no-shared-packages. Callers recognize a missing optional dependency by these codes.
+      const code = [...context.conditions].includes("require") ? "MODULE_NOT_FOUND" : "ERR_MODULE_NOT_FOUND";
+      throw Object.assign(new Error(`Cannot find module '${specifier}': it was not sent with the job`), { code });
     },
   });
   return main;
+}
+
+const isOtherPackage = (specifier: string): boolean =>
+  !/^[./]/.test(specifier) && !URL.canParse(specifier) && !isBuiltin(specifier) && specifier !== "althing/mapreduce";
+
+function isBelowShared(directory: string): boolean {
+  const parent = dirname(directory);
+  return parent !== directory && ((statSync(parent).mode & constants.S_IWOTH) !== 0 || isBelowShared(parent));
 }
