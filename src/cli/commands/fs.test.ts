@@ -1,5 +1,5 @@
 /** `althing fs` against a real protocol server over an object store in memory. */
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { link, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -134,6 +134,24 @@ describe("a folder", () => {
     expect(sent).toBeLessThan(20 * 1024 * 1024);
     expect((await readFile(at("out"))).equals(await readFile(at("site", "large")))).toBe(true);
     expect((await readdir(folder)).sort()).toEqual(["out", "site"]);
+  });
+
+  test("download/own-partial-file is not written through a link that has the name of the partial file", async () => {
+    await writeFile(at("large"), Buffer.alloc(1024 * 1024, "x"));
+    await ok("put", at("large"), "box");
+    contents.pace = diskFull;
+    expect(await run("get", "box/large", at("out"))).toMatchObject({ code: 1 });
+    contents.pace = () => Promise.resolve();
+    const partial = at((await readdir(folder)).find((name) => name.endsWith(".part")) ?? "missing");
+    await writeFile(at("victim"), "unchanged");
+    for (const plant of [symlink, link]) {
+      await rm(partial, { force: true });
+      await plant(at("victim"), partial);
+      await ok("get", "box/large", at("out"));
+      expect((await readFile(at("victim"), "utf8")).slice(0, 20)).toBe("unchanged");
+      expect((await readFile(at("out"))).equals(await readFile(at("large")))).toBe(true);
+      await rm(at("out"));
+    }
   });
 
   test("of names that would leave it is not written anywhere else", async () => {

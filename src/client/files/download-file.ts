@@ -5,9 +5,11 @@
  *     `.althing-….part` in the same directory.
  * download/resumes. An interrupted download resumes. After its contents, the partial file has one byte per range, which
  *     is 1 if the range is complete. Its name depends on the ETag, so ranges of different versions are never mixed.
+ * download/own-partial-file. That name is predictable, and the directory may be shared, as `/tmp` is. So a download
+ *     resumes only in a regular file of its user that has no other name, and otherwise creates a new one.
  */
 import { createHash } from "node:crypto";
-import { constants, type FileHandle, mkdir, open, rename, rm } from "node:fs/promises";
+import { constants, type FileHandle, lstat, mkdir, open, rename, rm, unlink } from "node:fs/promises";
 import path from "node:path";
 import { AlthingError } from "../../base/errors.ts";
 import type { FileInfo } from "../../fs/files/file-service.ts";
@@ -34,7 +36,7 @@ export async function downloadFile(job: CopyJob, file: FileInfo, local: string):
     .digest("hex")
     .slice(0, 16);
   const partial = path.join(directory, `.althing-${id}.part`);
-  const handle = await open(partial, constants.O_RDWR | constants.O_CREAT, 0o666);
+  const handle = await openPartial(partial);
   try {
     await fetchRanges(job, file, handle);
     await handle.truncate(size);
@@ -51,6 +53,15 @@ export async function downloadFile(job: CopyJob, file: FileInfo, local: string):
   await rename(partial, local); // download/atomic-rename
   progress.file();
   return true;
+}
+
+/** download/own-partial-file. In a sticky directory, the removal of another user's file fails. */
+async function openPartial(partial: string): Promise<FileHandle> {
+  const found = await lstat(partial).catch(() => undefined); // `open` reports the cause
+  if (found?.isFile() === true && found.nlink === 1 && found.uid === (process.getuid?.() ?? found.uid))
+    return await open(partial, constants.O_RDWR | constants.O_NOFOLLOW);
+  if (found !== undefined) await unlink(partial);
+  return await open(partial, "wx+");
 }
 
 /** download/resumes */
