@@ -5,6 +5,7 @@ import { locksIn } from "./locks.ts";
 import { formatKey, formatName, nameOf } from "./names.ts";
 import { isStraggler } from "./stragglers.ts";
 import { percentileOf, summaryOf, timeSeriesOf } from "./timeline.ts";
+import { fileUrl } from "./uploads.ts";
 
 describe("timeSeriesOf()", () => {
   const row = (second: number, etcd: number, errors: number, ms: number, count: number): [number, number[]] => {
@@ -73,4 +74,11 @@ test("locksIn() lists the holder and the waiters, oldest first", () => {
 test("isStraggler() compares a task with the median of its peers", () => {
   const tasks = [0.8, 0.1, 0.9, 0.7].map((fraction) => ({ executor: "", task: "", attempt: "", records: 0, fraction }));
   expect(tasks.map((task) => isStraggler(task, tasks))).toEqual([false, true, false, false]);
+});
+
+test("fileUrl() names the same file after a browser has normalized it", () => {
+  for (const path of ["box/a b/é.txt", "box/../secret/a", "box/./a", "box/a/..", "box/%2e%2e/a"]) {
+    const { pathname } = new URL(fileUrl(path), "http://node");
+    expect(decodeURIComponent(pathname)).toBe(`/_althing/v1/files/${path}`);
+  }
 });

@@ -62,7 +62,12 @@ function update(path: string, by: Partial<Upload>): void {
   uploads.set(uploads.value.map((one) => (one.path === path ? { ...one, ...by } : one)));
 }
 
-export const fileUrl = (path: string): string => `${API}files/${path.split("/").map(encodeURIComponent).join("/")}`;
+/** A browser resolves the segments `.` and `..`, even encoded ones. So such a path is sent as one segment. */
+export function fileUrl(path: string): string {
+  const parts = path.split("/");
+  const segments = parts.includes(".") || parts.includes("..") ? [path] : parts;
+  return `${API}files/${segments.map(encodeURIComponent).join("/")}`;
+}
 
 /** Uses XMLHttpRequest, because `fetch` does not report upload progress. */
 function send(path: string, file: File): Promise<void> {
