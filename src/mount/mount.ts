@@ -32,8 +32,8 @@ export interface Mount {
   readonly ended: Promise<void>;
   /** In the Prometheus text format. */
   metrics(): string;
-  /** Unmounts, even if the mount is in use. */
-  close(): Promise<void>;
+  /** Unmounts, even if the mount is in use. Counts the open files that have lost writes without reporting that. */
+  close(): Promise<{ readonly unreportedFiles: number }>;
 }
 
 /** The most messages that are logged in a minute. */
@@ -56,7 +56,7 @@ export async function mount(point: MountPoint, options: MountOptions): Promise<M
     throw error;
   });
   const warn = rateLimited(options.log);
-  const channel = new Channel(fd);
+  const channel = new Channel(fd, () => point.wake());
   const fileSystem = new FileSystem({ ...options, cluster, kernel: channel, root, isSnapshot, statistics, warn });
   let isAttached = true;
   const ended = channel.serve(fileSystem).finally(() => (isAttached = false));
@@ -72,8 +72,11 @@ export async function mount(point: MountPoint, options: MountOptions): Promise<M
       if (failure !== undefined) warn(`Cannot unmount ${point.path}: ${failure}`);
       channel.close();
       await ended.catch(() => undefined);
+      await point.close();
       await fileSystem.drain(); // mount/clean-unmount
+      const { unreportedFiles } = fileSystem;
       await cluster.close();
+      return { unreportedFiles };
     },
   };
 }
