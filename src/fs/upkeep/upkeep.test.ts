@@ -590,6 +590,8 @@ describe("Upkeep", () => {
       name(blob(1));
       for (let i = 0; i < 2; i++) await untilAudited();
       expect(await lost()).toEqual([1, 1, 1]);
+      await untilAudited();
+      expect(observer.of("files-audited").filter(({ level }) => level === "warn")).toHaveLength(3); // once on each node
       named = [];
       await untilAudited();
       expect(await lost()).toEqual([0, 0, 0]);

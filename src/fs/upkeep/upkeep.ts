@@ -339,12 +339,14 @@ export class Upkeep {
     const { missing, damaged, named, isTruncated, orphans, orphanBytes } = result;
     this.#missing.clear();
     for (const id of missing) this.#missing.set(blobIdText(id), id);
-    const lacking = new Set([...missing, ...damaged].map(blobIdText)); // a damaged shard is in both lists
-    this.#lost = [...lacking].filter((id) => this.#notFound.has(id)).length;
+    const isLost = (id: BlobId): boolean => this.#notFound.has(blobIdText(id));
+    const lostBefore = this.#lost;
+    this.#lost = new Set([...missing, ...damaged].filter(isLost).map((id) => blobIdText(blobOfPiece(id)))).size;
+    const hasWork = orphans.length > 0 || !missing.every(isLost);
     this.#notFound.clear();
     this.#orphanBytes = orphanBytes;
     const counts = { named, missing: missing.length, lost: this.#lost, orphans: orphans.length, orphanBytes };
-    const level = this.#lost > 0 ? "warn" : missing.length + orphans.length > 0 ? "info" : "debug";
+    const level = this.#lost > lostBefore ? "warn" : hasWork ? "info" : "debug"; // blob-upkeep/lost repeats audits
     ports.observer.observe({ type: "files-audited", level, ...counts, surplus: result.surplus.length, situation });
     this.#surplus = { surplus: [...result.surplus, ...held], version: result.version };
     this.#hasMore = result.hasMore;
