@@ -117,7 +117,8 @@ export class ReplicatedNode<Result, Query, QueryResult> {
     checkArgument("remove a member", "the id", id, isIntegerFrom(1));
     const isKnown = (): boolean => this.group.members.some((m) => m.id === id);
     // This node may not have learned of the member yet. An empty change succeeds only with the leader's members.
-    if (!isKnown()) await this.group.changeMembers((members) => members, { repeatable: true });
+    const { quorums: _, ...waitOptions } = options;
+    if (!isKnown()) await this.group.changeMembers((members) => members, { ...waitOptions, repeatable: true });
     if (!isKnown()) throw new AlthingError("MEMBERSHIP_REJECTED", `Cannot remove a member: there is no member ${id}`);
     await this.group.changeMembers((members) => members.filter((m) => m.id !== id), options);
   }
