@@ -182,3 +182,18 @@ test("a learner accepts copies of an object, as they arrive from a network", () 
     for (const from of THREE) learner.accepted(from, { type: "accepted", ballot: ballot(round), value: { x: 1 } });
   expect(learner.chosen).toEqual({ value: { x: 1 } });
 });
+
+test.each<[unknown, unknown]>([
+  [{ x: [1] }, { x: [2] }],
+  [{ x: 1 }, { x: 1, y: 2 }],
+  [Uint8Array.of(1), Uint8Array.of(2)],
+  [new Map([["x", 1]]), new Map([["x", 2]])],
+  [new Date(1), new Date(2)],
+])("a learner detects two different objects under one ballot (%#)", (first, second) => {
+  const learner = new Learner<unknown>(two);
+  const accept = (from: number, value: unknown): void =>
+    learner.accepted(nodeId(from), { type: "accepted", ballot: ballot(1), value });
+  accept(1, first);
+  accept(2, structuredClone(first));
+  expect(() => accept(3, second)).toThrow("one value a ballot");
+});

@@ -107,8 +107,19 @@ export class Proposer<Value> {
   }
 }
 
-/** Objects that have crossed a network are copies, so only other values can be compared. */
-const mayBeEqual = (a: unknown, b: unknown): boolean => Object.is(a, b) || (a instanceof Object && b instanceof Object);
+/** Objects that have crossed a network are copies, so they are compared by their contents. */
+function isEqual(a: unknown, b: unknown): boolean {
+  if (a === b || Object.is(a, b)) return true;
+  if (typeof a !== "object" || typeof b !== "object" || a === null || b === null) return false;
+  const [left, right] = [contentsOf(a), contentsOf(b)];
+  return left.size === right.size && [...left].every(([key, one]) => right.has(key) && isEqual(one, right.get(key)));
+}
+
+function contentsOf(value: object): ReadonlyMap<string, unknown> {
+  const primitive: unknown = typeof value.valueOf === "function" ? value.valueOf() : value; // as of a Date
+  if (typeof primitive !== "object") return new Map([["", primitive]]);
+  return new Map(Object.entries(value instanceof Map || value instanceof Set ? [...value] : value));
+}
 
 /** Learns which values were accepted, in any order, and knows the value when it is chosen. */
 export class Learner<Value> {
@@ -128,12 +139,12 @@ export class Learner<Value> {
     if (response.type !== "accepted") return;
     let votes = this.#votes.get(response.ballot);
     if (votes === undefined) this.#votes.set(response.ballot, (votes = { value: response.value, by: new Set() }));
-    assert(mayBeEqual(votes.value, response.value), "one value a ballot", { ballot: response.ballot });
+    assert(isEqual(votes.value, response.value), "one value a ballot", { ballot: response.ballot });
     votes.by.add(from);
     const { by, value } = votes;
     if (!this.#isPhase2((id) => by.has(id))) return;
     assert(
-      this.#chosen === undefined || mayBeEqual(this.#chosen.value, value),
+      this.#chosen === undefined || isEqual(this.#chosen.value, value),
       "synod/chosen-by-quorum: two values chosen",
       {
         from,
