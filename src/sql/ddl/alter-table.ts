@@ -283,7 +283,8 @@ async function addColumn(ddl: DdlContext, table: Table, command: AlterTableCmd, 
 /** A constant default, or `now()`, is stored once in the catalog. A volatile default is computed per row. */
 async function withInitialValue(ddl: DdlContext, table: Table, column: Column, work: TableWork): Promise<Column> {
   const expression = defaultOf(ddl.change.catalog, column) ?? column.generated;
-  if (column.sequence !== undefined) work.values.set(column.number, `nextval(${column.sequence}::regclass)`);
+  if (column.sequence !== undefined)
+    work.values.set(column.number, { sql: `nextval(${column.sequence}::regclass)`, searchPath: [] });
   if (expression === undefined || column.sequence !== undefined) return column;
   const { plan } = ddl;
   const clause = column.generated === undefined ? "DEFAULT expressions" : "column generation expressions";
@@ -293,7 +294,7 @@ async function withInitialValue(ddl: DdlContext, table: Table, column: Column, w
     ({ domain }) => domain.isNotNull || domain.checks.length > 0,
   );
   if (bound.isVolatile || bound.columns.length > 0 || isConstrained) {
-    work.values.set(column.number, expression.sql);
+    work.values.set(column.number, expression);
     return column;
   }
   const value = await bound.evaluate([], ddl.execution);
@@ -368,7 +369,7 @@ function changeType(
     [where, ...key.map((part) => part.expression)].some((it) => it !== undefined && usesIt(it));
   const keepsRows =
     isPlain && isWider(column, target) && !work.values.has(column.number) && !table.indexes.some(isComputedFrom);
-  if (!keepsRows) work.values.set(column.number, expression.sql);
+  if (!keepsRows) work.values.set(column.number, expression);
   const { missing: _, ...plain } = column;
   const changed = withOldDefault(ddl, table, column.type, { ...(keepsRows ? column : plain), type: type.oid, typmod });
   retypeIdentitySequence(ddl, changed);

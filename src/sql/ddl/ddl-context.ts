@@ -46,7 +46,7 @@ export interface RowChanges {
    * their numbers. `values`: new values for some columns, as SQL over the old row, or over the new row for generated
    * columns.
    */
-  copyRows(from: Table, to: Table, values: ReadonlyMap<number, string>, checks: RowChecks): Promise<void>;
+  copyRows(from: Table, to: Table, values: ReadonlyMap<number, StoredExpression>, checks: RowChecks): Promise<void>;
 }
 
 /** The rows of a table with concurrent writers (ADR 49). */

@@ -12,7 +12,7 @@ import { putWithViews } from "./view-columns.ts";
 /** The work on rows that the commands require. */
 export interface TableWork {
   /** Columns whose rows get new values: an expression over the old row, or over the new one for generated columns. */
-  readonly values: Map<number, string>;
+  readonly values: Map<number, StoredExpression>;
   readonly newIndexes: Index[];
   readonly newConstraints: Constraint[];
   readonly newNotNull: number[];

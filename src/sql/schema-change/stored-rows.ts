@@ -1,7 +1,7 @@
 /** The operations of DDL on existing rows: backfilling an index, validating constraints, rewriting a table. */
 
 import { encodeCatalogValue, garbageKey } from "../catalog/catalog-store.ts";
-import { type Constraint, hasEntries, type Index, type Table } from "../catalog/relation.ts";
+import { type Constraint, hasEntries, type Index, type StoredExpression, type Table } from "../catalog/relation.ts";
 import type { RowChanges, RowChecks } from "../ddl/ddl-context.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import { columnValues, couldNotCreate, isReferring, tableFields } from "../dml/change-work.ts";
@@ -244,7 +244,12 @@ export class StoredRows implements RowChanges {
     };
   }
 
-  async copyRows(from: Table, to: Table, values: ReadonlyMap<number, string>, checks: RowChecks): Promise<void> {
+  async copyRows(
+    from: Table,
+    to: Table,
+    values: ReadonlyMap<number, StoredExpression>,
+    checks: RowChecks,
+  ): Promise<void> {
     const { execution, hooks } = this.#options;
     const shape = { from, to, values };
     const map = hasDerivedKeys(shape) ? undefined : await hooks?.scratchStorage();

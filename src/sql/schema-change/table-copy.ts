@@ -8,7 +8,7 @@
  * separate storage.
  */
 
-import type { IndexPart, Table } from "../catalog/relation.ts";
+import type { IndexPart, StoredExpression, Table } from "../catalog/relation.ts";
 import type { ChangeExecution } from "../dml/change-execution.ts";
 import { type ChunkSink, chunkKeysOf } from "../dml/large-rows.ts";
 import { type TableEntry, TableWriter } from "../dml/table-writer.ts";
@@ -28,7 +28,7 @@ export interface CopyShape {
   readonly from: Table;
   readonly to: Table;
   /** As for `RowChanges.copyRows`. */
-  readonly values: ReadonlyMap<number, string>;
+  readonly values: ReadonlyMap<number, StoredExpression>;
 }
 
 /** The source of a column of the copy. `position`: its index in the old row, or -1 for a new column. */
@@ -59,12 +59,11 @@ export class TableCopy {
     this.writer = new TableWriter(context, to);
     this.#oldRows = new TableWriter(context, from).loader("all");
     this.#sources = to.columns.map((column, i) => {
-      const sql = values.get(column.number);
+      const stored = values.get(column.number);
       const position = from.columns.findIndex(({ number }) => number === column.number);
       const isGenerated = column.generated !== undefined;
-      if (sql === undefined) return { position, isGenerated, expression: undefined };
+      if (stored === undefined) return { position, isGenerated, expression: undefined };
       const target = { name: column.name, type: this.writer.columnTypes[i] as SqlType, typmod: column.typmod };
-      const stored = { sql, searchPath: context.searchPath };
       const use = { clause: "UPDATE", column: target } as const;
       return { position, isGenerated, expression: planStoredExpression(context, isGenerated ? to : from, stored, use) };
     });

@@ -135,7 +135,7 @@ async function alterChild({ ddl, commands, apply }: Alteration, parent: Altered,
     const { missing } = model;
     const column = { ...inheritedColumn(parent.after, model, number), ...(missing === undefined ? {} : { missing }) };
     const value = parent.work.values.get(model.number);
-    if (value !== undefined) work.values.set(number, column.generated?.sql ?? value);
+    if (value !== undefined) work.values.set(number, column.generated ?? value);
     if (column.isNotNull && missing === undefined) work.newNotNull.push(number);
     table = { ...table, columns: [...table.columns, column], columnNumberNext: number + 1 };
   }
