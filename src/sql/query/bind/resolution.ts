@@ -61,7 +61,7 @@ export function builtinCandidates(
   names: readonly string[],
   count: number,
   form: CallForm,
-): readonly { readonly arguments: readonly string[] }[] {
+): readonly { readonly arguments: readonly string[]; readonly definition?: FunctionDefinition }[] {
   const [name = "", schema] = names.toReversed();
   const session = isUserSchema(binding, schema) ? [] : (binding.context.sessionFunctions?.get(name) ?? []);
   // `definedSet` binds these functions, which have no definition.

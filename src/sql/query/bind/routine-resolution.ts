@@ -4,6 +4,7 @@
  * Source  PostgreSQL 15, sections 10.3 and 38.5 of its documentation.
  */
 
+import { extensionOfMember } from "../../catalog/extensions.ts";
 import { isInput, isOutput, RECORD_TYPE, type Routine, type RoutineParameter } from "../../catalog/routine.ts";
 import { chooseCandidate, type OverloadCandidate } from "../../functions/choose-candidate.ts";
 import { actualType, isPolymorphic, matchGenerics } from "../../functions/common-type.ts";
@@ -38,7 +39,8 @@ interface Match {
   isAmbiguous?: boolean;
 }
 
-type Candidate = OverloadCandidate<Match | undefined>;
+/** `extensionSchema`: set for a function of an extension, which a routine earlier in the search path hides. */
+type Candidate = OverloadCandidate<Match | undefined> & { readonly extensionSchema?: string | undefined };
 
 /** The routines with this name in the given schema or on the search path, in the order of the path. */
 export function visibleRoutines(
@@ -68,10 +70,15 @@ export function resolveRoutine(
   const candidates = new Map<string, Candidate>();
   const keyOf = ({ arguments: declared }: Candidate): string =>
     declared.map((name) => binding.catalog.types.byName(name)?.oid).join();
-  for (const { arguments: declared } of builtinCandidates(binding, names, args.length, form)) {
-    const candidate = { definition: undefined, arguments: declared };
-    candidates.set(keyOf(candidate), candidate);
+  const { catalog, searchPath } = binding;
+  for (const { arguments: declared, definition } of builtinCandidates(binding, names, args.length, form)) {
+    const extensionSchema = extensionOfMember(catalog, definition?.oid ?? 0)?.schemaName;
+    const candidate = { definition: undefined, arguments: declared, extensionSchema };
+    if (!candidates.has(keyOf(candidate))) candidates.set(keyOf(candidate), candidate);
   }
+  const hides = ({ schema }: Routine, { extensionSchema }: Candidate): boolean =>
+    extensionSchema !== undefined &&
+    searchPath.indexOf(catalog.schemaOf(schema)?.name ?? "") < searchPath.indexOf(extensionSchema);
   for (const routine of routines) {
     spend(20);
     const match = matchOf(routine, args.length, form);
@@ -80,7 +87,8 @@ export function resolveRoutine(
     const known = candidates.get(keyOf(candidate));
     const rival = known?.definition?.routine.schema === routine.schema ? known.definition : undefined;
     if (rival?.isSpread === match.isSpread) rival.isAmbiguous = true;
-    else if (known === undefined || rival?.isSpread === true) candidates.set(keyOf(candidate), candidate);
+    else if (known === undefined || rival?.isSpread === true || hides(routine, known))
+      candidates.set(keyOf(candidate), candidate);
   }
   const actual = args.map(({ dataType }) => dataType);
   const choice = chooseCandidate([...candidates.values()], actual, binding.catalog.types);
