@@ -59,6 +59,13 @@ it("stored-sql/same-references: rejects an overload of a function in a literal o
   expect(await session.rows(overload)).toMatch(/^0A000 making the literal /);
 });
 
+it("routines/stored-calls-stable: rejects an extension that would take the call of a polymorphic routine", async () => {
+  const session = await new MemoryServer().connect();
+  const routine = "create function unaccent(anyelement) returns text language sql as 'select 1::text'";
+  expect(await session.rows(`${routine}; create view v as select unaccent('é'::text)`)).toEqual([]);
+  expect(await session.rows("create extension unaccent")).toMatch(/^0A000 function "unaccent" would replace /);
+});
+
 it("rejects a type change that leaves an index predicate without a boolean", async () => {
   const session = await new MemoryServer().connect();
   expect(await session.rows("create table t (a bool); create index on t (a) where a")).toEqual([]);

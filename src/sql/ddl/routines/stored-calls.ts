@@ -11,7 +11,7 @@
 import type { FuncCall, Node } from "@pgsql/types";
 import { fileFormats } from "../../buckets/sql-buckets.ts";
 import type { Catalog } from "../../catalog/catalog.ts";
-import { installedExtensions, visibleExtensions } from "../../catalog/extensions.ts";
+import { type InstalledExtension, installedExtensions, visibleExtensions } from "../../catalog/extensions.ts";
 import type { StoredExpression } from "../../catalog/relation.ts";
 import type { Routine } from "../../catalog/routine.ts";
 import { typeName } from "../../definitions/sql-names.ts";
@@ -29,6 +29,18 @@ import { bindSql, putChanged, type SqlOwner, statementText } from "../stored-sql
 /** routines/stored-calls-stable. `names`: the old and the new name of the routine that has been put. */
 export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly string[]): void {
   if (!names.some((name) => isCallable(ddl, before, name)) && installedExtensions(before).length === 0) return;
+  pinCalls(ddl, before, names);
+}
+
+/** routines/stored-calls-stable, after the extension has been created or moved. */
+export function preserveCallsOfRoutines(ddl: DdlContext, before: Catalog, extension: string): void {
+  const installed = installedExtensions(ddl.change.catalog).find(({ object }) => object.name === extension);
+  const names = new Set(installed?.contents.functions.map(({ name }) => name));
+  const shared = [...names].filter((name) => before.routines(name).length > 0);
+  if (shared.length > 0) pinCalls(ddl, before, shared, installed);
+}
+
+function pinCalls(ddl: DdlContext, before: Catalog, names: readonly string[], extension?: InstalledExtension): void {
   const follow = (stored: StoredExpression, owner: SqlOwner): StoredExpression => {
     if (!names.some((name) => stored.sql.includes(name.replaceAll('"', '""')))) return stored;
     const beforeAndAfter = (text: StoredExpression): readonly Calls[] =>
@@ -39,6 +51,8 @@ export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly 
       const [was, is] = [old, now].map((calls) =>
         calls?.has(call.location) === true ? (calls.get(call.location)?.call.routine.oid ?? 0) : undefined,
       );
+      // A routine may hide the function in its new schema. `followMoves` corrects a call that is qualified already.
+      if (was === 0 && extension !== undefined) return callsExtension(ddl, before, call, stored.searchPath, extension);
       // Any routine of its name hides a file function, even one that does not match the call.
       return was !== undefined && (was !== is || isFileFunction(namesOf(call.funcname).at(-1)));
     };
@@ -51,13 +65,33 @@ export function preserveCalls(ddl: DdlContext, before: Catalog, names: readonly 
       if (range !== undefined && isAffected(inner)) range.alias ??= { aliasname: oldName };
       const call = as(node, "FuncCall");
       if (!isAffected(call)) return false;
-      pin(ddl, call, old?.get(call.location), stored.searchPath);
+      const resolved = old?.get(call.location);
+      if (resolved !== undefined || extension === undefined) pin(ddl, call, resolved, stored.searchPath);
+      else call.funcname = nameNodes([extension.schemaName, ...namesOf(call.funcname)]);
       return true;
     });
-    if (pinned !== stored) checkPinned(names.at(-1) ?? "", old, beforeAndAfter(pinned));
+    if (pinned !== stored)
+      checkPinned(
+        names.findLast((name) => pinned.sql.includes(name)) ?? names.at(-1) ?? "",
+        old,
+        beforeAndAfter(pinned),
+      );
     return pinned;
   };
   putChanged(ddl, follow);
+}
+
+/** Whether a call that is not one of a routine has found a function of the extension through `path`. */
+function callsExtension(
+  ddl: DdlContext,
+  before: Catalog,
+  call: FuncCall,
+  path: readonly string[],
+  { object }: InstalledExtension,
+): boolean {
+  const [name = "", schema] = namesOf(call.funcname).toReversed();
+  if (schema !== undefined || isBuiltin(ddl.plan, name)) return false;
+  return visibleExtensions(before, path).some((it) => it.object.oid === object.oid);
 }
 
 /** Whether stored SQL can have a call with this name. That of a type is a cast: `uuid(x)`. */
@@ -77,15 +111,20 @@ const isFileFunction = (name: string | undefined): boolean => fileFormats.some((
 
 type Calls = ReadonlyMap<number | undefined, ResolvedRoutine | undefined>;
 
-/** A schema does not distinguish a routine from a type, or from a function of an extension, in the same schema. */
+/**
+ * A schema does not distinguish a routine from a type, or from a function of an extension, in the same schema. Casts do
+ * not distinguish overloads that differ only in defaults, VARIADIC or polymorphic types.
+ */
 function checkPinned(name: string, old: Calls | undefined, [before, now]: readonly Calls[]): void {
   const known = new Set([...(old?.values() ?? [])].map((it) => it?.call.routine.oid));
-  const isTaken = [...(now?.values() ?? [])].some((it) => it !== undefined && !known.has(it.call.routine.oid));
+  const isTaken = [...(now ?? [])].some(([location, it]) =>
+    it === undefined ? before?.get(location) !== undefined : !known.has(it.call.routine.oid),
+  );
   // Binding stops at a call whose arguments are invalid for the routine that has taken it.
   if (!isTaken && (now?.size ?? 0) >= (before?.size ?? 0)) return;
   throw new SqlError("0A000", `function "${name}" would replace another one in a stored definition`, {
-    detail: "A view, default, constraint, index or policy calls a type or a function of an extension by this name.",
-    hint: "Use another name or schema.",
+    detail: "A view, routine, default, constraint, index or policy has a call with this name that both would match.",
+    hint: "Nothing was changed. Use another name or schema, or drop that definition and recreate it afterwards.",
   });
 }
 
@@ -119,7 +158,12 @@ function pin(ddl: DdlContext, call: FuncCall, resolved: ResolvedRoutine | undefi
   }
   const routine = catalog.objectOf(resolved.call.routine.oid) as Routine; // it was not dropped
   call.funcname = nameNodes([ddl.schemaName(routine.schema), routine.name]);
-  if (catalog.routines(routine.name).filter(({ schema }) => schema === routine.schema).length === 1) return;
+  const isOverloaded =
+    catalog.routines(routine.name).filter(({ schema }) => schema === routine.schema).length > 1 ||
+    visibleExtensions(catalog, [], ddl.schemaName(routine.schema)).some(
+      (it) => it.contents.named(routine.name).length > 0,
+    );
+  if (!isOverloaded) return;
   call.args = (call.args ?? []).map((node, i) => {
     const at = resolved.positions[i] ?? 0;
     const whole = resolved.call.parameterTypes[at];
