@@ -3,6 +3,7 @@
 import type { ColumnRef, FuncCall, Node, RangeVar, ResTarget } from "@pgsql/types";
 import type { Catalog } from "../catalog/catalog.ts";
 import { findCollation } from "../catalog/collations.ts";
+import { installedExtensions } from "../catalog/extensions.ts";
 import type { CatalogObject, Oid, StoredExpression, Table } from "../catalog/relation.ts";
 import { functionsNamed } from "../functions/function-catalog.ts";
 import { quotedName } from "../functions/quote.ts";
@@ -14,6 +15,7 @@ import { textOfNode } from "../syntax/deparse.ts";
 import { as, firstTarget, nameOf, namesOf, replaceNode, visit } from "../syntax/node-tag.ts";
 import { parseStatements } from "../syntax/parse-statement.ts";
 import { asciiLower, trimSpaces } from "../values/ascii.ts";
+import type { SqlType } from "../values/sql-type.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { extensionMoves, followMoves, pathAfterMoves } from "./extension-moves.ts";
 import { followingReferences } from "./stored-references.ts";
@@ -92,6 +94,7 @@ export function readView(context: PlanContext, { sql, searchPath }: StoredExpres
 /** Nodes in typed fields have no tag, so a TypeName is recognized by these fields. */
 interface TypeNameFields {
   names?: Node[];
+  arrayBounds?: Node[];
   readonly typemod?: number;
 }
 
@@ -135,6 +138,15 @@ function typeOfName(catalog: Catalog, names: readonly string[], path: readonly s
     if (found !== undefined && found.kind !== "sequence") return found;
   }
   return undefined;
+}
+
+/** Resolves any type, including that of an extension and an array type such as `_mood`. */
+function anyTypeOfName({ types }: Catalog, names: readonly string[], path: readonly string[]): SqlType | undefined {
+  const [name = "", schema] = names.toReversed();
+  const holder = (schema === undefined ? ["pg_catalog", ...path] : [schema]).find(
+    (it) => types.byName(name, it) !== undefined,
+  );
+  return holder === undefined ? undefined : types.byName(name, holder);
 }
 
 function relationOfText(catalog: Catalog, text: string, path: readonly string[]): CatalogObject | undefined {
@@ -220,6 +232,16 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
     const isSame = schema === before.schemaOf(found.schema)?.name && now.name === found.name;
     return isSame && find(after, path.map(schemaNow))?.oid === found.oid ? undefined : [schema, now.name];
   };
+  /** For a name that is not that of an object in the catalog, or that a type of an extension now hides. */
+  const followType = (type: TypeNameFields, path: readonly string[]): boolean => {
+    const names = namesOf(type.names);
+    const now = after.types.byOid(anyTypeOfName(before, names, path)?.oid ?? 0);
+    if (now === undefined || now.oid === anyTypeOfName(after, names, path.map(schemaNow))?.oid) return false;
+    const { schema, name } = now.element ?? now;
+    type.names = [schema, name].map((sval) => ({ String: { sval } }));
+    if (now.element !== undefined) type.arrayBounds = [{ Integer: { ival: -1 } }];
+    return true;
+  };
   const change =
     (stored: StoredExpression, owner: SqlOwner): ChangeNode =>
     (node, ctes) => {
@@ -241,16 +263,22 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
       if (followMoves(moves, node, type?.names)) return true;
       if (type?.names !== undefined) {
         const now = nowOf((catalog, where) => typeOfName(catalog, namesOf(type.names), where), path);
-        if (now === undefined) return false;
+        if (now === undefined) return followType(type, path);
         type.names = now.map((sval) => ({ String: { sval } }));
         return true;
       }
       const call = as(node, "FuncCall");
-      const cast =
-        call?.args?.length === 1 && nowOf((it, where) => typeOfName(it, namesOf(call.funcname), where), path);
-      if (typeof cast === "object" && isCast({ ...ddl.plan, catalog: before }, stored, owner, call ?? {})) {
-        const typeName = { names: cast.map((sval) => ({ String: { sval } })), typemod: -1 };
-        replaceNode(node, { TypeCast: { arg: call?.args?.[0] as Node, typeName } });
+      const findType: Find = (catalog, where) => call && typeOfName(catalog, namesOf(call.funcname), where);
+      const isConstructor = ["range", "multirange"].includes(findType(before, path)?.kind ?? "");
+      const called = isConstructor || call?.args?.length === 1 ? nowOf(findType, path) : undefined;
+      if (
+        call !== undefined &&
+        called !== undefined &&
+        callsType({ ...ddl.plan, catalog: before }, stored, owner, call)
+      ) {
+        const names = called.map((sval) => ({ String: { sval } }));
+        if (isConstructor) call.funcname = names;
+        else replaceNode(node, { TypeCast: { arg: call.args?.[0] as Node, typeName: { names, typemod: -1 } } });
         return true;
       }
       const qualifier = as(call?.funcname?.at(-2), "String");
@@ -309,8 +337,8 @@ function followOwnTable(reference: ColumnRef, table: Table, oldName: string): bo
   return true;
 }
 
-/** Whether a call with the name of a type, as in `mood('sad')`, is a cast. */
-function isCast(context: PlanContext, stored: StoredExpression, owner: SqlOwner, call: FuncCall): boolean {
+/** Whether a call with the name of a type, as in `mood('sad')`, is a cast or the constructor of a range. */
+function callsType(context: PlanContext, stored: StoredExpression, owner: SqlOwner, call: FuncCall): boolean {
   if (functionsNamed(nameOf(call.funcname?.at(-1))).length > 0) return false;
   const own = statementText(context, stored, owner);
   const others = new Set<number | undefined>();
@@ -338,12 +366,16 @@ function isRelationAt(
   return locations.has(location);
 }
 
-/** A new table, sequence or type may shadow one later in a search path. Qualifies the references to the old one. */
+/** A new relation or type, also of an extension, may shadow one later in a search path. Qualifies the old one. */
 export function qualifyShadowed(ddl: DdlContext, before: Catalog): void {
   const objects = [...ddl.change.catalog.objects()].filter((object) => object.kind !== "schema");
   const added = objects.filter(({ oid }) => before.objectOf(oid) === undefined);
-  const names = new Set(added.map(({ name }) => name));
-  if (!objects.some(({ oid, name }) => names.has(name) && before.objectOf(oid) !== undefined)) return;
+  const extensions = installedExtensions(ddl.change.catalog);
+  const namesIn = ({ oid, name }: CatalogObject): readonly string[] =>
+    extensions.find(({ object }) => object.oid === oid)?.contents.types.map((type) => type.name) ?? [name];
+  const names = new Set(added.flatMap(namesIn));
+  if (!objects.some((it) => before.objectOf(it.oid) !== undefined && namesIn(it).some((name) => names.has(name))))
+    return;
   // With one schema per tenant, names repeat constantly. Parse only SQL with that schema in its search path.
   const schemas = new Set(added.map(({ schema }) => ddl.schemaName(schema)));
   propagateRenames(ddl, before, ({ searchPath }) => searchPath.some((name) => schemas.has(name)));
