@@ -242,9 +242,13 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
     if (now.element !== undefined) type.arrayBounds = [{ Integer: { ival: -1 } }];
     return true;
   };
+  /** FOR UPDATE OF names items of FROM, which keep their names. */
+  const locked = new WeakSet<Node>();
   const change =
     (stored: StoredExpression, owner: SqlOwner): ChangeNode =>
     (node, ctes) => {
+      for (const item of as(node, "LockingClause")?.lockedRels ?? []) locked.add(item);
+      if (locked.has(node)) return false;
       const { table } = owner;
       const path = stored.searchPath;
       // CHECK (t.a > 0) names the table itself
