@@ -298,6 +298,7 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
         text.sval = relationText(...now);
         return true;
       }
+      if (followArbiter(node, before, after, path)) return true;
       // The target of a change in the body of a routine has no tag.
       const change =
         as(node, "InsertStmt") ?? as(node, "UpdateStmt") ?? as(node, "DeleteStmt") ?? as(node, "MergeStmt");
@@ -327,6 +328,28 @@ export function followingRenames(ddl: DdlContext, before: Catalog): FollowRename
         : followLiteral(node) || followName(node, ctes);
     return rewritten(isSame ? stored : { ...stored, searchPath }, kind, follow);
   };
+}
+
+/** The constraint that an INSERT names in ON CONFLICT ON CONSTRAINT, and its table. */
+export function namedArbiter(
+  catalog: Catalog,
+  node: Node,
+  path: readonly string[],
+): { readonly table: Oid; readonly constraint: Oid } | undefined {
+  const { relation: { relname = "", schemaname } = {}, onConflictClause } = as(node, "InsertStmt") ?? {};
+  const name = onConflictClause?.infer?.conname;
+  const table =
+    name === undefined ? undefined : catalog.relation(relname, schemaname === undefined ? path : [schemaname]);
+  const constraint = table?.kind === "table" ? table.constraints.find((it) => it.name === name) : undefined;
+  return table && constraint && { table: table.oid, constraint: constraint.oid };
+}
+
+function followArbiter(node: Node, before: Catalog, after: Catalog, path: readonly string[]): boolean {
+  const [old, infer] = [namedArbiter(before, node, path), as(node, "InsertStmt")?.onConflictClause?.infer];
+  const now = old && after.tableOf(old.table)?.constraints.find(({ oid }) => oid === old.constraint);
+  if (infer === undefined || now === undefined || now.name === infer.conname) return false;
+  infer.conname = now.name;
+  return true;
 }
 
 /** Adapts `t.a`, and `t` or `t.*` for the whole row, in an expression of a renamed table. */

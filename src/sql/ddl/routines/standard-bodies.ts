@@ -9,7 +9,7 @@ import { as, nameOf, replaceNode, visit } from "../../syntax/node-tag.ts";
 import { type ParsedStatement, parseStatements } from "../../syntax/parse-statement.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import type { Dependency } from "../object-kind.ts";
-import { objectsIn, rewritten } from "../stored-names.ts";
+import { namedArbiter, objectsIn, rewritten } from "../stored-names.ts";
 import { referencesOf } from "../stored-references.ts";
 import { planBodyStatement } from "./validation.ts";
 
@@ -68,6 +68,7 @@ function readStatement(context: PlanContext, routine: Routine, statement: Parsed
     const range = as(inner, "RangeVar");
     const oid = range && named.get(range);
     if (range !== undefined && oid !== undefined) ranges.push([range, oid]);
+    add(text, namedArbiter(catalog, inner, searchPath)?.constraint ?? 0);
   });
   return { node, ranges, dependencies: [...found.values()], isValid };
 }
