@@ -113,7 +113,8 @@ function relationTextIn(node: Node): { sval?: string } | undefined {
   const call = as(node, "FuncCall");
   const takesSequence = ["nextval", "currval", "setval"].includes(namesOf(call?.funcname).at(-1) ?? "");
   const argument = takesSequence ? call?.args?.[0] : node;
-  if (takesSequence === isRegclassCast(argument)) return undefined; // a cast in such a call is visited separately
+  // A cast to regclass in such a call is visited separately. `nextval('s'::text)` looks the name up when it runs.
+  if (takesSequence ? as(argument, "A_Const") === undefined : !isRegclassCast(argument)) return undefined;
   const constant = as(argument, "A_Const") ?? as(as(argument, "TypeCast")?.arg, "A_Const");
   return constant?.sval;
 }
