@@ -77,14 +77,9 @@ export function freezeTimeLiterals(ddl: DdlContext, before: Catalog): void {
   }
 }
 
-function isInsideComposite(type: SqlType, oid: Oid): boolean {
-  const inner = type.element ?? type;
-  return inner.oid !== oid && hasPart(inner, (part) => baseTypeOf(part).oid === oid);
-}
-
 /**
- * Renames a label in literals of the enum `oid` and of its array type. `before` has the old label. Strings that merely
- * look like the label are unchanged.
+ * Renames a label in literals of the enum `oid`, of its domains, and of arrays of them. `before` has the old label.
+ * Strings that merely look like the label are unchanged.
  */
 export function propagateLabelRename(
   ddl: DdlContext,
@@ -93,11 +88,13 @@ export function propagateLabelRename(
   names: { from: string; to: string },
 ): void {
   const { environment } = ddl.plan;
+  const isEnum = (type: SqlType | undefined): boolean => type !== undefined && baseTypeOf(type).oid === oid;
   const replace: Replace = ({ type, value }, text) => {
-    if (type.oid === oid) return text === names.from ? names.to : undefined;
-    if (isInsideComposite(type, oid) && text.includes(names.from))
-      throw notSupported("renaming a label that a composite literal of a table or view contains");
-    if (type.element?.oid !== oid) return undefined;
+    if (isEnum(type)) return text === names.from ? names.to : undefined;
+    if (!isEnum(baseTypeOf(type).element)) {
+      if (!hasPart(type, isEnum) || !text.includes(names.from)) return undefined;
+      throw notSupported("renaming a label that a composite or range literal of a table or view contains");
+    }
     const quoted = `"${names.to.replaceAll(/["\\]/g, "\\$&")}"`;
     const labelOf = (item: string): string =>
       item.startsWith('"') ? item.slice(1, -1).replaceAll(/\\(.)/g, "$1") : item;
