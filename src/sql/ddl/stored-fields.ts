@@ -12,6 +12,8 @@ import type { Catalog } from "../catalog/catalog.ts";
 import type { CatalogObject, Column, Oid, StoredExpression } from "../catalog/relation.ts";
 import type { PlanContext } from "../query/query-plan.ts";
 import { notSupported } from "../sql-error.ts";
+import { as, nameOf, visit } from "../syntax/node-tag.ts";
+import { parseStatements } from "../syntax/parse-statement.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { containsAny, rowTypeOf } from "./row-type-uses.ts";
 import { withOwnNames } from "./stored-references.ts";
@@ -42,6 +44,7 @@ export function checkFieldsKept(ddl: DdlContext, before: Catalog): void {
   });
   const [first] = changed;
   if (first === undefined) return;
+  for (const object of changed) checkRowNamesKept(before.objectOf(object.oid) ?? object, object);
   const oids = new Set(changed.map(({ oid }) => oid));
   const rowTypes = new Set(changed.map(rowTypeOf));
   // SQL gets such a row only from an object that it names or belongs to.
@@ -70,6 +73,30 @@ export function checkFieldsKept(ddl: DdlContext, before: Catalog): void {
       hint: "Nothing was changed. Drop that definition, and recreate it afterwards.",
     });
   }
+}
+
+/** A new column `t` would take the place of the whole row in `CHECK (t IS NOT NULL)`, as would `old` in a trigger. */
+function checkRowNamesKept(old: CatalogObject, object: CatalogObject): void {
+  const hasColumn = (holder: CatalogObject, name: string): boolean => fieldsOf(holder).some((it) => it.name === name);
+  const usesName = (holder: CatalogObject, name: string): boolean =>
+    storedSqlOf(holder).some(([{ sql }, { table, part }]) => {
+      // In a subquery of a policy, the name may be that of another table's column.
+      if (table === undefined || (part === "policy" && /\bselect\b/i.test(sql))) return false;
+      const names: string[] = [];
+      visit(parseStatements(`select ${sql}`)[0]?.node, (node) => {
+        const fields = as(node, "ColumnRef")?.fields;
+        if (fields?.length === 1) names.push(nameOf(fields[0]));
+      });
+      return names.includes(name);
+    });
+  const taken = [object.name, "old", "new"].find(
+    (name) => hasColumn(object, name) && !hasColumn(old, name) && usesName(old, name) && usesName(object, name),
+  );
+  if (taken === undefined) return;
+  throw notSupported(`this change of the columns of ${object.name} under a definition of it`).with({
+    detail: `The definition uses "${taken}" for the whole row, and would then use the new column.`,
+    hint: "Nothing was changed. Recreate that definition with .* after the name.",
+  });
 }
 
 /** The fields of the objects `changed` that the text uses, for comparison with those in the catalog `other`. */

@@ -20,6 +20,14 @@ describe("stored-sql/same-fields", () => {
     ["create view v (w, x, y, z, n) as select * from s join t using (a), t o", "alter table s add z int"],
     ["alter table s add check ((row(a, b)::s).b > 0)", "alter table s add z int"],
     ["create policy p on t using (exists (select from s natural join u))", "alter table s add k int"],
+    ["alter table s add check (s is not null)", "alter table s add s int"],
+    ["alter table s add check (s is not null)", "alter table s rename a to s"],
+    ["create policy p on s using (s is not null)", "alter table s add s int"],
+    [
+      `create trigger x before update on s for each row when (old is distinct from new)
+        execute function suppress_redundant_updates_trigger()`,
+      "alter table s add old text",
+    ],
     ["create view v as select (r).a from u", "alter table t rename a to z"],
     ["create index on u (((r).a))", "alter table t rename a to z"],
     ["create function f(x s) returns int language sql return x.a", "alter table s rename a to z"],
