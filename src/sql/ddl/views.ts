@@ -4,6 +4,7 @@
  */
 
 import type { Node, ViewStmt } from "@pgsql/types";
+import { collationById } from "../catalog/collations.ts";
 import { isTemporary, type View } from "../catalog/relation.ts";
 import { spend, withinSteps } from "../query/bound/planning-steps.ts";
 import { planQuery } from "../query/plan-query.ts";
@@ -141,7 +142,15 @@ function checkColumns(ddl: DdlContext, before: View, columns: View["columns"]): 
         hint: "Use ALTER VIEW ... RENAME COLUMN ... to change name of view column instead.",
       });
     }
-    if (column.type === old.type && column.typmod === old.typmod) continue;
+    if (column.type === old.type && column.typmod === old.typmod) {
+      const [was, is] = [old.collation ?? "default", column.collation ?? "default"];
+      if (was === is) continue;
+      const [from, to] = [was, is].map((id) => collationById(ddl.change.catalog, id).name);
+      throw ddl.error(
+        "42P16",
+        `cannot change collation of view column "${old.name}" from "${from ?? ""}" to "${to ?? ""}"`,
+      );
+    }
     const { types } = ddl.change.catalog;
     const [from, to] = [types.byOid(old.type)?.nameWith(old.typmod), types.byOid(column.type)?.nameWith(column.typmod)];
     throw ddl.error("42P16", `cannot change data type of view column "${old.name}" from ${from ?? ""} to ${to ?? ""}`);
