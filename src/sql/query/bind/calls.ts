@@ -191,9 +191,9 @@ type CalledRoutine =
   | Exclude<FoundRoutine, { readonly type: "missing" }>
   | { readonly type: "cast"; readonly expression: Expression };
 
-/** Whether the call converts an untyped value to the built-in type `name`. */
-const isInputOf = ({ argumentTypes, resultType }: ResolvedCall, name: string): boolean =>
-  resultType.name === name && argumentTypes.length === 1 && argumentTypes[0]?.name === "unknown";
+/** Whether the call converts an untyped value to the type `name`. That precedes `int4multirange(int4range)`. */
+const isInputOf = ({ resultType }: ResolvedCall, name: string, args: readonly Expression[]): boolean =>
+  resultType.name === name && args.length === 1 && args[0]?.dataType.name === "unknown";
 
 /** date(x) is x::date if there is no function of this name. */
 function findRoutine(
@@ -207,7 +207,12 @@ function findRoutine(
   return binding.at(node.location, () => {
     const found = findFunction(binding, names, args, formOf(node));
     if (found.type === "aggregate") return { ...found, call: collatedAggregate(binding, found.call, args) };
-    if (found.type === "scalar" && first?.type === "constant" && isInputOf(found.call, name)) {
+    if (
+      found.type === "scalar" &&
+      first?.type === "constant" &&
+      node.func_variadic !== true &&
+      isInputOf(found.call, name, args)
+    ) {
       // `date('2020-01-01')` is a literal, so stored SQL keeps its value in other sessions.
       const expression = coerce(binding, first, found.call.resultType, { context: "explicit" });
       if (expression !== undefined) return { type: "cast", expression };
