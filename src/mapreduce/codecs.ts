@@ -10,6 +10,7 @@
 import { fromBase64, toBase64 } from "../base/base64.ts";
 import { hexOf } from "../base/bytes.ts";
 import { AlthingError } from "../base/errors.ts";
+import { isOpaqueIterable } from "../base/opaque-iterable.ts";
 import { hasLongInteger, rawJSON, withExponent } from "../formats/text/json-lines.ts";
 import { type Arena, ArenaCursor } from "./engine/arena.ts";
 import { putText } from "./engine/put-text.ts";
@@ -133,7 +134,7 @@ export function json<T = unknown>(): Codec<T> {
   return jsonCodec as Codec<T>; // `T` is an unchecked assertion by the caller
 }
 
-/** Matches the output of `JSON.stringify` for a non-finite number, a Map, Set or Promise, a Uint8Array and a Buffer. */
+/** Matches the output of `JSON.stringify` for a non-finite number, an emptied object, a Uint8Array and a Buffer. */
 const MAYBE_LOSSY = /null|\{\}|\{"0":|"Buffer"/;
 /**
  * Begins JSON whose strings start with a type: `s` string, `n` number, `i` bigint, `b` bytes. `["a", NaN]` is
@@ -144,6 +145,8 @@ const TYPED = "!";
 const isNonFinite = (value: unknown): boolean => typeof value === "number" && !Number.isFinite(value);
 const isOpaque = (value: unknown): value is object =>
   value instanceof Map || value instanceof Set || value instanceof Promise;
+const isEmptied = (value: unknown): boolean =>
+  isOpaque(value) || value instanceof ArrayBuffer || isOpaqueIterable(value);
 
 export const isPlainObject = (value: unknown): value is object =>
   typeof value === "object" && value !== null && [Object.prototype, null].includes(Reflect.getPrototypeOf(value));
@@ -157,7 +160,7 @@ function stringify(value: unknown): string {
 /** Whether JSON would change the value. It is faster than a replacer. `JSON.stringify` has rejected cycles before. */
 function isLossy(value: unknown): boolean {
   if (typeof value !== "object" || value === null) return isNonFinite(value);
-  if (value instanceof Uint8Array || isOpaque(value) || "toJSON" in value) return true;
+  if (value instanceof Uint8Array || isEmptied(value) || "toJSON" in value) return true;
   return (Array.isArray(value) ? value : Object.values(value)).some(isLossy);
 }
 
@@ -198,8 +201,11 @@ function rejectLossy(value: unknown, original: unknown): unknown {
   if (value === null && original instanceof Date)
     throw new TypeError("Cannot write an invalid Date as JSON: convert it to null or a string");
   if (isNonFinite(value)) throw new TypeError(`Cannot write ${String(value)} as JSON: convert it to null or a string`);
-  if (!isOpaque(value)) return value;
-  throw new TypeError(`Cannot write a ${value.constructor.name} as JSON: convert it to an array or a plain object`);
+  if (!isEmptied(value)) return value;
+  if (isOpaque(value))
+    throw new TypeError(`Cannot write a ${value.constructor.name} as JSON: convert it to an array or a plain object`);
+  if (value instanceof ArrayBuffer) throw new TypeError("Cannot write an ArrayBuffer as JSON: wrap it in a Uint8Array");
+  throw new TypeError("Cannot write an iterable as JSON: copy it to an array, as in [...values]");
 }
 
 function toTyped(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
@@ -217,7 +223,7 @@ function fromTyped(_name: string, value: unknown): unknown {
   return value.startsWith("n") ? Number(data) : value.startsWith("i") ? BigInt(data) : fromBase64(data);
 }
 
-/** The string that `json()` stores. Throws TypeError for what has no JSON, and for a Map, Set or Promise. */
+/** The string that `json()` stores. Throws TypeError for what has no JSON, or would be written as `{}`. */
 export function losslessJson(value: unknown): string {
   try {
     const text = stringify(value);

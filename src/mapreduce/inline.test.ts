@@ -8,11 +8,12 @@ import { utf8 } from "../base/bytes.ts";
 import { type Aggregate, collect, count, first, mean, sum } from "./aggregates.ts";
 import { desc, f64, json, str, tuple, u32 } from "./codecs.ts";
 import type { EngineOptions } from "./engine/map-output.ts";
+import { runAwaiting } from "./engine/task-steps.ts";
 import { byteLines } from "./formats/byte-lines.ts";
 import { jsonl } from "./formats/jsonl.ts";
 import { lines, words } from "./formats/lines.ts";
-import { runInline } from "./inline.ts";
-import { job } from "./job.ts";
+import { inlineSteps, runInline } from "./inline.ts";
+import { type Emit, job } from "./job.ts";
 import { csv as csvOutput, jsonl as jsonlOutput, type OutputFormat, text } from "./outputs.ts";
 import { slice } from "./slice.ts";
 import { read } from "./testing/read-splits.ts";
@@ -458,6 +459,19 @@ test.each([
   for (const value of [new Set([1]), { nested: [new Map([["a", 1]])] }]) {
     expect(() => run(value)).toThrow(/Cannot write a (Set|Map) as JSON/);
   }
+  for (const value of [new Set([1]).values(), { words: "a".matchAll(/a/g) }, new URLSearchParams("a=1")])
+    expect(() => run(value)).toThrow("Cannot write an iterable as JSON");
+  expect(() => run([new ArrayBuffer(1)])).toThrow("Cannot write an ArrayBuffer as JSON");
+});
+
+test("a reduce function that emits its values without copying them to an array fails the job", async () => {
+  const options = { input: lines(), map: (line: string, emit: Emit<string, number>) => emit(line, 1) };
+  const jobs = [
+    job({ ...options, reduce: (key, values, emit) => emit(key, values) }),
+    job({ ...options, reduce: async (key, values, emit) => emit(key, await Promise.resolve({ values })) }),
+  ];
+  for (const one of jobs)
+    await expect(runAwaiting(inlineSteps(one, { input: ["a"] }))).rejects.toThrow("Cannot write an iterable as JSON");
 });
 
 test("a large number in JSON output is read as a number, and a bigint as a bigint", () => {

@@ -90,6 +90,11 @@ class PrefetchedValues implements Values<unknown> {
     }
   }
 
+  /** If a function emits this object, the output rejects the group instead of writing the public fields. */
+  toJSON(): unknown {
+    return this.#group;
+  }
+
   [Symbol.iterator](): Iterator<unknown> {
     if (this.#isIterated) return this.#group[Symbol.iterator](); // throws the usual error
     this.#isIterated = true;
