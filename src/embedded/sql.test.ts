@@ -103,6 +103,8 @@ test("parameters that would be stored as something else are rejected", async () 
   const opaque = [new Blob(["a"]), new ReadableStream(), /a/, { a: new ArrayBuffer(1) }, [new Blob([])]];
   for (const value of [new Map([[1, 2]]), new Set([1]), () => 1, { a: [new Set([1])] }, { id: 1n }, ...opaque])
     await expect(node.sql`select ${value}::text`).rejects.toMatchObject({ code: "0A000" });
+  for (const ids of [new Set([1]).values(), { ids: [1].keys() }, new URLSearchParams("a=1")])
+    await expect(node.sql`select 1 = any(${ids})`).rejects.toThrow("an iterable that is not an array");
   await expect(node.sql`listen news`).rejects.toThrow("needs a PostgreSQL driver");
   await expect(node.kv.put("\ud800", "")).rejects.toThrow("lone surrogate");
 });

@@ -13,6 +13,7 @@
  * | arrays | arrays |
  */
 import { hexOf } from "../../base/bytes.ts";
+import { isOpaqueIterable } from "../../base/opaque-iterable.ts";
 import type { Int8Type, SqlParameter } from "../../database/sql-api.ts";
 import { SqlError } from "../../sql/sql-error.ts";
 
@@ -141,6 +142,7 @@ function checkNotLost(value: unknown): void {
   }
   if (value instanceof Map) throw unsupported("a Map", "Convert it with Object.fromEntries().");
   if (value instanceof Set) throw unsupported("a Set", "Convert it with Array.from().");
+  if (isOpaqueIterable(value)) throw unsupported("an iterable that is not an array", "Convert it with Array.from().");
   if (value instanceof RegExp) throw unsupported("a RegExp", "Pass its source.");
   if (value instanceof Blob || (typeof value === "object" && value !== null && Symbol.asyncIterator in value))
     throw unsupported("a Blob or a stream", "Read it into a Uint8Array or a string first.");
