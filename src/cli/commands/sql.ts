@@ -11,6 +11,7 @@ import { endpointsOf } from "../endpoints.ts";
 import { CliFailure } from "../failure.ts";
 import type { Output } from "../output.ts";
 import { plural } from "../show.ts";
+import { jsonRows } from "../sql/json-rows.ts";
 import { LineReader } from "../sql/line-reader.ts";
 import { oneLine, splitStatements } from "../sql/statements.ts";
 import { readStdin } from "../stdin.ts";
@@ -138,12 +139,7 @@ class SqlShell {
   #show({ columns, rows, tag }: SqlResponse): void {
     const output = this.#output;
     const names = columns.map(({ name }) => name);
-    const record = (row: readonly (string | null)[]): object =>
-      Object.fromEntries(row.map((value, i) => [names[i] ?? "", jsonOf(value, columns[i]?.oid)]));
-    output.record({
-      tag,
-      ...(columns.length === 0 ? {} : { rows: rows.map(record) }),
-    });
+    if (output.json) output.record({ tag, ...(columns.length === 0 ? {} : { rows: jsonRows({ columns, rows }) }) });
     if (columns.length === 0) {
       for (const row of rows) output.line(row[0] ?? ""); // of COPY TO STDOUT
       if (rows.length === 0) output.note(tag);
@@ -175,14 +171,6 @@ class SqlShell {
         output.line(`${title}${" ".repeat(widest - textWidth(title))}  ${row[i] ?? ""}`.trimEnd());
     }
   }
-}
-
-/** Converts the numbers that JSON represents exactly; `bigint` and `numeric` remain strings. */
-function jsonOf(value: string | null, oid = 0): unknown {
-  if (value === null) return null;
-  if ([21, 23, 26, 700, 701].includes(oid)) return Number.isFinite(Number(value)) ? Number(value) : value;
-  if (oid === 16) return value === "t";
-  return oid === 114 || oid === 3802 ? JSON.parse(value) : value;
 }
 
 const csvField = (value: string | null): string => {
