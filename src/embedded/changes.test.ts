@@ -29,6 +29,13 @@ test("sql-changes/acknowledged-after-use: a feed resumes after the last transact
   expect(updated).toEqual({ type: "update", schema: "public", table: "t", old: { id: 1 }, new: { ...row, id: 2 } });
   const after = first?.type === "commit" ? first.position : "";
   expect(typesOf(await read(1, { after }))).toBe("update,commit");
+  const publications = ["p"];
+  const configured = sql.changes({ slot: "s", publications, autoAcknowledge: false });
+  publications[0] = "missing";
+  const iterator = configured[Symbol.asyncIterator]();
+  expect((await iterator.next()).value).toEqual(inserted);
+  await iterator.return?.();
+  await expect(configured.acknowledge(undefined as never)).rejects.toMatchObject({ code: "REQUEST_INVALID" });
   expect(typesOf(await read(3))).toBe("insert,commit,update,commit,delete,commit");
   await expect(read(1, { after: "7FFFFFFF/0" })).rejects.toMatchObject({ code: "22023" });
   const [now] = await sql<{ lsn: string }>`select pg_current_wal_lsn() as lsn`;

@@ -50,7 +50,7 @@ export function openChangeFeed<Row>(context: FeedContext, options: ChangeFeedOpt
   if (!Array.isArray(publications) || publications.length === 0 || publications.some((it) => typeof it !== "string"))
     throw invalid("publications must be an array of at least one name");
   if (typeof autoAcknowledge !== "boolean") throw invalid("autoAcknowledge must be true or false");
-  const settings = { slot, publications, after, autoAcknowledge, signal };
+  const settings = { slot, publications: Array.from<string>(publications), after, autoAcknowledge, signal };
   return {
     [Symbol.asyncIterator]: () => iteratorOf<Row>(context, settings),
     acknowledge: (position) => new FeedConnection(context, settings).acknowledge(position),
@@ -156,6 +156,8 @@ class FeedConnection {
   }
 
   async acknowledge(position: string): Promise<void> {
+    if (typeof position !== "string")
+      throw new AlthingError("REQUEST_INVALID", "Cannot acknowledge the changes: pass the position of a commit");
     const { slot, signal } = this.#options;
     await this.#retried(() => this.#run(undefined, ACKNOWLEDGE, [slot, position], CALL_MS, signal));
   }
