@@ -40,8 +40,7 @@ export async function* partsOf(
   let chunks: Uint8Array[] = [];
   let length = 0;
   let index = 0;
-  for await (const chunk of streamOf(data)) {
-    let rest = typeof chunk === "string" ? utf8(chunk) : checked(chunk);
+  for await (let rest of bytesOf(streamOf(data))) {
     // A full part is yielded only when more data arrives, because only then is it known not to be the last.
     for (let size = sizeOf(index); length + rest.length > size; size = sizeOf(index)) {
       const taken = size - length;
@@ -55,6 +54,23 @@ export async function* partsOf(
     length += rest.length;
   }
   yield { bytes: concatBytes(chunks), isLast: true };
+}
+
+/** A string may end in the middle of a character, for example if it is a slice of a longer one. */
+async function* bytesOf(stream: AsyncIterable<Uint8Array | string>): AsyncGenerator<Uint8Array, void, undefined> {
+  let highSurrogate = "";
+  for await (const chunk of stream) {
+    if (typeof chunk === "string") {
+      const text = highSurrogate + chunk;
+      highSurrogate = /[\ud800-\udbff]/.test(text.slice(-1)) ? text.slice(-1) : "";
+      yield utf8(text.slice(0, text.length - highSurrogate.length));
+      continue;
+    }
+    if (highSurrogate !== "") yield utf8(highSurrogate);
+    highSurrogate = "";
+    yield checked(chunk);
+  }
+  if (highSurrogate !== "") yield utf8(highSurrogate);
 }
 
 /** Undefined: it is a stream. */

@@ -52,8 +52,8 @@ describe("partsOf()", () => {
 
   const textOf = async (data: AsyncIterable<Uint8Array | string>): Promise<string> => {
     let text = "";
-    for await (const { bytes } of partsOf(data, () => 5)) text += Buffer.from(bytes).toString();
-    return text;
+    for await (const { bytes } of partsOf(data, () => 5)) text += Buffer.from(bytes).toString("hex");
+    return Buffer.from(text, "hex").toString();
   };
 
   it("keeps the chunks of a source that fills one buffer again and again", async () => {
@@ -62,6 +62,11 @@ describe("partsOf()", () => {
       for (const letter of "abc") yield buffer.fill(letter);
     };
     expect(await textOf(chunks())).toBe("aaabbbccc");
+  });
+
+  it("keeps a character whose surrogates are in two strings", async () => {
+    expect(await textOf(Readable.from(["a\ud83d", "", "\ude00\ud83d", "\ude01b"]))).toBe("a😀😁b");
+    expect(await textOf(Readable.from(["\ud83d", Buffer.from("a"), "\ud83d"]))).toBe("\ufffda\ufffd");
   });
 
   it("rejects a stream that was read before, and accepts an iterable that starts again", async () => {
