@@ -10,6 +10,8 @@ import {
 } from "../updates.ts";
 import { key, lastOf, type RowScanner, type Tx } from "./journal-rows.ts";
 
+const FIRST_SCAN_ROWS = 2;
+
 export function putUpdates(tx: Tx, run: string, updates: readonly StoredUpdate[]): void {
   for (const [slot, update] of slotChanges(updates)) {
     if (update === undefined) tx.delete(key("published", run, slot));
@@ -26,14 +28,19 @@ export async function readUpdates(
   const { from, to, limit } = slotsOf(query);
   const updates: StoredUpdate[] = [];
   let chars = 0;
-  for await (const [row, text] of rows.scan({
-    from: key("published", run, from),
-    to: key("published", run, to),
-    limit,
-  })) {
-    updates.push(decodeUpdate(run, Number(lastOf(row)), text));
-    chars += text.length;
-    if (chars > UPDATE_CHARS_MAX) break; // a node holds one page for each slow reader
+  // A scan transfers all its rows. So the sizes of the first ones determine how many more are requested.
+  for (let next = from, count = Math.min(limit, FIRST_SCAN_ROWS); count > 0; ) {
+    const expected = updates.length + count;
+    const span = { from: key("published", run, next), to: key("published", run, to), limit: count };
+    for await (const [row, text] of rows.scan(span)) {
+      const slot = Number(lastOf(row));
+      updates.push(decodeUpdate(run, slot, text));
+      next = slot + 1;
+      chars += text.length;
+      if (chars > UPDATE_CHARS_MAX) return updates; // a node holds one page for each slow reader
+    }
+    if (updates.length < expected) break;
+    count = Math.min(limit - expected, Math.ceil(((UPDATE_CHARS_MAX + 1 - chars) * expected) / chars));
   }
   return updates;
 }
