@@ -3,33 +3,56 @@ import * as v from "valibot";
 import { AlthingError } from "../base/errors.ts";
 import { resolveConnection } from "../client/connection-settings.ts";
 import type { Credentials } from "../client/credentials.ts";
-import { memberUrl, urlsOf } from "../client/endpoint-url.ts";
+import { endpointList, memberUrl, urlsOf } from "../client/endpoint-url.ts";
 import { jsonOf } from "../client/http/response-error.ts";
 import { HttpTransport } from "../client/http/transport.ts";
 import type { RunJobOptions } from "./job-options.ts";
 
 const IDLE_TIMEOUT_MS = 2_000;
+const PROBE_TIMEOUT_MS = 2_000;
 const memberList = v.object({ members: v.array(v.object({ clientURLs: v.optional(v.array(v.string()), []) })) });
 
 /** Resolves the endpoints and credentials as `connect()` does, unless the caller has. Fails with CONFIG_INVALID. */
 export async function findCluster(
   options: RunJobOptions & { readonly credentials?: Credentials },
 ): Promise<{ readonly urls: readonly string[]; readonly credentials: Credentials }> {
-  const { endpoints, profile, ca, cert, key, token, accessKey } = options;
+  const endpoints = options.endpoints === undefined ? undefined : endpointList(options.endpoints);
+  const { profile, ca, cert, key, token, accessKey } = options;
   const settings =
     options.credentials === undefined
       ? resolveConnection({ endpoints, profile, ca, cert, key, token, accessKey }, process.env, process.cwd())
       : { endpoints: endpoints ?? [], credentials: options.credentials };
   const { credentials } = settings;
-  return { urls: await withOtherNodes(urlsOf(settings.endpoints), credentials), credentials };
+  const urls = urlsOf(settings.endpoints);
+  return { urls: await (urls.length === 1 ? withOtherNodes : respondingFirst)(urls, credentials), credentials };
 }
 
 /**
- * Returns the endpoints. A single endpoint is followed by those of the other members, but only if it is itself a
- * member's published address: behind a tunnel or proxy, the other addresses may lead to another cluster.
+ * Rotates the endpoints so that they begin with one that responds. A job has several clients, also in its executors,
+ * and each would otherwise wait for its own timeout on a suspended node.
+ */
+async function respondingFirst(endpoints: readonly string[], credentials: Credentials): Promise<readonly string[]> {
+  const http = new HttpTransport({ credentials });
+  try {
+    for (const [at, url] of endpoints.entries()) {
+      try {
+        await http.send(url, { method: "GET", path: "/_althing/livez", timeoutMs: PROBE_TIMEOUT_MS });
+        return [...endpoints.slice(at), ...endpoints.slice(0, at)];
+      } catch (error) {
+        if (!(error instanceof AlthingError)) throw error;
+      }
+    }
+    return endpoints; // code that needs the cluster reports the error
+  } finally {
+    http.close();
+  }
+}
+
+/**
+ * Returns the single endpoint. It is followed by those of the other members, but only if it is itself a member's
+ * published address: behind a tunnel or proxy, the other addresses may lead to another cluster.
  */
 async function withOtherNodes(endpoints: readonly string[], credentials: Credentials): Promise<readonly string[]> {
-  if (endpoints.length !== 1) return endpoints;
   const [url = ""] = endpoints;
   const http = new HttpTransport({ credentials, idleTimeoutMs: IDLE_TIMEOUT_MS });
   try {

@@ -359,6 +359,14 @@ test.each([{ taskTimeoutMs: 0.5 }, { maxAttempts: 0 }, { memoryMb: 1 }, { priori
   },
 );
 
+test.each([{ input: 5 }, { input: [undefined] }, { output: 5 }, { params: new Map([["a", "b"]]) }, { params: "a=b" }])(
+  "a job with %o, which has another type, is rejected",
+  async (options) => {
+    const message = expect.stringContaining(`\`${Object.keys(options).join()}\` must be`);
+    await expect(runJobFile("job.ts", options as never)).rejects.toMatchObject({ code: "REQUEST_INVALID", message });
+  },
+);
+
 function isZombie(pid: number): boolean {
   try {
     process.kill(pid, 0);

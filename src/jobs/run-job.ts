@@ -13,6 +13,7 @@ import { join, resolve } from "node:path";
 import { assert } from "../base/assert.ts";
 import { AlthingError, hasCode, messageOf } from "../base/errors.ts";
 import type { Credentials } from "../client/credentials.ts";
+import { endpointList } from "../client/endpoint-url.ts";
 import type { S3Access } from "../client/s3-client.ts";
 import { NodeClock } from "../host/node-clock.ts";
 import { settingRanges } from "../mapreduce/cluster/row-schemas.ts";
@@ -88,6 +89,7 @@ export async function runJobFile(
   program: string | StreamingCommands,
   options: SubmitOptions & CallerOptions = {},
 ): Promise<JobResult> {
+  checkTypes(options);
   checkSettings(options);
   checkEngine(options);
   const deadline = new Deadline(new NodeClock(), "finish the job", options);
@@ -107,7 +109,7 @@ async function runWithPool(
   options: RunJobOptions & CallerOptions & { readonly signal: AbortSignal },
 ): Promise<JobResult> {
   const { memoryMb = HEAP_MB, onEvent = () => undefined } = options;
-  const hasCluster = (options.endpoints ?? []).length > 0 || options.profile !== undefined;
+  const hasCluster = endpointList(options.endpoints ?? []).length > 0 || options.profile !== undefined;
   const cluster = hasCluster ? await (await import("./other-nodes.ts")).findCluster(options) : { urls: [] };
   const endpoints = cluster.urls;
   const directory = await mkdtemp(join(tmpdir(), TEMPORARY));
@@ -137,6 +139,16 @@ async function runWithPool(
     storages.close();
     await rm(directory, { recursive: true, force: true, maxRetries: 5 });
   }
+}
+
+function checkTypes({ input = [], output = "", params = {} }: RunJobOptions): void {
+  const invalid = (name: string, expected: string): AlthingError =>
+    new AlthingError("REQUEST_INVALID", `Cannot run the job: \`${name}\` must be ${expected}`);
+  if ([input].flat().some((path) => typeof path !== "string"))
+    throw invalid("input", "a string or an array of strings");
+  if (typeof output !== "string") throw invalid("output", "a string");
+  if (typeof params !== "object" || params === null || Symbol.iterator in params)
+    throw invalid("params", "an object of strings");
 }
 
 function checkSettings(options: RunJobOptions): void {
