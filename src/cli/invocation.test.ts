@@ -2,7 +2,8 @@ import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import os from "node:os";
 import path from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { cloneInvocation, installedInvocation, shellWord } from "./invocation.ts";
+import { shellWord } from "../base/shell-word.ts";
+import { cloneInvocation, installedInvocation } from "./invocation.ts";
 
 describe("cloneInvocation()", () => {
   let directory = "";

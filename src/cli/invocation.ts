@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
+import { shellWord } from "../base/shell-word.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -47,11 +48,6 @@ export function installedInvocation(script: string | undefined, env: Environment
   if (script === undefined || env["npm_command"] !== undefined) return "npx althing";
   const found = (env["PATH"] ?? "").split(path.delimiter).includes(path.dirname(script));
   return found && path.basename(script, ".cmd") === "althing" ? "althing" : "npx althing";
-}
-
-/** Quotes a word for a POSIX shell. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 function isClone(): boolean {

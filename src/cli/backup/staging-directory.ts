@@ -10,13 +10,13 @@
 
 import { lstat, readdir, rename, rm, stat } from "node:fs/promises";
 import path from "node:path";
+import { shellWord } from "../../base/shell-word.ts";
 import { DEV_PROFILE_FILE } from "../../client/client-profile.ts";
 import { syncDirectory } from "../../host/sync-directory.ts";
 import { hasErrno } from "../../host/system-error.ts";
 import type { DiskLock } from "../../ports/disk.ts";
 import { DEV_LOCK_FILE, lockDirectory } from "../dev/directory-lock.ts";
 import { CliFailure } from "../failure.ts";
-import { shellWord } from "../invocation.ts";
 import { ifMissing } from "../local-files.ts";
 
 const OWNER_FILE = `${DEV_LOCK_FILE}.owner`;

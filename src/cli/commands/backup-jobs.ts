@@ -3,13 +3,14 @@ import * as v from "valibot";
 import { type Manifest, manifestSchema } from "../../backup/format/manifest.ts";
 import { type JobView, jobViewSchema, scheduleViewSchema } from "../../backup/jobs/job-views.ts";
 import { AlthingError } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { apiClient } from "../api-client.ts";
 import { awaitJob, followJob, progressText } from "../backup/follow-job.ts";
 import { type TargetOptions, targetFrom, withCollection } from "../backup/target-options.ts";
 import type { ClientOptions, CommandContext } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
-import { hint, shellWord } from "../invocation.ts";
+import { hint } from "../invocation.ts";
 import { plural, showBytes, showDuration, showTime } from "../show.ts";
 import { printable } from "../text-width.ts";
 

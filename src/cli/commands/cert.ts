@@ -3,6 +3,7 @@ import type { X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { checkName } from "../../access/user-rows.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { readPrivateFile } from "../../host/private-file.ts";
 import { LOOPBACK_HOSTS, type Subject } from "../../host/tls/authority.ts";
 import {
@@ -21,7 +22,7 @@ import { CA_KEY_FILE, ClusterDirectory, type PairFiles } from "../certs/cluster-
 import { CLUSTER_DIRECTORY } from "../choices.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { CliFailure } from "../failure.ts";
-import { hint, shellWord } from "../invocation.ts";
+import { hint } from "../invocation.ts";
 
 interface CertOptions extends GlobalOptions {
   readonly dir?: string;

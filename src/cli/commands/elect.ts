@@ -1,5 +1,6 @@
 /** `althing kv elect`: campaigns for leadership and keeps it, or prints each new leader. */
 import { utf8 } from "../../base/bytes.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { clock } from "../../client/clock.ts";
 import { election } from "../../client/etcd/api.ts";
 import type { GrpcClient } from "../../client/grpc/client.ts";
@@ -10,7 +11,7 @@ import { withLease } from "../etcd/held-lease.ts";
 import { jsonBytes, showBytesOf } from "../etcd/text.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { hint, shellWord } from "../invocation.ts";
+import { hint } from "../invocation.ts";
 import { untilAborted } from "../stop-signal.ts";
 
 interface ElectOptions extends ClientOptions {

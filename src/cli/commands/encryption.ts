@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { chown, open, realpath, rename, stat } from "node:fs/promises";
 import path from "node:path";
+import { shellWord } from "../../base/shell-word.ts";
 import { KEY_BYTES, masterKeyId } from "../../fs/encryption/keyring.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
@@ -13,7 +14,7 @@ import { apiClient } from "../api-client.ts";
 import type { ClientOptions, CommandContext, GlobalOptions } from "../context.ts";
 import type { ExitName } from "../exit-codes.ts";
 import { CliFailure } from "../failure.ts";
-import { hint, shellWord } from "../invocation.ts";
+import { hint } from "../invocation.ts";
 import { encryptionResponse } from "../status/master-keys.ts";
 
 const columns = ["NODE", "STATE", "KEYS IN ITS FILE"].map((title) => ({ title }));

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import path from "node:path";
 import { SCRAM_SALT_BYTES, scramVerifier } from "../../access/scram-verifier.ts";
 import { checkName, checkPassword } from "../../access/user-rows.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import type { ClientProfile } from "../../client/client-profile.ts";
 import { readLine } from "../../client/connection-settings.ts";
 import { DEFAULT_PORT } from "../../client/endpoint-url.ts";
@@ -20,7 +21,7 @@ import type { FirstAdministrator } from "../../server/first-administrator.ts";
 import { CA_KEY_FILE, ClusterDirectory, PROFILE_FILE } from "../certs/cluster-directory.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { CliFailure } from "../failure.ts";
-import { hint, shellWord } from "../invocation.ts";
+import { hint } from "../invocation.ts";
 import { readSecret } from "../users/password.ts";
 
 interface InitOptions extends GlobalOptions {

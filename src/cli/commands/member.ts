@@ -3,6 +3,7 @@
 import { existsSync } from "node:fs";
 import path from "node:path";
 import { AlthingError } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { DEFAULT_DIRECTORY } from "../../client/client-profile.ts";
 import { cluster, maintenance } from "../../client/etcd/api.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
@@ -23,7 +24,7 @@ import type { ClientOptions, CommandContext } from "../context.ts";
 import { endpointsOf } from "../endpoints.ts";
 import { memberColumns, memberJson, memberRow, peerUrl } from "../etcd/members.ts";
 import { CliFailure, toFailure } from "../failure.ts";
-import { hint, hintDirectory, shellWord } from "../invocation.ts";
+import { hint, hintDirectory } from "../invocation.ts";
 import { nodesResponse } from "../keyspace/responses.ts";
 import { encryptionResponse } from "../status/master-keys.ts";
 

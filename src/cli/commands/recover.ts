@@ -10,6 +10,7 @@ import { blobBytesIn, blobDirsOf, copyBlobs, copySynced } from "../../backup/rec
 import { type RecoveredNode, recoverNode } from "../../backup/recovered-node.ts";
 import { openSurvivingNode, type SurvivingGroup, type SurvivingNode } from "../../backup/survivor/surviving-node.ts";
 import { hasCode } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { formatMemberId } from "../../client/etcd/format-id.ts";
 import { defaultLimits } from "../../config/limits.ts";
 import { nodeDefaults } from "../../config/node-config.ts";
@@ -28,7 +29,7 @@ import { requireReplaceable, StagingDirectory } from "../backup/staging-director
 import { OTHER_OPTIONS_NOTE, subscriberNotes } from "../backup/summary.ts";
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { CliFailure, toFailure } from "../failure.ts";
-import { hint, shellWord } from "../invocation.ts";
+import { hint } from "../invocation.ts";
 import { showKey } from "../keyspace/key-text.ts";
 import { ifMissing } from "../local-files.ts";
 import { plural, showBytes } from "../show.ts";

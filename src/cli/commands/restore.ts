@@ -9,6 +9,7 @@ import { type CheckedContent, type ContentSummary, chainContent } from "../../ba
 import { snapshotFileContent } from "../../backup/restore/snapshot-content.ts";
 import { createCluster, type RestoredMember } from "../../backup/restored-node.ts";
 import { hasCode } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import { type ConsensusEngine, nodeDefaults } from "../../config/node-config.ts";
 import { makeDirectory } from "../../host/make-directory.ts";
@@ -22,7 +23,7 @@ import { type TargetOptions, withCollection } from "../backup/target-options.ts"
 import type { CommandContext, GlobalOptions } from "../context.ts";
 import { type ClusterPlan, dirFlag, HOST, planCluster, profileOf } from "../dev/plan.ts";
 import { CliFailure } from "../failure.ts";
-import { hint, shellWord } from "../invocation.ts";
+import { hint } from "../invocation.ts";
 import { writeProfile } from "../profile.ts";
 import { showBytes, showTime } from "../show.ts";
 

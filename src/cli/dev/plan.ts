@@ -4,11 +4,12 @@
  */
 import path from "node:path";
 import { type NodeId, nodeId } from "../../base/ids.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { DEFAULT_DIRECTORY } from "../../client/client-profile.ts";
 import { memberQuorums } from "../../consensus/quorum/member-quorums.ts";
 import { formatQuorums, parseQuorums } from "../../consensus/quorum/spec-text.ts";
 import { CliFailure } from "../failure.ts";
-import { hint, hintDirectory, shellWord } from "../invocation.ts";
+import { hint, hintDirectory } from "../invocation.ts";
 import type { Profile, ProfileNode } from "../profile.ts";
 
 export const HOST = "127.0.0.1";

@@ -1,9 +1,10 @@
 /** The problems of a cluster, each with a command that the user can run next. */
 
+import { shellWord } from "../../base/shell-word.ts";
 import { type Advice, diagnoseCluster } from "../../client/health/diagnose-cluster.ts";
 import type { MemberReport } from "../../client/health/member-report.ts";
 import type { ReplicationReport } from "../../node/replication/replication-report.ts";
-import { hint, shellWord } from "../invocation.ts";
+import { hint } from "../invocation.ts";
 import type { NodeDetails } from "./node-details.ts";
 
 /** A hint that targets the same cluster. */
