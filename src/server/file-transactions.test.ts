@@ -144,3 +144,20 @@ test("sql-files/both-users: permissions and bucket policies apply", async () => 
     expect(states).toEqual(["ok", "42501", "42501", "42501"]);
   }
 });
+
+test("sql-files/permitted-at-commit: a revocation stops the changes of an open transaction", async () => {
+  const grant = "write,delete bucket:invoices/cleo/";
+  const cleo = await node.addUser("cleo", "all database:althing", grant);
+  await client.files.write("invoices/cleo/old", "old");
+  const [writer, remover, asRole] = [
+    await node.connectSql(cleo),
+    await node.connectSql(cleo),
+    await node.connectSql("ada"),
+  ];
+  await writer.query("begin; select althing.put_file('invoices/cleo/new', 'new')");
+  await remover.query("begin; select althing.delete_file('invoices/cleo/old')");
+  await asRole.query("begin; set role cleo; select althing.put_file('invoices/cleo/role', 'new'); reset role");
+  await node.revoke(cleo, grant);
+  for (const session of [writer, remover, asRole]) expect(await stateOf(session.query("commit"))).toBe("42501");
+  expect(await collected(client.files.list("invoices/cleo/"))).toMatchObject([{ path: "invoices/cleo/old" }]);
+});

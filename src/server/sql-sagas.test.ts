@@ -351,6 +351,26 @@ describe("permissions", () => {
     expect(await rowsOf("select run from althing.steps where run like 'p-%'", [], anna)).toEqual([["p-own"]]);
   });
 
+  test("sql-sagas/permitted-at-commit: a revocation stops the calls of an open transaction", async () => {
+    const grants = ["start,signal saga:waits", "work saga:revoked/*"];
+    const cleo = await node.addUser("cleo", "connect,read,write database:althing", ...grants);
+    await db.query("select althing.start('waits', id => 'r-waits')");
+    const sessions = new Map<string, pg.Client>();
+    for (const call of [
+      "start('waits', id => 'r-late')",
+      "signal('r-waits', 'go')",
+      "cancel('r-waits')",
+      "begin_step('revoked', 'w', 'r-step', 'step', 600000)",
+    ]) {
+      const session = await node.connectSql(cleo);
+      await session.query(`begin; select althing.${call}`);
+      sessions.set(call, session);
+    }
+    await node.revoke(cleo, ...grants);
+    for (const [call, session] of sessions) await expect(session.query("commit"), call).rejects.toMatchObject(DENIED);
+    expect(await idsLike("r-%")).toEqual(["r-waits"]);
+  });
+
   test("sql-sagas/both-users: SECURITY DEFINER lends neither the caller's permissions nor the owner's", async () => {
     await node.addUser("ben", "connect,read,write,ddl database:althing");
     const ben = await node.connectSql("ben");

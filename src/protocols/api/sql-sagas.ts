@@ -6,6 +6,8 @@
  *     its outcome is known then, and the commit cannot find another run there.
  * sql-sagas/both-users. A call needs the permission of the client, and that of the current user if it is another one.
  *     Neither SET ROLE nor SECURITY DEFINER adds a permission on sagas.
+ * sql-sagas/permitted-at-commit. The commit checks the permissions of each call again, so an open transaction cannot
+ *     change runs after a revocation.
  * sql-sagas/step-once. The transaction of a step commits only together with the step's record, only if there was none,
  *     and only while its worker is live (saga-journal/fenced).
  */
@@ -91,6 +93,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
       order: `1 ${namespace} ${header.key ?? ""}\0${header.queue ?? saga}`,
       bytes: WRITE_BYTES + 2 * (header.input?.length ?? 0),
       apply: async (rows) => {
+        for (const runs of permitted) await runs.requireStart(header); // sql-sagas/permitted-at-commit
         const journal = committingJournal(rows, namespace, false, (worker) => permitted[0].notify(worker));
         await startIn(journal, header, true); // sql-sagas/reserved-id
       },
@@ -141,6 +144,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
       order: `2 ${namespace} ${run}`,
       bytes: WRITE_BYTES + 2 * (message.data?.length ?? 0),
       apply: async (rows) => {
+        for (const runs of permitted) await runs.requireSignal(header); // sql-sagas/permitted-at-commit
         const journal = committingJournal(rows, namespace, true, (worker) => permitted[0].notify(worker));
         if ((await deliver(journal, header, message)) && type === "cancel")
           rows.afterCommit(() => permitted[0].record(type, run));
@@ -160,7 +164,8 @@ export class NodeSqlSagas implements sql.SqlSagas {
 
   async beginStep(call: sql.SagaCall, step: sql.StepRequest): Promise<string | undefined> {
     const { namespace = DEFAULT_NAMESPACE, run, path, worker } = step;
-    for (const runs of this.#permitted(call, namespace)) await runs.requireWork();
+    const permitted = this.#permitted(call, namespace);
+    for (const runs of permitted) await runs.requireWork();
     if (!isId(run) || !isId(worker)) throw invalid("begin the step", "its run or its worker is not a valid id");
     const row = key("once", run, path);
     const [first] = await rowReader(namespace, (keys) => call.reserve(keys)).getMany([row]);
@@ -169,6 +174,7 @@ export class NodeSqlSagas implements sql.SqlSagas {
     const name = stepName(step);
     if (call.deferred(name) !== undefined) throw invalid(`begin the step ${path}`, "it has begun in this transaction");
     const apply = async (rows: sql.CommitRows): Promise<void> => {
+      for (const runs of permitted) await runs.requireWork(); // sql-sagas/permitted-at-commit
       // sql-sagas/step-once
       if (call.deferred(`end ${name}`) === undefined) throw endedEarly(path, "COMMIT");
       const fences = rowReader(namespace, (keys) => rows.lock(keys, "share"));

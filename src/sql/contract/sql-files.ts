@@ -45,4 +45,6 @@ export interface FileChange {
   readonly file: PendingFile | undefined;
   /** Further parts are announced. */
   readonly isIncomplete: boolean;
+  /** Fails unless the caller still has the permission for this change. */
+  readonly authorize: () => Promise<void>;
 }

@@ -7,12 +7,14 @@
  * sql-files/with-commit. The changes are part of the `BlockState`, so ROLLBACK TO and a retry of the statement discard
  *     them. Their rows are written, and locked, only during the commit.
  * sql-files/complete. A transaction does not commit while one of its files lacks a part that was announced.
+ * sql-files/permitted-at-commit. The commit checks the permission for each change again, so an open transaction cannot
+ *     change files after a revocation.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { type ErrorCode, isCoreError } from "../../base/errors.ts";
 import type { HostTransaction } from "../../database/joined-transaction.ts";
 import type { Row } from "../../txn/transaction-service.ts";
-import type { FileChange, PutOptions, TransactionFiles } from "../contract/sql-files.ts";
+import type { FileChange, PutOptions, SqlFiles, TransactionFiles } from "../contract/sql-files.ts";
 import type { SessionFunction } from "../query/query-plan.ts";
 import { notSupported, SqlError } from "../sql-error.ts";
 import type { TransactionBlock } from "../state/transaction-block.ts";
@@ -57,7 +59,7 @@ type Work = (
   path: string,
   args: Arguments,
   old: FileChange | undefined,
-) => Promise<FileChange>;
+) => Promise<Omit<FileChange, "authorize">>;
 
 const fileFunction = (signature: string, action: "write" | "delete", work: Work): SessionFunction =>
   althingFunction(signature, async ({ owner, block }, args) => {
@@ -68,7 +70,8 @@ const fileFunction = (signature: string, action: "write" | "delete", work: Work)
     const service = await owner.services.files?.();
     if (service === undefined) throw notSupported(`${name} on a server without files`);
     const client = { ...sagaClientOf(owner), connection: owner.activity.client };
-    await service.authorize(client, action, path).catch(throwAsSqlError);
+    const authorize = authorization(service, client, action, path);
+    await authorize();
     const { transaction } = block;
     let files = filesByTransaction.get(transaction);
     if (files === undefined) {
@@ -81,10 +84,15 @@ const fileFunction = (signature: string, action: "write" | "delete", work: Work)
     if (old === undefined && size >= FILES_MAX)
       throw new SqlError("54000", `a transaction can change at most ${FILES_MAX} files`);
     transaction.hold(CALL_BYTES + (block.hasSavepoints ? size * CHANGE_BYTES : 0));
-    const change = await work(files, path, args, old).catch(throwAsSqlError);
+    const change = { ...(await work(files, path, args, old).catch(throwAsSqlError)), authorize };
     block.state = { ...block.state, files: new Map(block.state.files).set(path, change) }; // sql-files/with-commit
     return change.file?.etag ?? "";
   });
+
+/** A function of its own, so that the closure does not retain the bytes of the call. */
+function authorization(service: SqlFiles, ...request: Parameters<SqlFiles["authorize"]>): () => Promise<void> {
+  return () => service.authorize(...request).catch(throwAsSqlError);
+}
 
 function optionsOf({ content_type: type, metadata, if_match: ifMatch, create_new: createNew }: Arguments): PutOptions {
   if (typeof type === "string" && !/^[\t -~]{0,1024}$/.test(type))
@@ -144,6 +152,7 @@ export async function publishFiles({ services }: SessionContext, block: Transact
       hint: "Send its last part with althing.put_file_part(path, data), in the same transaction.",
     });
   }
+  for (const [, { authorize }] of changes) await authorize(); // sql-files/permitted-at-commit
   const host: HostTransaction = {
     limits: services.transactions.limits,
     snapshot: () => {
