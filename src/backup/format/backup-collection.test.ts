@@ -1,7 +1,7 @@
 /** The format of backups, with data that is written by hand. `test/sim/backup.test.ts` backs up real tablets. */
 import { randomBytes } from "node:crypto";
 import { describe, expect, test } from "vitest";
-import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { ByteWriter, concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { timestamp } from "../../base/timestamp.ts";
 import { nodeKernels } from "../../host/node-kernels.ts";
 import { EVERY_KEY, type KeyRange } from "../../keyspace/key-range.ts";
@@ -15,6 +15,7 @@ import { MemoryTarget } from "../testing/memory-target.ts";
 import type { BackupChain } from "./backup-chain.ts";
 import { BackupCollection } from "./backup-collection.ts";
 import { blobLabel, DataFileWriter, spanLabel } from "./data-file.ts";
+import { FileFrames } from "./frames.ts";
 import { MARKER_FILE, type Manifest, positionJson } from "./manifest.ts";
 import { nodeCodec } from "./node-backends.ts";
 
@@ -219,4 +220,14 @@ test("removeIncomplete() keeps a backup that has a manifest (backup-job/publishe
   const { collection } = await threeBackups();
   await collection.removeIncomplete(idOf(2));
   expect((await collection.chainFor({})).backups).toHaveLength(3);
+});
+
+test("backup-target/bounded-reads: a frame that declares a huge content is not decompressed", async () => {
+  const body = new ByteWriter()
+    .u32(2 ** 31)
+    .u32(0)
+    .finish();
+  const crc = new ByteWriter().u32(nodeKernels.crc32(body, nodeKernels.crc32(utf8("f@0")))).finish();
+  const decoded = new FileFrames(nodeCodec, "f", undefined).decode(concatBytes([body, crc]), 0);
+  await expect(decoded).rejects.toThrow("declares 2147483648 bytes");
 });

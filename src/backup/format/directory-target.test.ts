@@ -1,10 +1,10 @@
 import { execFileSync } from "node:child_process";
-import { closeSync, mkdtempSync, openSync, rmSync } from "node:fs";
+import { closeSync, mkdtempSync, openSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { DirectoryTarget } from "./directory-target.ts";
 
 test("directory-target/bounded-threads: a directory that hangs times out, and other files stay usable", async () => {
@@ -22,4 +22,16 @@ test("directory-target/bounded-threads: a directory that hangs times out, and ot
     closeSync(writer);
   }
   expect(await new DirectoryTarget(directory).get("pipe")).toBeUndefined();
+});
+
+test("backup-target/bounded-reads: a huge file is rejected, and a part ends with its file", async () => {
+  const directory = mkdtempSync(path.join(tmpdir(), "althing-target-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  for (const name of ["small", "huge"]) writeFileSync(path.join(directory, name), "abc");
+  truncateSync(path.join(directory, "huge"), 2 ** 31); // sparse
+  const target = new DirectoryTarget(directory);
+  await expect(target.get("huge")).rejects.toMatchObject({ code: "DATA_CORRUPT" });
+  expect(await target.get("huge", { offset: 2, length: 2 })).toEqual(Uint8Array.of(99, 0));
+  expect(await target.get("small", { offset: 2, length: 2 ** 31 })).toEqual(Uint8Array.of(99));
+  expect(await target.get("small", { offset: 4, length: 1 })).toEqual(new Uint8Array(0));
 });

@@ -13,7 +13,8 @@ import { NodeClock } from "../../host/node-clock.ts";
 import { syncDirectory } from "../../host/sync-directory.ts";
 import { hasErrno, systemErrorText } from "../../host/system-error.ts";
 import { type WaitOptions, withDeadline } from "../../ports/deadline.ts";
-import { type BackupTarget, backupError, type TargetFile } from "./target.ts";
+import { damaged } from "./frames.ts";
+import { type BackupTarget, backupError, READ_BYTES_MAX, type TargetFile } from "./target.ts";
 
 const FULL = new Set(["ENOSPC", "EDQUOT", "EFBIG"]);
 const REJECTED = new Set(["EACCES", "EPERM", "EROFS", "ENOTDIR", "EISDIR", "ENAMETOOLONG", "ELOOP"]);
@@ -74,7 +75,12 @@ export class DirectoryTarget implements BackupTarget {
   async #get(name: string, part?: { offset: number; length: number }): Promise<Uint8Array | undefined> {
     try {
       await using handle = await open(path.join(this.url, name), "r");
-      const { offset, length } = part ?? { offset: 0, length: (await handle.stat()).size };
+      const { size } = await handle.stat();
+      const offset = part?.offset ?? 0;
+      const length = Math.max(0, Math.min(part?.length ?? size, size - offset));
+      // backup-target/bounded-reads
+      if (length > READ_BYTES_MAX)
+        throw damaged(`the backup file ${name}`, `${length} bytes are too many for one read`);
       const bytes = new Uint8Array(length);
       for (let at = 0; at < length; ) {
         const { bytesRead } = await handle.read(bytes, at, length - at, offset + at);

@@ -16,7 +16,7 @@ import { ByteReader, ByteWriter, concatBytes, hexOf, utf8 } from "../../base/byt
 import type { AlthingError } from "../../base/errors.ts";
 import { freeIfLarge } from "../../base/exclusive-memory.ts";
 import type { Cipher, Kernels } from "../../ports/kernels.ts";
-import { backupError } from "./target.ts";
+import { backupError, READ_BYTES_MAX } from "./target.ts";
 
 export interface BackupCodec {
   readonly kernels: Kernels;
@@ -87,6 +87,7 @@ export class FileFrames {
     const plain = this.#key === undefined ? body : this.#decrypt({ key: this.#key, context }, body);
     if (plain === undefined) throw fail("was modified, or was not encrypted with this key");
     const length = new ByteReader(plain).u32();
+    if (length > READ_BYTES_MAX) throw fail(`declares ${length} bytes`); // backup-target/bounded-reads
     const stored = plain.subarray(LENGTH_BYTES);
     if (stored.length === length) return plain === body ? new Uint8Array(stored) : stored;
     const content = await this.#codec.decompress(stored, length).catch((cause: unknown) => {

@@ -2,9 +2,14 @@
  * A backup target: a flat store of immutable files, such as a directory or a prefix in an S3 bucket.
  *
  * backup-target/atomic-put. A file is visible with all its bytes or not at all, and is durable when `put` resolves.
+ * backup-target/bounded-reads. Others may write to a target, so no size in it is trusted: one read, and the content of
+ *     one frame, have at most `READ_BYTES_MAX`. Node.js aborts the process at a read of 2 GiB.
  */
 import { AlthingError, type ErrorCode } from "../../base/errors.ts";
 import type { S3Access } from "../../client/s3-client.ts";
+
+/** backup-target/bounded-reads. A longer JSON document would not fit into a string, and frames are much smaller. */
+export const READ_BYTES_MAX: number = 512 * 1024 * 1024;
 
 export interface TargetSpec {
   /** An absolute directory, or `s3://BUCKET/PREFIX`. */
@@ -29,7 +34,7 @@ export interface BackupTarget {
   put(name: string, ...parts: readonly Uint8Array[]): Promise<void>;
   /**
    * The file, or a part of it, which is shorter if the file ends earlier. The caller owns the bytes. Undefined: there
-   * is no such file.
+   * is no such file. May fail with DATA_CORRUPT (backup-target/bounded-reads).
    */
   get(name: string, part?: { readonly offset: number; readonly length: number }): Promise<Uint8Array | undefined>;
   /** The files below `folder`, which is empty or ends with `/`, in any order. */
