@@ -105,7 +105,7 @@ function jsonOf(value: unknown, type: ColumnType, environment: SqlEnvironment): 
     const fields = type.type === "map" ? Object.keys(members).map((name) => ({ name, type: type.value })) : type.fields;
     const texts = fields.map((field) => {
       environment.budget.created(field.name.length + 16); // the file stores a name once, and the text repeats it
-      return `${JSON.stringify(field.name)}:${jsonOf(members[field.name], field.type, environment)}`;
+      return `${quoted(field.name, environment)}:${jsonOf(members[field.name], field.type, environment)}`;
     });
     return `{${texts.join(",")}}`;
   }
@@ -114,7 +114,15 @@ function jsonOf(value: unknown, type: ColumnType, environment: SqlEnvironment): 
   if (type.type === "json") return jsonType.parse(text, -1, environment) as string; // validates it
   const isLiteral =
     typeof value === "string" ? type.type === "decimal" : typeof value !== "number" || Number.isFinite(value);
-  return isLiteral ? text : JSON.stringify(text);
+  return isLiteral ? text : quoted(text, environment);
+}
+
+/** The caller has charged the text. Escapes make it up to six times as long, and take much longer than a copy. */
+function quoted(text: string, { budget }: SqlEnvironment): string {
+  const json = JSON.stringify(text);
+  const added = json.length - text.length;
+  budget.created(added, added * FORMAT_WORK);
+  return json;
 }
 
 export interface ParquetColumn {
