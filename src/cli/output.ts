@@ -6,6 +6,7 @@
  *     has no control characters but line breaks, tabs and the colors of `Style`. Text for a pipe is unchanged.
  */
 
+import { printableJson } from "../base/printable-json.ts";
 import { exitCodes } from "./exit-codes.ts";
 import type { CliFailure } from "./failure.ts";
 import { createStyle, type StreamTraits, type Style } from "./style.ts";
@@ -78,7 +79,7 @@ export class Output {
   /** Prints one JSON object on stdout, only with `--json`. A `bigint` becomes a decimal string. */
   record(value: Readonly<Record<string, unknown>>): void {
     if (!this.json) return;
-    this.#stdout.write(`${toJson(value)}\n`);
+    this.#stdout.write(`${inertJson(this.#stdout, value)}\n`);
   }
 
   /** Prints a message on stderr; prints nothing with `--quiet`. */
@@ -100,7 +101,8 @@ export class Output {
     this.#endProgress();
     if (this.json) {
       const { message, code, next } = failure;
-      this.#stderr.write(`${toJson({ error: { message, code, next, exit: exitCodes[failure.exit] } })}\n`);
+      const error = { message, code, next, exit: exitCodes[failure.exit] };
+      this.#stderr.write(`${inertJson(this.#stderr, { error })}\n`);
     } else {
       this.#stderr.write(`${this.noteStyle.bad("error:")} ${inert(this.#stderr, failure.line)}\n`);
     }
@@ -123,6 +125,11 @@ function inert(sink: TextSink, text: string): string {
     .split(HARMLESS)
     .map((part, i) => (i % 2 === 0 ? printable(part) : part))
     .join("");
+}
+
+/** cli-output/inert-text */
+function inertJson(sink: TextSink, value: unknown): string {
+  return sink.isTTY === true ? printableJson(toJson(value)) : toJson(value);
 }
 
 /** Also resolves if the reader closes the stream. */

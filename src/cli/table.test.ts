@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { CliFailure } from "./failure.ts";
 import { Output } from "./output.ts";
 import { type Column, renderTable } from "./table.ts";
 import { printable, textWidth, truncateText } from "./text-width.ts";
@@ -94,6 +95,16 @@ describe("cli-output/inert-text", () => {
   test.each(["line", "note", "progress"] as const)("%s() escapes text for a terminal, and keeps its colors", (kind) => {
     const text = printed(true, (output) => output[kind](`${output.style.bad(hostile)}\n\tnext`));
     expect(text).toContain(`\u001b[31m\u001b[1m${escaped}\u001b[22m\u001b[39m\n\tnext`);
+  });
+
+  test("JSON for a terminal escapes the control characters that JSON allows", () => {
+    let text = "";
+    const sink = { isTTY: true, write: (data: string | Uint8Array) => (text += String(data)) };
+    const output = new Output({ json: true, quiet: false, env: {}, stdout: sink, stderr: sink });
+    const name = "é\u009b2J\u007f\u202e";
+    output.record({ name });
+    output.failure(new CliFailure("usage", name));
+    expect(text.split(String.raw`"é\u009b2J\u007f\u202e"`)).toHaveLength(3);
   });
 
   test("a pipe gets lines unchanged, but a cell cannot forge a row", () => {

@@ -1,4 +1,5 @@
 /** Events as text: JSON fields of limited size for programs, one short line for people. */
+import { printableJson } from "../../base/printable-json.ts";
 import type { ObservedEvent, ObservedLevel } from "../../ports/observer.ts";
 
 const TEXT_MAX = 500;
@@ -54,7 +55,9 @@ const COLOURS: Readonly<Record<ObservedLevel, string>> = { debug: "2", info: "36
 export function prettyLine(event: ObservedEvent, wallMs: number, options: { readonly colour: boolean }): string {
   const level = event.level ?? "debug";
   const time = new Date(wallMs).toISOString().slice(11, 23);
-  const fields = Object.entries(logFields(event)).map(([name, value]) => ` ${name}=${formatValue(value)}`);
+  const fields = Object.entries(logFields(event)).map(
+    ([name, value]) => ` ${name}=${printableJson(formatValue(value))}`,
+  );
   const head = `${level.padEnd(5)} ${event.type}`;
   return `${time} ${options.colour ? `\u001b[${COLOURS[level]}m${head}\u001b[0m` : head}${fields.join("")}`;
 }

@@ -82,6 +82,11 @@ describe("LogObserver", () => {
     });
     expect(line).toBe('00:00:00.000 warn  x why="a\\nb" peer=10.0.0.1:2 n=[1]');
   });
+
+  test("prettyLine() escapes the control characters that JSON allows", () => {
+    const line = prettyLine({ type: "x", user: "\u009b2J", names: ["\u202e"] }, 0, { colour: false });
+    expect(line).toBe(String.raw`00:00:00.000 debug x user="\u009b2J" names=["\u202e"]`);
+  });
 });
 
 describe("LineOutput", () => {
