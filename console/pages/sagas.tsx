@@ -1,6 +1,7 @@
 /** The Sagas page: the list of runs, and each run's timeline with operator actions. */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { shellWord } from "../../src/base/shell-word.ts";
 import type { SagaPage, SagaRun } from "../../src/protocols/console/run-routes.ts";
 import type { RunStatus } from "../../src/saga/run/run-events.ts";
 import type { TimelineRow } from "../../src/saga/timeline.ts";
@@ -223,7 +224,8 @@ function RunPage({ id, scope }: { readonly id: string; readonly scope: Scope }):
         <h2>Steps</h2>
         {isTruncated && (
           <p class="quiet">
-            Only the newest steps are shown. <code>npx althing saga show {run.id}</code> prints the full history.
+            Only the newest steps are shown. <code>npx althing saga show {shellWord(run.id)}</code> prints the full
+            history.
           </p>
         )}
         {timeline.length === 0 ? (

@@ -97,6 +97,18 @@ describe("on", () => {
     await files.removeBucket("uploads");
   });
 
+  test("a suggested command quotes the name of a subscription, which another user has chosen", async () => {
+    await node.administer("files/create-bucket", { bucket: "quoted" });
+    const subscribe = (source: object): Promise<unknown> =>
+      node.administer("events/subscribe", { namespace: "default", saga: "$(id)", version: 1, source });
+    await subscribe({ bucket: "quoted" });
+    const command = "althing events delete 'default/$(id)'";
+    await expect(node.administer("files/remove-bucket", { bucket: "quoted" })).rejects.toThrow(command);
+    await node.administer("files/create-bucket", { bucket: "quoted-too" });
+    await expect(subscribe({ bucket: "quoted-too" })).rejects.toThrow(command);
+    await node.administer("events/unsubscribe", { name: "default/$(id)" });
+  });
+
   test("saga-event/bounded-depth: sagas that trigger each other through a table and a bucket are parked", async () => {
     await client.files.createBucket("loop");
     await client.sql`create table loop (id serial primary key)`;

@@ -1,6 +1,7 @@
 /** `althing saga start | run | fork | export | replay`: starts runs, and checks saga code against exported journals. */
 import { readFile } from "node:fs/promises";
 import { hasCode, messageOf } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import { clock } from "../../client/clock.ts";
 import { afterMicrotasks } from "../../ports/clock.ts";
 import type { StartRunOptions } from "../../saga/engine/engine-options.ts";
@@ -74,7 +75,7 @@ export async function run(
         output.line(JSON.stringify(result));
       } catch (error) {
         if (!hasCode(error, "SAGA_ABORTED") && !hasCode(error, "SAGA_PARKED")) throw error;
-        const next = `see althing saga show ${started.id}`;
+        const next = `see althing saga show ${shellWord(started.id)}`;
         throw new CliFailure("failure", error.message, { code: error.code, next, cause: error });
       }
     },

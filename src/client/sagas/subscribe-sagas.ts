@@ -1,5 +1,6 @@
 /** Subscribes an engine's sagas (`saga/event-source.ts`), through an embedded node or the JSON API. */
 import { AlthingError } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import type { Subscribed, SubscribeRequest } from "../../saga/event-source.ts";
 import type { AnySaga } from "../../saga/saga.ts";
 import type { JournalAddress } from "./standby-heartbeat.ts";
@@ -26,7 +27,7 @@ export async function subscribeSagas(sagas: readonly AnySaga[], options: Subscri
   for (const { name: saga, version, on: source } of sagas) {
     if (source === undefined || sagas.some((other) => other.name === saga && other.version > version)) continue;
     const { hasOverflowed } = await subscribeOne({ namespace, saga, version, source }, options);
-    const next = `run \`althing events delete ${namespace}/${saga}\`, and open the engine again`;
+    const next = `run \`althing events delete ${shellWord(`${namespace}/${saga}`)}\`, and open the engine again`;
     if (hasOverflowed) onOverflowed(saga, `its backlog has exceeded the limit, and was discarded; ${next}`);
   }
 }

@@ -5,6 +5,7 @@
  *         the bytes of objects to the `ContentStore`.
  */
 import { AlthingError } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import type { Database } from "../../database/database.ts";
 import type { DatabaseTransaction } from "../../database/database-transaction.ts";
 import type { Tuple } from "../../keyspace/tuple.ts";
@@ -369,7 +370,8 @@ class DatabaseObjectStore implements OpenObjectStore {
         new ObjectStoreError("bucket-not-empty", `Cannot delete the bucket ${name}: ${why}`);
       if (snapshots.length > 0) throw notEmpty(`it has ${snapshots.length} snapshots; remove them first`);
       const saga = subscribers.find((subscriber) => subscriber.saga !== undefined)?.saga;
-      if (saga !== undefined) throw notEmpty(`it has the subscription ${saga}; run \`althing events delete ${saga}\``);
+      if (saga !== undefined)
+        throw notEmpty(`it has the subscription ${saga}; run \`althing events delete ${shellWord(saga)}\``);
       if (!(await names.isEmpty(rows, id))) {
         throw notEmpty("it has objects, old versions or delete markers; delete them first");
       }

@@ -7,6 +7,7 @@
  *     version of the saga does not revert what a newer one has declared.
  */
 import { AlthingError, hasCode } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import type { Directory } from "../../coordination/directory.ts";
 import type { ChangeLogs, LogStatus } from "../../database/changes/change-logs.ts";
 import type { Database } from "../../database/database.ts";
@@ -126,7 +127,8 @@ export class Subscriptions {
     const conflict = (why: string): AlthingError =>
       new AlthingError("CONFLICT", `Cannot subscribe the saga ${saga} to ${describe(source)}: ${why}`);
     if (old !== undefined && describe(old.source) !== describe(source)) {
-      const next = `nothing was changed; run \`althing events delete ${name}\`, or give the saga another name`;
+      const command = `althing events delete ${shellWord(name)}`;
+      const next = `nothing was changed; run \`${command}\`, or give the saga another name`;
       throw conflict(`it is subscribed to ${describe(old.source)}; ${next}`);
     }
     if (attached !== undefined && old?.log !== attached) throw conflict("it was removed meanwhile; try again");
@@ -247,7 +249,10 @@ export class Subscriptions {
       const all = await rowsBelow<Subscription>(tx, SUBSCRIPTIONS);
       const user = all.find((row) => row.type === "webhook" && row.notification.webhook === name)?.name;
       if (user !== undefined)
-        throw new AlthingError("CONFLICT", `${action}: it is in use; run \`althing events delete ${user}\` first`);
+        throw new AlthingError(
+          "CONFLICT",
+          `${action}: it is in use; run \`althing events delete ${shellWord(user)}\` first`,
+        );
       tx.delete(webhookKey(name));
     });
   }

@@ -12,6 +12,7 @@
 import type { Authorizer } from "../../access/authorizer.ts";
 import { isUser, type Principal } from "../../access/principal.ts";
 import { AlthingError, hasCode, messageOf } from "../../base/errors.ts";
+import { shellWord } from "../../base/shell-word.ts";
 import type { ObjectStore } from "../../fs/objects/object-store.ts";
 import type { SagaSubscription } from "../../node/events/subscription-rows.ts";
 import { authorizeTableLog, type TableClient } from "../../node/events/table-logs.ts";
@@ -78,7 +79,7 @@ export async function checkSuccessor(
   await checkBacklog(parts, principal, client, old).catch((error: unknown) => {
     if (!hasCode(error, "ACCESS_DENIED")) throw error;
     const why = `the caller may not read its earlier events (${messageOf(error)})`;
-    const next = `nothing was changed; \`althing events delete ${old.name}\` discards them`;
+    const next = `nothing was changed; \`althing events delete ${shellWord(old.name)}\` discards them`;
     throw new AlthingError("ACCESS_DENIED", `Cannot subscribe the saga ${old.saga}: ${why}; ${next}`, { cause: error });
   });
 }
