@@ -21,6 +21,8 @@ const sqlNames = {
 
 /** The largest precision that Spark and DuckDB read as a decimal. */
 const PRECISION_MAX = 38;
+/** `JSON.stringify` cannot be interrupted, so a long string is escaped in pieces of this length. */
+const QUOTED_CHARS = 65_536;
 
 const isNested = ({ type }: ColumnType): boolean => type === "list" || type === "map" || type === "struct";
 
@@ -119,10 +121,17 @@ function jsonOf(value: unknown, type: ColumnType, environment: SqlEnvironment): 
 
 /** The caller has charged the text. Escapes make it up to six times as long, and take much longer than a copy. */
 function quoted(text: string, { budget }: SqlEnvironment): string {
-  const json = JSON.stringify(text);
-  const added = json.length - text.length;
-  budget.created(added, added * FORMAT_WORK);
-  return json;
+  let json = "";
+  for (let at = 0; at < text.length; ) {
+    const end = at + QUOTED_CHARS;
+    const piece = text.slice(at, (text.codePointAt(end - 1) ?? 0) > 0xffff ? end + 1 : end);
+    const escaped = JSON.stringify(piece).slice(1, -1);
+    const added = escaped.length - piece.length;
+    budget.created(added, added * FORMAT_WORK);
+    json += escaped;
+    at += piece.length;
+  }
+  return `"${json}"`;
 }
 
 export interface ParquetColumn {
