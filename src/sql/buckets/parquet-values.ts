@@ -21,6 +21,8 @@ const sqlNames = {
 
 /** The largest precision that Spark and DuckDB read as a decimal. */
 const PRECISION_MAX = 38;
+/** `JSON.stringify` cannot be interrupted, so a long string is escaped in pieces of this length. */
+const QUOTED_CHARS = 65_536;
 
 const isNested = ({ type }: ColumnType): boolean => type === "list" || type === "map" || type === "struct";
 
@@ -105,7 +107,7 @@ function jsonOf(value: unknown, type: ColumnType, environment: SqlEnvironment): 
     const fields = type.type === "map" ? Object.keys(members).map((name) => ({ name, type: type.value })) : type.fields;
     const texts = fields.map((field) => {
       environment.budget.created(field.name.length + 16); // the file stores a name once, and the text repeats it
-      return `${JSON.stringify(field.name)}:${jsonOf(members[field.name], field.type, environment)}`;
+      return `${quoted(field.name, environment)}:${jsonOf(members[field.name], field.type, environment)}`;
     });
     return `{${texts.join(",")}}`;
   }
@@ -114,7 +116,22 @@ function jsonOf(value: unknown, type: ColumnType, environment: SqlEnvironment): 
   if (type.type === "json") return jsonType.parse(text, -1, environment) as string; // validates it
   const isLiteral =
     typeof value === "string" ? type.type === "decimal" : typeof value !== "number" || Number.isFinite(value);
-  return isLiteral ? text : JSON.stringify(text);
+  return isLiteral ? text : quoted(text, environment);
+}
+
+/** The caller has charged the text. Escapes make it up to six times as long, and take much longer than a copy. */
+function quoted(text: string, { budget }: SqlEnvironment): string {
+  let json = "";
+  for (let at = 0; at < text.length; ) {
+    const end = at + QUOTED_CHARS;
+    const piece = text.slice(at, (text.codePointAt(end - 1) ?? 0) > 0xffff ? end + 1 : end);
+    const escaped = JSON.stringify(piece).slice(1, -1);
+    const added = escaped.length - piece.length;
+    budget.created(added, added * FORMAT_WORK);
+    json += escaped;
+    at += piece.length;
+  }
+  return `"${json}"`;
 }
 
 export interface ParquetColumn {
