@@ -1,7 +1,7 @@
 // The sizes and the errors in the response of `status`. The other methods are tested in `coordination.test.ts`.
 import { expect, test } from "vitest";
 import { utf8 } from "../base/bytes.ts";
-import { logIndex } from "../base/ids.ts";
+import { logIndex, nodeId } from "../base/ids.ts";
 import { simKernels } from "../sim/sim-kernels.ts";
 import { Fixture } from "./testing/fixture.ts";
 
@@ -30,7 +30,7 @@ test("a removed node reports its removal, not a missing leader", async () => {
     errorCodes: ["no-leader"],
     removedAsOf: 0,
   });
-  f.group.status = () => ({ ...status(), leader: undefined, removedAsOf: logIndex(7) });
+  f.group.status = () => ({ ...status(), leader: undefined, missing: [nodeId(2)], removedAsOf: logIndex(7) });
   const errors = ["the member has been removed from the cluster"];
   expect(await statusOf(f)).toMatchObject({ errors, errorCodes: ["removed"], removedAsOf: 7 });
 });

@@ -70,7 +70,8 @@ export class MaintenanceService {
     if (status.removedAsOf !== undefined)
       errors.push({ code: "removed", why: "the member has been removed from the cluster" });
     else if (status.leader === undefined) errors.push({ code: "no-leader", why: "etcdserver: no leader" });
-    if (status.missing.length > 0) errors.push({ code: "no-majority", why: noMajorityText(status.missing) });
+    if (status.missing.length > 0 && status.removedAsOf === undefined)
+      errors.push({ code: "no-majority", why: noMajorityText(status.missing) });
     for (const { memberId, alarm } of alarms) {
       const code = alarm === AlarmType.NOSPACE ? "no-space" : alarm === AlarmType.CORRUPT ? "corrupt" : "other";
       errors.push({ code, why: `memberID:${memberId} alarm:${alarmName(alarm)} ` });

@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../base/assert.ts";
 import { Deferred } from "../../base/deferred.ts";
 import { AlthingError } from "../../base/errors.ts";
-import { type NodeId, nodeId, term } from "../../base/ids.ts";
+import { type LogIndex, logIndex, type NodeId, nodeId, term } from "../../base/ids.ts";
 import { simKernels } from "../../sim/sim-kernels.ts";
 import { ManualClock, settle } from "../../sim/testing/manual-clock.ts";
 import { decodeLeaderCall, encodeLeaderReply } from "../leader-call.ts";
@@ -18,6 +18,7 @@ class Rig {
   readonly clock = new ManualClock();
   leader: NodeId | undefined = nodeId(2);
   missing: readonly NodeId[] = [];
+  removal: { readonly removedAsOf?: LogIndex } = {};
   /** True while this node leads. */
   local = false;
   readonly sent: {
@@ -52,7 +53,7 @@ class Rig {
         get leader() {
           return rig.leader;
         },
-        status: () => ({ missing: this.missing }),
+        status: () => ({ missing: this.missing, ...this.removal }),
         callLeader: async (bytes) => {
           if (this.leader === undefined)
             throw new AlthingError("GROUP_NO_LEADER", "Cannot call the leader: there is none");
@@ -254,6 +255,18 @@ describe("TimestampRequests", () => {
       "GROUP_OVERLOADED",
       "GROUP_OVERLOADED",
     ]);
+  });
+
+  test.each([
+    [{}, "no majority: nodes 2 and 3 are unreachable"],
+    [{ removedAsOf: logIndex(7) }, "this node was removed from the cluster"],
+  ])("a node without a majority and with %j names the cause", async (removal, cause) => {
+    const rig = new Rig();
+    [rig.leader, rig.missing, rig.removal] = [undefined, [2, 3].map(nodeId), removal];
+    const failure = rig.requests.next().catch((error: unknown) => error);
+    await rig.clock.advance(1);
+    const message = `Cannot get a timestamp: ${cause}; nothing was changed`;
+    expect(await failure).toMatchObject({ code: "GROUP_NO_LEADER", message });
   });
 
   test("a full disk is reported to the caller", async () => {

@@ -27,7 +27,7 @@ export interface TimestampRequestsOptions {
     GroupHandle<never, never, unknown>,
     "callLeader" | "leader" | "term" | "members" | "onChange"
   > & {
-    status(): Pick<GroupStatus, "missing">;
+    status(): Pick<GroupStatus, "missing" | "removedAsOf">;
   };
   /** This node's own oracle, used while it leads. */
   readonly oracle: Pick<TimestampOracle, "take" | "takeNow" | "isLeading">;
@@ -181,9 +181,9 @@ export class TimestampRequests implements Timestamps {
 
   #failed(attempt: Attempt, error: unknown): void {
     if (!this.#inFlight.delete(attempt)) return;
-    const { missing } = this.#options.handle.status();
+    const { missing, removedAsOf } = this.#options.handle.status();
     if (missing.length > 0) {
-      const failure = noMajorityError("get a timestamp", missing); // waiting would not help
+      const failure = noMajorityError("get a timestamp", missing, removedAsOf); // waiting would not help
       for (const caller of attempt.callers) settle(caller, () => caller.reject(failure));
       this.#schedule();
     } else if (error instanceof AlthingError || error instanceof EtcdError || error instanceof BytesError) {

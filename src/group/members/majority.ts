@@ -17,10 +17,11 @@
  *   5000 ms   node 2 is back and connected; a put waits again, for the election
  */
 import { AlthingError } from "../../base/errors.ts";
-import type { NodeId } from "../../base/ids.ts";
+import type { LogIndex, NodeId } from "../../base/ids.ts";
 import { type Configuration, configurationQuorums, incomingVoters } from "../../consensus/contract/configuration.ts";
 import { majority } from "../../consensus/quorum/quorum.ts";
 import type { CoreDriver } from "../driver.ts";
+import { removedError } from "../group-errors.ts";
 
 /** majority/grace-period: an election takes up to two election timeouts. */
 const ELECTIONS = 2;
@@ -103,7 +104,9 @@ export function listed(ids: readonly number[]): string {
   return `${ids.slice(0, -1).join(", ")} and ${ids.at(-1)}`;
 }
 
-export function noMajorityError(action: string, missing: readonly NodeId[]): AlthingError {
+/** A removed node lacks a majority because the members reject its connections, so its error names the removal. */
+export function noMajorityError(action: string, missing: readonly NodeId[], removedAsOf?: LogIndex): AlthingError {
+  if (removedAsOf !== undefined) return removedError(action);
   const text = `Cannot ${action}: ${noMajorityText(missing)}; nothing was changed`;
   return new AlthingError("GROUP_NO_LEADER", text, { details: { missing } });
 }

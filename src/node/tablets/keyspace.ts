@@ -19,6 +19,7 @@ import type { TimestampOracle } from "../../coordination/timestamps/timestamp-or
 import type { Timestamps } from "../../coordination/timestamps/timestamps.ts";
 import { type Database, openDatabase } from "../../database/database.ts";
 import { SnapshotHolds } from "../../database/held-snapshot.ts";
+import type { GroupStatus } from "../../group/handle.ts";
 import { noMajorityError } from "../../group/members/majority.ts";
 import { PeerCalls } from "../../group/peers/node-calls.ts";
 import { compactionLimitsFor } from "../../keyspace/runs/compaction-limits.ts";
@@ -69,7 +70,7 @@ import { openVersions, type VersionRequest, type VersionSource } from "./version
 /** The meta group, whose members are the cluster's nodes. */
 export interface MetaGroup extends ProvableGroup {
   /** `missing`: the voters that do not respond, if there is no majority without them. */
-  status(): { readonly missing: readonly NodeId[] };
+  status(): Pick<GroupStatus, "missing" | "removedAsOf">;
   onChange(listener: () => void): () => void;
 }
 
@@ -293,8 +294,9 @@ export class Keyspace {
     void runtime.failed.then(() => this.#gateway.abandon());
     scope.defer(
       meta.onChange(() => {
-        const { missing } = meta.status();
-        if (missing.length > 0) this.#gateway.majorityLost(noMajorityError("continue the transaction", missing));
+        const { missing, removedAsOf } = meta.status();
+        if (missing.length > 0)
+          this.#gateway.majorityLost(noMajorityError("continue the transaction", missing, removedAsOf));
       }),
     );
     scope.defer(directory.onChange(() => this.#refreshMap()));
