@@ -4,6 +4,8 @@
  * survey/settled-shards. Nodes build their shards of a new blob at different times, while it still has its copies. So
  *     an owner is taken to have all its shards if every responding node has audited its disk and lacks nothing.
  *     Otherwise only the shards that nodes really have count.
+ * survey/leftover-shards. In that state, the shards of a layout for which the cluster has too few nodes do not count.
+ *     Their blobs have copies (erasure/copies-if-unplaceable), or belong to deleted files that a backup holds.
  */
 import type { NodeId } from "../../base/ids.ts";
 import { BLOB_SLOTS } from "../../fs/contents/blob-nodes.ts";
@@ -45,7 +47,11 @@ export function surveyStripes(
       if (held > 0) group.held[index]?.set(node, held);
     }
   }
-  return [...groups.values()].map(({ layout, slot, blobs, held }) => {
+  // survey/leftover-shards
+  const counted = [...groups.values()].filter(
+    ({ slot, layout }) => !isSettled || placement.shardOwners(slot, layout).length > 0,
+  );
+  return counted.map(({ layout, slot, blobs, held }) => {
     let absent = 0;
     placement.shardOwners(slot, layout).forEach((owner, index) => {
       const report = reports.get(owner);

@@ -2,6 +2,8 @@
 import { describe, expect, test } from "vitest";
 import { groupId, nodeId } from "../../base/ids.ts";
 import type { Member } from "../../consensus/contract/configuration.ts";
+import { tagOf } from "../../fs/erasure/shard-ids.ts";
+import type { ErasureLayout } from "../../fs/erasure/shard-layout.ts";
 import { MapDirectory } from "../tablets/testing/map-directory.ts";
 import { decodeNodeReport, encodeNodeReport, type LeaderReport, type NodeReport } from "./node-report.ts";
 import { reasonsNotToStop } from "./ok-to-stop.ts";
@@ -45,7 +47,7 @@ function judge(changes: Readonly<Record<number, Partial<NodeReport> | null>>) {
   const placement = {
     version: TABLE_VERSION,
     owners: () => [1, 2, 3].map(nodeId),
-    shardOwners: () => [3, 4, 5].map(nodeId),
+    shardOwners: (_: number, { dataShards }: ErasureLayout) => (dataShards === 2 ? [3, 4, 5].map(nodeId) : []),
   };
   const input = { factor: 3, directory: new MapDirectory(), members, descriptors, placement, inconsistent: [] };
   const survey = combineReports({ ...input, reports: new Map(reports) });
@@ -143,6 +145,14 @@ describe("erasure-coded blobs", () => {
   ])("survey/settled-shards: while an owner %s, no other may stop", (_, report, count) => {
     const { blobs: counts, stop } = judge({ ...whole, 5: report });
     expect([counts, stop(4)]).toEqual([{ total: 8, underReplicated: count, unavailable: 0 }, [tooFew(count)]]);
+  });
+
+  test("survey/leftover-shards: shards of a layout that no longer fits count only while copies are missing", () => {
+    const slots = new Map([[6 + 1_024 * tagOf({ dataShards: 4, parityShards: 2 }, 0), { held: 2, missing: 0 }]]);
+    const leftover = { 4: { blobs: { auditedVersion: TABLE_VERSION, damaged: 0, lost: 0, slots } } };
+    const { blobs: counts, stop } = judge(leftover);
+    expect([counts.underReplicated, stop(4)]).toEqual([0, []]);
+    expect(judge({ ...leftover, 3: blobs(8, 2) }).stop(4)).toEqual([tooFew(2)]);
   });
 
   test("with fewer than k shards they are unavailable", () => {
