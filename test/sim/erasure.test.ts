@@ -10,6 +10,7 @@ import { isEncrypted } from "../../src/fs/encryption/extent-cipher.ts";
 import { erasureOf } from "../../src/fs/files/bucket-erasure.ts";
 import { InodePaths } from "../../src/fs/testing/inode-paths.ts";
 import { RandomRequests } from "../../src/fs/testing/random-requests.ts";
+import { blobHoldRows } from "../../src/fs/upkeep/holds.ts";
 import { drawFaults, type Fault, type FaultKind } from "../../src/sim/faults/faults.ts";
 import { BLOB_BYTES, BUCKET, ErasureCluster, type ErasureRun } from "./lib/erasure-cluster.ts";
 import { testSeeds } from "./lib/seeds.ts";
@@ -170,6 +171,43 @@ test("erasure/placeable, erasure/copies-if-unplaceable: a drain that a layout ca
     await cluster.readAll();
   });
 });
+
+test.each([wide, null])(
+  "held-repair/adds-only: deleted files in the form %j stay redundant for a backup, while nodes are lost and drained",
+  async (layout) => {
+    const crash: Fault = { type: "crash", atMs: BEGIN_MS + 1_500, node: 5, mode: "process", downMs: 14_000 };
+    const run = { seed: 4, nodes: 5, durationMs: BEGIN_MS + 16_000, faults: [crash], layouts: [wide] };
+    await ErasureCluster.run(run, async (cluster) => {
+      const { client } = cluster;
+      const crashMs = client.nowMs + crash.atMs;
+      await cluster.createBucket();
+      await cluster.setPolicy(layout);
+      await cluster.store([...SIZES, 4 * BLOB_BYTES], 5); // no node knows that the blobs of a lost writer are settled
+      await cluster.settled(layout);
+      await cluster.until("a backup holds the blobs", ({ database }) => blobHoldRows(database).create("backup", {}));
+      await cluster.removeFiles({ isHeld: true });
+      assert(client.nowMs < crashMs, "the files are deleted before the crash");
+      await client.sleep(crashMs + 100 - client.nowMs);
+      cluster.gone.add(5);
+      assert(cluster.survives === 1, "the lost node had a piece");
+      await cluster.until("the lost node is drained", ({ admin }) => admin.drain(nodeId(5), true), 1);
+      await cluster.until("the blobs are repaired", async () => (cluster.survives === 2 ? undefined : "not yet"), 1);
+      assert(cluster.restarts() === 0, "the repair does not need the lost node");
+      await cluster.until("a node is drained", ({ admin }) => admin.drain(nodeId(4), true, { force: true }), 1);
+      await cluster.until("it may leave", ({ files }) => files.checkRemovable(nodeId(4)), 1);
+      cluster.gone.add(4);
+      expect(cluster.survives).toBe(2);
+      await cluster.removeFiles();
+      await cluster.setPolicy(null);
+      await cluster.until(
+        "the backup ends",
+        async ({ database }) => void (await blobHoldRows(database).end("backup")),
+        1,
+      );
+      await cluster.settled(null);
+    });
+  },
+);
 
 test("an encrypted file with holes and slices is encoded, and the shards of overwritten blobs are deleted", async () => {
   await ErasureCluster.run({ seed: 3, nodes: 3, durationMs: 1_000, faults: [], layouts: [small] }, async (cluster) => {

@@ -21,7 +21,7 @@ export interface BlobNodes {
   delete(node: NodeId, runs: readonly BlobRun[]): Promise<void>;
   /** The indexes into `ids` of the contents that a node's clients are reading. Any blob identifies its content. */
   beingRead(node: NodeId, ids: readonly BlobId[]): Promise<readonly number[]>;
-  /** Requests that a node fetch its replicas, without reporting the outcome. Fails if it cannot be sent now. */
+  /** Requests that a node fetch its copies or shards, without reporting the outcome. Fails if it cannot be sent now. */
   fetch(node: NodeId, ids: readonly BlobId[]): Promise<void>;
 }
 

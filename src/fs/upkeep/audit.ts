@@ -75,6 +75,8 @@ export interface AuditResult {
   readonly orphanBytes: number;
   /** The live sessions that have unreferenced blobs here, and whose nodes have reported nothing. */
   readonly undecided: ReadonlySet<number>;
+  /** The unreferenced copies and shards of these sessions. */
+  readonly undecidedPieces: readonly BlobId[];
   /** Referenced blobs that other nodes should have instead. */
   readonly surplus: readonly BlobId[];
   /** There are more orphans or surplus replicas than fit into their lists. */
@@ -131,6 +133,7 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
   };
   for await (const page of references()) for (const extent of page) await note(extent);
   const orphans: BlobId[] = [];
+  const undecidedPieces: BlobId[] = [];
   const surplus: BlobId[] = [];
   let orphanBytes = 0;
   let hasMore = false;
@@ -146,7 +149,10 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
         if (orphans.length < listMax) orphans.push(piece);
         else hasMore = true;
         orphanBytes += bodyBytes;
-      } else if (live.has(id.session) && settled.get(id.session) === undefined) undecided.add(id.session);
+      } else if (live.has(id.session) && settled.get(id.session) === undefined) {
+        undecided.add(id.session);
+        if (undecidedPieces.length < listMax) undecidedPieces.push(piece);
+      }
     }
     await pace(PART + blobs.length);
   }
@@ -164,6 +170,7 @@ export async function audit(options: AuditOptions): Promise<AuditResult> {
     orphans,
     orphanBytes,
     undecided,
+    undecidedPieces,
     surplus,
     hasMore,
   };

@@ -3,7 +3,8 @@
  *
  * blob-upkeep/safe-removal. A node may leave only if it has no blobs, or if it owns no slot and every owner has audited
  *     its disk under the current slot table and lacks nothing. This includes the owners of shards. While a backup
- *     holds the blobs, a node that responds must also have handed over its own copies (blob-upkeep/held-handover).
+ *     holds the blobs, a node that responds must also have handed over its own copies and shards
+ *     (blob-upkeep/held-handover, `held-repair.ts`).
  */
 import { AlthingError } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
@@ -67,8 +68,11 @@ export class FilesReporter {
       }
     }
     if (own?.state === undefined || owners.size < placement.copiesNeeded) return; // its copies cannot move
-    if ((own.state.auditedVersion !== placement.version || own.state.surplus > 0) && (await holds()).length > 0)
-      throw rejection("it is still moving contents that the next backup may need; try again in a few minutes");
+    const { auditedVersion, surplus, converting } = own.state;
+    if ((auditedVersion !== placement.version || surplus + converting > 0) && (await holds()).length > 0)
+      throw rejection(
+        "it is still moving contents that the next backup may need; try again in a few minutes, or after that backup",
+      );
   }
 
   #statesOf(nodes: readonly NodeId[]): Promise<readonly NodeCopies[]> {

@@ -2,7 +2,7 @@
  * Keeps this node's replicas complete, intact and free of garbage, for as long as the node runs.
  * Owns    when an audit runs, and what is done about its result.
  * Leaves  detection to `audit.ts` and `scrubber.ts`; fetching replicas to `contents/copy-fetcher.ts`;
- *         erasure-coded blobs to `erasure/shard-upkeep.ts`.
+ *         erasure-coded blobs to `erasure/shard-upkeep.ts`; the redundancy of deleted files to `held-repair.ts`.
  *
  * blob-upkeep/audit-triggers. An audit runs after startup, and whenever its result could differ: the slot table has
  *     changed (a node has joined, left, died, was drained, or has another weight), a connection was lost (a node that
@@ -57,6 +57,7 @@ import type { CopyFetcher } from "../contents/copy-fetcher.ts";
 import { blobOfPiece, slotOfPiece } from "../erasure/shard-ids.ts";
 import type { ShardUpkeep } from "../erasure/shard-upkeep.ts";
 import { type AuditResult, audit, LIST_MAX } from "./audit.ts";
+import type { HeldRepair } from "./held-repair.ts";
 import type { SlotCopies, UpkeepNodes, UpkeepState } from "./upkeep-nodes.ts";
 
 export interface UpkeepOptions {
@@ -84,6 +85,7 @@ export interface UpkeepOptions {
   readonly holds: () => Promise<readonly string[]>;
   readonly blobBytes: number;
   readonly shards?: ShardUpkeep;
+  readonly heldRepair?: HeldRepair;
   readonly tuning?: UpkeepTuning;
 }
 
@@ -145,7 +147,7 @@ export class Upkeep {
 
   constructor(options: UpkeepOptions) {
     this.#options = options;
-    const { ports, placement, shards, tuning: { checkMs = CHECK_MS } = {} } = options;
+    const { ports, placement, shards, heldRepair, tuning: { checkMs = CHECK_MS } = {} } = options;
     this.#leaving = shards?.pieces.leaving ?? new Set();
     const jittered = (ms: number): number => ms * (0.5 + ports.random.unit() / 2); // nodes do not audit in lockstep
     let checkedVersion = placement.version;
@@ -155,10 +157,13 @@ export class Upkeep {
         checkedVersion = placement.version;
         await this.#check();
         const isOver = (): boolean => this.#repairTask.signal.aborted || placement.version !== checkedVersion;
+        const untilMs = ports.clock.monotonicMs() + checkMs / 2;
+        await heldRepair?.repair(isOver, () => ports.clock.monotonicMs() > untilMs);
         return (await shards?.convert(checkMs / 2, isOver)) === true ? "busy" : "idle";
       },
-      intervalMs: () => jittered(shards?.isActive === true ? checkMs / ERASURE_CHECKS : checkMs),
-      backlog: () => this.#missing.size + this.#surplus.surplus.length + (shards?.converting ?? 0),
+      intervalMs: () =>
+        jittered(shards?.isActive === true || this.#converting > 0 ? checkMs / ERASURE_CHECKS : checkMs),
+      backlog: () => this.#missing.size + this.#surplus.surplus.length + this.#converting,
     });
     this.#metricsTask = new BackgroundTask(ports, {
       name: "blob-metrics",
@@ -209,7 +214,7 @@ export class Upkeep {
     return {
       blobs: stats?.blobs ?? 0,
       shards: shards?.pieces.shardCount ?? 0,
-      converting: shards?.converting ?? 0,
+      converting: this.#converting,
       bytes: stats?.liveBytes ?? 0,
       damaged: stats?.damaged ?? 0,
       missing: this.#missing.size,
@@ -238,6 +243,10 @@ export class Upkeep {
     }
     const auditedVersion = this.#options.fetcher.hasBacklog ? 0 : this.#auditedVersion; // survey/known-gaps
     return { slots, auditedVersion, damaged: store?.stats.damaged ?? 0, lost: this.#lost };
+  }
+
+  get #converting(): number {
+    return (this.#options.shards?.converting ?? 0) + (this.#options.heldRepair?.backlog ?? 0);
   }
 
   get #auditedVersion(): number {
@@ -352,6 +361,10 @@ export class Upkeep {
     this.#hasMore = result.hasMore;
     this.#undecided = new Map([...live].filter(([session]) => result.undecided.has(session)));
     await this.#deleteOrphans(result);
+    // If there are orphans, their deletion has just read the holds
+    const isHeld = async (): Promise<boolean> =>
+      (orphans.length > 0 ? this.#held.holds.size : (await this.#options.holds()).length) > 0;
+    await this.#options.heldRepair?.note([...orphans, ...result.undecidedPieces], result.version, isHeld);
     return isTruncated;
   }
 

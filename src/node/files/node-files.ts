@@ -15,6 +15,7 @@ import type { ContentStore } from "../../fs/contents/content-store.ts";
 import { ReplicatedContents } from "../../fs/contents/replicated-contents.ts";
 import { liveSessions, requireSession, sessionCount } from "../../fs/contents/sessions.ts";
 import type { MasterKeys } from "../../fs/encryption/keyring.ts";
+import { COPY, tagOfPiece } from "../../fs/erasure/shard-ids.ts";
 import { openInodeStore } from "../../fs/inodes/database-inode-store.ts";
 import {
   type ObjectStoreOptions,
@@ -26,6 +27,7 @@ import { references } from "../../fs/objects/references.ts";
 import { NodeInodes } from "../../fs/sessions/node-inodes.ts";
 import type { SessionTuning } from "../../fs/sessions/session-table.ts";
 import { FilesReporter } from "../../fs/upkeep/files-report.ts";
+import { HeldRepair } from "../../fs/upkeep/held-repair.ts";
 import { type BlobExport, Holds } from "../../fs/upkeep/holds.ts";
 import { scrubBlobs } from "../../fs/upkeep/scrubber.ts";
 import { Upkeep, type UpkeepTuning } from "../../fs/upkeep/upkeep.ts";
@@ -128,7 +130,10 @@ export class NodeFiles implements BlobExport {
       services: () => ({
         openReads: contents.openReads,
         upkeep,
-        fetch: (ids) => contents.fetcher.add(ids),
+        fetch: (ids) => {
+          contents.fetcher.add(ids.filter((id) => tagOfPiece(id) === COPY));
+          heldRepair.request(ids.filter((id) => tagOfPiece(id) !== COPY));
+        },
         progress: () => blobIds.progress(),
         pieces: async (ids) => ({ version: placement.version, pieces: await erasure.upkeep.pieces.piecesOf(ids) }),
         shardTags: () => erasure.upkeep.pieces.storedTags(),
@@ -183,6 +188,12 @@ export class NodeFiles implements BlobExport {
     this.inodes = new NodeInodes({ store: inodes, database, ports, tuning: tuning.sessions });
     scope.own(this.inodes.sessions);
     const store = (): Promise<StoredBlobs | undefined> => local.store();
+    const heldRepair = new HeldRepair({
+      nodes,
+      placement,
+      pieces: erasure.upkeep.pieces,
+      build: (id) => erasure.upkeep.build(id),
+    });
     const upkeep = new Upkeep({
       ports,
       nodes,
@@ -192,6 +203,7 @@ export class NodeFiles implements BlobExport {
       store,
       fetcher: contents.fetcher,
       shards: erasure.upkeep,
+      heldRepair,
       references: () => references(database, ports.clock),
       liveSessions: () => liveSessions(database, (node) => placement.allNodes.some((id) => id === node)),
       sessionCount: countSessions,

@@ -65,6 +65,8 @@ export class ErasureCluster {
   readonly client: SimClient<FilesNode>;
   /** The number of further losses that every watched blob must survive at every moment. */
   promised = 0;
+  /** Nodes whose disks do not count for `survives`. */
+  readonly gone: Set<number> = new Set();
   /** The number of restarts of all nodes so far. */
   readonly restarts: () => number;
   readonly #run: ErasureRun;
@@ -130,7 +132,9 @@ export class ErasureCluster {
   /** The fewest lost nodes that a watched blob survives. A node counts with one shard at most. */
   get survives(): number {
     const holders = (id: BlobId, tag: number): readonly number[] =>
-      [...this.#stores].flatMap(([node, store]) => (store?.isIntact(pieceId(id, tag)) === true ? [node] : []));
+      [...this.#stores].flatMap(([node, store]) =>
+        !this.gone.has(node) && store?.isIntact(pieceId(id, tag)) === true ? [node] : [],
+      );
     const matched = ([first, ...rest]: readonly (readonly number[])[], used: readonly number[]): number => {
       if (first === undefined) return used.length;
       const free = first.filter((node) => !used.includes(node));
@@ -174,25 +178,30 @@ export class ErasureCluster {
   }
 
   /** Stores a file of each size, and watches their large blobs. */
-  async store(sizes: readonly number[]): Promise<void> {
+  async store(sizes: readonly number[], at?: number): Promise<void> {
     for (const size of sizes) {
       let blobs: readonly BlobId[] = [];
-      await this.until("a file is stored", async ({ objects }) => {
-        const writer = objects.contents.write();
-        await writer.write(bytesOf(size));
-        const content = await writer.finish();
-        const name = { bucket: BUCKET, key: `größe/${size}` };
-        await objects.put({ ...name, content, etag: "etag", headers: {}, metadata: {}, tags: {} });
-        const parts = blobsIn(content.type === "blobs" ? content.extents : []);
-        blobs = parts.filter(({ to }) => to >= CODED_BYTES_MIN).map(({ id }) => id);
-      });
+      await this.until(
+        "a file is stored",
+        async ({ objects }) => {
+          const writer = objects.contents.write();
+          await writer.write(bytesOf(size));
+          const content = await writer.finish();
+          const name = { bucket: BUCKET, key: `größe/${size}` };
+          await objects.put({ ...name, content, etag: "etag", headers: {}, metadata: {}, tags: {} });
+          const parts = blobsIn(content.type === "blobs" ? content.extents : []);
+          blobs = parts.filter(({ to }) => to >= CODED_BYTES_MIN).map(({ id }) => id);
+        },
+        at,
+      );
       this.#files.set(size, blobs);
     }
   }
 
-  async removeFiles(): Promise<void> {
+  /** `isHeld`: their blobs are still watched. */
+  async removeFiles({ isHeld = false } = {}): Promise<void> {
     const sizes = [...this.#files.keys()];
-    this.#files.clear();
+    if (!isHeld) this.#files.clear();
     for (const size of sizes)
       await this.until(
         "a file is deleted",
