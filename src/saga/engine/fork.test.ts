@@ -1,5 +1,6 @@
 /** Runs that begin with the first part of another one's history. The command line: `src/cli/commands/saga.test.ts`. */
 import { describe, expect, it } from "vitest";
+import { SagaAbort } from "../failure.ts";
 import { saga } from "../saga.ts";
 import { journalKinds, SagaRig } from "../testing/saga-rig.ts";
 
@@ -27,6 +28,59 @@ it("saga-fork/entry-numbers: a fork of a run with a checkpoint keeps what it doe
   const second = await rig.engine([subscription]);
   expect(await rig.until(second.run("b").result())).toBe(3);
   expect(done).toEqual(before);
+});
+
+describe("saga-fork/redo-undone: a fork before a given step", () => {
+  const decline = (): never => {
+    throw new SagaAbort("declined");
+  };
+
+  it("keeps the failures and compensations that the run had handled by then", async () => {
+    const rig = new SagaRig();
+    const done: string[] = [];
+    const order = saga("order", async (ctx) => {
+      await ctx
+        .scope("card", (c) => c.step("charge", decline, { compensate: () => void done.push("refund") }))
+        .catch(() => ctx.step("invoice", () => void done.push("invoice")));
+      await ctx.step("mail", () => void done.push("mail"));
+    });
+    const engine = await rig.engine([order]);
+    await rig.until((await rig.until(engine.start(order, undefined, { id: "a" }))).result());
+    await rig.until((await rig.until(engine.fork("a", { before: "mail" }))).result());
+    expect(done).toEqual(["refund", "invoice", "mail", "mail"]);
+  });
+
+  it("starts earlier if a step before it was compensated afterwards", async () => {
+    const rig = new SagaRig();
+    const done: string[] = [];
+    const order = saga("order", async (ctx) => {
+      await ctx.step("check", () => void done.push("check"));
+      await ctx.step("reserve", () => void done.push("reserve"), { compensate: () => void done.push("release") });
+      await ctx.step("ship", () => (ctx.run === "a" ? decline() : void done.push("ship")));
+    });
+    const engine = await rig.engine([order]);
+    await rig.failureOf((await rig.until(engine.start(order, undefined, { id: "a" }))).result());
+    await rig.until((await rig.until(engine.fork("a", { before: "ship" }))).result());
+    expect(done).toEqual(["check", "reserve", "release", "reserve", "ship"]);
+  });
+});
+
+it("saga-fork/no-compensation: a fork compensates a step that was in progress, because it has executed it", async () => {
+  const rig = new SagaRig();
+  const done: string[] = [];
+  const trip = saga("trip", async (ctx) => {
+    const book = (name: string): Promise<void> =>
+      ctx.step(name, () => void done.push(`${ctx.run}: book ${name}`), {
+        compensate: () => void done.push(`${ctx.run}: cancel ${name}`),
+      });
+    await book("flight");
+    await Promise.all([book("hotel"), book("car")]);
+    if (ctx.run === "b") throw new SagaAbort("too expensive");
+  });
+  const engine = await rig.engine([trip]);
+  await rig.until((await rig.until(engine.start(trip, undefined, { id: "a" }))).result());
+  await rig.failureOf((await rig.until(engine.fork("a", { id: "b", before: "car" }))).result());
+  expect(done.slice(3)).toEqual(["b: book hotel", "b: book car", "b: cancel car", "b: cancel hotel"]);
 });
 
 describe.each(journalKinds)("a fork on the %s journal", (kind) => {

@@ -2,8 +2,10 @@
  * Forks a run: the new run copies a prefix of its history, for example to redo the rest after a bug fix.
  * Source  the replay rules in `run/run-machine.ts`: operations in the journal are not executed again.
  *
- * saga-fork/redo-undone. Compensated and failed steps are not copied: they are executed again.
- * saga-fork/no-compensation. Copied steps belong to the original run. The fork does not compensate them.
+ * saga-fork/redo-undone. A step that was compensated after the fork point is not copied: it is executed again. Earlier
+ *     failures and compensations are copied, because otherwise the steps that followed them would be repeated.
+ * saga-fork/no-compensation. Steps that had ended at the fork point belong to the original run. The fork does not
+ *     compensate them. It executes those that were in progress, and so owes their compensation.
  * saga-fork/entry-numbers. Entries keep the numbers that a copied checkpoint relies on: entry numbers have no gaps.
  */
 
@@ -15,7 +17,10 @@ import { hasEnded, unknownRunError } from "../journals/journal-rules.ts";
 import { batchSizes } from "./engine-options.ts";
 
 export interface ForkOptions extends WaitOptions {
-  /** The path of the first step to execute again. Default: the first step that failed or was compensated. */
+  /**
+   * The path of the first step to execute again. If an earlier step was compensated after this one had started, the
+   * fork starts there instead. Default: the first step that failed or was compensated.
+   */
   readonly before?: string;
   /** The id of the new run. Default: a random id. */
   readonly id?: string;
@@ -53,23 +58,37 @@ export async function forkRun(
 }
 
 function copiedPrefix(entries: readonly RecordedEntry[], before: string | undefined): readonly RecordedEntry[] {
-  const redone = new Set<string>(before === undefined ? [] : [before]);
-  // saga-fork/redo-undone
-  for (const entry of entries) if (entry.type === "undone" || entry.type === "failed") redone.add(entry.path);
-  const end = entries.findIndex(
-    (entry) => entry.type === "unwinding" || entry.type === "ended" || ("path" in entry && redone.has(entry.path)),
-  );
-  if (before !== undefined && !entries.some((entry) => "path" in entry && entry.path === before)) {
-    throw new AlthingError("NOT_FOUND", `Cannot fork before ${before}: the run has no such step`);
+  const prefix = entries.slice(0, forkPointOf(entries, before));
+  const ended = new Set<string>();
+  for (const entry of prefix) {
+    if (entry.type === "done" || entry.type === "failed" || entry.type === "cancelled") ended.add(entry.path);
   }
-  return entries
-    .slice(0, end < 0 ? entries.length : end)
+  return prefix
     .filter(({ type }) => type !== "parked" && type !== "published") // the replay publishes them for the new run
     .map((entry) => {
-      if (entry.type !== "step") return entry;
+      if (entry.type !== "step" || !ended.has(entry.path)) return entry;
       const { owes: _, ...rest } = entry; // saga-fork/no-compensation
       return rest;
     });
+}
+
+/** The index of the first entry that is not copied. */
+function forkPointOf(entries: readonly RecordedEntry[], before: string | undefined): number {
+  const starts = new Map<string, number>();
+  for (const [index, entry] of entries.entries()) {
+    if ("path" in entry && !starts.has(entry.path)) starts.set(entry.path, index);
+  }
+  let point = before === undefined ? entries.length : starts.get(before);
+  if (point === undefined)
+    throw new AlthingError("NOT_FOUND", `Cannot fork before ${before}: the run has no such step`);
+  // saga-fork/redo-undone. Backward, because an earlier point may precede further compensations.
+  for (const [index, entry] of [...entries.entries()].reverse()) {
+    if (entry.type === "unwinding" || entry.type === "ended") point = Math.min(point, index);
+    if (entry.type !== "undone" && entry.type !== "failed") continue;
+    const isRedone = before === undefined || (entry.type === "undone" && index >= point);
+    if (isRedone) point = Math.min(point, starts.get(entry.path) ?? index);
+  }
+  return point;
 }
 
 /** Several rows, written together. */
