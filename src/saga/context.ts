@@ -207,11 +207,11 @@ export interface CommonContext {
    * before the change, in which case it must follow the old code path. The result is fixed for the whole run.
    */
   patched(id: string): boolean;
-  /** Returns the time in milliseconds since the Unix epoch. A replay returns the same value. */
+  /** Returns the time in milliseconds since the Unix epoch. Outside a step, a replay returns the same value. */
   now(): number;
-  /** Returns a random number in [0, 1). A replay returns the same value. */
+  /** Returns a random number in [0, 1). A replay returns the same value. Not allowed inside a step. */
   random(): number;
-  /** Returns a random UUID. A replay returns the same value. */
+  /** Returns a random UUID. A replay returns the same value. Not allowed inside a step. */
   uuid(): string;
   /** Sets attributes by which the run can be found. The others keep their values. Not allowed inside a step. */
   setAttributes(changes: AttributeChanges): void;

@@ -205,6 +205,36 @@ describe("a step that begins another step", () => {
     const message = expect.stringContaining('Cannot begin "inner" inside of another step');
     expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_PARKED", message });
   });
+  it.each(["uuid", "random"] as const)("gets an error from ctx.%s, which would shift later values", async (name) => {
+    const rig = new SagaRig();
+    rig.services = { attempts: attemptScope };
+    const drawing = saga("drawing", (ctx) => ctx.step("draw", () => ctx[name]()));
+    const engine = await rig.engine([drawing]);
+    const run = await rig.until(engine.start(drawing, undefined));
+    const message = expect.stringContaining(`Cannot call ctx.${name}() inside a step`);
+    expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_PARKED", message });
+  });
+  it("may read ctx.now, which leaves the times of the saga function the same in a replay", async () => {
+    const rig = new SagaRig();
+    rig.services = { attempts: attemptScope };
+    const seen: number[] = [];
+    const stamped = saga("stamped", async (ctx) => {
+      const first = await ctx.step("stamp", () => ctx.now());
+      await ctx.sleep(1_000);
+      const second = ctx.now();
+      seen.push(second);
+      await ctx.signal("end");
+      return second - first;
+    });
+    const first = await rig.engine([stamped]);
+    await rig.until(first.start(stamped, undefined, { id: "a" }));
+    await rig.clock.advance(3_000);
+    await rig.until(first.close());
+    const run = (await rig.engine([stamped])).run("a");
+    await rig.until(run.signal("end"));
+    expect(await rig.until(run.result())).toBeGreaterThanOrEqual(1_000);
+    expect(seen).toEqual([seen[0], seen[0]]);
+  });
   it("may do so in another run, and in the same one after a checkpoint", async () => {
     const rig = new SagaRig();
     rig.services = { attempts: attemptScope };

@@ -340,8 +340,12 @@ export class LiveRun implements ProgramHost {
 
   // For the program
 
+  get isInStep(): boolean {
+    return this.#host.services.attempts?.current() === this.run;
+  }
+
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue> {
-    if (this.#host.services.attempts?.current() === this.run) {
+    if (this.isInStep) {
       const reason = "replay after a crash would not repeat this call; call it after that step";
       return Promise.reject(new UsageError(`Cannot begin ${quote(path)} inside of another step: ${reason}`));
     }
@@ -364,8 +368,9 @@ export class LiveRun implements ProgramHost {
     if (error instanceof Error && failureOfProgram(error).type !== "bug") this.#host.services.expectRejection?.(error);
   }
 
-  now(path: string): number {
-    return Number(this.#value(path, String(Math.floor(this.#host.clock.wallMs()))));
+  now(nextPath: () => string): number {
+    const nowMs = Math.floor(this.#host.clock.wallMs());
+    return this.isInStep ? nowMs : Number(this.#value(nextPath(), String(nowMs)));
   }
 
   /** Returns the recorded value, or records and returns `otherwise`. */
@@ -411,7 +416,7 @@ export class LiveRun implements ProgramHost {
 
   publish(what: Publication, nextCall: () => string): void {
     if (this.status === undefined) return;
-    const call = this.#host.services.attempts?.current() === this.run ? undefined : nextCall();
+    const call = this.isInStep ? undefined : nextCall();
     const published = this.#publisher.publish(call, what, (value) => this.#json(`the ${what.type}`, value));
     if (published !== undefined) this.dispatch({ type: "published", entry: published.entry }, published);
   }

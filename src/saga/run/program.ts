@@ -44,7 +44,7 @@ import type {
   Undo,
 } from "../context.ts";
 import type { JsonValue } from "../entry.ts";
-import { failureOfProgram, invalid, SagaAbort } from "../failure.ts";
+import { failureOfProgram, invalid, SagaAbort, UsageError } from "../failure.ts";
 import type { Branch } from "../http/branch-protocol.ts";
 import type { ServiceRequest } from "../http/participants.ts";
 import { type JobStepResult, jobSettingNames } from "../job-settings.ts";
@@ -84,9 +84,11 @@ export interface ProgramHost extends TxHost, SqlStepHost, AtomicHost {
   readonly seed: string;
   /** The prefix of all paths: "", or that of the last checkpoint. */
   readonly prefix: string;
+  /** The caller is the action or the compensation of a step, which a replay does not execute. */
+  readonly isInStep: boolean;
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue>;
-  /** Returns the current time, or the recorded one. */
-  now(path: string): number;
+  /** Returns the current time, or the recorded one. `nextPath` is not used inside a step. */
+  now(nextPath: () => string): number;
   /** Returns the result of a child saga, and starts it if necessary. */
   child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
   /** Fails with `UsageError` if the engine cannot run jobs. */
@@ -348,7 +350,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   }
 
   now(): number {
-    return this.#host.now(this.#path("now"));
+    return this.#host.now(() => this.#path("now"));
   }
 
   random(): number {
@@ -569,6 +571,10 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   }
 
   #randomBytes(name: string): Uint8Array {
+    if (this.#host.isInStep) {
+      const reason = "a replay would skip the call, and later calls would return other values";
+      throw new UsageError(`Cannot call ctx.${name}() inside a step: ${reason}; call it before that step`);
+    }
     return sha256(utf8(`${this.#host.seed}/${this.#path(name)}`));
   }
 }
