@@ -186,6 +186,18 @@ describe("althing.start", () => {
     expect(await run.result()).toEqual({ count: 1, serial, go: 2 });
   });
 
+  test("a compensation receives the same input as the saga function", async () => {
+    const inputs: unknown[] = [];
+    const undone = saga("undone", { input: schema }, async (ctx, input) => {
+      await ctx.step("first", () => void inputs.push(input), { compensate: (_, undo) => inputs.push(undo.input) });
+      throw new SagaAbort("it is full");
+    });
+    await engineWith({ sagas: [undone] });
+    await db.query(`select althing.start('undone', '{"count": 1}', 'h-undone')`);
+    await untilStatus("h-undone", "aborted");
+    expect(inputs).toEqual([1, 2].map(() => ({ count: 1, serial: defaults })));
+  });
+
   test("long inputs, and those with the property $type, arrive unchanged", async () => {
     const input = { $type: "mine", text: "é😀".repeat(150_000) };
     for (const _ of [1, 2]) await db.query("select althing.start('echo', $1, 'i')", [input]);

@@ -158,6 +158,8 @@ export class LiveRun implements ProgramHost {
   /** With the wall times at which they fire. */
   readonly #timers = new Map<Timer, number>();
   readonly #patches = new Map<string, boolean>();
+  /** What the saga function has received. A schema may have changed it (saga-input/checked-first). */
+  #input: JsonValue;
   #stallTimer: Timer | undefined;
   #recorded: number;
   #durable: number;
@@ -482,10 +484,8 @@ export class LiveRun implements ProgramHost {
       // saga-input/checked-first
       if (source === "due") input = this.#json("the input", await checkedInput(saga, decodePayload(input)));
       if (source !== "given") input = this.#value(INPUT_PATH, input ?? "");
-      const output = await saga.run(
-        new BranchScope(this, this.prefix),
-        decodePayload(input === "" ? undefined : input),
-      );
+      this.#input = input === "" ? undefined : input;
+      const output = await saga.run(new BranchScope(this, this.prefix), decodePayload(this.#input));
       const data = this.#json("the result of the saga", output);
       this.dispatch({ type: "returned", data });
     } catch (error) {
@@ -588,10 +588,9 @@ export class LiveRun implements ProgramHost {
   }
 
   #undo({ path, number, data, reason }: Extract<RunEffect, { readonly type: "undo" }>): void {
-    void this.#attempt(path, stepKey(this.#start, path) + UNDO_SUFFIX, number, false, (attempt, { compensate }) => {
-      const { input } = this.#beginning;
-      return compensate?.(attempt, { input: decodePayload(input), output: decodePayload(data), reason });
-    });
+    void this.#attempt(path, stepKey(this.#start, path) + UNDO_SUFFIX, number, false, (attempt, { compensate }) =>
+      compensate?.(attempt, { input: decodePayload(this.#input), output: decodePayload(data), reason }),
+    );
   }
 
   async #withdraw(path: string): Promise<void> {
