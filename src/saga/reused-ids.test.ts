@@ -54,6 +54,29 @@ describe.each(journalKinds)("on the %s journal", (kind) => {
     await rig.until((await rig.engine([outer])).run(id).result());
     expect(keys).toEqual([keys[0], keys[0]]);
   });
+
+  it("saga-child/expired: a parent that outlasts the retention of its child is parked, and repeats it if resumed", async () => {
+    const rig = new SagaRig(kind);
+    let payments = 0;
+    const inner = saga("inner", async (ctx) => {
+      await ctx.sleep(5_000);
+      await ctx.step("pay", () => ++payments);
+    });
+    const outer = saga("outer", (ctx) => ctx.child("inner", inner, undefined));
+    const engine = await rig.engine([outer, inner], { retentionMs: 10_000 });
+    const run = await rig.until(engine.start(outer, undefined, { id }));
+    await rig.clock.advance(1_000);
+    await rig.until(run.pause());
+    await rig.clock.advance(20_000);
+    await deleteEndedRuns(rig);
+    await rig.until(run.resume());
+    const message = expect.stringContaining("may have ended and been deleted");
+    expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_PARKED", message });
+    expect(payments).toBe(1);
+    await rig.until(run.resume());
+    await rig.until(run.result());
+    expect(payments).toBe(2);
+  });
 });
 
 it("the barrier of a participant separates two runs that have the same id", async () => {

@@ -7,7 +7,7 @@ import { type ErrorCode, hasCode } from "../../base/errors.ts";
 import { sleep } from "../../ports/clock.ts";
 import { SagaAbort, StepFailed, UsageError } from "../failure.ts";
 import { hasEnded } from "../journals/journal-rules.ts";
-import type { ChildId } from "../run/child-runs.ts";
+import { type ChildId, EXPIRED_CHILD } from "../run/child-runs.ts";
 import { type CallOutcome, cancelled } from "../run/outcome.ts";
 import type { AnySaga } from "../saga.ts";
 import { ID_BYTES_MAX } from "../stored-data.ts";
@@ -30,8 +30,16 @@ export class Children {
   readonly #access: RunAccess;
   readonly #start: Start;
   readonly #emit: (event: SagaEvent) => void;
+  readonly #retentionMs: number;
 
-  constructor(ports: EnginePorts, access: RunAccess, start: Start, emit: (event: SagaEvent) => void) {
+  constructor(
+    ports: EnginePorts,
+    access: RunAccess,
+    start: Start,
+    emit: (event: SagaEvent) => void,
+    retentionMs: number,
+  ) {
+    this.#retentionMs = retentionMs;
     this.#ports = ports;
     this.#access = access;
     this.#start = start;
@@ -39,13 +47,15 @@ export class Children {
   }
 
   /** Starts the run unless it exists, and waits for its result. `signal` ends the wait, and not the run. */
-  async child(id: ChildId, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
+  async child(id: ChildId, saga: AnySaga, input: unknown, signal: AbortSignal, sinceMs?: number): Promise<unknown> {
     const { length } = utf8(id.id);
     // A write with a longer key would block all runs of the process.
     if (length > ID_BYTES_MAX) {
       const reason = `its id has ${length} bytes, and at most ${ID_BYTES_MAX} are allowed`;
       throw new UsageError(`Cannot start the saga ${saga.name} as a child: ${reason}`);
     }
+    if (sinceMs !== undefined && sinceMs < this.#ports.clock.wallMs() - this.#retentionMs)
+      await this.#checkExists(id.id);
     try {
       return await (await this.#start(saga, input, id)).result({ signal });
     } catch (error) {
@@ -80,6 +90,14 @@ export class Children {
       }
     }
     return undefined;
+  }
+
+  /** saga-child/expired */
+  async #checkExists(id: string): Promise<void> {
+    const [view] = await this.#ports.journal.views([id], true);
+    if (view !== undefined) return;
+    const next = "resume this run to execute the child again, including its transactions, or cancel it";
+    throw new UsageError(`Cannot find the child run ${id} after retentionMs: ${EXPIRED_CHILD}; ${next}`);
   }
 
   async #cancel(id: string): Promise<void> {

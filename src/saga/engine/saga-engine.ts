@@ -108,7 +108,13 @@ export class SagaEngine implements api.SagaEngine {
       },
       sentMs: increasingClock(ports.clock),
     };
-    this.#children = new Children(ports, this.#access, (saga, input, id) => this.#start(saga, input, id), emit);
+    this.#children = new Children(
+      ports,
+      this.#access,
+      (saga, input, id) => this.#start(saga, input, id),
+      emit,
+      settings.retentionMs,
+    );
   }
 
   /** Resolves when this process may own runs. Fails for an invalid schedule, or if the journal is down for a minute. */

@@ -1,4 +1,10 @@
-/** What a run needs from its worker to start, await and cancel child runs. */
+/**
+ * What a run needs from its worker to start, await and cancel child runs.
+ *
+ * saga-child/expired. A child that is missing after the retention may have ended and been deleted, together with the
+ *     records that make its transactions exactly-once. Its parent is parked, and starts it again only when resumed.
+ */
+import type { Entry } from "../entry.ts";
 import type { AnySaga } from "../saga.ts";
 import type { CallOutcome } from "./outcome.ts";
 
@@ -11,10 +17,24 @@ export interface ChildId {
 }
 
 export interface ChildRuns {
-  /** Runs another saga under this id, or waits for it if it is already running. */
-  child(id: ChildId, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown>;
+  /** Runs another saga under this id, or waits for it if it is already running. `sinceMs` is from `childTimesOf`. */
+  child(id: ChildId, saga: AnySaga, input: unknown, signal: AbortSignal, sinceMs?: number): Promise<unknown>;
   /** Whether that run exists, and has neither ended nor been parked. */
   isPending(id: string): Promise<boolean>;
   /** Cancels that run and waits for its end. Undefined: there is none, or `isNeeded` has become false. */
   withdraw(id: string, isNeeded: () => boolean): Promise<CallOutcome | undefined>;
+}
+
+/** Part of the note of a run that is parked by saga-child/expired. */
+export const EXPIRED_CHILD = "it may have ended and been deleted";
+
+/** By the path of its step, the time since which a child may exist, or at which an operator was told that it expired. */
+export function childTimesOf(entries: readonly (Entry & { readonly atMs?: number })[]): ReadonlyMap<string, number> {
+  const toldMs = entries.findLast((entry) => entry.type === "parked" && entry.reason.includes(EXPIRED_CHILD))?.atMs;
+  const times = new Map<string, number>();
+  for (const entry of entries) {
+    if (entry.type !== "step" || entry.child !== true || entry.atMs === undefined) continue;
+    times.set(entry.path, Math.max(entry.atMs, toldMs ?? entry.atMs));
+  }
+  return times;
 }

@@ -37,7 +37,7 @@ import { type OpenSpan, RunTrace } from "../tracing.ts";
 import type { StoredUpdate } from "../updates.ts";
 import { isLock, lockNameOf } from "./announcement.ts";
 import { type Beginning, beginningOf } from "./beginning.ts";
-import type { ChildRuns } from "./child-runs.ts";
+import { type ChildRuns, childTimesOf } from "./child-runs.ts";
 import type { SqlTarget } from "./cluster-sql-step.ts";
 import { quote } from "./divergence.ts";
 import { JobSteps } from "./job-step.ts";
@@ -160,6 +160,7 @@ export class LiveRun implements ProgramHost {
   readonly #patches = new Map<string, boolean>();
   /** What the saga function has received. A schema may have changed it (saga-input/checked-first). */
   #input: JsonValue;
+  #childTimes: ReadonlyMap<string, number> | undefined;
   #stallTimer: Timer | undefined;
   #recorded: number;
   #durable: number;
@@ -470,7 +471,8 @@ export class LiveRun implements ProgramHost {
   async child(path: string, saga: AnySaga, input: unknown, signal: AbortSignal): Promise<unknown> {
     this.#hasLocks = true; // its locks are ours
     const id = { id: `${this.run}/${path}`, parent: this.run, instance: this.instance, depth: this.#start.depth };
-    return await this.#host.children.child(id, saga, input, signal);
+    this.#childTimes ??= childTimesOf(this.#beginning.entries);
+    return await this.#host.children.child(id, saga, input, signal, this.#childTimes.get(path));
   }
 
   async #program(): Promise<void> {
