@@ -28,7 +28,7 @@ export interface ChildRuns {
 /** Part of the note of a run that is parked by saga-child/expired. */
 export const EXPIRED_CHILD = "it may have ended and been deleted";
 
-/** By the path of its step, the time since which a child may exist, or at which an operator was told that it expired. */
+/** For each child step, the time of its start, or of the last parking by saga-child/expired if that is later. */
 export function childTimesOf(entries: readonly (Entry & { readonly atMs?: number })[]): ReadonlyMap<string, number> {
   const toldMs = entries.findLast((entry) => entry.type === "parked" && entry.reason.includes(EXPIRED_CHILD))?.atMs;
   const times = new Map<string, number>();
