@@ -5,7 +5,7 @@
 
 import type { Node, ViewStmt } from "@pgsql/types";
 import { collationById } from "../catalog/collations.ts";
-import { isTemporary, type View } from "../catalog/relation.ts";
+import { type CollationId, isTemporary, type View } from "../catalog/relation.ts";
 import { spend, withinSteps } from "../query/bound/planning-steps.ts";
 import { planQuery } from "../query/plan-query.ts";
 import type { StarColumn } from "../query/query-plan.ts";
@@ -129,6 +129,12 @@ function referenceTo({ table, name }: StarColumn, star: Node): Node {
   return { A_Indirection: { ...record, indirection: [...(record.indirection ?? []).slice(0, -1), ...fields] } };
 }
 
+/**
+ * In PostgreSQL, `name` and text that is derived from it have the collation "C", which `pg_dump` writes into the
+ * placeholder of a view. Here they have the default collation, which has the same order.
+ */
+const mayBeThatOfName = (collation: CollationId): boolean => collation === "C" || collation === "default";
+
 function checkColumns(ddl: DdlContext, before: View, columns: View["columns"]): void {
   if (columns.length < before.columns.length) throw ddl.error("42P16", "cannot drop columns from view");
   if (columns.some(({ type }) => containsRow(ddl, type, before)))
@@ -144,7 +150,7 @@ function checkColumns(ddl: DdlContext, before: View, columns: View["columns"]): 
     }
     if (column.type === old.type && column.typmod === old.typmod) {
       const [was, is] = [old.collation ?? "default", column.collation ?? "default"];
-      if (was === is) continue;
+      if (was === is || [was, is].every(mayBeThatOfName)) continue;
       const [from, to] = [was, is].map((id) => collationById(ddl.change.catalog, id).name);
       throw ddl.error(
         "42P16",
