@@ -10,12 +10,17 @@ export interface ExtensionMove {
   readonly from: string;
   readonly to: string;
   readonly contents: LoadedExtension;
+  /** Whether its former schema has a routine with this name. */
+  readonly isShared: (name: string) => boolean;
 }
 
 export function extensionMoves(before: Catalog, after: Catalog): readonly ExtensionMove[] {
   return installedExtensions(after).flatMap(({ object, schemaName: to, contents }) => {
     const from = installedExtensions(before).find((it) => it.object.oid === object.oid)?.schemaName;
-    return from === undefined || from === to ? [] : { from, to, contents };
+    if (from === undefined || from === to) return [];
+    const isShared = (name: string): boolean =>
+      before.routines(name).some(({ schema }) => schema === before.schema(from)?.oid);
+    return { from, to, contents, isShared };
   });
 }
 
@@ -40,6 +45,8 @@ export function followMoves(moves: readonly ExtensionMove[], node: Node, typeNam
   const has = (contents: LoadedExtension): boolean =>
     contents.named(name).length > 0 || contents.types.some((type) => type.name === name);
   const move = moves.find(({ from, contents }) => from === schema && has(contents));
-  if (move !== undefined) names.splice(-2, 1, { String: { sval: move.to } });
-  return move !== undefined;
+  // Only binding tells whose call it is (routines/stored-calls-stable).
+  if (move === undefined || ("FuncCall" in node && move.isShared(name))) return false;
+  names.splice(-2, 1, { String: { sval: move.to } });
+  return true;
 }

@@ -23,7 +23,7 @@ import { as, firstTarget, namesOf } from "../../syntax/node-tag.ts";
 import { parseStatements } from "../../syntax/parse-statement.ts";
 import type { DdlContext } from "../ddl-context.ts";
 import { expressionDependencies, queryDependencies } from "../expression-dependencies.ts";
-import { rewritten } from "../stored-names.ts";
+import { followingRenames, rewritten } from "../stored-names.ts";
 import { bindSql, putChanged, type SqlOwner, statementText } from "../stored-sql.ts";
 
 /** routines/stored-calls-stable. `names`: the old and the new name of the routine that has been put. */
@@ -51,7 +51,7 @@ function pinCalls(ddl: DdlContext, before: Catalog, names: readonly string[], ex
       const [was, is] = [old, now].map((calls) =>
         calls?.has(call.location) === true ? (calls.get(call.location)?.call.routine.oid ?? 0) : undefined,
       );
-      // A routine may hide the function in its new schema. `followMoves` corrects a call that is qualified already.
+      // A routine may hide the function in its new schema, and `followMoves` leaves a name that a routine shares.
       if (was === 0 && extension !== undefined) return callsExtension(ddl, before, call, stored.searchPath, extension);
       // Any routine of its name hides a file function, even one that does not match the call.
       return was !== undefined && (was !== is || isFileFunction(namesOf(call.funcname).at(-1)));
@@ -67,21 +67,20 @@ function pinCalls(ddl: DdlContext, before: Catalog, names: readonly string[], ex
       if (!isAffected(call)) return false;
       const resolved = old?.get(call.location);
       if (resolved !== undefined || extension === undefined) pin(ddl, call, resolved, stored.searchPath);
-      else call.funcname = nameNodes([extension.schemaName, ...namesOf(call.funcname)]);
+      else call.funcname = nameNodes([extension.schemaName, ...namesOf(call.funcname).slice(-1)]);
       return true;
     });
-    if (pinned !== stored)
-      checkPinned(
-        names.findLast((name) => pinned.sql.includes(name)) ?? names.at(-1) ?? "",
-        old,
-        beforeAndAfter(pinned),
-      );
+    if (pinned === stored) return stored;
+    // The text binds again only after its other names have followed the extension.
+    const followed = (): Calls => callsIn(ddl.plan, followingRenames(ddl, before)(pinned, owner), owner);
+    if (extension === undefined ? isTaken(old, beforeAndAfter(pinned)) : calleesOf(old) !== calleesOf(followed()))
+      throw replacedError(names.findLast((name) => pinned.sql.includes(name)) ?? names.at(-1) ?? "");
     return pinned;
   };
   putChanged(ddl, follow);
 }
 
-/** Whether a call that is not one of a routine has found a function of the extension through `path`. */
+/** Whether a call that is not one of a routine has found a function of the extension, by schema or through `path`. */
 function callsExtension(
   ddl: DdlContext,
   before: Catalog,
@@ -90,8 +89,8 @@ function callsExtension(
   { object }: InstalledExtension,
 ): boolean {
   const [name = "", schema] = namesOf(call.funcname).toReversed();
-  if (schema !== undefined || isBuiltin(ddl.plan, name)) return false;
-  return visibleExtensions(before, path).some((it) => it.object.oid === object.oid);
+  if (schema === undefined && isBuiltin(ddl.plan, name)) return false;
+  return visibleExtensions(before, path, schema).some((it) => it.object.oid === object.oid);
 }
 
 /** Whether stored SQL can have a call with this name. That of a type is a cast: `uuid(x)`. */
@@ -111,18 +110,25 @@ const isFileFunction = (name: string | undefined): boolean => fileFormats.some((
 
 type Calls = ReadonlyMap<number | undefined, ResolvedRoutine | undefined>;
 
+/** In the order of binding. */
+const calleesOf = (calls: Calls | undefined): string =>
+  Array.from(calls?.values() ?? [], (it) => it?.call.routine.oid ?? 0).join();
+
 /**
  * A schema does not distinguish a routine from a type, or from a function of an extension, in the same schema. Casts do
  * not distinguish overloads that differ only in defaults, VARIADIC or polymorphic types.
  */
-function checkPinned(name: string, old: Calls | undefined, [before, now]: readonly Calls[]): void {
+function isTaken(old: Calls | undefined, [before, now]: readonly Calls[]): boolean {
   const known = new Set([...(old?.values() ?? [])].map((it) => it?.call.routine.oid));
-  const isTaken = [...(now ?? [])].some(([location, it]) =>
+  const hasOtherCallee = [...(now ?? [])].some(([location, it]) =>
     it === undefined ? before?.get(location) !== undefined : !known.has(it.call.routine.oid),
   );
   // Binding stops at a call whose arguments are invalid for the routine that has taken it.
-  if (!isTaken && (now?.size ?? 0) >= (before?.size ?? 0)) return;
-  throw new SqlError("0A000", `function "${name}" would replace another one in a stored definition`, {
+  return hasOtherCallee || (now?.size ?? 0) < (before?.size ?? 0);
+}
+
+function replacedError(name: string): SqlError {
+  return new SqlError("0A000", `function "${name}" would replace another one in a stored definition`, {
     detail: "A view, routine, default, constraint, index or policy has a call with this name that both would match.",
     hint: "Nothing was changed. Use another name or schema, or drop that definition and recreate it afterwards.",
   });
