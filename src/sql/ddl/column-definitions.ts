@@ -7,6 +7,7 @@ import type { Column, Sequence, StoredExpression, Table } from "../catalog/relat
 import { planStoredExpression, planTableExpression } from "../query/table-expressions.ts";
 import { hasState, notSupported, type SqlError } from "../sql-error.ts";
 import { as, namesOf } from "../syntax/node-tag.ts";
+import { intervalType } from "../values/date-types.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { uniqueName } from "./object-names.ts";
 import { columnSequence } from "./sequences.ts";
@@ -82,7 +83,7 @@ export async function defineColumn(
   };
   if (serial === undefined && draft.identity === undefined) {
     const defaultValue = draft.default && storedDefault(ddl, draft.default, base);
-    const generated = draft.generated && ddl.stored(draft.generated);
+    const generated = draft.generated && storedValue(ddl, draft.generated, base);
     if (draft.default !== undefined) checkDefault(ddl, table, draft.default, base);
     const column: Column = {
       ...base,
@@ -201,9 +202,17 @@ export function storedDefault(
 ): StoredExpression | undefined {
   const cast = as(node, "TypeCast");
   const isNull = as(cast?.arg ?? node, "A_Const")?.isnull === true;
-  if (!isNull || typmod >= 0 || ddl.change.catalog.objectOf(type)?.kind === "domain") return ddl.stored(node);
+  if (!isNull || typmod >= 0 || ddl.change.catalog.objectOf(type)?.kind === "domain")
+    return storedValue(ddl, node, { type, typmod });
   const written = cast && ddl.type(cast.typeName);
   return written === undefined || (written.type.oid === type && written.typmod < 0) ? undefined : ddl.stored(node);
+}
+
+/** The fields of an interval type decide what a literal means, so they are stored with it: `'5'::interval day`. */
+export function storedValue(ddl: DdlContext, node: Node, column: Pick<Column, "type" | "typmod">): StoredExpression {
+  const stored = ddl.stored(node);
+  if (column.type !== intervalType.oid || column.typmod < 0 || as(node, "A_Const")?.sval === undefined) return stored;
+  return { ...stored, sql: `${stored.sql}::${intervalType.nameWith(column.typmod)}` };
 }
 
 /** Checks now, not at the first insert, that the expression fits the column's type and references no column. */
@@ -220,7 +229,8 @@ export function checkDefault(
 export function withOldDefault(ddl: DdlContext, table: Table, old: number, column: Column): Column {
   const { plan } = ddl;
   const [from, to] = [old, column.type].map((oid) => plan.catalog.types.byOid(oid));
-  if (column.default === undefined || from === undefined || to === undefined || from === to) return column;
+  if (column.default === undefined || from === undefined || to === undefined) return column;
+  if (from === to && from.oid !== intervalType.oid) return column; // other modifiers do not affect a literal
   const { sql, searchPath } = column.default;
   const isLiteral = /^[eE]?'(?:[^']|'')*'$/.test(sql);
   const adapted = { sql: isLiteral ? `${sql}::${relationText(from.schema, from.name)}` : sql, searchPath };

@@ -13,6 +13,7 @@ import { hasState, SqlError } from "../sql-error.ts";
 import { as, namesOf, nodesOf } from "../syntax/node-tag.ts";
 import { hasPart, partTypesOf } from "../values/domain-type.ts";
 import { requireType, type SqlType } from "../values/sql-type.ts";
+import { storedValue } from "./column-definitions.ts";
 import type { DdlContext } from "./ddl-context.ts";
 import { findDomain, putDomain } from "./domain-kinds.ts";
 import { namingWork, uniqueName } from "./object-names.ts";
@@ -40,7 +41,7 @@ function defaultFrom(ddl: DdlContext, type: Domain, node: Node | undefined): Sto
   const table = valueTable(type);
   const use = valueUse(ddl.plan, { ...table.columns[0], name: type.name }, "DEFAULT expressions");
   planTableExpression(ddl.plan, table, { node, text: ddl.text }, use);
-  return ddl.stored(node);
+  return storedValue(ddl, node, { type: type.domain.base, typmod: type.domain.typmod });
 }
 
 function checkFrom(ddl: DdlContext, type: Domain, constraint: Constraint): DomainCheck {
