@@ -481,6 +481,13 @@ test("a large number in JSON output is read as a number, and a bigint as a bigin
   expect(read(jsonl(), written, 999, 999).records).toEqual([{ key: "é", value }]);
 });
 
+test("a number of `jsonb` beyond the range of a double is not read as Infinity", () => {
+  const digits = String(10n ** 400n);
+  const { records, bad } = read(jsonl(), utf8(`[${digits}]\n[${digits}.5]\n`), 999, 999);
+  expect(records).toEqual([[10n ** 400n]]);
+  expect(JSON.stringify(bad)).toContain("is out of range");
+});
+
 test("CSV output writes null as an empty field", () => {
   const one = job({ input: lines(), value: json(), map: (line, emit) => emit(line, [null, 1]), output: csvOutput() });
   expect(runInline(one, { input: ["é"] }).text).toBe("é,,1\n");

@@ -11,15 +11,22 @@ const DIGITS = new RegExp("\\d".repeat(16));
 /** Also true for such digits within a string. */
 export const hasLongInteger = (json: string): boolean => DIGITS.test(json) && LONG_INTEGER.test(json);
 
-/** As `JSON.parse`, but an integer beyond 2^53, which that would round, becomes `ofDigits` of its text. */
+/** As many digits as a `jsonb` number can have. */
+const INTEGER = /^-?\d{16,131072}$/;
+
+/**
+ * As `JSON.parse`, but an integer beyond 2^53, which that would round, becomes `ofDigits` of its text. Throws
+ * RangeError for another number whose digits exceed the range of a `number`.
+ */
 export function parseJson(text: string, ofDigits: (digits: string) => unknown): unknown {
   if (!hasLongInteger(text)) return JSON.parse(text);
   // The types of the library do not have the third parameter of a reviver yet.
-  return JSON.parse(text, (_, value: unknown, { source = "" }: { readonly source?: string } = {}) =>
-    typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d{16,400}$/.test(source)
-      ? ofDigits(source)
-      : value,
-  );
+  return JSON.parse(text, (_, value: unknown, { source = "" }: { readonly source?: string } = {}) => {
+    if (typeof value !== "number" || Number.isSafeInteger(value)) return value;
+    if (INTEGER.test(source)) return ofDigits(source);
+    if (Number.isFinite(value) || /e/i.test(source)) return value;
+    throw new RangeError(`the number ${source.slice(0, 20)}… is out of range for JavaScript`);
+  });
 }
 
 /** The types of the library do not have it yet. */
