@@ -44,6 +44,17 @@ describe("a write", () => {
       expect(await outcomeOf(paths.write(file, ["end", "x"]))).toBe("EFBIG");
     }));
 
+  it("cannot grow beyond the largest size by an append of the file API", () =>
+    inWorld(async (world, paths) => {
+      const append = (text: string): Promise<unknown> =>
+        world.store.append(world.nameOf("f"), world.objectOf("f", text).content);
+      const file = await paths.create("f");
+      await paths.truncate(file, FILE_BYTES_MAX - 1);
+      expect(await outcomeOf(append("xy"))).toBe("REQUEST_TOO_LARGE");
+      expect(await append("z")).toMatchObject({ offset: FILE_BYTES_MAX - 1 });
+      expect(await paths.read(file, FILE_BYTES_MAX - 2, FILE_BYTES_MAX)).toBe("\0z");
+    }));
+
   it("slices/bounded-write: changes a few rows of a file with thousands of extents", () =>
     inWorld(
       async (world, paths) => {

@@ -26,7 +26,7 @@ import { checkObjectKey } from "./bucket-names.ts";
 import type { QueuedChange } from "./change-queue.ts";
 import { withoutContentMetadata } from "./content-metadata.ts";
 import { numberedTokenKey, tokenKey } from "./object-keys.ts";
-import { type AppendOptions, type ObjectName, ObjectStoreError } from "./object-store.ts";
+import { type AppendOptions, OBJECT_BYTES_MAX, type ObjectName, ObjectStoreError } from "./object-store.ts";
 import { type FoundObject, NO_ATTRIBUTES, type Target, targetIn } from "./object-versions.ts";
 import { asBlobs, discardOrAudit, isInBlobs } from "./owned-content.ts";
 import { etagOfParts } from "./part-checksums.ts";
@@ -122,6 +122,10 @@ async function attemptIn(
     for (const other of await versions.links.others(work, { target, found })) await authorizeLink(other.target.key);
   }
   const before: StoredContent = old?.content ?? { type: "inline", bytes: EMPTY_BYTES };
+  if (byteCountOf(before) + byteCountOf(content) > OBJECT_BYTES_MAX) {
+    const why = "it would be larger than 5 TiB; nothing was appended";
+    throw new ObjectStoreError("object-too-large", `Cannot append to ${name.key}: ${why}`);
+  }
   const joined = join(before, content, head);
   if (joined === undefined) return { type: "head", bytes: before.type === "inline" ? before.bytes : EMPTY_BYTES };
   const excess = versions.layouts.excessOf(before, joined);

@@ -44,6 +44,7 @@ import type { ObjectRow } from "./object-row.ts";
 import {
   type Checksum,
   type ChosenPart,
+  OBJECT_BYTES_MAX,
   type ObjectAttributes,
   type ObjectInfo,
   type ObjectName,
@@ -62,8 +63,6 @@ import type { VersionLock } from "./retention.ts";
 import { sourceIn } from "./snapshots.ts";
 import type { StoreParts } from "./store-parts.ts";
 import { cutExtents } from "./stored-content.ts";
-
-const OBJECT_BYTES_MAX = 5 * 1024 ** 4;
 
 /** multipart/bounded-extents. A part shares this many, and one more for each minimum size of a part. */
 const SHARED_EXTENTS_MAX = 64;
