@@ -53,6 +53,16 @@ describe("ApiClient", () => {
     expect((await failureOf(secure.get("tablets", anyResponse))).message).toContain("does not speak TLS");
   });
 
+  test("reports a change with too large headers as rejected, not as unknown", async () => {
+    const rejects = await serve((request, response) =>
+      request.url === "/_althing/livez" ? answer({})(request, response) : response.writeHead(431).end(),
+    );
+    expect(await failureOf(connect([rejects]).post("tablets/1/split", {}, splitResponse))).toMatchObject({
+      code: "REQUEST_TOO_LARGE",
+      message: expect.stringContaining("its URL and headers are too large; nothing was changed"),
+    });
+  });
+
   test("failover/at-most-once: a change whose response is lost is reported as unknown and not sent again; a read is sent to the next endpoint", async () => {
     let asked = 0;
     const breaks = await serve((request, response) => {

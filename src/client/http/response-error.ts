@@ -6,11 +6,19 @@ import { AlthingError, type ErrorCode, errors } from "../../base/errors.ts";
 
 const MAX_QUOTED_CHARACTERS = 300;
 
+/** A server sends this status, without a body, before it handles the request. */
+const HEADERS_TOO_LARGE = 431;
+
 /**
- * Returns the node's own error if the body contains one. Any other response says nothing about the outcome, so it
- * becomes OUTCOME_UNKNOWN with `details.status`, and with `details.remoteCode` if the code is unknown to this version.
+ * Returns the node's own error if the body contains one. Any other response, except `HEADERS_TOO_LARGE`, says nothing
+ * about the outcome. So it becomes OUTCOME_UNKNOWN with `details.status`, and with `details.remoteCode` if the code is
+ * unknown to this version.
  */
 export function responseError(endpoint: string, status: number, body: Uint8Array): AlthingError {
+  if (status === HEADERS_TOO_LARGE) {
+    const why = "its URL and headers are too large; nothing was changed. Shorten the path, the metadata or the token";
+    return new AlthingError("REQUEST_TOO_LARGE", `Cannot complete the request to ${endpoint}: ${why}`);
+  }
   const error = fieldOf(jsonOf(body), "error");
   const code = fieldOf(error, "code");
   const message = fieldOf(error, "message");
