@@ -101,6 +101,16 @@ it.each<[string, (engine: SagaEngine, options: WaitOptions) => Promise<unknown>]
   expect(await rig.failureOf(called)).toMatchObject({ code: "ABORTED" });
 });
 
+it.each(["cancel", "pause"] as const)("run.%s rejects options in place of its reason", async (method) => {
+  const end = await rehearse(waits, undefined, {
+    interact: async (run) => {
+      await expect(run[method]({ timeoutMs: 5_000 } as never)).rejects.toThrow("the reason must be a string");
+      await run.signal("never", 7);
+    },
+  });
+  expect(end).toMatchObject({ status: "completed", output: 7 });
+});
+
 it("an engine whose openEngine was aborted executes no run", async () => {
   const db = memoryDatabase();
   const stop = new AbortController();

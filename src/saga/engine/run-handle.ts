@@ -55,6 +55,10 @@ export function publicCall<T>(
   return withDeadline(clock, action, options, work);
 }
 
+function checkReason(action: string, reason: unknown): void {
+  if (typeof reason !== "string") throw invalid(action, "the reason must be a string; options are the second argument");
+}
+
 /**
  * A handle for one execution of a saga, which may execute in any process. `signal` and `timeoutMs` end only the wait
  * for a call, with ABORTED and TIMEOUT: its change may still take effect.
@@ -136,6 +140,7 @@ export class Run<O = unknown> {
    * queued run is resumed for the compensation. Fails like `signal`.
    */
   async cancel(reason = "it was cancelled", options: WaitOptions = {}): Promise<void> {
+    checkReason(`cancel the run ${this.id}`, reason);
     await this.#call("cancel", options, async () => {
       await this.#send("cancel", cut(reason));
       const { status } = await this.#stored();
@@ -147,6 +152,7 @@ export class Run<O = unknown> {
 
   /** Suspends the run until `resume`. An interrupted attempt is then retried. Fails like `signal`. */
   async pause(reason = "it was paused", options: WaitOptions = {}): Promise<void> {
+    checkReason(`pause the run ${this.id}`, reason);
     await this.#call("pause", options, async () => {
       const { status } = await this.#stored();
       if (status === "paused" || status === "parked") return; // else it would stop again when it is resumed
