@@ -71,6 +71,7 @@ describe("ReplicatedDirectory.update()", () => {
       changes: [{ name: "a", bytes: new Uint8Array(DIRECTORY_ENTRY_BYTES_MAX + 1) }],
     };
     expect(await ending(directory.update(large))).toBe("REQUEST_TOO_LARGE");
+    await expect(directory.update(large)).rejects.toThrow("at most 65536 are allowed; nothing was changed");
     expect(await ending(directory.update(set("a b", "1")))).toBe("REQUEST_INVALID");
     expect(f.group.proposalCount).toBe(0);
   });

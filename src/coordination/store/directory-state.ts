@@ -53,7 +53,10 @@ export function validateUpdate({ expect, changes }: DirectoryUpdate): DirectoryF
     if (changed.has(name)) return invalid(`${name} is changed twice`);
     changed.add(name);
     const size = bytes?.length ?? 0;
-    if (size > DIRECTORY_ENTRY_BYTES_MAX) return tooLarge(`${name} would have ${size} bytes`);
+    if (size > DIRECTORY_ENTRY_BYTES_MAX) {
+      const limit = `at most ${DIRECTORY_ENTRY_BYTES_MAX} are allowed`;
+      return tooLarge(`${name} would have ${size} bytes, and ${limit}; nothing was changed`);
+    }
   }
   return undefined;
 }
