@@ -105,7 +105,7 @@ export function checkNodeConfig(config: NodeConfig): void {
     fail(`electionMs (${electionMs}) must be at least twice heartbeatMs (${heartbeatMs})`);
   if (diskStallMs >= electionMs) fail(`diskStallMs (${diskStallMs}) must be below electionMs (${electionMs})`);
   if (leaseMs >= electionMs) fail(`leaseMs (${leaseMs}) must be below electionMs (${electionMs})`);
-  const { keyBytesMax, requestBytesMax, transactionBytesMax } = config.limits;
+  const { keyBytesMax, valueBytesMax, requestBytesMax, transactionBytesMax } = config.limits;
   // The engine does not support longer keys: such a key would stop every node that applies the command.
   if (keyBytesMax > defaultLimits.keyBytesMax)
     fail(`keyBytesMax must be at most ${defaultLimits.keyBytesMax}, not ${keyBytesMax}`);
@@ -114,6 +114,9 @@ export function checkNodeConfig(config: NodeConfig): void {
   // The command of a transaction is at most twice as large as its keys and values.
   if (transactionBytesMax > COMMAND_BYTES_MAX / 2)
     fail(`transactionBytesMax must be at most ${COMMAND_BYTES_MAX / 2}, not ${transactionBytesMax}`);
+  // A value is sent to its tablet in one request. A value of the default size fits with any `transactionBytesMax`.
+  if (valueBytesMax > Math.max(transactionBytesMax, defaultLimits.valueBytesMax))
+    fail(`valueBytesMax (${valueBytesMax}) must not exceed transactionBytesMax (${transactionBytesMax})`);
   const { clusterVersionMax = supportedVersions.max } = config;
   if (clusterVersionMax < supportedVersions.min || clusterVersionMax > supportedVersions.max)
     fail(`clusterVersionMax must be from ${showVersions(supportedVersions)}, not ${clusterVersionMax}`);

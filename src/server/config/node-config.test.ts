@@ -177,6 +177,7 @@ describe("completeSettings()", () => {
     [{ limits: { keyBytesMax: 3_401 } }, "keyBytesMax must be at most 3400, not 3401"],
     [{ limits: { requestBytesMax: 100_000_000 } }, "requestBytesMax must be at most 62914560, not 100000000"],
     [{ limits: { transactionBytesMax: 32_000_000 } }, "transactionBytesMax must be at most 31457280, not 32000000"],
+    [{ limits: { valueBytesMax: 2 ** 24 + 1 } }, "(16777217) must not exceed transactionBytesMax (16777216)"],
   ])("rejects %j", (layer, message) => {
     expect(() => completeSettings([layer])).toThrow(message);
   });
