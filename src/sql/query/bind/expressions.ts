@@ -431,8 +431,9 @@ function bindSubquery(binding: Binding, scope: NameScope, sublink: SubLink): Exp
 function bindValueFunction(
   binding: Binding,
   scope: NameScope,
-  { op = "SVFOP_CURRENT_DATE", typmod = -1, location }: SQLValueFunction,
+  { op = "SVFOP_CURRENT_DATE", typmod: precision = 0, location }: SQLValueFunction,
 ): Expression {
+  const typmod = op.endsWith("_N") ? precision : -1; // the parse tree omits a zero
   const name = op.replace("SVFOP_", "").replace(/_N$/, "").toLowerCase();
   const targets: Readonly<Record<string, string>> = {
     current_date: "date",
