@@ -198,8 +198,22 @@ function finish(
   const { oid, name, isStrict, volatility, isLinear } = definition;
   if (oid !== undefined) origin &&= { ...origin, oid };
   const takesAny = declared.map((type) => type === "any");
-  const info = { oid, name, casts, argumentTypes, takesAny, resultType, isStrict, volatility, isLinear, origin };
   const order = hasNames(form) ? positionsOf(definition, form.argumentNames ?? []) : undefined;
+  const isReordered = order?.some((position, i) => position !== i) === true;
+  const passing = form.isVariadic === true ? "variadic" : isReordered ? order.join() : undefined;
+  const info = {
+    oid,
+    name,
+    casts,
+    argumentTypes,
+    takesAny,
+    resultType,
+    isStrict,
+    volatility,
+    isLinear,
+    origin,
+    passing,
+  };
   const call: CallTypes = {
     types,
     resultType,

@@ -46,6 +46,8 @@ export interface ResolvedCall {
   readonly evaluate: Evaluate;
   /** Absent if the name and types do not identify the call, as with named arguments. */
   readonly origin?: CallOrigin | undefined;
+  /** Tells `f(days => x)` from `f(hours => x)`, and `f(VARIADIC x)` from `f(x)`. Absent for arguments in order. */
+  readonly passing?: string | undefined;
 }
 
 /** Where a cast applies: everywhere, also in assignments, or only when written explicitly. */

@@ -10,7 +10,15 @@ import { notSupported } from "../../sql-error.ts";
 import { as, namesOf, startOfNode } from "../../syntax/node-tag.ts";
 import { collatedType, isCollatable } from "../../values/collation.ts";
 import type { AggregateCall, Expression, SetFunction, SortKey, WindowCall } from "../bound/bound-tree.ts";
-import { isVolatile, keyOf, locationOfVariable, variableOf, variablesIn, variablesInAll } from "../bound/expression.ts";
+import {
+  isVolatile,
+  keyOf,
+  keyOfCall,
+  locationOfVariable,
+  variableOf,
+  variablesIn,
+  variablesInAll,
+} from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import type { Binding } from "./binding.ts";
 import { bindCondition, coerce, recordOf, resolveUnknown } from "./coercion.ts";
@@ -427,7 +435,7 @@ function bindSet(binding: Binding, scope: NameScope, set: SetFunction, location:
     throw binding.error("0A000", `set-returning functions are not allowed in ${scope.clause}`, location);
   }
   // Identical calls return identical rows in lockstep. Merging them also lets GROUP BY match them.
-  const keyOfSet = ({ call, args }: SetFunction): string => `${call.oid}${call.name}(${args.map(keyOf).join()})`;
+  const keyOfSet = ({ call, args }: SetFunction): string => keyOfCall(call, args);
   const key = set.args.some(isVolatile) || set.call.volatility === "volatile" ? undefined : keyOfSet(set);
   const existing = scope.sets.find((other) => keyOfSet(other) === key);
   if (existing === undefined) scope.sets.push(set);

@@ -1,4 +1,5 @@
 /** Helpers that traverse and build expressions. */
+import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { hasIcuOrder } from "../../values/collation.ts";
 import { exactKeyOf } from "../../values/exact-key.ts";
 import type { SqlType } from "../../values/sql-type.ts";
@@ -275,14 +276,17 @@ const letIds: number[] = [];
 function textOfKey(e: Expression): string {
   const children = (): string => childrenOf(e).map(keyOf).join(",");
   switch (e.type) {
-    case "constant":
-      return `${e.dataType.oid}:${e.typmod}:${e.value === null ? "null" : String(exactKeyOf(e.dataType, e.value))}`;
+    case "constant": {
+      // The length keeps the string 'null' apart from NULL, and a string with a comma from two arguments.
+      const value = e.value === null ? undefined : String(exactKeyOf(e.dataType, e.value));
+      return `${e.dataType.oid}:${e.typmod}:${value === undefined ? "null" : `${value.length}:${value}`}`;
+    }
     case "parameter":
       return `$${e.index}:${e.dataType.oid}`;
     case "variable":
       return letIds.includes(e.variable.id) ? `let${letIds.indexOf(e.variable.id)}` : `#${e.variable.id}`;
     case "call":
-      return `${e.call.name}/${e.call.argumentTypes.map(({ oid }) => oid).join("/")}(${children()})`;
+      return keyOfCall(e.call, e.args);
     case "session-call":
       return `${e.call.routine?.oid ?? e.call.name}(${children()})`;
     case "cast":
@@ -321,9 +325,19 @@ function textOfKey(e: Expression): string {
     case "case":
     case "coalesce":
     case "array":
-    case "row":
       return `${e.type}:${e.dataType.oid}(${children()})`;
+    case "row":
+      return `row:${e.dataType.oid}${JSON.stringify(e.names ?? [])}(${children()})`;
   }
+}
+
+/** Like `keyOf`, for a call of a scalar or set-returning function. */
+export function keyOfCall(
+  { oid, name, argumentTypes, passing }: Omit<ResolvedCall, "evaluate">,
+  args: readonly Expression[],
+): string {
+  const types = argumentTypes.map((type) => type.oid).join("/");
+  return `${oid ?? ""}:${name}/${types}:${passing ?? ""}(${args.map(keyOf).join()})`;
 }
 
 let identities = 0;
