@@ -519,7 +519,7 @@ function bindJoin(binding: Binding, scope: NameScope, node: JoinExpr, preceding:
       throw binding.error("42P10", `join expression "${node.alias.aliasname}" has ${counts}`);
     }
     const renamed = columns.map((column, i) => ({ ...column, name: names[i] ?? column.name }));
-    tables = [{ name: node.alias.aliasname, columns: renamed, hasPlainColumns: true }];
+    tables = [{ name: node.alias.aliasname, columns: renamed, hasPlainColumns: true, joined: tables }];
   }
   return { node: join(kind, left.node, right.node, condition), tables };
 }

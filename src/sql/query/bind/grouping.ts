@@ -14,7 +14,7 @@ import { mapTree } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { resolveUnknown } from "./coercion.ts";
 import { findColumn } from "./names.ts";
-import type { NameScope } from "./scope.ts";
+import type { NameScope, ScopeTable } from "./scope.ts";
 import { atPosition, bareName, bindKey, byAlias } from "./select-positions.ts";
 import { checkSortable } from "./sort-keys.ts";
 
@@ -137,6 +137,10 @@ function setsOf(node: Node, add: (node: Node) => number): readonly (readonly num
   }
 }
 
+/** A subquery may return a primary key several times, and with the columns of other rows. */
+const storedTables = (tables: readonly ScopeTable[]): readonly ScopeTable[] =>
+  tables.flatMap((table) => (table.relation === undefined ? storedTables(table.joined ?? []) : [table]));
+
 class GroupedScope implements Grouping {
   readonly expressions: readonly Expression[];
   readonly #binding: Binding;
@@ -206,7 +210,7 @@ class GroupedScope implements Grouping {
     const table = catalog.relationOf(variable.tableOid);
     const primary =
       table?.kind === "table" ? table.indexes.find(({ isPrimary, isUnique }) => isPrimary && isUnique) : undefined;
-    const entry = this.#scope.tables.find(({ columns }) =>
+    const entry = storedTables(this.#scope.tables).find(({ columns }) =>
       columns.some(({ expression }) => expression.type === "variable" && expression.variable.id === variable.id),
     );
     const siblings = entry?.columns.map(({ expression }) =>

@@ -36,6 +36,8 @@ export interface ScopeTable {
   readonly systemColumns?: readonly ScopeColumn[];
   /** The stored table. Absent for a subquery, even if it selects all columns of one. */
   readonly relation?: Table;
+  /** The items of a join with an alias, which hides their names. */
+  readonly joined?: readonly ScopeTable[];
   /** A view that gives a whole-row reference its type. */
   readonly view?: Pick<View, "rowType" | "columns"> | undefined;
   /** Whether the columns can be referenced unqualified and are part of `*`. */
