@@ -18,9 +18,12 @@ const nonCanonical: ReadonlySet<SqlType["representation"]> = new Set([
   "custom",
 ]);
 
+/** Whether equal values of the type are indistinguishable. */
+export const isCanonical = (type: SqlType): boolean => !nonCanonical.has(type.representation);
+
 /** Like `type.keyOf`, but equal only for indistinguishable values. */
 export const exactKeyOf = (type: SqlType, value: SqlValue): ReturnType<SqlType["keyOf"]> =>
-  nonCanonical.has(type.representation) ? serialize(value) : type.keyOf(value);
+  isCanonical(type) ? type.keyOf(value) : serialize(value);
 
 /** Values are trees of plain fields (`sql-value.ts`). */
 function serialize(part: unknown): string {

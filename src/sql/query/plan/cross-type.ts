@@ -1,6 +1,7 @@
 /** Cross-type comparisons (`int = bigint`, `created_at > current_date`). Hash tables and indexes need one key type. */
 import { findCast } from "../../functions/casts.ts";
 import type { ResolvedCast } from "../../functions/resolved-call.ts";
+import { SqlError } from "../../sql-error.ts";
 import {
   isFiniteDate,
   isTimestampInRange,
@@ -53,8 +54,22 @@ export function timeBounds(
   const cast = times.has(from.name) && times.has(to.name) ? findCast(from, to, "assignment") : undefined;
   if (cast === undefined) return undefined;
   const bound = (sign: 1 | -1): Expression =>
-    castOf(value, from.name === "timestamptz" ? { ...cast, convert: localBound(cast, sign) } : cast);
+    castOf(value, { ...cast, convert: from.name === "timestamptz" ? localBound(cast, sign) : castBound(cast, sign) });
   return { earliest: bound(-1), latest: bound(1) };
+}
+
+const unbounded = (sign: 1 | -1): bigint => (sign < 0 ? TIMESTAMP_NEGATIVE_INFINITY : TIMESTAMP_INFINITY);
+
+/** A value outside the range of timestamps has no cast to one, but can be compared with one. */
+function castBound({ convert }: ResolvedCast, sign: 1 | -1): ResolvedCast["convert"] {
+  return (environment, value) => {
+    try {
+      return convert(environment, value, -1, false);
+    } catch (error) {
+      if (!(error instanceof SqlError) || error.sqlState !== "22008") throw error;
+      return unbounded(sign);
+    }
+  };
 }
 
 function localBound({ convert, to }: ResolvedCast, sign: 1 | -1): ResolvedCast["convert"] {
@@ -65,8 +80,7 @@ function localBound({ convert, to }: ResolvedCast, sign: 1 | -1): ResolvedCast["
       return isFiniteDate(date) ? date + sign : date;
     }
     // infinite, or so close to the end of the range that its local time may not exist
-    if (!isTimestampInRange(at - 9n * DAY) || !isTimestampInRange(at + 9n * DAY))
-      return sign < 0 ? TIMESTAMP_NEGATIVE_INFINITY : TIMESTAMP_INFINITY;
+    if (!isTimestampInRange(at - 9n * DAY) || !isTimestampInRange(at + 9n * DAY)) return unbounded(sign);
     const locals = [-DAY, 0n, DAY].map((shift) => (convert(environment, at + shift, -1, false) as bigint) - shift);
     return locals.reduce((a, b) => (a < b === sign < 0 ? a : b));
   };

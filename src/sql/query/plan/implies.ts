@@ -13,6 +13,7 @@ export function implies(conditions: readonly Expression[], predicate: Expression
   // WHERE b = 5 implies that b is not null
   const rejectsNull = (e: Expression): boolean => {
     if (e.type !== "is-null" || !e.isNegated || e.argument.type !== "variable") return false;
+    if (e.argument.dataType.representation === "record") return false; // its fields may still be null
     const ids = new Set([e.argument.variable.id]);
     return conditions.some((condition) => rejectsNulls(condition, ids));
   };

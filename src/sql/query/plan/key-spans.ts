@@ -94,6 +94,8 @@ function comparisonsOf(
     keyOf(e) === column.key || (e.type === "relabel" && isColumn(e.argument));
   const isConstant = (e: Expression): boolean => isKeyValue(e, tableIds);
   if (condition.type === "is-null" && isColumn(condition.argument)) {
+    // A row whose fields are all null IS NULL, and only a row without a null field IS NOT NULL.
+    if (type.representation === "record") return [];
     // a range without a value is everything but the nulls
     return [{ operator: condition.isNegated ? ">=" : "null", values: [], condition }];
   }

@@ -7,6 +7,7 @@
  * casts only the values of that kind.
  */
 
+import { isCanonical } from "../../values/exact-key.ts";
 import type { Expression, JoinKind, QueryNode, Variable } from "../bound/bound-tree.ts";
 import {
   conjunction,
@@ -93,10 +94,13 @@ export function pushDown(original: QueryNode, conditions: Conditions = []): Quer
         const columns = new Map(node.columns.map((column) => [column.variable.id, variableOf(column[which])]));
         return pushDown(node[which], substituteAll(below, columns));
       };
+      // 1.00 removes 1.0 from the result of EXCEPT, even if only 1.0 satisfies the condition.
+      const suitsRight = (e: Expression): boolean =>
+        node.operation !== "except" || columnsIn(e, node).every(({ type }) => isCanonical(type));
       const over = (below: Conditions): QueryNode => ({
         ...node,
         left: side("left", below),
-        right: side("right", below),
+        right: side("right", below.filter(suitsRight)),
       });
       // EXCEPT and INTERSECT remove rows, so they guard the conditions above them.
       return node.operation === "union" ? over(conditions) : partly(conditions, (e) => !mayFail(e), over);
