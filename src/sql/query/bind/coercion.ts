@@ -126,7 +126,10 @@ function assignType(binding: Binding, e: Expression, to: SqlType, typmod: number
   if (e.type === "parameter") {
     binding.parameters[e.index] ??= to;
     const known = binding.parameters[e.index] as SqlType; // just set
-    return { ...e, dataType: known, typmod: -1 };
+    const typed = { ...e, dataType: known, typmod: -1 };
+    if (known.oid === to.oid || isUnknown(typed) || to.kind === "pseudo") return typed;
+    // Another occurrence has determined the type since this one was bound, as in `VALUES ($1, $1)`.
+    return coerce(binding, typed, to, { context: "explicit" }) ?? typed;
   }
   if (e.type !== "constant") return undefined;
   if (e.value === null) return { ...e, dataType: to, typmod: -1 };
