@@ -140,3 +140,21 @@ describe("ALTER … IF EXISTS", () => {
     expect((await session.run(`alter ${kind} if exists gone owner to althing`)).at(-1)).toBe(`ALTER ${kind}`);
   });
 });
+
+describe("a parameter whose occurrences need different types", () => {
+  it("is converted for each of them, where PostgreSQL rejects the statement", async () => {
+    const { session } = await connected();
+    await session.run("create table x (a int, b text, c numeric, d int8)");
+    await session.run("prepare p as insert into x values ($1, $1, $1, $1)");
+    await session.run("execute p(5)");
+    expect(await session.rows("select a, b || '!', c + 0.5, d + 1 from x")).toEqual([["5", "5!", "5.5", "6"]]);
+  });
+});
+
+describe("COLLATE in a column definition list", () => {
+  it("orders the column", async () => {
+    const { session } = await connected();
+    const from = `json_to_recordset('[{"x": "B"}, {"x": "a"}]') as z (x text collate "en-x-icu")`;
+    expect(await session.rows(`select x from ${from} order by x`)).toEqual([["a"], ["B"]]);
+  });
+});

@@ -10,14 +10,16 @@ import { recordOfJson, recordsOfJson } from "../../functions/json-records.ts";
 import type { ResolvedSetCall } from "../../functions/resolved-call.ts";
 import { SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
+import { collatedType } from "../../values/collation.ts";
 import type { CompositeField } from "../../values/record-type.ts";
 import type { SqlType } from "../../values/sql-type.ts";
 import { type Jsonb, type SqlArray, SqlRecord, type SqlValue } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, SetFunction, Variable } from "../bound/bound-tree.ts";
-import { passThrough, variableOf } from "../bound/expression.ts";
+import { constantOf, passThrough, variableOf } from "../bound/expression.ts";
 import { variablesOf } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { coerce, recordOf, resolveUnknown } from "./coercion.ts";
+import { bindCollate } from "./collations.ts";
 import { checkedInput, isPopulating } from "./domain-checks.ts";
 import { routineSet } from "./routine-calls.ts";
 import type { ResolvedRoutine } from "./routine-resolution.ts";
@@ -111,7 +113,14 @@ function checkDefinable(binding: Binding, result: SqlType, hasOutputs: boolean, 
 export const definedFields = (binding: Binding, definitions: readonly Node[]): readonly CompositeField[] =>
   definitions.map((node) => {
     const definition = as(node, "ColumnDef");
-    return { name: definition?.colname ?? "", ...typeOf(binding, definition?.typeName) };
+    const { type, typmod } = typeOf(binding, definition?.typeName);
+    const collate = definition?.collClause;
+    const collated = collate && bindCollate(binding, constantOf(null, type), collate).dataType.collationUse;
+    return {
+      name: definition?.colname ?? "",
+      type: collated ? collatedType(type, { ...collated, strength: "implicit" }) : type,
+      typmod,
+    };
   });
 
 /** A user-defined function in FROM. It has a column definition list exactly if its result is an unknown record. */
