@@ -9,7 +9,7 @@ import type { ResolvedCall } from "../../functions/resolved-call.ts";
 import { notSupported } from "../../sql-error.ts";
 import { as, nameOf } from "../../syntax/node-tag.ts";
 import { folded } from "../../values/folding.ts";
-import type { SqlType } from "../../values/sql-type.ts";
+import { baseTypeOf, type SqlType } from "../../values/sql-type.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Expression } from "../bound/bound-tree.ts";
 import { constantOf, isVolatile, some, variableOf } from "../bound/expression.ts";
@@ -93,7 +93,9 @@ export function bindOperation(binding: Binding, scope: NameScope, node: A_Expr):
         return e;
       };
       const compare = (operator: string, bound: Node | undefined): Expression =>
-        operation(binding, operator, operand(lexpr), operand(bound), location);
+        isRow(lexpr) && isRow(bound)
+          ? compareRows(binding, operator, rowParts(operand(lexpr)), rowParts(operand(bound)), location)
+          : operation(binding, operator, operand(lexpr), operand(bound), location);
       const within = (from: Node | undefined, to: Node | undefined): Expression =>
         junction(binding, "and", [compare(">=", from), compare("<=", to)], location);
       const ranges = kind.endsWith("SYM") ? [within(low, high), within(high, low)] : [within(low, high)];
@@ -226,9 +228,15 @@ export function quantified(
   location: number | undefined,
 ): Expression {
   const arrayType = (): SqlType => {
-    const { dataType } = resolveUnknown(binding, left);
+    const dataType = baseTypeOf(resolveUnknown(binding, left).dataType);
     if (dataType.name === "tsvector" && name.startsWith("@@")) return binding.type("tsquery[]");
-    return binding.catalog.types.byOid(dataType.arrayOid) ?? binding.type("text[]");
+    // The operator determines the type of the items: those of `jsonb ? ANY ('{a}')` are text.
+    const isComparison = /(^|\.)([<>]=?|=|<>)$/.test(name);
+    const item = isComparison
+      ? undefined
+      : binding.at(location, () => findOperator(binding, name, left, right)).argumentTypes[1];
+    const { arrayOid } = item === undefined || item.kind === "pseudo" ? dataType : item;
+    return binding.catalog.types.byOid(arrayOid) ?? binding.type("text[]");
   };
   const array = isUnknown(right) ? coerce(binding, right, arrayType()) : right;
   const element = array?.dataType.element;
