@@ -17,7 +17,7 @@ import { idsOf, someExpression, variablesOf, visitExpressions } from "../bound/q
 import type { VirtualTable } from "../query-plan.ts";
 import type { Binding } from "./binding.ts";
 import { setFunction, userRoutineOf } from "./calls.ts";
-import { resolveUnknown, toBoolean, unify } from "./coercion.ts";
+import { commonTypmod, resolveUnknown, toBoolean, unify } from "./coercion.ts";
 import { columnName } from "./column-names.ts";
 import { fileCallOf, fileScan } from "./file-scans.ts";
 import { operation } from "./operations.ts";
@@ -391,7 +391,8 @@ function bindFunctions(
   const isScalar = results.length === 1;
   const isUnnamed = isScalar && result?.name === sets[0]?.call.name && alias?.colnames === undefined;
   const columns = table.columns.map((column, i) => (i === 0 && isUnnamed ? { ...column, name } : column));
-  return { node, tables: [{ ...table, columns, isScalar: isScalar && count === undefined }] };
+  if (isScalar && count === undefined) return { node, tables: [{ ...table, columns, isScalar }] };
+  return withPresence(binding, node, [{ ...table, columns }]);
 }
 
 /** One item of ROWS FROM. It is several for `unnest(a, b)`, which means `ROWS FROM (unnest(a), unnest(b))`. */
@@ -542,7 +543,11 @@ function mergeColumn(
   const [left, right] = [find(lefts, "left"), find(rights, "right")];
   const test = toBoolean(binding, operation(binding, "=", left, right, undefined), "JOIN/USING");
   const [a, b] = unify(binding, [left, right], "JOIN/USING") as readonly [Expression, Expression];
+  // An inner join prefers the side that needs no conversion: 1 = 1.00 yields the numeric.
+  const isUnconverted = ({ dataType, typmod }: Expression): boolean =>
+    dataType.oid === a.dataType.oid && typmod === commonTypmod([left, right]);
+  const isRight = kind === "right" || (kind === "inner" && !isUnconverted(left) && isUnconverted(right));
   const expression: Expression =
-    kind === "full" ? { type: "coalesce", args: [a, b], dataType: a.dataType, typmod: -1 } : kind === "right" ? b : a;
+    kind === "full" ? { type: "coalesce", args: [a, b], dataType: a.dataType, typmod: -1 } : isRight ? b : a;
   return { column: { name, expression }, test };
 }
