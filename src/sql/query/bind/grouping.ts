@@ -8,14 +8,22 @@ import { notSupported, type SqlError } from "../../sql-error.ts";
 import { as } from "../../syntax/node-tag.ts";
 import { SqlArray } from "../../values/sql-value.ts";
 import type { Computed, Expression, QueryNode, Variable } from "../bound/bound-tree.ts";
-import { childrenOf, constantOf, keyOf, mapChildren, variableOf, variablesInAll } from "../bound/expression.ts";
+import {
+  childrenOf,
+  constantOf,
+  isVolatile,
+  keyOf,
+  mapChildren,
+  variableOf,
+  variablesInAll,
+} from "../bound/expression.ts";
 import { spend } from "../bound/planning-steps.ts";
 import { mapTree } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { resolveUnknown } from "./coercion.ts";
-import { findColumn } from "./names.ts";
+import { findOwnColumn } from "./names.ts";
 import type { NameScope, ScopeTable } from "./scope.ts";
-import { atPosition, bareName, bindKey, byAlias } from "./select-positions.ts";
+import { atPosition, bareName, bindKey, byAlias, listedConstant } from "./select-positions.ts";
 import { checkSortable } from "./sort-keys.ts";
 
 /** As in PostgreSQL. */
@@ -43,7 +51,7 @@ export function groupBy(
   const expressions: Expression[] = [];
   const numbers = new Map<string, number>();
   const hasSets = groupClause.some((node) => "GroupingSet" in node);
-  const repeats = repeatedOutputs(hasSets ? outputs : []);
+  const repeats = repeatedOutputs(hasSets ? outputs : outputs.filter(({ expression }) => isVolatile(expression)));
   const add = (node: Node): number => {
     const e = groupExpression(binding, scope, node, outputs);
     const key = repeats.get(e) ?? keyOf(e);
@@ -74,7 +82,7 @@ export function groupBy(
 
 /**
  * A key of its own for each output that repeats an earlier one. In `SELECT n AS a, n AS b … GROUP BY a, ROLLUP (b)`,
- * the two are separate grouping columns, and only `b` is null in the subtotals.
+ * the two are separate grouping columns, and only `b` is null in the subtotals. Two calls of `random()` differ too.
  */
 function repeatedOutputs(outputs: readonly Computed[]): ReadonlyMap<Expression, string> {
   const equal = Map.groupBy(outputs, ({ expression }) => keyOf(expression));
@@ -87,12 +95,12 @@ function groupExpression(binding: Binding, scope: NameScope, node: Node, outputs
   if (constant !== undefined)
     return rejectAggregates(binding, scope, atPosition(binding, constant, outputs, "GROUP BY").expression);
   const name = bareName(node);
-  // a FROM column takes precedence over a select-list alias, as the standard requires
-  if (name !== undefined && findColumn(binding, scope, name, as(node, "ColumnRef")?.location) === undefined) {
+  // a FROM column takes precedence over a select-list alias, as the standard requires; an outer column does not
+  if (name !== undefined && findOwnColumn(binding, scope, name, as(node, "ColumnRef")?.location) === undefined) {
     const output = byAlias(binding, node, outputs, "GROUP BY");
     if (output !== undefined) return rejectAggregates(binding, scope, output.expression);
   }
-  return resolveUnknown(binding, bindKey(binding, scope, node));
+  return listedConstant(resolveUnknown(binding, bindKey(binding, scope, node)), outputs);
 }
 
 /** Rejects a position or an alias that refers to an aggregate. */
@@ -190,7 +198,8 @@ class GroupedScope implements Grouping {
   };
 
   #map(e: Expression, isInner: boolean): Expression {
-    const group = this.#byIdentity.get(e) ?? this.#byKey.get(keyOf(e));
+    // A constant is a grouping column only as the item of the select list, and not wherever its value is written.
+    const group = this.#byIdentity.get(e) ?? (e.type === "constant" ? undefined : this.#byKey.get(keyOf(e)));
     if (group !== undefined) return variableOf(group, e.location);
     if (e.type === "variable") {
       const grouping = this.#scope.groupings.find(({ variable }) => variable.id === e.variable.id);

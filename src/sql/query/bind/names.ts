@@ -18,11 +18,22 @@ export function findColumn(
   location: number | undefined,
 ): Expression | undefined {
   for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) {
-    const found = at.tables.flatMap((table) => (table.hasPlainColumns ? columnsNamed(binding, table, name) : []));
-    if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
-    if (found[0] !== undefined) return located(binding.recordColumn(found[0].expression, location), location);
+    const found = findOwnColumn(binding, at, name, location);
+    if (found !== undefined) return found;
   }
   return undefined;
+}
+
+/** Like `findColumn`, without the enclosing queries. */
+export function findOwnColumn(
+  binding: Binding,
+  scope: NameScope,
+  name: string,
+  location: number | undefined,
+): Expression | undefined {
+  const found = scope.tables.flatMap((table) => (table.hasPlainColumns ? columnsNamed(binding, table, name) : []));
+  if (found.length > 1) throw binding.error("42702", `column reference "${name}" is ambiguous`, location);
+  return found[0] && located(binding.recordColumn(found[0].expression, location), location);
 }
 
 function columnsNamed(binding: Binding, table: ScopeTable, name: string): ScopeTable["columns"] {
@@ -39,15 +50,17 @@ export function findTable(
   name: string,
   location: number | undefined,
 ): ScopeTable | undefined {
+  let alias: ScopeTable | undefined; // `public.t` prefers an outer table to an inner alias `t`
   for (let at: NameScope | undefined = scope; at !== undefined; at = at.parent) {
     spend(at.tables.length >> 2);
     const found = at.tables.filter(
       (table) => table.name === name && (schema === undefined || (table.schema ?? schema) === schema),
     );
     if (found.length > 1) throw binding.error("42P09", `table reference "${name}" is ambiguous`, location);
-    if (found[0] !== undefined) return found[0];
+    if (found[0] !== undefined && (schema === undefined || found[0].schema === schema)) return found[0];
+    alias ??= found[0];
   }
-  return undefined;
+  return alias;
 }
 
 export function findQualified(

@@ -54,3 +54,11 @@ export function bindKey(binding: Binding, scope: NameScope, node: Node): Express
   if (same === undefined) scope.targets.push({ node, expression: e });
   return same?.expression ?? e;
 }
+
+/** A constant key stands for the first equal item of the select list, which a grouping set may make null. */
+export function listedConstant(key: Expression, outputs: readonly Computed[]): Expression {
+  if (key.type !== "constant") return key;
+  spend(outputs.length >> 2);
+  const constants = outputs.map(({ expression }) => expression).filter(({ type }) => type === "constant");
+  return constants.includes(key) ? key : (constants.find((e) => keyOf(e) === keyOf(key)) ?? key);
+}

@@ -31,7 +31,7 @@ import { bindFrom } from "./from.ts";
 import { type Grouping, groupBy } from "./grouping.ts";
 import { lockedRows } from "./row-locks.ts";
 import { NameScope } from "./scope.ts";
-import { atPosition, bindKey, byAlias } from "./select-positions.ts";
+import { atPosition, bindKey, byAlias, listedConstant } from "./select-positions.ts";
 import { bindSetOperation } from "./set-operations.ts";
 import { checkSortable, sortKey } from "./sort-keys.ts";
 import { bindSubscripts, fieldsOf } from "./subscripts.ts";
@@ -108,12 +108,13 @@ function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, o
   const grouped: Grouping["map"] =
     grouping === undefined ? (e) => e : (e) => withoutSets(binding, grouping.map(e), early);
   if (having !== undefined) node = { type: "filter", input: node, condition: grouped(having) };
-  const mapKey = (key: SortKey): SortKey => ({ ...key, expression: grouped(key.expression) });
+  const groupedKey = (e: Expression): Expression => grouped(listedConstant(e, outputs));
+  const mapKey = (key: SortKey): SortKey => ({ ...key, expression: groupedKey(key.expression) });
   for (const { partition, order: windowOrder, frame, calls } of scope.windows) {
     node = {
       type: "window",
       input: node,
-      partition: partition.map(grouped),
+      partition: partition.map(groupedKey),
       order: windowOrder.map(mapKey),
       frame,
       calls: calls.map((call) => ({
@@ -127,9 +128,12 @@ function bindSelect(binding: Binding, scope: NameScope, statement: SelectStmt, o
 
   // the select list, plus the extra columns for ORDER BY and DISTINCT ON
   const computed: Computed[] = outputs.map((output) => ({ ...output, expression: grouped(output.expression) }));
-  const byKey = new Map(computed.map(({ variable, expression }) => [keyOf(expression), variable]));
+  const byKey = new Map(computed.toReversed().map(({ variable, expression }) => [keyOf(expression), variable]));
   const sortColumn = (e: Expression): Expression => {
-    const mapped = grouped(e);
+    // Two calls of `random()` have one key, so an alias or a position must keep its own column.
+    const own = isVolatile(e) ? outputs.find(({ expression }) => expression === e) : undefined;
+    if (own !== undefined) return variableOf(own.variable);
+    const mapped = groupedKey(e);
     const key = keyOf(mapped);
     let variable = byKey.get(key);
     if (variable === undefined) {

@@ -101,7 +101,8 @@ export function expressionsOf({ node, columns }: BoundQuery): readonly Expressio
   return columns.map((variable) => {
     const output =
       node.type === "project" ? node.outputs.find((other) => other.variable.id === variable.id) : undefined;
-    if (output !== undefined && isUnknown(output.expression)) return output.expression;
+    if (output !== undefined && isUnknown(output.expression) && output.expression.type !== "variable")
+      return output.expression;
     const dataType =
       output?.expression.dataType.collationUse === undefined ? variable.type : output.expression.dataType;
     return { ...variableOf(variable, output && startOf(output.expression)), dataType };
