@@ -142,7 +142,7 @@ const formOf = (node: FuncCall): CallForm => ({
 
 function bindUserAggregate(binding: Binding, scope: NameScope, node: FuncCall, user: ResolvedRoutine): Expression {
   const { collect, finish } = aggregateOf(binding, user);
-  checkAggregateForm(binding, node, collect);
+  checkAggregateForm(binding, node, { ...collect, name: user.call.routine.name });
   if (node.over === undefined) return finish(bindAggregate(binding, scope, node, collect, user.args, []));
   return finish(bindWindowCall(binding, scope, node, { type: "aggregate", call: collect }, user.args));
 }

@@ -46,7 +46,8 @@ export function aggregateOf(
     generics !== undefined && isPolymorphic(state.name) ? actualType(state.name, generics, types) : state;
   const oids = argumentTypes.map(({ oid }) => oid);
   const collect: ResolvedAggregate = {
-    name: routine.name,
+    // Plans recognize built-in aggregates by name, and a user may create another `max`.
+    name: `arguments of ${routine.name}`,
     casts: [],
     argumentTypes,
     resultType: binding.type("record[]"),
