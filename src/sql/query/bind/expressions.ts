@@ -18,7 +18,7 @@ import { notSupported } from "../../sql-error.ts";
 import { as, nameOf, namesOf, tagOf } from "../../syntax/node-tag.ts";
 import { baseTypeOf } from "../../values/sql-type.ts";
 import type { Expression, SubqueryExpression, Variable } from "../bound/bound-tree.ts";
-import { constantOf, nullTest, some, startOf, variableOf } from "../bound/expression.ts";
+import { constantOf, isVolatile, nullTest, some, startOf, variableOf } from "../bound/expression.ts";
 import { hasLocks } from "../bound/query-node.ts";
 import type { Binding } from "./binding.ts";
 import { bindCall, bindGrouping, namedCall } from "./calls.ts";
@@ -412,9 +412,7 @@ function bindSubquery(binding: Binding, scope: NameScope, sublink: SubLink): Exp
   const right = columns.map((variable) => variableOf(variable));
   const name = operName === undefined ? "=" : qualifiedOperator(operName);
   // the test runs for each row of the subquery, so its left operands are evaluated first
-  const computed = lefts.map((e) =>
-    some(e, ({ type }) => type === "subquery" || type === "session-call") ? e : undefined,
-  );
+  const computed = lefts.map((e) => (isVolatile(e) || some(e, ({ type }) => type === "subquery") ? e : undefined));
   const variables = lefts.map((e) => binding.variable("left", e.dataType, e.typmod));
   const left = lefts.map((e, i) => (computed[i] === undefined ? e : variableOf(variables[i] as Variable, e.location)));
   const test = toBoolean(binding, compareRows(binding, name, left, right, location), "the comparison");

@@ -1,7 +1,7 @@
 /** Plans GROUP BY and window functions. Their operators buffer rows and evaluate only synchronous closures. */
 
 import type { AggregateCall, Expression, FrameBound, QueryNode, SortKey, Variable } from "../bound/bound-tree.ts";
-import { conjunction, conjunctsOf, constantOf, nullTest, variableOf } from "../bound/expression.ts";
+import { conjunction, conjunctsOf, constantOf, isVolatile, nullTest, variableOf } from "../bound/expression.ts";
 import { variablesOf } from "../bound/query-node.ts";
 import { typedAggregate } from "../loops/typed-aggregate.ts";
 import { isPure } from "../loops/typed-operators.ts";
@@ -111,7 +111,9 @@ export function planAggregate(planner: Planning, node: Aggregate, required: Requ
   const below =
     firstGroups ??
     planner.plan(node.input, { needed: read, frame, grouping: isTable(node.input) ? grouping : undefined }).operator;
-  const input = prepareInput(planner, below, expressions, aggregates, frame);
+  // A spilled row is grouped again, and WITHIN GROUP reads its key both for sorting and as the argument.
+  const sortKeys = aggregates.flatMap(({ order }) => order.map(({ expression }) => expression));
+  const input = prepareInput(planner, below, expressions, aggregates, frame, new Set([...groupBy, ...sortKeys]));
   const keys = node.keys.map(({ expression }) => input.compile(expression));
   const isPlain = node.keys.length === 0;
   const groups = Math.min(planner.cardinality.rowsOf(node), input.operator.info.rows);
@@ -150,7 +152,8 @@ interface PreparedInput {
 
 /**
  * Returns an input over which all these expressions are synchronous: asynchronous ones are precomputed as columns. The
- * arguments of a call are evaluated only for rows that pass its FILTER.
+ * arguments of a call are evaluated only for rows that pass its FILTER. `reread`: expressions that the operator may
+ * evaluate several times for one row, which are precomputed if they are volatile.
  */
 function prepareInput(
   planner: Planning,
@@ -158,6 +161,7 @@ function prepareInput(
   expressions: readonly (Expression | undefined)[],
   calls: readonly (Pick<AggregateCall, "args" | "filter"> & { readonly order?: readonly SortKey[] })[],
   frame: Frame | undefined,
+  reread: ReadonlySet<Expression> = new Set(),
 ): PreparedInput {
   const columns = new Map<Expression, Variable>();
   const plain = (e: Expression): Expression => {
@@ -178,16 +182,16 @@ function prepareInput(
   };
   let operator = below;
   for (const stage of [calls.map(({ filter }) => filter), expressions]) {
-    const asynchronous = [...new Set(stage)].flatMap((e) =>
-      e !== undefined && !columns.has(e) && isAsync(e) ? [e] : [],
+    const precomputed = [...new Set(stage)].flatMap((e) =>
+      e !== undefined && !columns.has(e) && (isAsync(e) || (reread.has(e) && isVolatile(e))) ? [e] : [],
     );
-    if (asynchronous.length === 0) continue;
+    if (precomputed.length === 0) continue;
     const layout = planner.layoutOf(operator, frame);
     const computes: AsyncCompute[] = [
       ...operator.variables.map((variable) => compile(variableOf(variable), layout)),
-      ...asynchronous.map((e) => compileAsync(guarded(e), layout)),
+      ...precomputed.map((e) => compileAsync(guarded(e), layout)),
     ];
-    for (const e of asynchronous) columns.set(e, hiddenVariable(planner, e.dataType, e.typmod));
+    for (const e of precomputed) columns.set(e, hiddenVariable(planner, e.dataType, e.typmod));
     operator = projectAsync(operator, [...below.variables, ...columns.values()], computes, below.info);
   }
   const layout = planner.layoutOf(operator, frame);

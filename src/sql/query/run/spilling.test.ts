@@ -75,6 +75,8 @@ const queries: readonly string[] = [
     (operation) => `SELECT n, d FROM ${many} ${operation} SELECT n + 200, d FROM ${many} WHERE g <> 2`,
   ),
   `SELECT a, g, sum(n) OVER (PARTITION BY b), rank() OVER (PARTITION BY c ORDER BY n) FROM ${many}`,
+  // No group is returned twice, although its key is volatile.
+  `SELECT count(*) - count(DISTINCT r), sum(rows) FROM (SELECT floor(random() * 2000) AS r, count(*) AS rows FROM ${many} GROUP BY 1) s`,
   // More runs than are merged in one step.
   "SELECT g % 7, g FROM generate_series(1, 20000) g ORDER BY g % 7 LIMIT 9000 OFFSET 19000",
   // One partition of a window.
