@@ -151,7 +151,7 @@ export class Planner implements Planning {
       case "with":
         return this.#with(node, required);
       case "cte-scan": {
-        frame?.markShared();
+        frame?.addShared(node.cte);
         const title = `${node.isWorkTable ? "WorkTable" : "CTE"} Scan on ${node.cte.name}`;
         const info = this.describe(title, [], this.cardinality.rowsOf(node), 1);
         return plain((node.isWorkTable ? workScan : sharedScan)(node.cte, node.variables, info));
@@ -296,6 +296,7 @@ export class Planner implements Planning {
       return [{ cte, operator: this.ordered(operator, cte.variables) }];
     });
     const input = this.plan(node.input, required);
+    for (const { cte } of queries) frame?.removeShared(cte);
     const inputs = [input.operator, ...queries.map(({ operator }) => operator)];
     const details = queries.map(({ cte }) => ["CTE", cte.name] as const);
     const info = this.describe("With", inputs, input.operator.info.rows, 0, details);
@@ -306,6 +307,7 @@ export class Planner implements Planning {
     const { cte, isAll, columns } = node;
     const [start, startAt] = this.#side(node.start, sideOf(columns, "left"), frame);
     const [step, stepAt] = this.#side(node.step, sideOf(columns, "right"), frame);
+    frame?.removeShared(cte);
     const info = this.describe("Recursive Union", [start, step], start.info.rows * 10, 1);
     const variables = sideOf(columns, "variable");
     return plain(recursiveUnion({ cte, isAll, start, step, startAt, stepAt, variables, info }));

@@ -8,7 +8,7 @@
  *     SELECT (SELECT max(y) FROM b WHERE b.x = a.x) FROM a
  *     the frame of the subquery has a slot for a.x; each row of a sets it
  */
-import type { QueryNode, Variable } from "../bound/bound-tree.ts";
+import type { Cte, QueryNode, Variable } from "../bound/bound-tree.ts";
 import type { Operator } from "./operator.ts";
 
 /** Plans a subquery of an expression. */
@@ -26,8 +26,8 @@ export class Frame {
   readonly slots: Slots;
   readonly outer: RowLayout;
   readonly #bySlot = new Map<number, { readonly variable: Variable; readonly slot: number }>();
-  /** The frame's plan reads shared rows that may be recomputed. */
-  readsShared = false;
+  /** The CTEs and work tables that the frame's plan reads but does not compute. Their rows may be recomputed. */
+  readonly shared: Set<Cte> = new Set();
 
   constructor(outer: RowLayout) {
     this.outer = outer;
@@ -45,9 +45,15 @@ export class Frame {
     return [...this.#bySlot.values()];
   }
 
-  markShared(): void {
-    this.readsShared = true;
-    this.outer.frame?.markShared();
+  addShared(cte: Cte): void {
+    this.shared.add(cte);
+    this.outer.frame?.addShared(cte);
+  }
+
+  /** Called when the operator that computes the rows has been planned in this frame. */
+  removeShared(cte: Cte): void {
+    this.shared.delete(cte);
+    this.outer.frame?.removeShared(cte);
   }
 }
 

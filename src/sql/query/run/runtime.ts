@@ -46,8 +46,6 @@ export class Runtime {
   readonly slots: SqlValue[] = [];
   /** Of the operators that are evaluating expressions with subqueries, outermost first. */
   readonly positions: BatchPosition[] = [];
-  /** Incremented when shared rows are recomputed, which invalidates results derived from them. */
-  epoch = 0;
   /** After a side effect, operators pass on each row before they compute the next (operator/effects-row-by-row). */
   isRowByRow = false;
   /** Whether operator/rows-before-error applies. False if the caller takes only one batch. */
@@ -57,6 +55,7 @@ export class Runtime {
   /** The line of EXPLAIN ANALYZE whose operator is being opened. */
   measured: object | undefined;
   #states: Map<object, unknown> | undefined;
+  #epochs: Map<object, number> | undefined;
   #reservedBytes = 0;
   /** The memory granted to spilling operators above the limit. */
   #extraBytes = 0;
@@ -96,6 +95,19 @@ export class Runtime {
 
   forget(owner: object): void {
     this.#states?.delete(owner);
+  }
+
+  /** Called when the rows of a CTE or a work table are recomputed, which invalidates results derived from them. */
+  invalidate(shared: object): void {
+    this.#epochs ??= new Map();
+    this.#epochs.set(shared, (this.#epochs.get(shared) ?? 0) + 1);
+  }
+
+  /** A number that grows whenever one of these is invalidated. */
+  epochOf(all: Iterable<object>): number {
+    let epoch = 0;
+    for (const shared of all) epoch += this.#epochs?.get(shared) ?? 0;
+    return epoch;
   }
 
   /** For operators that must spill because `tryReserve` returned false. */

@@ -82,8 +82,8 @@ export function withShared(
     return runtime.stateOf(cte, () => rows);
   };
   const begin = (runtime: Runtime): (() => Promise<void>) => {
-    runtime.epoch++;
     const shared = queries.map(({ cte, operator }) => {
+      runtime.invalidate(cte);
       const rows = new RowStore(runtime, () => rowFormat(operator, runtime));
       return runtime.register(publish(runtime, cte, new SharedRows(rows, batchesOf(operator, runtime))));
     });
@@ -206,7 +206,7 @@ export function recursiveUnion(spec: RecursiveSpec): Operator {
         await previous?.close();
         [previous, current] = [current, new RowStore(runtime, format)];
         runtime.stateOf<WorkTable>(cte, () => ({})).rows = previous;
-        runtime.epoch++;
+        runtime.invalidate(cte);
         for await (const batch of batchesOf(isStart ? start : step, runtime)) {
           const pause = runtime.spend(batch.length);
           if (pause !== undefined) await pause;

@@ -61,8 +61,8 @@ export function compileSubquery(e: Expression & SubqueryExpression, layout: RowL
   if (reads.length === 0) {
     return (row, runtime) => {
       const known = runtime.stateOf<{ last?: Cached<MaybePromise<Result>> }>(owner, () => ({}));
-      if (known.last === undefined || (frame.readsShared && known.last.epoch !== runtime.epoch)) {
-        const { epoch } = runtime;
+      const epoch = frame.shared.size === 0 ? 0 : runtime.epochOf(frame.shared);
+      if (known.last === undefined || known.last.epoch !== epoch) {
         const dropped = known.last && andThen(known.last.value, (old) => drop(old, runtime));
         const isFirst = known.last === undefined;
         const value = andThen(
@@ -93,7 +93,8 @@ export function compileSubquery(e: Expression & SubqueryExpression, layout: RowL
   const once = (done: Result, row: SqlRow, runtime: Runtime): MaybePromise<SqlValue> =>
     andThen(result.value(done, row, runtime), (value) => andThen(drop(done, runtime), () => value));
   const keyOf = keyEncoder(reads.map(({ variable: { type } }) => ({ keyOf: (value) => exactKeyOf(type, value) })));
-  const isCacheable = !frame.readsShared && !isVolatile(e) && reads.every(({ variable }) => variable.type.isComparable);
+  const isCacheable =
+    frame.shared.size === 0 && !isVolatile(e) && reads.every(({ variable }) => variable.type.isComparable);
   return (row, runtime) => {
     fill(row, runtime);
     const outerRows = outerRowsOf(frame, runtime);
