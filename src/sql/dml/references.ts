@@ -20,13 +20,7 @@ import type { SqlType } from "../values/sql-type.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { ChangeSession } from "./change-execution.ts";
 import { isReferring, missingParent, referencesOf, tableFields } from "./change-work.ts";
-import {
-  type ChildCheck,
-  type ParentCheck,
-  parentKeyOf,
-  type Reference,
-  type ReferenceCheck,
-} from "./constraint-check.ts";
+import { type ChildCheck, type ParentCheck, parentKeyOf, type ReferenceCheck } from "./constraint-check.ts";
 import { actionOf, keyTable, parentBatches } from "./parent-batches.ts";
 
 export interface ReferenceContext {
@@ -219,7 +213,9 @@ function parentEntry(
       try {
         const cast = findCast(from, to, "assignment");
         assert(cast !== undefined, "the type of a child casts to that of its parent", { reference: reference.name });
-        ordered.push(cast.convert(context.environment, value, -1, false));
+        const converted = cast.convert(context.environment, value, -1, false);
+        if (to.name === "name" && from.representation === "text" && converted !== value) return undefined; // truncated
+        ordered.push(converted);
       } catch (error) {
         if (error instanceof SqlError) return undefined; // 5000000000 does not fit an int4
         throw error;
@@ -259,30 +255,49 @@ export function qualifiedName(table: Table, catalog: Catalog): string {
   return `${quotedName(schema?.name ?? "public")}.${quotedName(table.name)}`;
 }
 
-const BPCHAR = 1042;
+/** Built-in types that have operators for each other. Without a cast, an index on the child's column is usable. */
+const TYPE_FAMILIES: readonly (readonly string[])[] = [
+  ["int2", "int4", "int8"],
+  ["float4", "float8"],
+  ["text", "varchar", "name"],
+  ["date", "timestamp", "timestamptz"],
+];
 
-/** `types`: the parameter types. If the parent is `char(n)`, trailing spaces are ignored. */
+/** The operator of an extension's type is qualified, because its schema may not be on the search path. */
+const equalityOf = (type: SqlType | undefined): string =>
+  type?.kind === "base" && type.schema !== "pg_catalog" ? `OPERATOR(${quotedName(type.schema)}.=)` : "=";
+
+/** Makes a child compare as `parentEntry` does. Otherwise `numeric = real` would compare as `double precision`. */
+function castOf(from: SqlType | undefined, to: SqlType | undefined): string {
+  if (from === undefined || to === undefined || from.name === to.name) return "";
+  if (TYPE_FAMILIES.some((names) => names.includes(from.name) && names.includes(to.name))) return "";
+  return `::${quotedName(to.schema)}.${quotedName(to.name)}`;
+}
+
+/** `types`: the parameter types, in which the values are compared. */
 function whereChild(
-  child: Table,
-  { columns }: Reference,
-  types: readonly number[],
+  { child, reference: { columns } }: Pick<ParentCheck, "child" | "reference">,
+  types: readonly SqlType[],
+  context: ReferenceContext,
   values: readonly SqlValue[] = [],
   [table, key]: readonly [string, string] = ["", "$"],
 ): string {
-  return columns
-    .map((number, i) => {
-      const column = child.columns.find((candidate) => candidate.number === number);
-      if (values[i] === null) return `${quotedName(column?.name ?? "")} IS NULL`;
-      const cast = types[i] === BPCHAR && column?.type !== BPCHAR ? "::pg_catalog.bpchar" : "";
-      return `${table}${quotedName(column?.name ?? "")}${cast} = ${key}${i + 1}`;
+  const childTypes = columnTypes(context, child, columns);
+  return namesOfColumns(child, columns)
+    .map((name, i) => {
+      if (values[i] === null) return `${quotedName(name)} IS NULL`;
+      return `${table}${quotedName(name)}${castOf(childTypes[i], types[i])} ${equalityOf(types[i])} ${key}${i + 1}`;
     })
     .join(" AND ");
 }
 
+const oidsOf = (types: readonly SqlType[]): readonly number[] => types.map(({ oid }) => oid);
+
 async function hasChild({ table, reference, values }: ChildCheck, context: ReferenceContext): Promise<boolean> {
-  const types = columnTypes(context, table, reference.columns).map(({ oid }) => oid);
-  const sql = `SELECT 1 FROM ${qualifiedName(table, context.catalog)} WHERE ${whereChild(table, reference, types, values)} LIMIT 1`;
-  return (await context.session.run(sql, values, types)).length > 0;
+  const types = columnTypes(context, table, reference.columns);
+  const where = whereChild({ child: table, reference }, types, context, values);
+  const sql = `SELECT 1 FROM ${qualifiedName(table, context.catalog)} WHERE ${where} LIMIT 1`;
+  return (await context.session.run(sql, values, oidsOf(types))).length > 0;
 }
 
 /**
@@ -307,13 +322,7 @@ async function checkParents(batch: readonly ParentCheck[], context: ReferenceCon
   }
   const { session } = context;
   const name = `${qualifiedName(child, context.catalog)} c`;
-  const where = whereChild(
-    child,
-    reference,
-    types.map(({ oid }) => oid),
-    [],
-    ["c.", "k.k"],
-  );
+  const where = whereChild(first, types, context, [], ["c.", "k.k"]);
   const isCheck = action === "no-action" || action === "restrict";
   if (action === "cascade" && first.to === undefined) {
     await session.run(`DELETE FROM ${name} USING ${old.from} WHERE ${where}`, old.parameters, old.types);
@@ -334,7 +343,7 @@ async function checkParents(batch: readonly ParentCheck[], context: ReferenceCon
   const latest = await session.runLatest?.(child, ...query);
   const needsOwn = action === "set-default" || (isCheck && latest === undefined);
   const found = [...(latest ?? []), ...(needsOwn ? await session.run(...query) : [])];
-  if (found.some(([hasChild]) => hasChild === true)) for (const check of batch) await checkParent(check, context);
+  if (found.some(([hasChild]) => hasChild === true)) for (const check of batch) await checkParent(check, context, true);
 }
 
 /** The quoted names of the child's columns that the action sets. */
@@ -343,34 +352,38 @@ const assignedNames = ({ child, reference, to }: ParentCheck): readonly string[]
     quotedName,
   );
 
-async function checkParent(check: ParentCheck, context: ReferenceContext): Promise<void> {
+/** `isApplied`: a batch has run the action. Running it again would fire the triggers of remaining children twice. */
+async function checkParent(check: ParentCheck, context: ReferenceContext, isApplied = false): Promise<void> {
   const { table, child, reference, from, to } = check;
   const action = actionOf(check);
   const name = qualifiedName(child, context.catalog);
-  const types = columnTypes(context, table, reference.parentColumns).map(({ oid }) => oid);
-  const where = whereChild(child, reference, types);
+  const parentTypes = columnTypes(context, table, reference.parentColumns);
+  const types = oidsOf(parentTypes);
+  const where = whereChild(check, parentTypes, context);
   const names = assignedNames(check);
   switch (action) {
     case "cascade":
+      if (isApplied) break;
       if (to === undefined) await context.session.run(`DELETE FROM ${name} WHERE ${where}`, from, types);
       else {
         const sets = names.map((column, i) => `${column} = $${from.length + 1 + i}`).join(", ");
         await context.session.run(`UPDATE ${name} SET ${sets} WHERE ${where}`, [...from, ...to], [...types, ...types]);
       }
-      return await checkNoNewerChild(check, context, where, types);
+      break;
     case "set-null":
     case "set-default": {
       const value = action === "set-null" ? "NULL" : "DEFAULT";
       const sets = names.map((column) => `${column} = ${value}`).join(", ");
-      await context.session.run(`UPDATE ${name} SET ${sets} WHERE ${where}`, from, types);
+      if (!isApplied) await context.session.run(`UPDATE ${name} SET ${sets} WHERE ${where}`, from, types);
       // The default may be the key that was just removed. The update has then changed nothing, and so checked nothing.
       if (action === "set-default") await checkNoChildren(check, context, where, types);
-      return await checkNoNewerChild(check, context, where, types);
+      break;
     }
     case "no-action":
     case "restrict":
       return await checkNoChildren(check, context, where, types, true);
   }
+  await checkNoNewerChild(check, context, where, types);
 }
 
 /** Fails with 40001 if the action missed a child that is newer than the transaction's snapshot. */
@@ -382,6 +395,10 @@ async function checkNoNewerChild(
 ): Promise<void> {
   const found = await context.session.runLatest?.(child, firstChild(child, where, context), from, types);
   if (found === undefined || found.length === 0) return;
+  // The action itself may leave children with the old key: 1.0 cascades to 1.00, or the key is their default.
+  const count = [`SELECT count(*) FROM ${qualifiedName(child, context.catalog)} WHERE ${where}`, from, types] as const;
+  const [latest, own] = [await context.session.runLatest?.(child, ...count), await context.session.run(...count)];
+  if (latest?.[0]?.[0] === own[0]?.[0]) return;
   throw concurrentUpdate({
     detail: `Another transaction has added a row to "${child.name}" that references the changed row.`,
     hint: "The transaction has changed nothing. It might succeed if retried.",
@@ -401,9 +418,12 @@ async function checkNoChildren(
 ): Promise<void> {
   const { table, child, reference, from } = check;
   const parents = namesOfColumns(table, reference.parentColumns);
+  const parentTypes = columnTypes(context, table, reference.parentColumns);
   // Another row may have taken the key meanwhile.
   if (actionOf(check) !== "restrict") {
-    const same = parents.map((column, i) => `${quotedName(column)} = $${i + 1}`).join(" AND ");
+    const same = parents
+      .map((column, i) => `${quotedName(column)} ${equalityOf(parentTypes[i])} $${i + 1}`)
+      .join(" AND ");
     const sql = `SELECT 1 FROM ${qualifiedName(table, context.catalog)} WHERE ${same} LIMIT 1`;
     if ((await context.session.run(sql, from, types)).length > 0) return;
   }
@@ -411,7 +431,7 @@ async function checkNoChildren(
   const query = [firstChild(child, where, context), from, types] as const;
   const found = (isLatest ? await session.runLatest?.(child, ...query) : undefined) ?? (await session.run(...query));
   if (found.length === 0) return;
-  const text = textOf(from, columnTypes(context, table, reference.parentColumns), context);
+  const text = textOf(from, parentTypes, context);
   throw new SqlError(
     "23503",
     `update or delete on table "${table.name}" violates foreign key constraint "${reference.name}" on table "${child.name}"`,
