@@ -91,7 +91,8 @@ export function planConflict(
       if (values === undefined) continue; // rejected by WHERE
       const after = await assign(before, values, execution);
       if (after === undefined) continue;
-      if (site.writer.triggers !== undefined) await checkNotNested(key, stored, "updated", execution);
+      const checked = checkNotNested(key, stored, "updated", execution);
+      if (checked !== undefined) await checked;
       await writer.update(key, stored, before, after, execution);
       affected.written(execution.work.lastKey ?? key);
       written.push([...after, transactionId(execution), execution.work.lastKey]);

@@ -102,6 +102,12 @@ function planWithoutCtes(node: Node, change: ChangeBinding, context: PlanContext
   return planMerge(node.MergeStmt, change, context);
 }
 
+/** A partition shares its rows with the partitioned tables above it. */
+function rootOf(catalog: PlanContext["catalog"], oid: number): number {
+  const parent = catalog.tableOf(oid)?.partitionOf?.parent;
+  return parent === undefined ? oid : rootOf(catalog, parent);
+}
+
 /** `WITH gone AS (DELETE … RETURNING *) SELECT …` */
 export function changesInWith(text: string): ChangePlanner {
   return {
@@ -112,11 +118,13 @@ export function changesInWith(text: string): ChangePlanner {
       const change = new ChangeBinding(inner.context, text, statementOf(node), binding);
       const { columns, run } = planNode(node, change, inner.context);
       const { updatedTables } = change.binding;
+      const { catalog } = inner.context;
       return {
         columns,
         run: (execution, emit) => {
           // changed-rows/once. The list is complete only after planning.
-          if (new Set(updatedTables).size === updatedTables.length) return run(execution, emit);
+          const roots = new Set(updatedTables.map((oid) => rootOf(catalog, oid)));
+          if (roots.size === updatedTables.length) return run(execution, emit);
           const { work, statement } = changing(execution);
           return (work.changedRows ??= new ChangedRows(statement.large)).record(() => run(execution, emit));
         },
