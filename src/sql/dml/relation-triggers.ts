@@ -68,15 +68,15 @@ export class RelationTriggers {
     assigned: readonly string[],
     capturers: readonly Capturer[],
   ) {
+    const updated = updatedColumns(context, relation, assigned);
     const planned = (relation.triggers ?? [])
       .filter(({ enabled }) => enabled !== "disabled")
       .map((trigger) => ({
         trigger,
         condition: trigger.condition && planTriggerCondition(context, relation, trigger.condition),
-        call: triggerFunction(context, relation, trigger),
+        call: triggerFunction(context, relation, trigger, updated),
       }))
       .sort((a, b) => (a.trigger.name < b.trigger.name ? -1 : 1));
-    const updated = updatedColumns(context, relation, assigned);
     const listsOf = (isAfter: boolean, level: Trigger["level"]): Lists => {
       const list = (operation: TriggerOperation): TriggerList => {
         const found = planned.filter(

@@ -25,10 +25,16 @@ export type TriggerFunction = (
 
 const NO_TABLES: readonly TransitionTable[] = [];
 
-export function triggerFunction(context: PlanContext, relation: Table | View, trigger: Trigger): TriggerFunction {
+/** `updated`: the numbers of the columns that the statement updates, for a BEFORE trigger. */
+export function triggerFunction(
+  context: PlanContext,
+  relation: Table | View,
+  trigger: Trigger,
+  updated?: ReadonlySet<number>,
+): TriggerFunction {
   const builtin = builtinTriggerFunctions.get(trigger.routine);
   if (builtin === "suppress_redundant_updates_trigger") return suppressRedundantUpdates(trigger);
-  if (builtin !== undefined) return updateTsvector(context, relation, trigger, builtin.endsWith("_column"));
+  if (builtin !== undefined) return updateTsvector(context, relation, trigger, builtin.endsWith("_column"), updated);
   const { name, timing: when, level, routine } = trigger;
   return (event, execution, transitionTables = NO_TABLES) => {
     assert(execution.routines !== undefined, "a session runs the statements that fire triggers");
@@ -88,6 +94,7 @@ function updateTsvector(
   relation: Table | View,
   trigger: Trigger,
   hasConfigurationColumn: boolean,
+  updated: ReadonlySet<number> | undefined,
 ): TriggerFunction {
   const [target = "", configuration = "", ...sources] = trigger.arguments;
   const positionOf = (name: string): number => relation.columns.findIndex((column) => column.name === name);
@@ -99,13 +106,17 @@ function updateTsvector(
     const sql = `pg_catalog.to_tsvector(${first}, pg_catalog.concat_ws(' ', ${sources.map(quotedName).join(", ")}))`;
     return planStoredExpression(context, relation, { sql, searchPath }, { clause: "UPDATE" });
   })();
-  const [at, sourcePositions] = [positionOf(target), sources.map(positionOf)];
+  const at = positionOf(target);
+  // The assignment counts, not the value: applications rebuild their vectors with `SET body = body`.
+  const isAssigned = relation.columns.some(
+    ({ name, number }) => sources.includes(name) && updated?.has(number) === true,
+  );
   return ({ old, new: row }, execution) => {
     if (expression instanceof SqlError) throw expression.with({});
     if (row === undefined) throw misfired("for INSERT or UPDATE");
     if (hasConfigurationColumn && row[positionOf(configuration)] === null)
       throw new SqlError("22004", `configuration column "${configuration}" must not be null`);
-    if (old !== undefined && sourcePositions.every((i) => old[i] === row[i]) && row[at] !== null) return row;
+    if (old !== undefined && !isAssigned) return row;
     return andThen(expression.evaluate(row, execution), (value) => row.with(at, value));
   };
 }
