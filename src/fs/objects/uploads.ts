@@ -50,8 +50,8 @@ import {
   type ObjectName,
   type ObjectStore,
   ObjectStoreError,
-  type PartInfo,
   PARTS_MAX,
+  type PartInfo,
   type UploadInfo,
   type UploadName,
 } from "./object-store.ts";

@@ -1,7 +1,6 @@
 /** The context of a DDL statement. */
 
 import type { Node, RangeVar, RoleSpec, TypeName } from "@pgsql/types";
-import { ALTHING_SCHEMA } from "../query/bind/althing-calls.ts";
 import type { Authority } from "../catalog/authority.ts";
 import type { TableIndex } from "../catalog/catalog.ts";
 import type { CatalogChange } from "../catalog/catalog-change.ts";
@@ -19,6 +18,7 @@ import type {
 } from "../catalog/relation.ts";
 import { isTemporary, TEMPORARY_SCHEMA, TEMPORARY_SCHEMA_OID } from "../catalog/relation.ts";
 import { explicitPath, searchPathIn } from "../catalog/temporary-objects.ts";
+import { ALTHING_SCHEMA } from "../query/bind/althing-calls.ts";
 import { binders } from "../query/bind/binders.ts";
 import { Binding } from "../query/bind/binding.ts";
 import { typeOf } from "../query/bind/type-names.ts";
