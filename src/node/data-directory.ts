@@ -11,6 +11,9 @@
  *
  * data-directory/key-written-once. The cluster's key (`group/peers/cluster-key.ts`) is written once and never changes.
  *
+ * data-directory/written-under-lock. The lock is released only after the pending writes of the identity have ended.
+ *     They could otherwise overwrite the identity that the next user of the directory has stored.
+ *
  * data-directory/format-checked-first. A directory of another format, or of a cluster version that this build does not
  *     support, is rejected before anything in it is written, even the lock files.
  *
@@ -88,6 +91,11 @@ export class StoredIdentity {
 
   storeClusterVersion(clusterVersion: number): Promise<void> {
     return this.#set({ clusterVersion });
+  }
+
+  /** Waits for the pending changes (data-directory/written-under-lock). */
+  async close(): Promise<void> {
+    await this.#last;
   }
 
   #set(fields: Partial<Identity>): Promise<void> {

@@ -63,6 +63,32 @@ describe.each(consensusEngines)("Foundation on %s", (consensus) => {
     expect(clock.timerCount).toBe(0);
   });
 
+  test("close() waits for the write of the cluster's key (data-directory/written-under-lock)", async () => {
+    const events: string[] = [];
+    const slowWrite = Promise.withResolvers<void>();
+    const disk = new (class extends FakeDisk {
+      override async lock(): Promise<DiskLock> {
+        return { close: async () => void events.push("unlocked") };
+      }
+      override async rename(from: string, to: string): Promise<void> {
+        if (to === "identity" && this.files.has(to)) {
+          events.push("writing");
+          await slowWrite.promise;
+          events.push("written");
+        }
+        await super.rename(from, to);
+      }
+    })();
+    const { clock, runtime } = await start(disk, 1, consensus);
+    const group = await runtime.openGroup(groupId(7), { directory: "group", machine: new AppendMachine() });
+    const closed = group.close().then(() => runtime.close());
+    await clock.advance(2_000);
+    expect(events).toEqual(["writing"]);
+    slowWrite.resolve();
+    await closed;
+    expect(events).toEqual(["writing", "written", "unlocked"]);
+  });
+
   test.each([1, 2])("fails with the first error if closing the files fails too: sync %i", async (fatal) => {
     let syncs = 0;
     const disk = new (class extends FakeDisk {

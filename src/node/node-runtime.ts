@@ -177,7 +177,7 @@ export class NodeRuntime {
     await ports.disk.syncDirectory(""); // makes the directory entries durable
     const bootstrap = hasIntactLog ? bootstrapText(config) : undefined;
     const groups: OpenGroup[] = [];
-    const stored = new StoredIdentity(ports.disk, identity);
+    const stored = scope.own(new StoredIdentity(ports.disk, identity));
     const lag = scope.own(new LagMonitor(ports, config.timings.electionMs));
     const floor = new VersionFloor(stored, supported);
     const watermarks = scope.own(await Watermarks.open(ports, { identity: stored, wal }));
