@@ -2,6 +2,7 @@
 
 import type { DeleteStmt, InsertStmt, Node, UpdateStmt } from "@pgsql/types";
 import { assert } from "../../base/assert.ts";
+import { ancestorsOf } from "../catalog/partitions.ts";
 import { andThen } from "../maybe-promise.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
 import { ChangeBinding } from "../query/change-rows.ts";
@@ -104,8 +105,8 @@ function planWithoutCtes(node: Node, change: ChangeBinding, context: PlanContext
 
 /** A partition shares its rows with the partitioned tables above it. */
 function rootOf(catalog: PlanContext["catalog"], oid: number): number {
-  const parent = catalog.tableOf(oid)?.partitionOf?.parent;
-  return parent === undefined ? oid : rootOf(catalog, parent);
+  const table = catalog.tableOf(oid);
+  return (table && ancestorsOf(catalog, table).at(-1)?.oid) ?? oid;
 }
 
 /** `WITH gone AS (DELETE … RETURNING *) SELECT …` */
