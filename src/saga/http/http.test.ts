@@ -55,6 +55,24 @@ it("a service with the barrier does each effect once, wherever the saga's proces
   });
 });
 
+it("a participant ignores what its compensation returns, such as the result of a query", async () => {
+  class QueryResult {
+    readonly rowCount = 1;
+  }
+  const barrier = new MemoryBarrier();
+  const end = await rehearse(order, 990, {
+    services: (request) =>
+      served(request, barrier, {
+        action: ({ branch }) => (branch === "ship" ? Promise.reject(new SagaAbort("no")) : { id: "r" }),
+        compensate: ({ branch }, db) => {
+          db.push(`undo ${branch}`);
+          return new QueryResult();
+        },
+      }),
+  });
+  expect([end.status, barrier.committed]).toEqual(["aborted", ["undo charge"]]);
+});
+
 it("a request has the headers of its branch, and its response is the result", async () => {
   const seen: OutboundRequest[] = [];
   const end = await rehearse(order, 5, {
@@ -209,4 +227,16 @@ it("saga-service/signed-only, saga-service/opaque-errors: a participant returns 
   expect(heard).toEqual([]);
   expect(await response(branch, "700")).toBe('500 {"reason":"the service has failed; its log says why"}');
   expect(heard).toEqual([new Error("the table account is locked")]);
+});
+
+it("a participant responds if its schema throws, or if the details of an abort are not JSON", async () => {
+  const headers = { "idempotency-key": '"r/a"', "saga-run": "r", "saga-branch": "a", "saga-op": "action" };
+  const body = v.pipe(v.string(), v.transform(BigInt));
+  const action = ({ body: cents }: { readonly body: unknown }): never => {
+    throw new SagaAbort("insufficient funds", { cents: cents as number });
+  };
+  const respond = (text: string) =>
+    responseOf({ method: "POST", target: "/", headers, body: utf8(text) }, { body }, { action }, 0);
+  expect(await respond('"x"')).toMatchObject({ status: 500 });
+  expect(await respond('"7"')).toMatchObject({ status: 409, body: expect.stringContaining("insufficient funds") });
 });

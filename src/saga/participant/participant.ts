@@ -9,7 +9,7 @@ import type { SignedRequest } from "../../access/message-signature.ts";
 import { fromUtf8 } from "../../base/bytes.ts";
 import { type JsonCompatible, jsonText } from "../../database/value-codec.ts";
 import type { StandardSchema } from "../context.ts";
-import { RetryLater, SagaAbort } from "../failure.ts";
+import { failureOfAttempt, RetryLater, SagaAbort } from "../failure.ts";
 import { type Branch, branchSignature } from "../http/branch-protocol.ts";
 import { UNDO_SUFFIX } from "../journal.ts";
 import type { Barrier, Passed } from "./barrier.ts";
@@ -33,8 +33,8 @@ export interface ParticipantOptions<C, B = unknown> {
 }
 
 /**
- * `db` is the connection whose transaction also writes the barrier row. A handler's return value is the result of the
- * step. Throw `SagaAbort` for a business failure.
+ * `db` is the connection whose transaction also writes the barrier row. The return value of `action` is the result of
+ * the step, and that of `compensate` is ignored. Throw `SagaAbort` for a business failure.
  */
 export interface Handlers<C, B = unknown> {
   readonly action: (call: ServiceCall<B>, db: C) => unknown;
@@ -58,16 +58,19 @@ export async function responseOf<C, B>(
   if (fault !== undefined) return failed(401, fault);
   const sent = callOf(request);
   if (typeof sent === "string") return failed(400, sent);
-  const checked = await body?.["~standard"].validate(sent.body);
-  if (checked?.issues !== undefined) {
-    return failed(400, `the body is wrong: ${checked.issues.map(({ message }) => message).join("; ")}`);
-  }
-  // Without a schema, B is unknown
-  const call: ServiceCall<B> = { ...sent, body: checked === undefined ? (sent.body as B) : checked.value };
-  const handler = handlers[call.op];
-  if (handler === undefined) return failed(501, "this service cannot undo it");
   try {
-    const work = (db: C): unknown => handler(call, db);
+    const checked = await body?.["~standard"].validate(sent.body);
+    if (checked?.issues !== undefined) {
+      return failed(400, `the body is wrong: ${checked.issues.map(({ message }) => message).join("; ")}`);
+    }
+    // Without a schema, B is unknown
+    const call: ServiceCall<B> = { ...sent, body: checked === undefined ? (sent.body as B) : checked.value };
+    const handler = handlers[call.op];
+    if (handler === undefined) return failed(501, "this service cannot undo it");
+    const work = async (db: C): Promise<unknown> => {
+      const result = await handler(call, db);
+      return call.op === "action" ? result : undefined; // a compensation may return anything, such as a query's result
+    };
     const passed: Passed =
       barrier === undefined
         ? { type: "done", value: await work(undefined as C) }
@@ -76,7 +79,8 @@ export async function responseOf<C, B>(
     const value = passed.type === "empty" ? undefined : passed.value;
     return value === undefined ? { status: 204, headers: {}, body: "" } : json(200, value as JsonCompatible);
   } catch (error) {
-    if (error instanceof SagaAbort) return json(409, { reason: error.message, details: error.details ?? null });
+    if (error instanceof SagaAbort)
+      return json(409, { reason: error.message, details: failureOfAttempt(error).details ?? null });
     if (error instanceof RetryLater) {
       const response = failed(425, error.message);
       return { ...response, headers: { ...response.headers, "retry-after": String(Math.ceil(error.afterMs / 1_000)) } };
