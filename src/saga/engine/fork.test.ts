@@ -30,6 +30,23 @@ it("saga-fork/entry-numbers: a fork of a run with a checkpoint keeps what it doe
   expect(done).toEqual(before);
 });
 
+it("a fork ignores a failure before the last checkpoint", async () => {
+  const rig = new SagaRig();
+  // As in a real event loop, the failure and the checkpoint are written in one row.
+  rig.clock.afterIteration = (callback) => void rig.clock.timer(0, callback);
+  const charged: string[] = [];
+  const subscription = saga("subscription", async (ctx, month: number) => {
+    await ctx.step("charge", () => void charged.push(`${ctx.run} ${month}`));
+    await ctx.step("mail", () => Promise.reject(new SagaAbort("bounced"))).catch(() => undefined);
+    return month < 3 ? await ctx.checkpoint(month + 1) : month;
+  });
+  const engine = await rig.engine([subscription]);
+  await rig.until((await rig.until(engine.start(subscription, 1, { id: "a" }))).result());
+  await rig.clock.advance(1_000);
+  expect(await rig.until((await rig.until(engine.fork("a", { id: "b" }))).result())).toBe(3);
+  expect(charged).toEqual(["a 1", "a 2", "a 3"]);
+});
+
 describe("saga-fork/redo-undone: a fork before a given step", () => {
   const decline = (): never => {
     throw new SagaAbort("declined");

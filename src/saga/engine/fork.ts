@@ -42,7 +42,10 @@ export async function forkRun(
   if ((source.owner !== "" || source.wakeMs !== undefined) && !hasEnded(source.status)) {
     throw new AlthingError("CONFLICT", `Cannot fork the run ${from}: it is ${source.status}; pause it first`);
   }
-  const entries = copiedPrefix((await journal.entries(from)).flatMap(decodeEntries), before);
+  const stored = (await journal.entries(from)).flatMap(decodeEntries);
+  // The row of a checkpoint may also have the last entries before it.
+  const checkpoint = stored.findLastIndex(({ type }) => type === "checkpoint");
+  const entries = copiedPrefix(stored.slice(Math.max(0, checkpoint)), before);
   const { saga, version, input, isUnchecked } = source;
   // The seed yields the same random numbers but must be unique: `write` treats runs with equal seeds as the same run.
   const seed = `${randomPartOf(source.seed)}${SEED_MARK}${worker}`;
@@ -96,9 +99,8 @@ function changesOf(header: RunHeader, entries: readonly RecordedEntry[]): readon
   const { id } = header;
   const common = { id, received: [], endedMs: undefined, releases: false };
   const changes: JournalChange[] = [{ ...common, header, from: 0, entries: "" }];
-  const last = entries.findLastIndex(({ type }) => type === "checkpoint");
-  const checkpoint = entries[last];
-  let from = checkpoint?.type === "checkpoint" ? checkpoint.number : 0; // saga-fork/entry-numbers
+  const [first] = entries;
+  let from = first?.type === "checkpoint" ? first.number : 0; // saga-fork/entry-numbers
   let encoded: string[] = [];
   let chars = 0;
   const flush = (): void => {
@@ -107,7 +109,7 @@ function changesOf(header: RunHeader, entries: readonly RecordedEntry[]): readon
     encoded = [];
     chars = 0;
   };
-  for (const { atMs, ...entry } of entries.slice(Math.max(0, last))) {
+  for (const { atMs, ...entry } of entries) {
     const text = encodeEntry(entry, atMs);
     if (chars + text.length > ROW_CHARS) flush();
     encoded.push(text);
