@@ -227,3 +227,21 @@ describe("saga/pivot: a pivot", () => {
     expect(isPaid).toBe(false);
   });
 });
+
+describe("saga-run/undo-after-replay: a compensation that another process continues", () => {
+  it.each(["run", "scope"])("sees the variables that the function had set, in a %s", async (kind) => {
+    const seen: string[] = [];
+    const book = async (ctx: SagaContext): Promise<void> => {
+      const ids: string[] = [];
+      const compensate = (): Promise<void> => (seen.push(ids.join()) < 5 ? closed() : Promise.resolve());
+      ids.push(await ctx.step("book", () => "seat", { compensate }));
+      ids.push(await ctx.step("print", () => "ticket"));
+      await ctx.step("pay", () => Promise.reject(new SagaAbort("declined")));
+    };
+    const { rig, run, restart } = await begin([saga("trip", kind === "run" ? book : (ctx) => ctx.scope("s", book))]);
+    expect(seen.length).toBeLessThan(5);
+    await restart();
+    expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_ABORTED" });
+    expect(seen).toEqual(Array(5).fill("seat,ticket"));
+  });
+});

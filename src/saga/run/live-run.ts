@@ -6,6 +6,8 @@
  * saga-run/serialize-first. An entry is serialized before the program receives the result in it. So mutating that
  *     object cannot change the journal.
  * saga-run/no-reentry. User code runs in a later microtask, never in the middle of an event.
+ * saga-run/undo-after-replay. A compensation begins only when the function has received the recorded outcomes. So it
+ *     sees the same variables as in the first execution.
  */
 import { assert } from "../../base/assert.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -646,6 +648,7 @@ export class LiveRun implements ProgramHost {
     };
     this.#attempts.set(path, running);
     try {
+      if (!isAction && !this.#settlements.isIdle) await this.#settlements.whenIdle(); // saga-run/undo-after-replay
       await this.#host.mayBegin(this.run); // saga-run/no-reentry too: it resolves later
       controller.throwIfAborted();
       this.#host.attempting("begin", running.isWait ? 0 : work.timeoutMs);

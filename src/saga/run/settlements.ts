@@ -31,6 +31,8 @@ export class Settlements {
   /** Recorded outcomes whose call has not been made, by path. */
   readonly #uncalled = new Map<string, Settlement>();
   readonly #rejections: Settlement[] = [];
+  /** Called when no further outcome can be delivered. */
+  readonly #onIdle: (() => void)[] = [];
   #first: Settlement | undefined;
   #last: Settlement | undefined;
   #isScheduled = false;
@@ -45,6 +47,14 @@ export class Settlements {
   /** Whether no outcome is about to be delivered. */
   get isIdle(): boolean {
     return !this.#isScheduled;
+  }
+
+  /** Resolves when the function has reacted to every outcome that can be delivered. */
+  whenIdle(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onIdle.push(resolve);
+      this.#schedule();
+    });
   }
 
   /** Whether an outcome waits behind a recorded one whose call the function has not made. */
@@ -94,9 +104,12 @@ export class Settlements {
   readonly #deliver = (): void => {
     this.#isScheduled = false;
     const settlement = this.#rejections.shift() ?? this.#take();
-    if (settlement === undefined) return;
+    if (settlement === undefined) {
+      for (const resolve of this.#onIdle.splice(0)) resolve();
+      return;
+    }
     settlement.settle?.(settlement.outcome);
-    if (this.#first !== undefined || this.#rejections.length > 0) this.#schedule();
+    if (this.#first !== undefined || this.#rejections.length + this.#onIdle.length > 0) this.#schedule();
   };
 
   #take(): Settlement | undefined {
