@@ -1,7 +1,7 @@
 /** What `docs/guide/sagas.md` promises for when something fails, as far as no other test has it. */
 import { describe, expect, it } from "vitest";
 import { attemptScope } from "../host/attempt-scope.ts";
-import type { Saga, StandardSchema } from "./context.ts";
+import type { Saga, SagaContext, StandardSchema } from "./context.ts";
 import { SagaAbort } from "./failure.ts";
 import type { Journal } from "./journal.ts";
 import { saga } from "./saga.ts";
@@ -203,6 +203,20 @@ describe("a step that begins another step", () => {
     const engine = await rig.engine([nested]);
     const run = await rig.until(engine.start(nested, undefined));
     const message = expect.stringContaining('Cannot begin "inner" inside of another step');
+    expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_PARKED", message });
+  });
+  it.each<readonly [string, (ctx: SagaContext) => Promise<unknown>]>([
+    ["map", (ctx) => ctx.map([1], (_, item) => Promise.resolve(item))],
+    ["all", (ctx) => ctx.all({ one: () => Promise.resolve(1) })],
+    ["inner", (ctx) => ctx.scope("inner", () => Promise.resolve(1))],
+    ["checkpoint", (ctx) => ctx.checkpoint(undefined)],
+  ])("gets it also from %s, which would shift later paths or never return", async (name, call) => {
+    const rig = new SagaRig();
+    rig.services = { attempts: attemptScope };
+    const nested = saga("nested", (ctx) => ctx.step("outer", () => call(ctx)));
+    const engine = await rig.engine([nested]);
+    const run = await rig.until(engine.start(nested, undefined));
+    const message = expect.stringContaining(`Cannot begin "${name}" inside of another step`);
     expect(await rig.failureOf(run.result())).toMatchObject({ code: "SAGA_PARKED", message });
   });
   it.each(["uuid", "random"] as const)("gets an error from ctx.%s, which would shift later values", async (name) => {

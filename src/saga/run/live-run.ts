@@ -350,10 +350,6 @@ export class LiveRun implements ProgramHost {
   }
 
   call(path: string, call: Call, work?: StepWork): Promise<JsonValue> {
-    if (this.isInStep) {
-      const reason = "replay after a crash would not repeat this call; call it after that step";
-      return Promise.reject(new UsageError(`Cannot begin ${quote(path)} inside of another step: ${reason}`));
-    }
     this.#hasLocks ||= isLock(path);
     return new Promise((resolve, reject) => {
       const settle = (outcome: CallOutcome): void => {

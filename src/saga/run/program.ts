@@ -54,6 +54,7 @@ import { LOCK, patchPath } from "./announcement.ts";
 import { approvalOf } from "./approval.ts";
 import { ATOMIC_GRACE_MS, type AtomicHost, atomicStep } from "./atomic-step.ts";
 import { clusterSqlStep, type SqlStepHost } from "./cluster-sql-step.ts";
+import { quote } from "./divergence.ts";
 import { httpStep } from "./http-step.ts";
 import { type JobSteps, jobFileOf } from "./job-step.ts";
 import type { Publication } from "./publisher.ts";
@@ -308,6 +309,7 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
   checkpoint(input: I): Promise<never> {
     const checkpoint = async (): Promise<never> => {
       this.#checkIsOutermost("create a checkpoint");
+      this.#checkIsNotInStep("checkpoint");
       return await this.#host.restart(input);
     };
     return this.#handled(checkpoint());
@@ -558,7 +560,14 @@ export class BranchScope<I = unknown> implements SagaContext<I> {
       throw invalid(doing, "it belongs to the whole saga, not into a branch or a scope");
   }
 
+  #checkIsNotInStep(name: string): void {
+    if (!this.#host.isInStep) return;
+    const reason = "replay after a crash would not repeat this call; call it after that step";
+    throw new UsageError(`Cannot begin ${quote(name)} inside of another step: ${reason}`);
+  }
+
   #path(name: string): string {
+    this.#checkIsNotInStep(name);
     this.#lastPath = `${this.#prefix}${this.#next(name)}`;
     this.#published = 0;
     return this.#lastPath;
