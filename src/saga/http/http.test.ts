@@ -5,14 +5,16 @@
 import * as v from "valibot";
 import { expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
-import type { OutboundRequest } from "../../ports/outbound.ts";
+import type { OutboundRequest, OutboundResponse } from "../../ports/outbound.ts";
 import { crashEverywhere, rehearse } from "../../saga-testing.ts";
 import { RetryLater, SagaAbort } from "../failure.ts";
 import { type Handlers, responseOf } from "../participant/participant.ts";
 import { MemoryBarrier } from "../participant/testing/memory-barrier.ts";
 import type { ServiceReply } from "../rehearsal/rehearse.ts";
 import { saga } from "../saga.ts";
+import { SagaRig } from "../testing/saga-rig.ts";
 import { branchSignature } from "./branch-protocol.ts";
+import { Participants } from "./participants.ts";
 
 const shop = "https://shop.example";
 const order = saga("order", async (ctx, cents: number) => {
@@ -137,6 +139,24 @@ it.each<readonly [string, readonly ServiceReply[], durationMs: number, asked: re
   expect(end.durationMs).toBeGreaterThanOrEqual(durationMs);
   expect(end.durationMs).toBeLessThan(durationMs + 2_000);
   if (asked.length > 0) expect(seen.slice(1)).toEqual(asked);
+});
+
+it("saga-http/keeps-location: Location is polled even if Retry-After is long enough for an eviction", async () => {
+  const rig = new SagaRig();
+  const seen: string[] = [];
+  const send = ({ method }: OutboundRequest): Promise<OutboundResponse> => {
+    seen.push(method);
+    // A duplicate request receives the original response.
+    const status = method === "GET" && seen.length > 2 ? 200 : 202;
+    return Promise.resolve({ status, headers: { location: "/jobs/7" }, body: "", retryAfterMs: 3_000 });
+  };
+  rig.services = { participants: new Participants({ send }, rig.clock) };
+  const go = saga("go", (ctx) => ctx.http("go", `${shop}/go`).then(() => ctx.signal("end")));
+  const engine = await rig.engine([go], { evictAfterMs: 500 });
+  const run = await rig.until(engine.start(go, undefined));
+  await rig.clock.advance(10_000);
+  expect(seen).toEqual(["POST", "GET", "GET"]);
+  expect((await rig.until(run.status())).wakeMs).toBeDefined();
 });
 
 it.each([

@@ -4,6 +4,8 @@
  * Leaves  connections and address checks to `ports/outbound.ts`, backoff and retries to the run machine.
  *
  * saga-http/same-origin. Signatures, and polls for a pending result, go only to the origin of the request.
+ * saga-http/keeps-location. The URL to poll is not in the journal, so a run that polls is not evicted. Otherwise each
+ *     wake-up would resend the request, and get the same "accepted" again.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { hasCode, messageOf } from "../../base/errors.ts";
@@ -45,7 +47,7 @@ export class Participants {
   }
 
   /** The attempt function of a step. After "accepted" it polls; another process resends the request with its key. */
-  attempts(branch: Branch, request: ServiceRequest): (attempt: Attempt) => Promise<unknown> {
+  attempts(branch: Branch, request: ServiceRequest, onLocation: () => void): (attempt: Attempt) => Promise<unknown> {
     const url = parsed(request.url);
     let poll: string | undefined;
     return async (attempt) => {
@@ -66,6 +68,7 @@ export class Participants {
           throw new Error(read.reason);
         case "pending":
           if (read.poll !== undefined) poll = pollOf(read.poll, url);
+          if (poll !== undefined) onLocation();
           throw new RetryLater(`the service responded with ${response.status}: not yet`, read.afterMs);
       }
     };

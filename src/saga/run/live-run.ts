@@ -163,6 +163,8 @@ export class LiveRun implements ProgramHost {
   /** What the saga function has received. A schema may have changed it (saga-input/checked-first). */
   #input: JsonValue;
   #childTimes: ReadonlyMap<string, number> | undefined;
+  /** The steps that have had a URL to poll, for their action or their compensation. */
+  #polling: Set<string> | undefined;
   #stallTimer: Timer | undefined;
   #recorded: number;
   #durable: number;
@@ -261,6 +263,9 @@ export class LiveRun implements ProgramHost {
   waiting(): RunWaits | undefined {
     if (this.status === undefined || this.activity.holds > 0 || this.#durable < this.#recorded) return undefined;
     if (this.#machine.waitsWith !== this.#attempts.size || !this.#settlements.isIdle) return undefined;
+    const { operations } = this.#machine.record;
+    // saga-http/keeps-location
+    for (const path of this.#polling ?? []) if (operations.get(path)?.work.type === "waiting") return undefined;
     const confirmations: RunWaits["confirmations"][number][] = [];
     for (const [path, { isWait, timer, controller }] of this.#attempts) {
       const confirm = this.#calls.get(path)?.work?.confirm;
@@ -401,7 +406,8 @@ export class LiveRun implements ProgramHost {
 
   service(branch: Omit<Branch, "run">, request: ServiceRequest): (attempt: Attempt) => Promise<unknown> {
     const { participants } = this.#host.services;
-    if (participants !== undefined) return participants.attempts({ run: this.run, ...branch }, request);
+    const onLocation = (): void => void (this.#polling ??= new Set()).add(branch.branch);
+    if (participants !== undefined) return participants.attempts({ run: this.run, ...branch }, request, onLocation);
     throw new UsageError("Cannot call a service: this engine has no access to the network");
   }
 
