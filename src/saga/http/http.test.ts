@@ -251,7 +251,7 @@ it("saga-service/signed-only, saga-service/opaque-errors: a participant returns 
 
 it("a participant responds if its schema throws, or if the details of an abort are not JSON", async () => {
   const headers = { "idempotency-key": '"r/a"', "saga-run": "r", "saga-branch": "a", "saga-op": "action" };
-  const body = v.pipe(v.string(), v.transform(BigInt));
+  const body = v.pipe(v.string(), v.transform<string, unknown>(BigInt));
   const action = ({ body: cents }: { readonly body: unknown }): never => {
     throw new SagaAbort("insufficient funds", { cents: cents as number });
   };
