@@ -335,3 +335,15 @@ describe("Election", () => {
     expect(f.coordination.watches.counts.streams).toBe(0);
   });
 });
+
+test("no candidate is elected if its lease ends together with those before it", async () => {
+  const f = await open();
+  const { elections, leases } = f.coordination;
+  const campaign = (i: number) => elections.campaign(CampaignRequest.make({ name, lease: lease(i), value: b("v") }));
+  await campaign(1);
+  const outcomes = Promise.allSettled([campaign(2), campaign(3)]);
+  await settle();
+  await Promise.all([1, 2, 3].map((i) => leases.revoke(LeaseRevokeRequest.make({ id: lease(i) }))));
+  const failure = { status: "rejected", reason: { code: "ELECTION_NOT_LEADER" } };
+  expect(await outcomes).toMatchObject([failure, failure]);
+});

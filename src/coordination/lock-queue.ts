@@ -142,10 +142,11 @@ export class LockQueue {
         }),
         { signal },
       );
-      const previous = response.kvs[0];
-      if (previous === undefined) return response.header;
+      // Also without an older key: leases often end together, and then none of their clients is the holder.
       const own = await this.#kv.range(RangeRequest.make({ key: entry.key }), { signal });
       if (own.kvs[0]?.createRevision !== entry.revision) throw new EtcdError(expired);
+      const previous = response.kvs[0];
+      if (previous === undefined) return own.header;
       const ending = new AbortController();
       const onAbort = (): void => ending.abort(signal.reason);
       signal.addEventListener("abort", onAbort, { once: true });

@@ -5,14 +5,12 @@
  */
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import type { CallOptions } from "../group/handle.ts";
-import { EtcdError } from "./etcd-error.ts";
 import type { KvService } from "./kv-service.ts";
 import type { LockQueue } from "./lock-queue.ts";
 import {
   DeleteRangeRequest,
   type LockRequest,
   type LockResponse,
-  RangeRequest,
   type UnlockRequest,
   type UnlockResponse,
 } from "./messages.ts";
@@ -36,13 +34,7 @@ export class LockService {
       this.#queue.enter(
         { name, lease, value: EMPTY_BYTES, expired: "LOCK_SESSION_EXPIRED" },
         signal,
-        async (entry, becomeHolder) => {
-          await becomeHolder();
-          // The lease may have ended during the wait, and its end deletes the key.
-          const { kvs, header } = await this.#kv.range(RangeRequest.make({ key: entry.key }), { signal });
-          if (kvs[0]?.createRevision !== entry.revision) throw new EtcdError("LOCK_SESSION_EXPIRED");
-          return { header, key: entry.key };
-        },
+        async ({ key }, becomeHolder) => ({ header: await becomeHolder(), key }),
       ),
     );
   }
