@@ -348,3 +348,19 @@ test("receives a response while more than 10 MB of requests wait to be sent", as
   await arrived.promise;
   expect(await client.unary(read, "", options)).toBe("hello");
 });
+
+test("a call tries every endpoint, although a concurrent call has changed the preferred one", async () => {
+  const held = Promise.withResolvers<() => void>();
+  let calls = 0;
+  const isolated = await serve((stream, headers) => {
+    const reject = (): void => refuse(14, "etcdserver: no leader", { "althing-detail": "isolated" })(stream, headers);
+    if (++calls === 1) held.resolve(reject);
+    else reject();
+  });
+  const client = connect(isolated, await serve(answer(["ok"])));
+  const slow = client.unary(write, "x");
+  const reject = await held.promise;
+  expect(await client.unary(read, "x")).toBe("ok");
+  reject();
+  expect(await slow).toBe("ok");
+});

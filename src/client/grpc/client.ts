@@ -103,12 +103,15 @@ export class GrpcClient {
     let rejection: GrpcError | undefined;
     /** The last failed TLS handshake. */
     let refusal: GrpcError | undefined;
-    for (let tried = 0; ; tried++) {
-      const index = (this.#preferred + tried) % this.endpoints.length;
+    /** The endpoints of this round. Concurrent calls change the preferred one, so counting from it would skip some. */
+    const tried = new Set<number>();
+    for (;;) {
+      let index = this.#preferred;
+      while (tried.has(index)) index = (index + 1) % this.endpoints.length;
       const endpoint = this.endpoints[index] ?? "";
       try {
         // An endpoint that never responds leaves time for the others.
-        const share = remainingMs() / (this.endpoints.length - (tried % this.endpoints.length));
+        const share = remainingMs() / (this.endpoints.length - tried.size);
         const connection = await this.#connect(endpoint, { timeoutMs: finiteTimeout(share), signal: options.signal });
         const result = await attempt(connection, { timeoutMs: finiteTimeout(remainingMs()), signal: options.signal });
         this.#preferred = index;
@@ -122,12 +125,12 @@ export class GrpcClient {
         if (error.detail !== undefined) detailedError = error;
         // A removed node will not return, and a node that names the cause knows that waiting does not help.
         else if (error.progress !== "not-sent" && error.message !== REMOVED_TEXT) transient = true;
-        const roundOver = (tried + 1) % this.endpoints.length === 0;
-        if (!roundOver) continue;
+        if (tried.add(index).size < this.endpoints.length) continue;
         // A further round makes sense only if a node responded: its cluster exists, but has no leader yet.
         if (!transient || !(await rounds.wait()))
           throw detailedError ?? (error.progress === "not-sent" ? (refusal ?? error) : error);
       }
+      tried.clear();
       transient = false;
       detailedError = undefined;
     }
