@@ -352,5 +352,5 @@ class Call<Request, Response> implements GrpcStream<Request, Response> {
 /** The value of `grpc-timeout`: at most eight digits and a unit. */
 export function grpcTimeout(timeoutMs: number): string {
   const ms = Math.max(1, Math.ceil(timeoutMs));
-  return ms <= 99_999_999 ? `${ms}m` : `${Math.ceil(ms / 1000)}S`;
+  return ms <= 99_999_999 ? `${ms}m` : `${Math.min(Math.ceil(ms / 1000), 99_999_999)}S`;
 }

@@ -25,6 +25,7 @@ test("grpcTimeout() never has more than eight digits", () => {
   expect(grpcTimeout(1.2)).toBe("2m");
   expect(grpcTimeout(99_999_999)).toBe("99999999m");
   expect(grpcTimeout(2_147_483_647)).toBe("2147484S");
+  expect(grpcTimeout(Number.MAX_SAFE_INTEGER)).toBe("99999999S");
 });
 
 describe("callFailure()", () => {
