@@ -101,6 +101,16 @@ describe("KeyWatch", () => {
     watch.close();
   });
 
+  it("counts a key once toward the limit, however often it is added", async () => {
+    const cluster = new MemoryCluster();
+    const watch = cluster.db.watch(() => undefined);
+    const names = Array.from({ length: WATCHED_KEYS_MAX }, (_, i) => `key ${i}`);
+    expect(await cluster.until(watch.add([...names, "key 0"]))).toBe(true);
+    expect(await cluster.until(watch.add(names))).toBe(true);
+    expect(await cluster.until(watch.add(["key 0", "one more"]))).toBe(false);
+    watch.close();
+  });
+
   it("reports `lost` when no node responds, pauses, and can be used again", async () => {
     const cluster = new MemoryCluster();
     const news: KeyChange[] = [];

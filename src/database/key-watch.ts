@@ -85,11 +85,12 @@ export class KeyWatch {
    * `AlthingError` like a read.
    */
   async add(keys: readonly Key[]): Promise<boolean> {
-    if (!this.#canAdd(keys.length)) return false;
     const { keyBytesMax } = this.#service.limits;
     const encoded = keys.map((key) => ({ key, bytes: keyIn(this.#access, "watch", key, keyBytesMax) }));
+    const names = new Set(encoded.map(({ bytes }) => keyName(bytes)));
+    if (!this.#canAdd(names)) return false;
     const after = await this.#now();
-    if (after === undefined || !this.#canAdd(keys.length)) return false;
+    if (after === undefined || !this.#canAdd(names)) return false;
     for (const { key, bytes } of encoded) this.#keys.set(keyName(bytes), { key, bytes, after });
     this.#callWithin(BATCH_MS);
     return true;
@@ -108,8 +109,9 @@ export class KeyWatch {
     for (const call of this.#calls) call.abort();
   }
 
-  #canAdd(count: number): boolean {
+  #canAdd(names: ReadonlySet<string>): boolean {
     if (this.#isClosed || this.#service.watch === undefined) return false;
+    const count = [...names].filter((name) => !this.#keys.has(name)).length;
     return this.#keys.size + count <= WATCHED_KEYS_MAX && this.#ports.clock.monotonicMs() >= this.#pausedUntilMs;
   }
 
