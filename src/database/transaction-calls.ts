@@ -78,9 +78,8 @@ export class TransactionCalls {
   #writes: PlainWrite[] = [];
   /** The bytes of their keys and values. */
   #bytes = 0;
-  /** The first writes that were sent, for `contended`. */
-  readonly #sent: (readonly PlainWrite[])[] = [];
-  #sentRows = 0;
+  /** The keys of the first writes that were sent, for `contended`. */
+  readonly #sent: Uint8Array[] = [];
   readonly #reads: Uint8Array[] = [];
   readonly #locked: Uint8Array[] = [];
   #savepoints = 0;
@@ -192,7 +191,7 @@ export class TransactionCalls {
     const isHeld = this.#failure?.details["why"] === "intent";
     if (!this.#isOptimistic && !isHeld) return [];
     const written = new Map<string, Uint8Array>();
-    for (const writes of this.#sent) for (const { key } of writes) written.set(keyName(key), key);
+    for (const key of this.#sent) written.set(keyName(key), key);
     const found = new Map(isHeld && written.size <= KEYS_MAX ? written : []);
     for (const key of this.#reads) if (written.has(keyName(key))) found.set(keyName(key), key);
     for (const key of this.#locked) found.set(keyName(key), key);
@@ -323,8 +322,7 @@ export class TransactionCalls {
     if (writes.length === 0) return NO_WRITES;
     this.#writes = [];
     this.#bytes = 0;
-    if (this.#sentRows < BATCH_ROWS) this.#sent.push(writes);
-    this.#sentRows += writes.length;
+    if (this.#sent.length < BATCH_ROWS) for (const { key } of writes) this.#sent.push(key);
     return writes;
   }
 

@@ -1,4 +1,6 @@
 /** Both sides of remote transactions, over a network that loses calls and responses. */
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { AlthingError } from "../../base/errors.ts";
@@ -6,6 +8,7 @@ import { Prng } from "../../base/prng.ts";
 import { type Database, openDatabase } from "../database.ts";
 import { MemoryCluster } from "../testing/memory-database.ts";
 import { RemoteLink } from "../testing/remote-link.ts";
+import { TransactionCalls, valuesIn } from "../transaction-calls.ts";
 import { jsonOf } from "../value-codec.ts";
 import { type CallAction, decodeCall, HANDLE_BYTES, type TransactionCall } from "./call-wire.ts";
 import { OpenTransactions } from "./open-transactions.ts";
@@ -55,6 +58,25 @@ it("a scan whose limit and pageRows exceed the largest page reads several pages"
     }),
   );
   expect(await cluster.collect(db.scan({ prefix: ["row"], limit: 2_000, pageRows: 2_000 }))).toHaveLength(1_100);
+});
+
+it("an open transaction retains neither the values that it has sent nor those that it has read", async () => {
+  setFlagsFromString("--expose-gc");
+  const collect = runInNewContext("gc") as () => void;
+  const { cluster, service } = siteOf();
+  const calls = new TransactionCalls(service, { level: "serializable", run: 1, readOnly: false });
+  const writeAndRead = async (key: Uint8Array): Promise<readonly WeakRef<object>[]> => {
+    const value = utf8("1");
+    calls.write("put", key, value);
+    const found = await cluster.until(calls.call("get", () => ({ type: "read", keys: [key] }), valuesIn));
+    return [new WeakRef(value), new WeakRef(found)];
+  };
+  const values = await writeAndRead(utf8("a"));
+  await writeAndRead(utf8("b"));
+  await new Promise(setImmediate); // a target of a new WeakRef is kept until the end of the turn
+  collect();
+  expect(values.map((value) => value.deref())).toEqual([undefined, undefined]);
+  await cluster.until(calls.commit());
 });
 
 describe("RemoteTransactions", () => {

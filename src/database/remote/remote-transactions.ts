@@ -151,7 +151,9 @@ class RemoteTransaction implements PlainTransaction {
   #queue: Promise<unknown> = Promise.resolve();
   #isCommitting = false;
   #isEnded = false;
-  readonly #aborted = Promise.withResolvers<void>();
+  #isAborted = false;
+  /** One for each pending call. A promise that all calls race against would retain their writes and results. */
+  readonly #abortListeners = new Set<() => void>();
   #heartbeat: Timer | undefined;
 
   constructor(options: RemoteOptions, nodes: NodeChoice, begin: PlainTransactionOptions) {
@@ -203,7 +205,8 @@ class RemoteTransaction implements PlainTransaction {
   abort(): void {
     if (this.#isEnded) return;
     this.#ended(undefined);
-    this.#aborted.resolve();
+    this.#isAborted = true;
+    for (const listener of this.#abortListeners) listener();
     if (this.#number > 0) this.#notify("abort");
   }
 
@@ -211,8 +214,12 @@ class RemoteTransaction implements PlainTransaction {
   #next<R extends StepResult | TransactionOutcome>(rolledBack: R, work: () => Promise<R>): Promise<R> {
     const done = this.#queue.then(() => (this.#isEnded ? rolledBack : work()));
     this.#queue = done.catch(ignore);
-    const aborted = this.#aborted.promise.then(() => (this.#isCommitting ? (UNKNOWN as R) : rolledBack));
-    return Promise.race([done, aborted]);
+    return new Promise((resolve, reject) => {
+      const onAbort = (): void => resolve(this.#isCommitting ? (UNKNOWN as R) : rolledBack);
+      if (this.#isAborted) return onAbort();
+      this.#abortListeners.add(onAbort);
+      void done.then(resolve, reject).finally(() => this.#abortListeners.delete(onAbort));
+    });
   }
 
   #ended<R>(result: R): R {
