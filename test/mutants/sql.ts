@@ -23,7 +23,7 @@ export const sqlMutants: readonly Mutant[] = [
     edits: [
       {
         file: "src/sql/execution/statement-plans.ts",
-        find: "!isSameList(known.path, settings.path)",
+        find: "!isSameList(known.path, roles.path)",
         replace: "false",
       },
     ],

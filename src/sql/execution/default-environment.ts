@@ -29,7 +29,7 @@ export function defaultEnvironment(options: SqlServerOptions, catalog: CatalogVe
     random,
     kernels,
     types: catalog.types,
-    names: new SessionNames(catalog, settings.path, userNames),
+    names: new SessionNames(catalog, settings.pathOf(settings.user), userNames),
     budget,
   };
 }

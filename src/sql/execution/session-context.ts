@@ -286,4 +286,6 @@ export interface SessionExecution extends ChangeExecution {
   readonly sequences?: Sequences;
   /** It only evaluates expressions of a routine, so it has no writes and is not retried. */
   readonly isExpression?: boolean;
+  /** The search path of `environment`. Its identity changes with the settings and the current user. */
+  readonly path: readonly string[];
 }

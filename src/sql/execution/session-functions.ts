@@ -138,7 +138,7 @@ function setSetting({ owner }: SessionExecution, name: SqlValue, value: SqlValue
 
 /** Returns the schemas of the search path that exist. */
 function schemas({ owner, catalog }: SessionExecution, hasSystem: boolean): readonly string[] {
-  const path = owner.roles.authority.usablePath(catalog, owner.settings.path);
+  const path = owner.roles.authority.usablePath(catalog, owner.roles.path);
   const found = path.filter((name) => name === "pg_catalog" || catalog.schema(name) !== undefined);
   if (!hasSystem) return found;
   return searchPathIn(catalog, found.includes("pg_catalog") ? found : ["pg_catalog", ...found]);

@@ -78,6 +78,11 @@ export class SessionRoles implements RoleRules, RoleClient {
     return this.#definer ?? this.#session.settings.user;
   }
 
+  /** The schemas of `search_path`, in which `$user` is the current user. */
+  get path(): readonly string[] {
+    return this.#session.settings.pathOf(this.user);
+  }
+
   /** `session_user` */
   get sessionUser(): string {
     return this.#session.settings.get("session_authorization");

@@ -13,7 +13,7 @@ import type { SqlType } from "../values/sql-type.ts";
 import { type PlannedStatement, shapeOf } from "./planned-statement.ts";
 import type { SessionContext } from "./session-context.ts";
 
-type PlanningSession = Pick<SessionContext, "roles" | "settings" | "services" | "database">;
+type PlanningSession = Pick<SessionContext, "roles" | "services" | "database">;
 
 interface StatementPlan {
   readonly planned: PlannedStatement;
@@ -50,10 +50,10 @@ export class StatementPlans {
     described?: StatementDescription,
   ): PlannedStatement | undefined {
     const known = plans.get(statement);
-    const { roles, settings } = this.#session;
+    const { roles } = this.#session;
     if (known === undefined || known.catalog !== catalog || known.authority !== roles.authority.key) return undefined;
     if (known.statistics !== this.statistics) return undefined;
-    if (!isSameList(known.path, settings.path) || !isSameList(known.parameterTypes, parameterTypes)) return undefined;
+    if (!isSameList(known.path, roles.path) || !isSameList(known.parameterTypes, parameterTypes)) return undefined;
     const { planned, isInferred } = known;
     const isValid =
       described === undefined ? isInferred : hasSameTypes(shapeOf(planned).parameterTypes, described.parameterTypes);
@@ -61,9 +61,9 @@ export class StatementPlans {
   }
 
   set(statement: ParsedStatement, plan: Omit<StatementPlan, "authority" | "path" | "statistics">): void {
-    const { roles, settings } = this.#session;
+    const { roles } = this.#session;
     if (plan.catalog.overlay !== 0) return; // it would displace the plan that all other sessions use
-    plans.set(statement, { ...plan, authority: roles.authority.key, path: settings.path, statistics: this.statistics });
+    plans.set(statement, { ...plan, authority: roles.authority.key, path: roles.path, statistics: this.statistics });
   }
 }
 

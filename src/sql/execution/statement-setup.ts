@@ -40,7 +40,8 @@ import { microsOfTimestamp, wallMicros } from "./wall-micros.ts";
 
 /** The parts of the environment that do not change between statements. */
 interface FixedEnvironment extends Pick<SqlEnvironment, "clock" | "types" | "names"> {
-  readonly of: SessionSettings;
+  /** Its identity changes with the settings and the current user. */
+  readonly path: readonly string[];
   readonly catalog: CatalogVersion | undefined;
 }
 
@@ -142,15 +143,16 @@ export class StatementSetup {
   }
 
   environment(block: TransactionBlock | undefined, catalog?: CatalogVersion): SqlEnvironment {
-    const { services, settings } = this.#session;
+    const { services, settings, roles } = this.#session;
+    const { path } = roles;
     const known = catalog ?? this.newestCatalog(block);
-    if (this.#fixed?.of !== settings || this.#fixed.catalog !== known) {
+    if (this.#fixed?.path !== path || this.#fixed.catalog !== known) {
       this.#fixed = {
-        of: settings,
+        path,
         catalog: known,
         clock: () => this.now(),
         types: known?.types ?? builtinTypes,
-        names: new SessionNames(known, searchPathIn(known, settings.path), () =>
+        names: new SessionNames(known, searchPathIn(known, path), () =>
           this.#session.roles.catalog.list().map(({ name }) => name),
         ),
       };
@@ -178,10 +180,10 @@ export class StatementSetup {
 
   /** The search path. `pg_catalog` comes first unless the setting lists it. */
   get path(): readonly string[] {
-    const { settings, block } = this.#session;
+    const { roles, block } = this.#session;
     return (block?.state.temporary ?? this.temporary.committed).isEmpty
-      ? settings.path
-      : searchPathIn(this.newestCatalog(block), settings.path);
+      ? roles.path
+      : searchPathIn(this.newestCatalog(block), roles.path);
   }
 
   /** The newest version that this node has cached, with the changes of the transaction and the temporary objects. */
@@ -211,7 +213,7 @@ export class StatementSetup {
     return {
       catalog,
       statistics: services.analyzer.statistics(database.oid),
-      searchPath: searchPathIn(catalog, authority.usablePath(catalog, this.#session.settings.path)),
+      searchPath: searchPathIn(catalog, authority.usablePath(catalog, this.#session.roles.path)),
       environment: this.environment(block, catalog),
       parameterTypes,
       sessionFunctions: services.system.functions,
@@ -293,6 +295,7 @@ export class StatementSetup {
       session: new StatementChanges(this.#inner, services, { session, block, catalog, checked }),
       work: new ChangeWork(environment, (table) => referencesTo(catalog, table)),
       owner: session,
+      path: session.roles.path,
       block,
       catalog,
       statement,

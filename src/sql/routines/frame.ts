@@ -48,7 +48,7 @@ export class CallStack {
   /** The running FOR loops whose query is open. */
   readonly loops: Set<QueryLoop> = new Set();
   /** An execution for expressions that call functions. It is reused until it has read something. */
-  #spare: { readonly execution: SessionExecution; readonly settings: SessionSettings } | undefined;
+  #spare: SessionExecution | undefined;
   #last: { readonly scope: PlanScope; readonly settings: SessionSettings; readonly authority: object } | undefined;
 
   constructor(session: SessionContext) {
@@ -63,7 +63,7 @@ export class CallStack {
     if (last?.scope.catalog === catalog && last.settings === settings && last.authority === authority)
       return last.scope;
     const known = scopes.get(catalog) ?? new Map<string, PlanScope>();
-    const key = authority.key + JSON.stringify(settings.path) + settings.get("plpgsql.variable_conflict");
+    const key = authority.key + JSON.stringify(roles.path) + settings.get("plpgsql.variable_conflict");
     const scope = known.get(key) ?? { catalog, programs: new WeakMap() };
     if (known.size >= SCOPES_MAX) known.clear();
     scopes.set(catalog, known.set(key, scope));
@@ -72,12 +72,10 @@ export class CallStack {
   }
 
   spare(block: TransactionBlock, catalog: CatalogVersion): SessionExecution {
-    const { settings, runner } = this.session;
-    const known = this.#spare?.settings === settings ? this.#spare.execution : undefined;
+    const { roles, runner } = this.session;
+    const known = this.#spare?.path === roles.path ? this.#spare : undefined;
     if (known?.block === block && known.catalog === catalog && !known.statement.hasSnapshot) return known;
-    const execution = { ...runner.setup.execution(block, catalog, []), isExpression: true };
-    this.#spare = { execution, settings };
-    return execution;
+    return (this.#spare = { ...runner.setup.execution(block, catalog, []), isExpression: true });
   }
 
   /** A DDL statement has its own draft of the catalog, which would overwrite the changes of another one inside it. */
@@ -169,12 +167,13 @@ export class Frame {
 
   #execution(known: SessionExecution | undefined): SessionExecution {
     const { block, scope, stack } = this;
-    const { settings, runner } = stack.session;
+    const { roles, runner } = stack.session;
     const isCurrent = known?.block === block && known.catalog === scope.catalog;
-    if (isCurrent && known.environment.settings === settings.values) return known;
+    if (isCurrent && known.path === roles.path) return known;
     const { caller, isReadOnly } = this.options;
     if (!isReadOnly || caller === undefined) return stack.spare(block, scope.catalog);
-    return { ...caller, environment: runner.setup.execution(block, scope.catalog, [], caller.statement).environment };
+    const { environment, path } = runner.setup.execution(block, scope.catalog, [], caller.statement);
+    return { ...caller, environment, path };
   }
 
   /** Call after anything that may have changed the catalog, the settings or the transaction. */

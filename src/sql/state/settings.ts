@@ -82,7 +82,7 @@ export class SessionSettings {
   readonly #state: SettingsState;
   /** Computed lazily. */
   #values: ValueSettings | undefined;
-  #path: readonly string[] | undefined;
+  #paths: Map<string, readonly string[]> | undefined;
   #user: string | undefined;
   #appliesPolicies: boolean | undefined;
   #allowsDirectReads: boolean | undefined;
@@ -366,10 +366,14 @@ export class SessionSettings {
     };
   }
 
-  /** Schemas of `search_path`, whether they exist or not. */
-  get path(): readonly string[] {
-    this.#path ??= schemasOf(this.get("search_path")).map((name) => (name === "$user" ? this.user : name));
-    return this.#path;
+  /** Schemas of `search_path`, whether they exist or not. For one user, it always returns the same array. */
+  pathOf(user: string): readonly string[] {
+    let path = this.#paths?.get(user);
+    if (path === undefined) {
+      path = schemasOf(this.get("search_path")).map((name) => (name === "$user" ? user : name));
+      (this.#paths ??= new Map()).set(user, path);
+    }
+    return path;
   }
 
   isOn(name: string): boolean {
