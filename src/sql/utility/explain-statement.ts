@@ -28,6 +28,7 @@ export async function explainQuery(
   const { setup } = session.runner;
   const { query, options: requested } = explained(node);
   const block = session.begin();
+  block.isUsed = true;
   const { placement } = session.services;
   for (const attempts = new Attempts(); ; ) {
     let statement: SqlStatement | undefined;
