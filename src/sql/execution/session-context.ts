@@ -215,8 +215,6 @@ export interface StatementServices {
     parameterTypes: readonly number[],
     usesCachedCatalog?: boolean,
   ): Promise<StatementDescription>;
-  /** Runs a query without parameters inside the current statement. */
-  select(sql: string): Promise<readonly SqlRow[]>;
   /** A binding with the current catalog, for types and expressions outside a query. Positions refer to `text`. */
   binding(text: string): Promise<Binding>;
   /** Runs DDL in the session's transaction. `work` may be called again. Error positions refer to `statement`. */

@@ -536,11 +536,6 @@ export class StatementRunner implements StatementServices {
     return new Binding(this.setup.context(block, await this.setup.current(block), []), text, binders);
   }
 
-  async select(sql: string): Promise<readonly SqlRow[]> {
-    const block = this.session.begin();
-    return await this.runInside(sql, [], [], block, await this.setup.catalog(block));
-  }
-
   /**
    * Runs a nested statement of the engine, without privileges or policies. It sees the outer statement's writes so far.
    */

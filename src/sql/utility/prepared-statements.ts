@@ -4,16 +4,20 @@ import { type SessionMemory, treeBytes } from "../budget/session-memory.ts";
 import type { StatementDescription } from "../contract/sql-session.ts";
 import type { BoundParameters, SessionContext } from "../execution/session-context.ts";
 import { quotedName } from "../functions/quote.ts";
-import type { Binding } from "../query/bind/binding.ts";
+import { binders } from "../query/bind/binders.ts";
+import { Binding } from "../query/bind/binding.ts";
 import { coerce } from "../query/bind/coercion.ts";
 import { NameScope } from "../query/bind/scope.ts";
 import { typeOf } from "../query/bind/type-names.ts";
 import { some, startOf } from "../query/bound/expression.ts";
 import { withinSteps } from "../query/bound/planning-steps.ts";
+import type { RowExpression } from "../query/query-plan.ts";
+import { rowExpression } from "../query/row-expressions.ts";
+import { mapInOrder } from "../query/run/operator.ts";
 import { bytesOf } from "../query/run/runtime.ts";
 import { SqlError } from "../sql-error.ts";
 import { PORTAL_BYTES, type Portal, type Prepared, type StatementRun } from "../state/portal.ts";
-import { textOfNode, tryDeparse } from "../syntax/deparse.ts";
+import { tryDeparse } from "../syntax/deparse.ts";
 import { as } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement, parseStatements } from "../syntax/parse-statement.ts";
 import type { SqlType } from "../values/sql-type.ts";
@@ -155,14 +159,15 @@ async function argumentsOf(
     });
   }
   if (params.length === 0) return [];
-  const binding = await session.runner.binding(enclosing.text);
-  const types = currentTypes(binding, description);
-  withinSteps(() => checkArguments(binding, params, types));
-  // Avoid the SQL-standard type names: `character` would imply a length of one.
-  const names = types.map(({ schema, name }) => `${quotedName(schema)}.${quotedName(name)}`);
-  const values = params.map((param, i) => `CAST(${textOfNode(param)} AS ${names[i] ?? "text"})`);
-  const [row] = await session.runner.select(`SELECT ${values.join(", ")}`);
-  return row ?? [];
+  const { setup } = session.runner;
+  const block = session.begin();
+  return await setup.withCurrent(block, async (catalog) => {
+    const context = { ...setup.context(block, catalog, []), hasParameters: false };
+    const binding = new Binding(context, enclosing.text, binders);
+    const args = withinSteps(() => bindArguments(binding, params, currentTypes(binding, description)));
+    const execution = { ...setup.execution(block, catalog, []), isExpression: true };
+    return await mapInOrder(args, ({ evaluate }) => evaluate([], execution));
+  });
 }
 
 /** A parameter keeps its type, but the type's labels or fields may have changed. */
@@ -177,17 +182,18 @@ export async function refreshParameters(session: SessionContext, name: string): 
 }
 
 /** Source  EvaluateParams() in src/backend/commands/prepare.c of PostgreSQL 15. `types` has one per argument. */
-function checkArguments(binding: Binding, nodes: readonly Node[], types: readonly SqlType[]): void {
+function bindArguments(binding: Binding, nodes: readonly Node[], types: readonly SqlType[]): readonly RowExpression[] {
   const scope = new NameScope(undefined);
   scope.clause = "EXECUTE parameters";
-  for (const [i, type] of types.entries()) {
+  return types.map((type, i) => {
     const given = binding.binders.expression(binding, scope, nodes[i] as Node);
     if (some(given, (e) => e.type === "subquery"))
       throw binding.error("0A000", "cannot use subquery in EXECUTE parameter", startOf(given));
-    if (coerce(binding, given, type, { typmod: -1, context: "assignment" }) !== undefined) continue;
+    const converted = coerce(binding, given, type, { typmod: -1, context: "assignment" });
+    if (converted !== undefined) return rowExpression(binding, converted, []);
     const message = `parameter $${i + 1} of type ${given.dataType.sqlName} cannot be coerced to the expected type ${type.sqlName}`;
     throw binding.error("42804", message, startOf(given), { hint: "You will need to rewrite or cast the expression." });
-  }
+  });
 }
 
 export function deallocate(session: SessionContext, { name, isall }: DeallocateStmt): string {
