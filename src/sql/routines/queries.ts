@@ -116,7 +116,10 @@ export function compileSql(typed: TypedBody, query: Query, into: Into | undefine
     const { sites, parameters } = yield* awaited(commandOf(frame));
     for (const site of sites.slice(0, -1)) yield* site.run(frame, parameters, 0, false);
     const site = sites.at(-1);
-    if (site === undefined) return;
+    if (site === undefined) {
+      frame.rowCount = 0;
+      return;
+    }
     const isChange = changes.some((tag) => tag in site.source.statement.node);
     const isSingle = isStrict || (isStatic && isChange);
     const stops = isStatic && store !== undefined;

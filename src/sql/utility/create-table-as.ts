@@ -121,7 +121,7 @@ export async function createTargetTable(
 /** Qualifies the references to a relation, so that the query still reads it when the new table hides its name. */
 function withSchemaOf(
   ddl: DdlContext,
-  { node, text }: ParsedStatement,
+  { node, text, variables }: ParsedStatement,
   hidden: Relation,
   parameterTypes: readonly number[],
 ): SelectStmt {
@@ -129,7 +129,7 @@ function withSchemaOf(
   const onRelation = (range: RangeVar, oid: number): void => {
     if (oid === hidden.oid) range.schemaname = ddl.schemaName(hidden.schema);
   };
-  planQuery(select, text, { ...ddl.plan, parameterTypes, changes: changesInWith(text), onRelation });
+  planQuery(select, text, { ...ddl.plan, parameterTypes, variables, changes: changesInWith(text), onRelation });
   return select;
 }
 

@@ -22,6 +22,6 @@ export async function explainStatement(
       ? await createTargetTable(session, tableAs, enclosing, outer)
       : await innerQuery(session, (tableAs ?? as(query, "DeclareCursorStmt"))?.query ?? query, enclosing, outer);
   if (inner === undefined) return [];
-  const { node, text } = inner.statement;
-  return await explainQuery(session, { node: { ExplainStmt: { query: node, options } }, text }, inner.given);
+  const { node, text, variables } = inner.statement;
+  return await explainQuery(session, { node: { ExplainStmt: { query: node, options } }, text, variables }, inner.given);
 }

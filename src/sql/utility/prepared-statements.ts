@@ -107,7 +107,8 @@ export async function prepare(session: SessionContext, node: PrepareStmt, enclos
   const binding = await session.runner.binding(text);
   const types = argtypes.map((argument) => typeOf(binding, as(argument, "TypeName")).type.oid);
   const own = text.length > SHARED_CHARACTERS_MAX ? tryDeparse(query) : undefined;
-  const statement = parseStatements(own ?? "")[0] ?? innerStatement(query, enclosing);
+  // The statement outlives a routine that prepares it, so it cannot refer to the variables.
+  const statement = parseStatements(own ?? "")[0] ?? innerStatement(query, { node: query, text });
   const description = await session.runner.describe(statement, types);
   const sqlText = own === undefined ? text : `PREPARE ${quotedName(name)} AS ${own}`;
   storePrepared(session, { name, text: statement.text, sqlText, statement, parameterTypes: types, description });
