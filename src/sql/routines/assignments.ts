@@ -208,5 +208,9 @@ export function compileRowStore(typed: TypedBody, targets: readonly Target[]): R
   }
   const stores = targets.map((target, at) => ({ store: compileStore(typed, target), at }));
   return (frame, columns, row) =>
-    mapInOrder(stores, ({ store, at }) => store(frame, row?.[at] ?? null, columns[at]?.type ?? textType));
+    mapInOrder(stores, ({ store, at }) => {
+      const from = columns[at]?.type ?? textType;
+      // domain/checked-on-entry: without a row, the null is no value of the column's domain.
+      return row === undefined ? store(frame, null, baseTypeOf(from)) : store(frame, row[at] ?? null, from);
+    });
 }

@@ -77,9 +77,13 @@ export function convert(
   const base = baseTypeOf(type);
   if (isRow(base) && from.oid !== base.oid)
     return andThen(convert(execution, value, from, { type: base, typmod }), (row) => convert(execution, row, base, to));
+  return cast(execution, value, from, to);
+}
+
+function cast(execution: SessionExecution, value: SqlValue, from: SqlType, to: ValueType): MaybePromise<SqlValue> {
   const { catalog, owner, block } = execution;
   const known = conversions.get(catalog) ?? new Map<string, AsyncCompute>();
-  const key = `${from.oid} ${type.oid} ${typmod}`;
+  const key = `${from.oid} ${to.type.oid} ${to.typmod}`;
   let compute = known.get(key);
   if (compute === undefined) {
     // The session creates every execution with a version.
@@ -87,7 +91,8 @@ export function convert(
     const binding = new Binding({ ...context, authority: undefined }, "", binders);
     const variable = binding.variable("value", from);
     const { layout, prepare } = expressionPlanner(binding, [variable]);
-    compute = compileAsync(prepare(converted(binding, variableOf(variable), to) as Expression), layout); // it is no row
+    const e = variableOf(variable);
+    compute = compileAsync(prepare(converted(binding, e, to) ?? throughText(binding, e, to)), layout);
     conversions.set(catalog, known.set(key, compute));
   }
   return compute([value], new Runtime(execution));
@@ -105,8 +110,7 @@ function convertToRow(
     return recordFrom(execution, value.fields, value.typeOids, fields);
   }
   if (fields === undefined) throw new SqlError("42804", "cannot assign non-composite value to a record variable");
-  const { environment } = execution;
-  return to.parse(from.textOf(value, environment), -1, environment);
+  return cast(execution, value, from, { type: to, typmod: -1 });
 }
 
 interface Shape {

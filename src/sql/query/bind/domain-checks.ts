@@ -176,4 +176,6 @@ export function checkedInput(binding: Binding, e: Expression): Expression {
   return dataType.base === undefined ? base : withDomainChecks(binding, base, dataType);
 }
 
-export const isPopulating = (name: string): boolean => /^jsonb?_(populate|to)_record(set)?$/.test(name);
+/** Whether the function or operator builds rows from text. The last two belong to hstore. */
+export const isPopulating = (name: string): boolean =>
+  /^(jsonb?_(populate|to)_record(set)?|populate_record|#=)$/.test(name);

@@ -8,7 +8,6 @@ import type {
   A_Const,
   CaseExpr,
   ColumnRef,
-  FuncCall,
   Node,
   SQLValueFunction,
   SubLink,
@@ -47,8 +46,9 @@ function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
   const bool = binding.type("bool");
   if ("ColumnRef" in node) return bindName(binding, scope, node.ColumnRef);
   if ("A_Const" in node) return bindConstant(binding, node.A_Const);
-  if ("A_Expr" in node) return bindOperation(binding, scope, node.A_Expr);
-  if ("FuncCall" in node) return checkedResult(binding, node.FuncCall, bindCall(binding, scope, node.FuncCall));
+  if ("A_Expr" in node) return checkedResult(binding, node.A_Expr.name, bindOperation(binding, scope, node.A_Expr));
+  if ("FuncCall" in node)
+    return checkedResult(binding, node.FuncCall.funcname, bindCall(binding, scope, node.FuncCall));
   if ("TypeCast" in node) return bindCast(binding, scope, node.TypeCast);
   if ("ParamRef" in node) {
     const { number = 0, location } = node.ParamRef;
@@ -120,9 +120,9 @@ function bindNode(binding: Binding, scope: NameScope, node: Node): Expression {
   throw notSupported(featureOf(node));
 }
 
-/** These functions build their rows from text. */
-const checkedResult = (binding: Binding, { funcname }: FuncCall, e: Expression): Expression =>
-  e.dataType.representation === "record" && isPopulating(nameOf(funcname?.at(-1))) ? checkedInput(binding, e) : e;
+/** domain/checked-on-entry. `names`: the qualified name of the function or operator. */
+const checkedResult = (binding: Binding, names: readonly Node[] | undefined, e: Expression): Expression =>
+  e.dataType.representation === "record" && isPopulating(nameOf(names?.at(-1))) ? checkedInput(binding, e) : e;
 
 const features: Readonly<Record<string, string>> = {
   XmlExpr: "XML",
