@@ -187,10 +187,12 @@ function partStore(typed: TypedBody, variable: Variable, path: SqlText): Store {
   };
 }
 
-type Columns = readonly Pick<CompositeField, "name" | "type">[];
-
 /** Assigns a row to one record or to several scalars. Without a row, it assigns nulls. */
-export type RowStore = (frame: Frame, columns: Columns, row: SqlRow | undefined) => MaybePromise<unknown>;
+export type RowStore = (
+  frame: Frame,
+  columns: readonly CompositeField[],
+  row: SqlRow | undefined,
+) => MaybePromise<unknown>;
 
 export function compileRowStore(typed: TypedBody, targets: readonly Target[]): RowStore {
   const [first] = targets;

@@ -119,18 +119,24 @@ interface Shape {
 }
 
 const shapes = new WeakMap<object, Shape>();
+const shapeFields = new WeakMap<Shape["oids"], readonly CompositeField[]>();
+
+/** The fields of a record from `recordWith`. Unlike the record, they have typmods and collations. */
+export const declaredFields = ({ typeOids }: SqlRecord): readonly CompositeField[] | undefined =>
+  shapeFields.get(typeOids);
 
 /** Records with the same columns share these arrays, so that shapes compare quickly. */
-export function shapeOf(fields: readonly Pick<CompositeField, "name" | "type">[]): Shape {
+export function shapeOf(fields: readonly CompositeField[]): Shape {
   let shape = shapes.get(fields);
   if (shape === undefined) {
     shape = { oids: fields.map(({ type }) => type.oid), names: fields.map(({ name }) => name) };
     shapes.set(fields, shape);
+    shapeFields.set(shape.oids, fields);
   }
   return shape;
 }
 
-export function recordWith(fields: readonly Pick<CompositeField, "name" | "type">[], values: SqlRow): SqlRecord {
+export function recordWith(fields: readonly CompositeField[], values: SqlRow): SqlRecord {
   const { oids, names } = shapeOf(fields);
   return checkedIfNested(new SqlRecord(values, oids, names));
 }

@@ -13,7 +13,7 @@ import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlType } from "../values/sql-type.ts";
 import { textType } from "../values/text-types.ts";
 import { compileRowStore } from "./assignments.ts";
-import { checkRowType, isRow, recordWith, shapeOf } from "./conversions.ts";
+import { checkRowType, isRow, recordFrom, recordWith, shapeOf } from "./conversions.ts";
 import { ExpressionSite, sourceOf } from "./expressions.ts";
 import type { Frame } from "./frame.ts";
 import { inSource, type NestedResult, StatementSite } from "./nested-statements.ts";
@@ -172,8 +172,12 @@ export function compileReturnQuery(typed: TypedBody, query: Query): (frame: Fram
       } catch (error) {
         throw inSource(error, site.source);
       }
+      const needsTypmods = fields?.some(({ typmod }, i) => typmod >= 0 && typmod !== columns[i]?.typmod) === true;
       for (let batch = yield* site.next(frame, rows); batch !== undefined; batch = yield* site.next(frame, rows)) {
-        for (const row of batch) frame.emit(isRow(resultType) ? recordWith(fields ?? columns, row) : (row[0] ?? null));
+        for (const row of batch) {
+          if (needsTypmods) frame.emit(yield* awaited(recordFrom(frame.execution, row, shapeOf(columns).oids, fields)));
+          else frame.emit(isRow(resultType) ? recordWith(fields ?? columns, row) : (row[0] ?? null));
+        }
         count += batch.length;
       }
     } finally {

@@ -2,6 +2,7 @@
 import { RECORD_TYPE } from "../catalog/routine.ts";
 import type { Binding, RoutineVariables } from "../query/bind/binding.ts";
 import { recordOf } from "../query/bind/coercion.ts";
+import { parameterType } from "../query/bind/collations.ts";
 import type { ValueType } from "../query/bind/declared-types.ts";
 import { fieldNamed, fieldsOfType, slotOf } from "../query/bind/routine-variables.ts";
 import type { Expression } from "../query/bound/bound-tree.ts";
@@ -10,6 +11,7 @@ import { type Body, findVariable, type Variable, type Visible } from "../syntax/
 import type { CompositeField } from "../values/record-type.ts";
 import { requireType, type SqlType, type SqlTypes } from "../values/sql-type.ts";
 import { SqlRecord, type SqlValue } from "../values/sql-value.ts";
+import { declaredFields } from "./conversions.ts";
 import type { Frame } from "./frame.ts";
 import type { Guard } from "./nested-statements.ts";
 
@@ -32,13 +34,14 @@ export const typeOfVariable = ({ types }: TypedBody, { slot }: Variable): ValueT
 /** A variable of type `record`, whose fields are those of its current value. */
 export const isDynamicRecord = (type: SqlType): boolean => type.oid === RECORD_TYPE && fieldsOfType(type) === undefined;
 
-export function fieldsOfRecord(types: SqlTypes, { typeOids, names }: SqlRecord): readonly CompositeField[] {
-  return typeOids.map((oid, i) => {
-    const type = requireType(types, oid);
+export function fieldsOfRecord(types: SqlTypes, record: SqlRecord): readonly CompositeField[] {
+  const declared = declaredFields(record);
+  return record.typeOids.map((oid, i) => {
+    const type = parameterType(requireType(types, oid), declared?.[i]?.type.collationUse);
     return {
-      name: names?.[i] ?? `f${i + 1}`,
+      name: record.names?.[i] ?? `f${i + 1}`,
       type: (type.name === "unknown" && types.byName("text")) || type,
-      typmod: -1,
+      typmod: declared?.[i]?.typmod ?? -1,
     };
   });
 }
@@ -54,12 +57,22 @@ export const noField = ({ name }: Variable, field: string): SqlError =>
 const isSameList = <T>(a: readonly T[] | undefined, b: readonly T[] | undefined): boolean =>
   a === b || (a?.length === b?.length && a?.every((item, i) => item === b?.[i]) === true);
 
+function modifiersOf(record: SqlRecord): readonly unknown[] {
+  const declared = declaredFields(record);
+  return record.typeOids.flatMap((_, i) => [
+    declared?.[i]?.typmod ?? -1,
+    declared?.[i]?.type.collationUse?.collation.id,
+  ]);
+}
+
 function sameShape(slot: number, value: SqlValue | undefined): Guard {
   if (!(value instanceof SqlRecord)) return ({ slots }) => slots[slot] === null;
   const { typeOids, names } = value;
+  const modifiers = modifiersOf(value);
   return ({ slots }) => {
     const now = slots[slot];
-    return now instanceof SqlRecord && isSameList(now.typeOids, typeOids) && isSameList(now.names, names);
+    if (!(now instanceof SqlRecord) || !isSameList(now.names, names)) return false;
+    return now.typeOids === typeOids || (isSameList(now.typeOids, typeOids) && isSameList(modifiersOf(now), modifiers));
   };
 }
 
