@@ -51,6 +51,10 @@ export interface RoleRules {
 /** They are assigned only together, and RESET ALL leaves them. */
 const identityKeys: readonly string[] = ["role", "session_authorization", "is_superuser"];
 
+/** The key, and those that an assignment to it also changes. */
+const assignedWith = (key: string): readonly string[] =>
+  key === "session_authorization" ? identityKeys : key === "role" ? [key, "is_superuser"] : [key];
+
 interface SettingsState {
   readonly rules: RoleRules;
   readonly zones: TimeZones;
@@ -267,7 +271,7 @@ export class SessionSettings {
   /** Restores the SET LOCAL values of `before` for these names, at the end of a routine with SET clauses. */
   withLocalsOf(before: SessionSettings, names: readonly string[]): SessionSettings {
     const local = new Map(this.#state.local);
-    for (const key of names.map(keyOf)) {
+    for (const key of names.map(keyOf).flatMap(assignedWith)) {
       const value = before.#state.local.get(key);
       if (value === undefined) local.delete(key);
       else if (local.has(key)) local.set(key, value); // otherwise a plain SET has replaced it
