@@ -306,6 +306,8 @@ export class SessionSettings {
       case "choice": {
         const found = kind.values.find((each) => each === value.toLowerCase());
         if (found !== undefined) return found;
+        const isOn = kind.values.includes("on") ? booleanOf(value) : undefined;
+        if (isOn !== undefined) return isOn ? "on" : "off";
         throw invalid(`Available values: ${kind.values.join(", ")}.`);
       }
       case "integer": {
