@@ -33,6 +33,7 @@ interface CursorDeclaration {
   readonly text: string;
   readonly atMs: number;
   readonly isScrollable: boolean;
+  readonly isBinary?: boolean;
   readonly reads: readonly number[];
 }
 

@@ -144,7 +144,7 @@ const cursorRows = ({ execution: { owner } }: SystemCall): readonly SystemRow[] 
     name,
     statement: declared?.text ?? prepared?.text,
     is_holdable: isHeld,
-    is_binary: false,
+    is_binary: declared?.isBinary === true,
     is_scrollable: declared?.isScrollable === true,
     creation_time: timestampOf(declared?.atMs),
   }));

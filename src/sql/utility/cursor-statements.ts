@@ -9,6 +9,7 @@ import { as } from "../syntax/node-tag.ts";
 import { innerStatement, type ParsedStatement } from "../syntax/parse-statement.ts";
 
 // Bits of DeclareCursorStmt.options in parsenodes.h.
+const BINARY = 1;
 const SCROLL = 2;
 const NO_SCROLL = 4;
 const HOLD = 32;
@@ -41,7 +42,13 @@ export async function declareCursor(
   const run = visible === undefined ? whole : { type: whole.type, tag: whole.tag, ...visible };
   const portal = new Portal(name, run, { isHeld });
   const atMs = session.services.clock.wallMs();
-  portal.declared = { text: enclosing.text, atMs, isScrollable: (options & NO_SCROLL) === 0, reads: whole.reads ?? [] };
+  portal.declared = {
+    text: enclosing.text,
+    atMs,
+    isScrollable: (options & NO_SCROLL) === 0,
+    isBinary: (options & BINARY) !== 0,
+    reads: whole.reads ?? [],
+  };
   const cursor = new Cursor(portal, run.columns, {
     isForwardOnly: (options & NO_SCROLL) !== 0,
     budget: session.budget,
@@ -76,9 +83,18 @@ const directions: Readonly<Record<string, FetchDirection>> = {
   FETCH_RELATIVE: "relative",
 };
 
-export async function fetchRows(session: SessionContext, statement: FetchStmt): Promise<StatementRun> {
+/** `isSimpleQuery`: the rows go to the client, and no Bind message has chosen their format. */
+export async function fetchRows(
+  session: SessionContext,
+  statement: FetchStmt,
+  isSimpleQuery: boolean,
+): Promise<StatementRun> {
   const { portalname = "", direction = "FETCH_FORWARD", howMany = 0, ismove } = statement;
   const cursor = cursorOf(session, portalname);
+  if (isSimpleQuery && ismove !== true && cursor.portal.declared?.isBinary === true)
+    throw notSupported("FETCH from a BINARY cursor in a simple query", {
+      hint: "Omit BINARY, or request the binary format in the extended protocol.",
+    });
   const count = Number(howMany);
   const rows = await cursor.fetch(
     directions[direction] ?? "forward",

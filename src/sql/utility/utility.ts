@@ -91,7 +91,7 @@ export function runUtility(
 async function runOther(
   session: SessionContext,
   statement: ParsedStatement,
-  { mayCommit, parameters, described }: RunOptions,
+  { mayCommit, parameters, described, formats }: RunOptions,
 ): Promise<StatementRun> {
   const { node } = statement;
   const bound = { parameters, parameterTypes: described?.parameterTypes.map(({ oid }) => oid) ?? [] };
@@ -105,7 +105,8 @@ async function runOther(
   if ("ExecuteStmt" in node) return await execute(session, node.ExecuteStmt, statement, mayCommit);
   if ("DeallocateStmt" in node) return done(deallocate(session, node.DeallocateStmt));
   if ("DeclareCursorStmt" in node) return done(await declareCursor(session, node.DeclareCursorStmt, statement, bound));
-  if ("FetchStmt" in node) return await fetchRows(session, node.FetchStmt);
+  if ("FetchStmt" in node)
+    return await fetchRows(session, node.FetchStmt, formats !== undefined && described === undefined);
   if ("ClosePortalStmt" in node) return done(await closeCursor(session, node.ClosePortalStmt.portalname));
   if ("CopyStmt" in node) return await copy(session, node.CopyStmt, statement);
   if ("ExplainStmt" in node) {
