@@ -106,6 +106,8 @@ function convertToRow(
 ): MaybePromise<SqlValue> {
   const fields = fieldsOfType(to);
   if (value instanceof SqlRecord) {
+    const known = fields === undefined && from.kind === "composite" ? fieldsOfType(from) : undefined;
+    if (known?.length === value.fields.length) return recordWith(known, value.fields); // for `declaredFields`
     if (fields === undefined || (from.oid === to.oid && to.oid !== RECORD_TYPE)) return value;
     return recordFrom(execution, value.fields, value.typeOids, fields);
   }

@@ -73,3 +73,10 @@ test("routines/stored-calls-stable: a function cannot take the call of a type or
   await a.run("create function similarity(int) returns int language sql return 7");
   expect(await a.run("table v")).toEqual(["a|1"]);
 });
+
+test("the arguments of EXECUTE need the privileges of the functions that they inline", async () => {
+  const session = await setUp();
+  await session.run(`reset role; create function hidden() returns int return 1; revoke execute on function hidden from public;
+    create function wrapper() returns int return hidden(); prepare p(int) as select $1; set role clerk`);
+  expect(await session.run("execute p(wrapper())")).toEqual(["42501 permission denied for function hidden"]);
+});

@@ -395,3 +395,23 @@ test("a row takes the entry of a non-unique index that another row of the statem
   expect(await session.run("update t set id = id + 1")).toEqual(["UPDATE 2"]);
   expect(await session.run("select id from t where n = 7 order by id")).toEqual(["2\n3"]);
 });
+
+test("the isolation level cannot change after EXPLAIN ANALYZE has written", async () => {
+  const { a } = await setUp("create table t (n int)", "begin", "explain analyze insert into t values (1)");
+  expect(await a.run("set transaction isolation level serializable")).toEqual([expect.stringMatching(/^25001 /)]);
+});
+
+test("RETURN QUERY applies the typmods of the result type", async () => {
+  const { a } = await setUp(
+    "create table t (n numeric(5, 2), v varchar(3))",
+    "create function f(s varchar) returns setof t language plpgsql as 'begin return query select 1.234, s; end'",
+  );
+  expect(await a.run("insert into t select * from f('a') returning *")).toEqual(["1.23|a"]);
+  expect(await a.run("insert into t select * from f('abcd')")).toEqual([expect.stringMatching(/^22001 /)]);
+});
+
+test("a simple query cannot fetch from a BINARY cursor", async () => {
+  const { a } = await setUp("begin", "declare c binary cursor for select 1");
+  expect(await a.run("select is_binary from pg_cursors; move 0 in c")).toEqual(["t", "MOVE 0"]);
+  expect(await a.run("fetch c")).toEqual([expect.stringMatching(/^0A000 .*BINARY/)]);
+});
