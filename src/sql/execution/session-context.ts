@@ -39,7 +39,6 @@ import type { SqlStatement } from "../storage/sql-statement.ts";
 import type { SqlTransaction } from "../storage/sql-transaction.ts";
 import type { ParsedStatement } from "../syntax/parse-statement.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import type { SqlRow } from "../values/sql-row.ts";
 import type { SqlValue } from "../values/sql-value.ts";
 import type { CheckedStatement } from "./checked-statement.ts";
 import type { HeldNotices } from "./held-notices.ts";
@@ -215,8 +214,6 @@ export interface StatementServices {
     parameterTypes: readonly number[],
     usesCachedCatalog?: boolean,
   ): Promise<StatementDescription>;
-  /** Runs a query without parameters inside the current statement. */
-  select(sql: string): Promise<readonly SqlRow[]>;
   /** A binding with the current catalog, for types and expressions outside a query. Positions refer to `text`. */
   binding(text: string): Promise<Binding>;
   /** Runs DDL in the session's transaction. `work` may be called again. Error positions refer to `statement`. */
@@ -286,4 +283,6 @@ export interface SessionExecution extends ChangeExecution {
   readonly sequences?: Sequences;
   /** It only evaluates expressions of a routine, so it has no writes and is not retried. */
   readonly isExpression?: boolean;
+  /** The search path of `environment`. Its identity changes with the settings and the current user. */
+  readonly path: readonly string[];
 }

@@ -77,9 +77,13 @@ export function convert(
   const base = baseTypeOf(type);
   if (isRow(base) && from.oid !== base.oid)
     return andThen(convert(execution, value, from, { type: base, typmod }), (row) => convert(execution, row, base, to));
+  return cast(execution, value, from, to);
+}
+
+function cast(execution: SessionExecution, value: SqlValue, from: SqlType, to: ValueType): MaybePromise<SqlValue> {
   const { catalog, owner, block } = execution;
   const known = conversions.get(catalog) ?? new Map<string, AsyncCompute>();
-  const key = `${from.oid} ${type.oid} ${typmod}`;
+  const key = `${from.oid} ${to.type.oid} ${to.typmod}`;
   let compute = known.get(key);
   if (compute === undefined) {
     // The session creates every execution with a version.
@@ -87,7 +91,8 @@ export function convert(
     const binding = new Binding({ ...context, authority: undefined }, "", binders);
     const variable = binding.variable("value", from);
     const { layout, prepare } = expressionPlanner(binding, [variable]);
-    compute = compileAsync(prepare(converted(binding, variableOf(variable), to) as Expression), layout); // it is no row
+    const e = variableOf(variable);
+    compute = compileAsync(prepare(converted(binding, e, to) ?? throughText(binding, e, to)), layout);
     conversions.set(catalog, known.set(key, compute));
   }
   return compute([value], new Runtime(execution));
@@ -101,12 +106,13 @@ function convertToRow(
 ): MaybePromise<SqlValue> {
   const fields = fieldsOfType(to);
   if (value instanceof SqlRecord) {
+    const known = fields === undefined && from.kind === "composite" ? fieldsOfType(from) : undefined;
+    if (known?.length === value.fields.length) return recordWith(known, value.fields); // for `declaredFields`
     if (fields === undefined || (from.oid === to.oid && to.oid !== RECORD_TYPE)) return value;
     return recordFrom(execution, value.fields, value.typeOids, fields);
   }
   if (fields === undefined) throw new SqlError("42804", "cannot assign non-composite value to a record variable");
-  const { environment } = execution;
-  return to.parse(from.textOf(value, environment), -1, environment);
+  return cast(execution, value, from, { type: to, typmod: -1 });
 }
 
 interface Shape {
@@ -115,18 +121,24 @@ interface Shape {
 }
 
 const shapes = new WeakMap<object, Shape>();
+const shapeFields = new WeakMap<Shape["oids"], readonly CompositeField[]>();
+
+/** The fields of a record from `recordWith`. Unlike the record, they have typmods and collations. */
+export const declaredFields = ({ typeOids }: SqlRecord): readonly CompositeField[] | undefined =>
+  shapeFields.get(typeOids);
 
 /** Records with the same columns share these arrays, so that shapes compare quickly. */
-export function shapeOf(fields: readonly Pick<CompositeField, "name" | "type">[]): Shape {
+export function shapeOf(fields: readonly CompositeField[]): Shape {
   let shape = shapes.get(fields);
   if (shape === undefined) {
     shape = { oids: fields.map(({ type }) => type.oid), names: fields.map(({ name }) => name) };
     shapes.set(fields, shape);
+    shapeFields.set(shape.oids, fields);
   }
   return shape;
 }
 
-export function recordWith(fields: readonly Pick<CompositeField, "name" | "type">[], values: SqlRow): SqlRecord {
+export function recordWith(fields: readonly CompositeField[], values: SqlRow): SqlRecord {
   const { oids, names } = shapeOf(fields);
   return checkedIfNested(new SqlRecord(values, oids, names));
 }
