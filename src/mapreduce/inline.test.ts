@@ -556,3 +556,14 @@ test("words() counts as its regular expression does, with non-ASCII letters and 
   });
   fc.assert(property, { seed: 1, numRuns: 200 });
 });
+
+test("with `groupBy` on all elements, a key does not join the group of a key that it begins with", () => {
+  const counting = job({
+    input: lines(),
+    key: tuple(str, str),
+    groupBy: 2,
+    map: (line, emit) => emit(["a", line], 1),
+    reduce: sum(),
+  });
+  expect(runInline(counting, { input: "x\nxy\n\nx\n" }).text).toBe("a\t\t1\na\tx\t2\na\txy\t1\n");
+});

@@ -22,6 +22,8 @@ interface GroupCodecs {
 export class GroupReader {
   readonly #records: SortedRecords;
   readonly #codecs: GroupCodecs;
+  /** Whether the keys of a group have further elements, in which they may differ. */
+  readonly #isPrefix: boolean;
   readonly #cursor = new ArenaCursor(new Uint8Array(0));
   readonly #source: GroupSource = {
     advance: () => this.#advance(),
@@ -47,6 +49,7 @@ export class GroupReader {
   constructor(records: SortedRecords, codecs: GroupCodecs) {
     this.#records = records;
     this.#codecs = codecs;
+    this.#isPrefix = codecs.groupBy !== undefined && codecs.groupBy !== codecs.key.elements?.length;
     this.#hasRecord = records.next();
   }
 
@@ -86,8 +89,8 @@ export class GroupReader {
     const length = this.#keyLength;
     if (this.#records.keyEnd - keyAt < length) return false;
     if (commonLength(view, keyAt, this.#keyView, 0, length) < length) return false;
-    // Without `groupBy`, a longer key is another key. With it, equal elements have equal lengths: each is terminated.
-    return this.#codecs.groupBy !== undefined || this.#records.keyEnd - keyAt === length;
+    // The elements of a prefix are terminated. The last one of a key is not, so a longer key is another key.
+    return this.#isPrefix || this.#records.keyEnd - keyAt === length;
   }
 
   #groupEnd(): number {
