@@ -41,9 +41,12 @@ export class Slice {
     return this;
   }
 
-  /** Returns a view of a range of this slice. `to` defaults to the end. */
+  /** Returns a view of a range of this slice. It ends with this slice at the latest. */
   part(from: number, to: number = this.length): Slice {
-    return new Slice(this.bytes, this.from + from, this.from + to);
+    if (!(from >= 0 && to >= 0))
+      throw new RangeError(`Cannot take the bytes from ${from} to ${to}: count from the start of the slice`);
+    const end = Math.min(this.from + to, this.to);
+    return new Slice(this.bytes, Math.min(this.from + from, end), end);
   }
 
   /**

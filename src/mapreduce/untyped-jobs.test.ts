@@ -93,3 +93,11 @@ test("topK() does not return arbitrary values for what it cannot rank", () => {
 test.each(["::", "§", ""])("a slice is not split at a part of the separator %j", (separator) => {
   expect(() => samples.slice.field(0, separator)).toThrow("use one ASCII character");
 });
+
+test("a part of a slice has no bytes of its neighbors", () => {
+  const line = new Slice(new TextEncoder().encode("1\nab\ncdef"), 2, 4);
+  const parts = [line.part(0, 5), line.part(1), line.part(5), line.part(3, 6), line.part(2, 1)];
+  expect(parts.map((part) => `${part.toString()}:${part.length}`)).toEqual(["ab:2", "b:1", ":0", ":0", ":0"]);
+  expect(() => line.part(-2)).toThrow("count from the start");
+  expect(() => line.part(0, -1)).toThrow("count from the start");
+});
