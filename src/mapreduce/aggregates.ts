@@ -47,10 +47,14 @@ function aggregate<V, S, R>({ isNumber = false, isValue = false, ...parts }: Par
 }
 
 const same = <T>(value: T): T => value;
+function checkedNumber(value: number): number {
+  if (typeof value !== "number") throw wrongType(value, "a number");
+  return value;
+}
 const plus = (a: number, b: number): number => a + b;
 
 const ofNumbers = (tag: string, merge: (a: number, b: number) => number): Aggregate<number, number> =>
-  aggregate({ tag, state: f64, isNumber: true, isValue: true, start: same, merge, finish: same });
+  aggregate({ tag, state: f64, isNumber: true, isValue: true, start: checkedNumber, merge, finish: same });
 
 export function sum(): Aggregate<number, number> {
   return ofNumbers("sum", plus);
@@ -81,10 +85,7 @@ export function mean(): Aggregate<number, number> {
   return aggregate<number, readonly [number, number], number>({
     tag: "mean",
     state: totalAndCount,
-    start(value) {
-      if (typeof value !== "number") throw wrongType(value, "a number");
-      return [value, 1];
-    },
+    start: (value) => [checkedNumber(value), 1],
     merge: (a, b) => [a[0] + b[0], a[1] + b[1]],
     finish: ([total, values]) => total / values,
   });
@@ -110,6 +111,7 @@ export function topK<V>(count: number, by?: (value: V) => number | bigint): Aggr
     tag: "topK",
     state: json(),
     start(value) {
+      if (!(count >= 0)) throw new TypeError("Cannot rank: topK needs the number of values first, as in topK(10)");
       rankOf(value); // fails at the record, and also in a group of one
       return count > 0 ? [value] : [];
     },

@@ -5,7 +5,7 @@ import { bytes, desc, f64, json, str, tuple, u32 } from "./codecs.ts";
 import { lines } from "./formats/lines.ts";
 import { identityReduce } from "./identity-reduce.ts";
 import { runInline } from "./inline.ts";
-import { type Emit, type JobOptions, job } from "./job.ts";
+import { type Emit, type JobOptions, job, type TaskContext } from "./job.ts";
 import { text } from "./outputs.ts";
 import { Slice, slice } from "./slice.ts";
 
@@ -100,4 +100,21 @@ test("a part of a slice has no bytes of its neighbors", () => {
   expect(parts.map((part) => `${part.toString()}:${part.length}`)).toEqual(["ab:2", "b:1", ":0", ":0", ":0"]);
   expect(() => line.part(-2)).toThrow("count from the start");
   expect(() => line.part(0, -1)).toThrow("count from the start");
+});
+
+test.each([str, u32, desc(str)])("a sum does not take a slice for the encoded key of another codec: %#", (key) => {
+  const eachWord = (_: string, emit: Emit<Slice, number>) => samples.slice.eachWord(emit, 1);
+  for (const map of [emitting(samples.slice, 1), eachWord])
+    expect(() => run({ key, map, reduce: sum() })).toThrow(/Expected .*, but got an object/);
+});
+
+test("strings are not concatenated by a sum or a counter", () => {
+  const options = { value: json(), map: emitting("é", "5"), combine: sum(), reduce: identityReduce };
+  expect(() => run(options)).toThrow("Expected a number, but got a string");
+  const map = (line: never, _: unknown, context: TaskContext) => context.count("bytes", line);
+  expect(() => run({ map })).toThrow('Cannot count "bytes" by a value of type string');
+});
+
+test.each([undefined, Number.NaN, -1, Math.abs])("topK(%o) is not an empty list", (given) => {
+  expect(() => run({ reduce: topK(given as never) })).toThrow("topK needs the number of values");
 });

@@ -21,7 +21,7 @@ import {
   TEXT_BYTES,
 } from "../kernel/key-table.ts";
 import { pieceEnd, type SumOwner, textWords } from "../kernel/text-words.ts";
-import { Slice } from "../slice.ts";
+import { Slice, slice } from "../slice.ts";
 import { Arena, copyWords } from "./arena.ts";
 import type { Partitioner } from "./partitioner.ts";
 import { type MapBuffer, partitionOf } from "./record-buffer.ts";
@@ -41,6 +41,8 @@ export class NumberTable implements MapBuffer, SumOwner {
   readonly #partitioner: Partitioner;
   readonly #budget: number;
   readonly #merge: NumberMerge;
+  /** Whether the bytes of a slice are its encoded key. */
+  readonly #hasSliceKeys: boolean;
   /** Whether `text-words.ts` pre-sums words. That reorders the additions, so it stops at the first non-integer. */
   #countsWords: boolean;
   /** The number of words that have a sum there. */
@@ -70,6 +72,7 @@ export class NumberTable implements MapBuffer, SumOwner {
   constructor(plan: ShufflePlan, merge: NumberMerge, partitioner: Partitioner, budgetBytes: number) {
     this.#plan = plan;
     this.#merge = merge;
+    this.#hasSliceKeys = plan.key === slice;
     this.#partitioner = partitioner;
     this.#budget = budgetBytes;
     this.#countsWords = plan.key === str && merge === "sum" && !partitioner.needsKey;
@@ -94,7 +97,7 @@ export class NumberTable implements MapBuffer, SumOwner {
       this.#added++;
       return;
     }
-    if (key instanceof Slice) {
+    if (key instanceof Slice && this.#hasSliceKeys) {
       this.#add(key.bytes, key.from, key.to, key, number);
       return;
     }
@@ -107,7 +110,7 @@ export class NumberTable implements MapBuffer, SumOwner {
   }
 
   addWords(bytes: Uint8Array, from: number, to: number, value: unknown): number | undefined {
-    if (this.#partitioner.needsKey) return undefined;
+    if (this.#partitioner.needsKey || !this.#hasSliceKeys) return undefined;
     const number = this.#numberOf(value);
     const keys = this.#keys;
     let count = 0;

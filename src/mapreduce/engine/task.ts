@@ -80,7 +80,11 @@ export function taskContext(
     if (path !== undefined) return path;
     throw new RangeError(`Cannot open "${name}": the job has no such file. Name it in \`sideFiles: { … }\``);
   };
-  const count = (counter: string, by = 1): void => counters.add(counter, by);
+  const count = (counter: string, by = 1): void => {
+    if (typeof by !== "number")
+      throw new TypeError(`Cannot count "${counter}" by a value of type ${typeof by}: convert it with Number()`);
+    counters.add(counter, by);
+  };
   return { taskKey, phase, state: undefined, params, write, sideFile, count };
 }
 
