@@ -7,13 +7,12 @@ import { type Column, typeName } from "../../formats/columns.ts";
 import type { Compression } from "../../formats/compression.ts";
 import { comparisonWith, holds } from "../../formats/conditions.ts";
 import { FormatError } from "../../formats/format-error.ts";
-import { partitionValues } from "../../formats/hive.ts";
 import type { Condition, FileSource, ParquetFile, RowBatch } from "../../formats/parquet/parquet.ts";
 import { openParquet } from "../../formats/parquet/parquet-reader.ts";
 import { type RecordMaker, recordOfColumns } from "../../formats/record-maker.ts";
 import type { Range, RecordSink } from "../../formats/text/record-reader.ts";
 import type { ScanPosition } from "./format.ts";
-import { withPartitions } from "./text-options.ts";
+import { partitionsOf, withPartitions } from "./text-options.ts";
 
 export interface ScanOptions {
   readonly compression: Compression;
@@ -44,7 +43,7 @@ function compareDirectory(text: string, value: Condition["value"]): number {
 
 /** Undefined: the conditions exclude the file's directory, so it is not opened. */
 async function select(source: FileSource, options: ScanOptions): Promise<Selection | undefined> {
-  const partitions = options.hive ? partitionValues(source.path) : new Map<string, never>();
+  const partitions = partitionsOf(source.path, options);
   const isExcluded = ({ column, operator, value }: Condition): boolean => {
     const text = partitions.get(column);
     if (typeof text !== "string") return text === null;

@@ -72,3 +72,15 @@ test("a text format rejects a Parquet file, and names the format to use", () => 
   for (const { format } of [lines(), jsonl(), csv([], { encoding: "utf-16" })])
     expect(() => format.open({ start: 0, end: 99 }, sink, options)).toThrow("é.parquet as text: use `parquet()`");
 });
+
+test.each([
+  "query:select n from visits where url = 'https://example.com/'",
+  '["a=1/b"]',
+  "reports/year=2026/.althing-job-0123/stage-0/part-00000.jsonl",
+])("the records of %s get no columns from its path", (path) => {
+  const records: unknown[] = [];
+  const sink = { record: (record: unknown) => void records.push(record), bad: () => undefined };
+  const options = { path, head: new Uint8Array(0), recordBytesMax: 99 };
+  jsonl().format.open({ start: 0, end: 99 }, sink, options).push(Buffer.from('{"n":1}\n'));
+  expect(records).toEqual([{ n: 1 }]);
+});

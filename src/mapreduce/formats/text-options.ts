@@ -4,6 +4,7 @@ import { FormatError } from "../../formats/format-error.ts";
 import { partitionValues } from "../../formats/hive.ts";
 import type { RecordSink } from "../../formats/text/record-reader.ts";
 import { type Encoding, encodings, Transcoder } from "../../formats/text/transcode.ts";
+import { isSqlPath } from "../sql-locations.ts";
 import type { Format } from "./format.ts";
 
 export interface TextOptions {
@@ -53,9 +54,17 @@ function transcoded<R>(encoding: Encoding, format: Format<R>): Format<R> {
   };
 }
 
+/** A key prefix, and the output of an earlier stage, which is in a directory next to the job's output. */
+const NO_DIRECTORIES = /^\s*\[|\/\.althing-job-/;
+
+/** The columns that the records of an input file get from its directories. */
+export function partitionsOf(path: string, { hive = true }: HiveOptions): ReadonlyMap<string, string | null> {
+  return hive && !isSqlPath(path) && !NO_DIRECTORIES.test(path) ? partitionValues(path) : new Map();
+}
+
 /** Adds the columns of the file's directories to records that are objects, unless they have them already. */
-export function withPartitions<R>(sink: RecordSink<R>, path: string, { hive = true }: HiveOptions): RecordSink<R> {
-  const values = hive ? [...partitionValues(path)].filter(([name]) => name !== "__proto__") : [];
+export function withPartitions<R>(sink: RecordSink<R>, path: string, options: HiveOptions): RecordSink<R> {
+  const values = [...partitionsOf(path, options)].filter(([name]) => name !== "__proto__");
   if (values.length === 0) return sink;
   return {
     bad: (reason, raw) => sink.bad(reason, raw),
