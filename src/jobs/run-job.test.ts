@@ -327,6 +327,20 @@ test("SPARK-28945 SPARK-29037 of two jobs with one output, one is done and one f
   expect(await readdir(output)).toEqual(["part-00000"]);
 });
 
+test("a pipeline saves the bad records of every stage", { timeout: SLOW_MS }, async () => {
+  const [file, input] = [join(directory, "picky-job.ts"), join(directory, "picky.txt")];
+  const program = `import { job, lines } from "althing/mapreduce";
+    export default ["a", "b"].map((bad) => job({ input: lines(), badRecords: { max: 1 },
+      map(line, emit) { if (line === bad) throw new Error("no"); emit(line); } }));`;
+  await writeFile(file, program);
+  await writeFile(input, "a\nb\nc\n");
+  const output = join(directory, "picky");
+  await runJobFile(file, { input, output, executors: 1 });
+  expect(await readFile(join(output, "part-00000"), "utf8")).toBe("c\n");
+  expect(await readFile(join(output, "_bad/stage-0-map-00000.jsonl"), "utf8")).toContain('"record":"a"');
+  expect(await readFile(join(output, "_bad/map-00000.jsonl"), "utf8")).toContain('"record":"b"');
+});
+
 test("an output that exists is left alone", async () => {
   const output = join(directory, "there");
   await writeFile(output, "mine");

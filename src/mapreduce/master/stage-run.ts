@@ -52,14 +52,18 @@ export interface StagePlan {
 
 export interface NamedLocation {
   readonly folder: string;
-  /** Only for the last stage: the named outputs of earlier stages, which are published with its output. */
+  /** Only for the last stage: the named outputs and bad records of earlier stages, to publish with its output. */
   readonly before: readonly string[] | undefined;
 }
+
+const BAD_FOLDER = "_bad";
 
 /** `staging`: the job's staging folder. */
 export function namedLocationOf(stages: readonly StageDescription[], stage: number, staging: string): NamedLocation {
   const isLast = stage === stages.length - 1;
-  const before = stages.slice(0, -1).flatMap(({ outputs }) => Object.keys(outputs));
+  const earlier = stages.slice(0, -1);
+  const before = earlier.flatMap(({ outputs }) => Object.keys(outputs));
+  if (earlier.some(({ badRecordsMax }) => badRecordsMax > 0)) before.push(BAD_FOLDER);
   return { folder: `${staging}/named`, before: isLast ? before : undefined };
 }
 
@@ -369,19 +373,28 @@ export class StageRun implements ExecutorListener {
 
   /** job-stage/one-rename. Moves the files of the winning attempts into one folder, and renames that to the output. */
   async #publish(winners: readonly Winner[]): Promise<void> {
-    const { output, staging, description, named } = this.#plan;
+    const { stage, output, staging, description, named } = this.#plan;
     const published = `${staging}/published`;
     const namedFolder = named.before !== undefined ? published : named.folder;
+    const badPrefix = `${BAD_FOLDER}/${named.before !== undefined ? "" : `stage-${stage}-`}`;
     const isRetry = this.#settings.log.entries.some((entry) => entry.type === "publishing");
     try {
+      // First, because this stage adds its bad records to the same folder.
+      for (const name of named.before ?? []) {
+        const from = `${named.folder}/${name}`;
+        // Nothing was written, or it has moved
+        const isMissing = async (): Promise<boolean> => !(await this.#storage.exists(from));
+        if (!(await isMissing()))
+          await this.#move(() => this.#storage.renameFolder(from, `${published}/${name}`), isMissing);
+      }
       const counts = new Map<string, number>();
       for (const winner of winners) {
         for (const file of outputOf(winner).files) {
           const count = counts.get(file) ?? 0;
           counts.set(file, count + 1);
-          const name = file === "bad" ? `_bad/${winner.task}.jsonl` : partName(description, file, count);
+          const name = file === "bad" ? `${badPrefix}${winner.task}.jsonl` : partName(description, file, count);
           const from = `${staging}/${winner.attempt}/${file}`;
-          const to = `${file.startsWith(NAMED_FILE) ? namedFolder : published}/${name}`;
+          const to = `${file === "part" ? published : namedFolder}/${name}`;
           await this.#move(
             () => this.#storage.renameFile(from, to),
             async () =>
@@ -389,13 +402,6 @@ export class StageRun implements ExecutorListener {
               ((await this.#storage.exists(to)) || (isRetry && (await this.#storage.exists(output.path)))),
           );
         }
-      }
-      for (const name of named.before ?? []) {
-        const from = `${named.folder}/${name}`;
-        // Nothing was written, or it has moved
-        const isMissing = async (): Promise<boolean> => !(await this.#storage.exists(from));
-        if (!(await isMissing()))
-          await this.#move(() => this.#storage.renameFolder(from, `${published}/${name}`), isMissing);
       }
       await this.#move(
         () => this.#storage.renameFolder(published, output.path),
