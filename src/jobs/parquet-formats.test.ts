@@ -83,6 +83,8 @@ test.each<readonly [ParquetOutputOptions["columns"], unknown, unknown, readonly 
   [{ a: "string", b: "json" }, "é", { x: 1 }, ["é", '{"x":1}']],
   [{ a: "string" }, "é", 1, "Cannot write a row of 2 values"],
   [{ a: "string" }, null, { b: 1 }, 'Cannot write the property "b"'],
+  [{ a: "json" }, null, { a: "hello" }, 'Cannot write "hello" as the text of a JSON column'],
+  [{ a: { x: "double" } }, null, { a: new Map([["x", 1]]) }, 'Cannot write an object to the column "a"'],
 ])("parquetOutput() with %j takes the key %j and the value %j", async (columns, key, value, expected) => {
   const parts: Uint8Array[] = [];
   const encoder = (await parquetOutput(undefined, { columns }).loadEncoder?.())?.((bytes) => void parts.push(bytes));

@@ -124,7 +124,8 @@ function elementsOf(name: string, type: ColumnType, isKey = false): readonly Ele
 function stored(name: string, type: ColumnType, value: unknown, size: { bytes: number }): unknown {
   size.bytes += VALUE_BYTES + (typeof value === "string" || value instanceof Uint8Array ? value.length : 0);
   if (value === null || value === undefined) return null;
-  const isObject = typeof value === "object" && !Array.isArray(value);
+  // Not a Map or a Date, which have no properties, and would be written as empty.
+  const isObject = typeof value === "object" && Object.prototype.toString.call(value) === "[object Object]";
   if (type.type === "list" && Array.isArray(value))
     return Array.from(value, (one) => stored(name, type.element, one, size));
   if (type.type === "struct" && isObject) {

@@ -11,10 +11,23 @@ export function parquetEncoder(options: ParquetWriterOptions): FileEncoder {
   const writer = parquetWriter(options);
   const cellOf = (value: unknown, i: number): unknown => {
     const type = columns[i]?.type.type;
+    if (type === "json" && (typeof value === "string" || value instanceof Slice)) checkJson(value.toString());
     if (value instanceof Slice) return type === "bytes" ? value.bytes.subarray(value.from, value.to) : value.toString();
     return type === "json" && typeof value !== "string" && !isAbsent(value) ? jsonText(value) : value;
   };
   return { write: (key, value) => writer.add(rowOf(columns, key, value).map(cellOf)), finish: () => writer.finish() };
+}
+
+/** Otherwise every reader of the file would fail. */
+function checkJson(text: string): void {
+  try {
+    JSON.parse(text);
+  } catch (cause) {
+    const shown = JSON.stringify(text.slice(0, 100));
+    throw new TypeError(`Cannot write ${shown} as the text of a JSON column: convert it with JSON.stringify`, {
+      cause,
+    });
+  }
 }
 
 const isAbsent = (value: unknown): boolean => value === null || value === undefined;
