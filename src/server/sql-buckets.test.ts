@@ -200,6 +200,13 @@ test.each([
   }
 });
 
+test("a CSV file with only a header decides no types", async () => {
+  await put("parts/0.csv", "n,s\n");
+  expect(await columnsOf("read_csv('s3://lake/parts/')")).toBe("n text, s text");
+  await put("parts/1.csv", "n,s\n9,a\n10,b\n");
+  expect(await rowsOf("select max(n) from read_csv('s3://lake/parts/')")).toEqual(["(10)"]);
+});
+
 test("an inferred type discards no part of a value", async () => {
   await put("late/1.csv", "n,day,at,wide\n1,2026-01-01,2026-01-01 10:00,1234567890.1234567891\n");
   await put("late/2.csv", "n,day,at,wide\n007,2026-01-01 23:00,2026-01-01 10:00+05,0.5\n");

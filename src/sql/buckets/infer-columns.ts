@@ -18,6 +18,7 @@ import { type BucketFile, type FileContext, fileError, filesAt, urlOf } from "./
 export interface InferredColumns extends CsvOptions {
   /** The type of each column, as in a column definition. */
   readonly columns: ReadonlyMap<string, string>;
+  readonly isHeaderOnly?: boolean;
 }
 
 /** The sample ends after this many bytes, if it has two records by then. */
@@ -33,27 +34,41 @@ export async function inferColumns(
 ): Promise<InferredColumns> {
   try {
     const files = await filesAt(context, url, options.isGlob);
-    for (const file of files) {
-      const infer = { csv: csvColumns, json: jsonColumns, parquet: parquetColumns }[options.format];
-      const found = await infer(context, file, options);
-      if (found.columns.size === 0) continue;
-      if (options.hasFilename === true && found.columns.has(FILENAME)) {
-        throw new SqlError("42701", `${urlOf(file)} already has a column "${FILENAME}"`, {
-          hint: "Omit the option filename.",
-        });
-      }
-      const own = [...found.columns].map(([name, type]) => [name, options.isAllText === true ? "text" : type] as const);
-      const columns = new Map([...own, ...(await pathColumns(context, files, options))]);
-      const long = [...columns.keys()].find((name) => name === "" || name.includes("\0") || nameOfText(name) !== name);
-      if (long === undefined) return { ...found, columns };
-      throw new SqlError("42622", `"${long.slice(0, 100)}" in ${urlOf(file)} is not a valid column name`, {
-        hint: LIST_HINT,
+    const [file, found] = (await firstColumns(context, files, options)) ?? [];
+    if (file === undefined || found === undefined)
+      throw new SqlError("22023", `cannot infer the columns of "${url}", because it has no rows`, { hint: LIST_HINT });
+    if (options.hasFilename === true && found.columns.has(FILENAME)) {
+      throw new SqlError("42701", `${urlOf(file)} already has a column "${FILENAME}"`, {
+        hint: "Omit the option filename.",
       });
     }
-    throw new SqlError("22023", `cannot infer the columns of "${url}", because it has no rows`, { hint: LIST_HINT });
+    const own = [...found.columns].map(([name, type]) => [name, options.isAllText === true ? "text" : type] as const);
+    const columns = new Map([...own, ...(await pathColumns(context, files, options))]);
+    const long = [...columns.keys()].find((name) => name === "" || name.includes("\0") || nameOfText(name) !== name);
+    if (long === undefined) return { ...found, columns };
+    throw new SqlError("42622", `"${long.slice(0, 100)}" in ${urlOf(file)} is not a valid column name`, {
+      hint: LIST_HINT,
+    });
   } catch (error) {
     throw fileError(error);
   }
+}
+
+/** A file with only a header has no types, so it decides only if no file has rows. */
+async function firstColumns(
+  context: FileContext,
+  files: readonly BucketFile[],
+  options: ReadOptions,
+): Promise<readonly [BucketFile, InferredColumns] | undefined> {
+  const infer = { csv: csvColumns, json: jsonColumns, parquet: parquetColumns }[options.format];
+  let untyped: readonly [BucketFile, InferredColumns] | undefined;
+  for (const file of files) {
+    const found = await infer(context, file, options);
+    if (found.columns.size === 0) continue;
+    if (found.isHeaderOnly !== true) return [file, found];
+    untyped ??= [file, found];
+  }
+  return untyped;
 }
 
 export const LIST_HINT = "Give the columns after the call, as in AS t(id bigint, name text).";
@@ -165,7 +180,8 @@ async function csvColumns(context: FileContext, file: BucketFile, options: CsvOp
     all.every((type, i) => type !== "text" || (types[i] ?? "text") === "text");
   const { header = !isData } = options;
   const names = headerNames(header ? first : first.map(() => null), file);
-  return { header, delimiter, columns: new Map(names.map((name, i) => [name, (header ? types : all)[i] ?? "text"])) };
+  const columns = new Map(names.map((name, i) => [name, (header ? types : all)[i] ?? "text"]));
+  return { header, delimiter, columns, isHeaderOnly: header && types.length === 0 };
 }
 
 /** The one that gives the most columns, and the same number in each row. */
