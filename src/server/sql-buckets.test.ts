@@ -207,6 +207,13 @@ test("a CSV file with only a header decides no types", async () => {
   expect(await rowsOf("select max(n) from read_csv('s3://lake/parts/')")).toEqual(["(10)"]);
 });
 
+test("columns that are given by position follow the header of each CSV file", async () => {
+  await put("swapped/0.csv", "a,b\n1,2\n");
+  await put("swapped/1.csv", "b,a\n4,3\n");
+  const from = "read_csv('s3://lake/swapped/', header => true) as t(x int, y int)";
+  expect(await rowsOf(`select * from ${from}`)).toEqual(["(1,2)", "(3,4)"]);
+});
+
 test("an inferred type discards no part of a value", async () => {
   await put("late/1.csv", "n,day,at,wide\n1,2026-01-01,2026-01-01 10:00,1234567890.1234567891\n");
   await put("late/2.csv", "n,day,at,wide\n007,2026-01-01 23:00,2026-01-01 10:00+05,0.5\n");

@@ -118,8 +118,11 @@ export class CsvFiles {
       if (lacking !== undefined) throw missingColumn(urlOf(file), lacking.name, names).with({ detail: HEADER_DETAIL });
       return { positions: byName, width: row.length };
     }
+    // By position in the first file. Another file may have its header in another order.
+    const moved = first.names?.map((name) => names.indexOf(name));
     let width = 0;
-    return { positions: isFixed.map((is) => (is ? -1 : width++)), width };
+    const positions = isFixed.map((is) => (is ? -1 : width++));
+    return { positions: positions.map((at) => moved?.[at] ?? at), width };
   }
 
   #rowOf(
