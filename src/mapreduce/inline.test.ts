@@ -567,3 +567,8 @@ test("with `groupBy` on all elements, a key does not join the group of a key tha
   });
   expect(runInline(counting, { input: "x\nxy\n\nx\n" }).text).toBe("a\t\t1\na\tx\t2\na\txy\t1\n");
 });
+
+test("a limit of Infinity for bad records is not null in the JSON that the nodes get", () => {
+  const { badRecords } = job({ input: lines(), map: () => undefined, badRecords: { max: Number.POSITIVE_INFINITY } });
+  expect(JSON.stringify(badRecords)).toBe(`{"max":${Number.MAX_SAFE_INTEGER}}`);
+});

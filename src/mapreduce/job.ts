@@ -214,7 +214,7 @@ export function job<R, K = string, V = number, S = unknown>(options: JobOptions<
     output,
     outputs,
     sideFiles,
-    badRecords,
+    badRecords: { max: Math.min(badRecords.max, Number.MAX_SAFE_INTEGER) }, // the nodes get it as JSON
   });
 }
 
