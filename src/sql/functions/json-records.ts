@@ -13,7 +13,7 @@ import { checkDimensions } from "../values/array-text.ts";
 import { jsonbText } from "../values/jsonb-text.ts";
 import { type CompositeField, type CompositeType, isComposite } from "../values/record-type.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import type { SqlType } from "../values/sql-type.ts";
+import { builtinNameOf, type SqlType } from "../values/sql-type.ts";
 import { type Jsonb, SqlArray, SqlRecord, type SqlValue } from "../values/sql-value.ts";
 import { type FunctionDefinition, generic, laxStable, setOf } from "./define-function.ts";
 import { jsonSlices, kindOfJson, unquoteJson } from "./json-slices.ts";
@@ -85,8 +85,9 @@ export function valueOfJson(
   }
   if (isFile && kind === "object" && type.name === "hstore" && type.kind === "base")
     return type.parse(hstoreText(text), -1, environment);
-  const isJson = type.name === "json" || type.name === "jsonb";
-  const value = type.parse(isJson ? text : plain, type.name === "interval" ? typmod : -1, environment);
+  const name = builtinNameOf(type);
+  const isJson = name === "json" || name === "jsonb";
+  const value = type.parse(isJson ? text : plain, name === "interval" ? typmod : -1, environment);
   return typmod < 0 ? value : type.coerce(value, typmod, false);
 }
 
@@ -127,7 +128,8 @@ function fieldsOf(name: string, type: SqlType): Fields {
   if (type.base !== undefined) return fieldsOf(name, type.base);
   const { fields } = type as Partial<CompositeType>; // also those of a record that the binder knows
   if (fields !== undefined) return fields;
-  if (type.name === "record") throw new SqlError("0A000", `could not determine row type for result of ${name}`);
+  if (builtinNameOf(type) === "record")
+    throw new SqlError("0A000", `could not determine row type for result of ${name}`);
   throw new SqlError("42804", `first argument of ${name} must be a row type`);
 }
 

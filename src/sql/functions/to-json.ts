@@ -13,7 +13,7 @@ import { jsonbText, jsonString } from "../values/jsonb-text.ts";
 import { Numeric } from "../values/numeric.ts";
 import { parseNumeric } from "../values/numeric-text.ts";
 import type { SqlEnvironment } from "../values/sql-environment.ts";
-import type { SqlType } from "../values/sql-type.ts";
+import { builtinNameOf, type SqlType } from "../values/sql-type.ts";
 import type { Jsonb, JsonNode, SqlArray, SqlRecord, SqlValue } from "../values/sql-value.ts";
 
 const iso = { dateStyle: "ISO", dateOrder: "MDY" } as const;
@@ -30,7 +30,8 @@ const castToJson = (value: SqlValue, { casts }: SqlType, environment: SqlEnviron
 /** The text of a value that becomes a JSON string. Undefined for values that have another JSON form. */
 function stringOf(value: SqlValue, type: SqlType, environment: SqlEnvironment): string | undefined {
   const settings = { ...environment.settings, ...iso };
-  switch (type.name) {
+  const name = builtinNameOf(type);
+  switch (name) {
     case "date":
       return dateText(value as number, settings); // guaranteed by the type, here and below
     case "timestamp": {
@@ -44,7 +45,7 @@ function stringOf(value: SqlValue, type: SqlType, environment: SqlEnvironment): 
     default:
       break;
   }
-  if (type.name === "json" || type.name === "jsonb" || type.name === "bool" || isStructured(type)) return undefined;
+  if (name === "json" || name === "jsonb" || name === "bool" || isStructured(type)) return undefined;
   // An oid is an identifier, so it becomes a string.
   if (type.category === "N" && !/^(oid$|money$|reg)/.test(type.name)) {
     const isFinite =
@@ -62,13 +63,14 @@ export function toJsonText(value: SqlValue, type: SqlType, environment: SqlEnvir
   if (json !== undefined) return json;
   const text = stringOf(value, type, environment);
   if (text !== undefined) return jsonString(text);
-  if (type.name === "json") return value as string;
-  if (type.name === "jsonb") return jsonbText((value as Jsonb).root);
-  if (type.name === "bool") return value === true ? "true" : "false";
+  const name = builtinNameOf(type);
+  if (name === "json") return value as string;
+  if (name === "jsonb") return jsonbText((value as Jsonb).root);
+  if (name === "bool") return value === true ? "true" : "false";
   if (type.representation === "array") return arrayText(value as SqlArray, type.element as SqlType, environment, comma);
   if (type.representation === "record") {
     const members = fieldsOf(value as SqlRecord, environment).map(
-      ([name, field, fieldType]) => `${jsonString(name)}:${toJsonText(field, fieldType, environment)}`,
+      ([key, field, fieldType]) => `${jsonString(key)}:${toJsonText(field, fieldType, environment)}`,
     );
     return `{${members.join(comma)}}`;
   }
@@ -103,9 +105,10 @@ export function toJsonNode(value: SqlValue, type: SqlType, environment: SqlEnvir
   if (json !== undefined) return parseJson(json);
   const text = stringOf(value, type, environment);
   if (text !== undefined) return text;
-  if (type.name === "json") return parseJson(value as string);
-  if (type.name === "jsonb") return (value as Jsonb).root;
-  if (type.name === "bool") return value === true;
+  const name = builtinNameOf(type);
+  if (name === "json") return parseJson(value as string);
+  if (name === "jsonb") return (value as Jsonb).root;
+  if (name === "bool") return value === true;
   if (type.representation === "array") {
     const { items, lengths } = value as SqlArray;
     let parts: readonly JsonNode[] = items.map((item) => toJsonNode(item, type.element as SqlType, environment));
@@ -119,7 +122,7 @@ export function toJsonNode(value: SqlValue, type: SqlType, environment: SqlEnvir
   if (type.representation === "record") {
     const fields = fieldsOf(value as SqlRecord, environment);
     return jsonObject(
-      fields.map(([name, field, fieldType]) => [name, toJsonNode(field, fieldType, environment)] as const),
+      fields.map(([key, field, fieldType]) => [key, toJsonNode(field, fieldType, environment)] as const),
     );
   }
   return value instanceof Numeric ? value : (parseNumeric(type.textOf(value, environment)) ?? null);
@@ -132,9 +135,10 @@ export function toJsonKey(value: SqlValue, type: SqlType, environment: SqlEnviro
     if (position === undefined) throw new SqlError("22023", "field name must not be null");
     throw new SqlError("22023", `argument ${position} cannot be null`, { hint: "Object keys should be text." });
   }
-  if (isStructured(type) || type.name === "json" || type.name === "jsonb") {
+  const name = builtinNameOf(type);
+  if (isStructured(type) || name === "json" || name === "jsonb") {
     throw new SqlError("22023", "key value must be scalar, not array, composite, or json");
   }
-  if (type.name === "bool") return value === true ? "true" : "false";
+  if (name === "bool") return value === true ? "true" : "false";
   return stringOf(value, type, environment) ?? type.textOf(value, environment);
 }
