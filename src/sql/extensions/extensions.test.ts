@@ -58,6 +58,18 @@ describe("extensions", () => {
     }
   });
 
+  it("do not populate a field from hstore without the checks of its domain", async () => {
+    const session = await new MemoryServer().connect();
+    await session.run(`
+      create extension hstore; create domain positive as int not null check (value > 0);
+      create table t (a positive, b text); insert into t values (1, 'x')`);
+    for (const call of ["t #= 'a=>-1'", "populate_record(t, 'a=>NULL')", "populate_record(null::t, 'b=>y')"])
+      expect(await session.rows(`select ${call} from t`)).toMatch(/^0A000 populating the field "a"/);
+    expect(await session.run("select t #= 'b=>y' from t")).toEqual(["(1,y)"]);
+    const advised = "select jsonb_populate_record(t, hstore_to_jsonb('a=>2')) from t";
+    expect(await session.run(advised)).toEqual(["(2,x)"]);
+  });
+
   it("name the available ones for an unknown extension", async () => {
     const { session } = await new MemoryServer().connect();
     await expect(session.query("create extension postgis")[Symbol.asyncIterator]().next()).rejects.toMatchObject({
