@@ -1,7 +1,8 @@
 /** The text formats of ranges, `[1,5)`, and of multiranges, `{[1,5),[7,)}`. */
-import { mapChunks, unescaped } from "../budget/long-strings.ts";
+import { mapChunks } from "../budget/long-strings.ts";
 import { checkItemCount } from "../budget/size-limits.ts";
 import { SqlError } from "../sql-error.ts";
+import { delimiterAt, unquoted } from "./quoted-part.ts";
 import {
   type Bound,
   EMPTY_RANGE,
@@ -33,25 +34,6 @@ function skipSpace(text: string, from: number): number {
 }
 
 const isEmptyAt = (text: string, at: number): boolean => /^empty$/i.test(text.slice(at, at + 5));
-
-/** The position of the first of `delimiters` that is neither quoted nor escaped, or −1. */
-function delimiterAt(text: string, from: number, delimiters: string): number {
-  let isQuoted = false;
-  for (let at = from; at < text.length; at++) {
-    const character = text.charAt(at);
-    if (character === "\\") at++;
-    else if (character === '"') isQuoted = !isQuoted;
-    else if (!isQuoted && delimiters.includes(character)) return at;
-  }
-  return -1;
-}
-
-const unquoted = (raw: string): string =>
-  unescaped(
-    raw.replace(/\\[^]|"((?:[^"\\]|\\[^]|"")*)"/g, (all, part?: string) =>
-      part === undefined ? all : part.replace(/\\[^]|""/g, (pair) => (pair === '""' ? '\\"' : pair)),
-    ),
-  );
 
 export function parseRange(text: string, algebra: RangeAlgebra, environment: ValueEnvironment): Range {
   const malformed = (detail: string): SqlError =>

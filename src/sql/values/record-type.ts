@@ -1,8 +1,10 @@
 /** Rows as values: `(1,"a b",)`. */
 import { concatBytes } from "../../base/bytes.ts";
-import { mapChunks, unescaped } from "../budget/long-strings.ts";
+import { mapChunks } from "../budget/long-strings.ts";
 import { SqlError } from "../sql-error.ts";
+import { skipSpaces } from "./ascii.ts";
 import { binaryView, defineType, fixedBytes, invalidBinary } from "./define-type.ts";
+import { delimiterAt, unquoted } from "./quoted-part.ts";
 import { requireType, type SqlType, type SqlTypes } from "./sql-type.ts";
 import { SqlRecord, type SqlValue } from "./sql-value.ts";
 import type { ValueEnvironment } from "./value-environment.ts";
@@ -183,20 +185,16 @@ const malformed = (text: string, detail: string): SqlError =>
 
 /** Undefined for an empty field, which is NULL. It stops after `countMax` fields. */
 function splitFields(text: string, countMax: number): readonly (string | undefined)[] {
-  const inner = /^[ \t-\r]*\(([^]*)\)[ \t-\r]*$/.exec(text)?.[1];
-  if (inner === undefined) {
-    throw malformed(text, /^[ \t-\r]*\(/.test(text) ? "Unexpected end of input." : "Missing left parenthesis.");
-  }
+  let end = skipSpaces(text);
+  if (text[end] !== "(") throw malformed(text, "Missing left parenthesis.");
   const fields: (string | undefined)[] = [];
-  // `"a""b"` is two quoted parts here. As one part, a missing quote would cause exponential backtracking.
-  const pattern = /((?:"(?:[^"\\]|\\[^])*"|\\[^]|[^",)\\])*)(,|$)/y;
-  for (let isLast = false; !isLast && fields.length < countMax; ) {
-    const match = pattern.exec(inner);
-    if (match === null) throw malformed(text, "Unexpected end of input.");
-    const raw = match[1] ?? "";
-    const plain = raw.replace(/"((?:[^"\\]|\\[^]|"")*)"/g, (_, part: string) => part.replaceAll('""', '\\"'));
-    fields.push(raw === "" ? undefined : unescaped(plain));
-    isLast = match[2] === "";
+  while (text[end] !== ")") {
+    if (fields.length === countMax) return fields;
+    const start = end + 1;
+    end = delimiterAt(text, start, ",)");
+    if (end < 0) throw malformed(text, "Unexpected end of input.");
+    fields.push(end === start ? undefined : unquoted(text.slice(start, end)));
   }
+  if (skipSpaces(text, end + 1) < text.length) throw malformed(text, "Junk after right parenthesis.");
   return fields;
 }
